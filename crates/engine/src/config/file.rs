@@ -14,8 +14,8 @@ use crate::config::schema::{SchemaRules, SomePolicy};
 use crate::config::section::{Reading, Section};
 use crate::config::table::TableRule;
 use crate::config::{
-    Backfill, Changes, Delivery, Drops, OnExisting, OnInvalidDate, OnPoison, Password, Pattern, Reread, SnapshotMode,
-    SslMode, TablePatterns,
+    Added, Backfill, Changes, Delivery, Drops, OnExisting, OnInvalidDate, OnPoison, Password, Pattern, Reread,
+    SnapshotMode, SslMode, TablePatterns, operation,
 };
 
 /// Budgets below this cannot hold a few packets and buffers.
@@ -35,6 +35,7 @@ pub(crate) struct RawConfig {
     pub(crate) schema: SchemaRules,
     pub(crate) databases: Vec<Database>,
     pub(crate) state_dir: Option<String>,
+    pub(crate) added: Added,
 }
 
 /// `[[database]]`: what holds for a database of Doris.
@@ -165,8 +166,9 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut state = top.section(r, "state");
     let state_dir = state.string(r, "dir");
     state.finish(r);
+    let added = Added { operation: operation::read(r, &mut top) };
     top.finish(r);
-    RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir }
+    RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }
 }
 
 fn schema(mut s: Section, r: &mut Reading<'_>) -> SchemaRules {

@@ -6,6 +6,7 @@ mod connect;
 mod error;
 mod expand;
 mod file;
+mod operation;
 mod password;
 mod pattern;
 mod position;
@@ -25,6 +26,7 @@ use millstream_wire::{Compression, Dialer};
 
 pub use address::{HostPort, HttpEndpoint};
 pub use error::{ConfigError, Problem};
+pub use operation::Operation;
 pub use password::Password;
 pub use pattern::{NameCase, Pattern, TablePatterns};
 pub use position::{Start, Until};
@@ -55,6 +57,13 @@ pub struct Config {
     pub table_rules: TableRules,
     /// The state directory.
     pub state_dir: PathBuf,
+}
+
+/// Settings that have no field in [`Config`]. Programs write that struct out in full, so it cannot grow: these travel in a private field
+/// of [`Routes`], and methods of `Config` give them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Added {
+    pub(crate) operation: Operation,
 }
 
 /// `[source]`.
@@ -333,6 +342,12 @@ pub enum OnPoison {
 }
 
 impl Config {
+    /// How a run is operated.
+    #[must_use]
+    pub const fn operation(&self) -> &Operation {
+        &self.routes.added.operation
+    }
+
     /// What the targets can rely on: `exactly-once`, or `at-least-once`.
     #[must_use]
     pub fn guarantee(&self) -> &'static str {

@@ -111,6 +111,7 @@ pub(crate) fn resolve(path: &Path, typed: RawConfig, mut problems: Problems) -> 
                 default_mode,
                 modes: typed.tables.iter().filter_map(|rule| Some((rule.pattern.clone(), rule.mode?))).collect(),
                 compute_group,
+                added: typed.added,
             },
             table_rules: TableRules(typed.tables, typed.schema),
             state_dir,

@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use crate::config::{NameCase, Pattern};
+use crate::config::{Added, NameCase, Pattern};
 pub use crate::delivery::TableMode;
 
 /// One `[[route]]`: every route that matches a table gives it a target.
@@ -102,6 +102,7 @@ pub struct Routes {
     pub(crate) modes: Vec<(Pattern, TableMode)>,
     /// `sink.compute_group`.
     pub(crate) compute_group: Option<String>,
+    pub(crate) added: Added,
 }
 
 /// Two source tables (or two routes of one) that would write into one target table.
@@ -207,6 +208,7 @@ mod tests {
             default_mode: TableMode::Upsert,
             modes: Vec::new(),
             compute_group: None,
+            added: Added::default(),
         };
         let names = |t: &str| -> Vec<String> {
             routes
@@ -233,6 +235,7 @@ mod tests {
             default_mode: TableMode::Upsert,
             modes: Vec::new(),
             compute_group: None,
+            added: Added::default(),
         };
         let clashes = routes.clashes([("a", "orders"), ("b", "orders"), ("a", "x")], Sensitive);
         assert_eq!(clashes.len(), 1);

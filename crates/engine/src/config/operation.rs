@@ -1,0 +1,55 @@
+//! How a run is operated: how long it waits, what it logs, where it can be watched.
+
+use core::net::SocketAddr;
+use core::time::Duration;
+
+use crate::config::section::{Reading, Section};
+
+/// `shutdown_timeout`, `connect_timeout`, `log_values` and `[http]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Operation {
+    /// The longest time from a signal to the end of the run.
+    pub shutdown_timeout: Duration,
+    /// How long a run that has an end waits for a server that cannot be reached at its start.
+    pub connect_timeout: Duration,
+    /// Whether messages may quote rows and keys.
+    pub log_values: bool,
+    /// Where metrics, health and the status page are served; `None`: nowhere.
+    pub listen: Option<SocketAddr>,
+}
+
+impl Default for Operation {
+    fn default() -> Self {
+        Self {
+            shutdown_timeout: Duration::from_secs(20),
+            connect_timeout: Duration::from_secs(30),
+            log_values: false,
+            listen: None,
+        }
+    }
+}
+
+/// Takes its keys out of the file's top level.
+pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
+    let (default, day) = (Operation::default(), Duration::from_secs(86_400));
+    let shutdown_timeout = top.duration(r, "shutdown_timeout", Duration::from_secs(1), day);
+    let connect_timeout = top.duration(r, "connect_timeout", Duration::ZERO, day);
+    let log_values = top.boolean(r, "log_values");
+    let mut http = top.section(r, "http");
+    let listen = http.string(r, "listen").and_then(|text| {
+        let address = text.replacen("localhost:", "127.0.0.1:", 1).parse().ok();
+        if address.is_none() {
+            let form = "an IP address and a port, such as \"127.0.0.1:9870\", or \"0.0.0.0:9870\" for every interface";
+            r.problems.push(http.key("listen"), format!("{text:?} is not allowed: {form}"));
+        }
+        address
+    });
+    http.finish(r);
+    Operation {
+        shutdown_timeout: shutdown_timeout.unwrap_or(default.shutdown_timeout),
+        connect_timeout: connect_timeout.unwrap_or(default.connect_timeout),
+        log_values: log_values.unwrap_or(default.log_values),
+        listen,
+    }
+}
