@@ -529,7 +529,10 @@ impl Batcher {
 
     /// The target whose batch has most in memory.
     pub(crate) fn largest(&self) -> Option<usize> {
-        (0..self.targets.len()).max_by_key(|i| self.bytes_here(*i)).filter(|i| self.bytes_here(*i) > 0)
+        // While its table is changed a target gets no load: rows that cannot be spilled stay in memory.
+        let stays = |t: &Target| t.altering && (t.patched || t.below || t.away.rows() >= MOST_ROWS);
+        let movable = self.targets.iter().enumerate().filter(|(_, t)| !stays(t)).map(|(i, _)| i);
+        movable.max_by_key(|i| self.bytes_here(*i)).filter(|i| self.bytes_here(*i) > 0)
     }
 
     /// Makes room of a target's batch without spending a load on it, where that would be a small one and its database has
