@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! POST /sim/knob      {"knob":"F8","op":"load","state":"PRECOMMITTED","table":"db.t","label":"x","times":1}
+//! POST /sim/knob      {"knob":"alter","table":"db.t","where":"id = 7","set":{"v":"x"}}; also lose, double, age, add
 //! GET  /sim/knob      the knobs that are set
 //! POST /sim/clear     takes every knob back, publishes what was held
 //! POST /sim/hold      committed loads stay COMMITTED … until
@@ -12,6 +13,7 @@
 //! GET  /sim/state     transactions per database and state, rows per table, body bytes that reached the front end
 //! ```
 
+use super::damage::{Damage, Request};
 use super::knob::{Fault, Knob};
 use super::{Shared, lock};
 use serde_json::{Value, json};
@@ -32,7 +34,12 @@ fn run(shared: &Arc<Shared>, method: &str, what: &str, body: &[u8]) -> Result<Va
     let done = json!({"ok": true});
     match (method, what) {
         ("POST", "knob") => {
-            let knob: Knob = serde_json::from_slice(body).map_err(|e| format!("no knob: {e}"))?;
+            let value: Value = serde_json::from_slice(body).map_err(|e| format!("no knob: {e}"))?;
+            if Damage::NAMES.iter().any(|name| value["knob"] == *name) {
+                let request: Request = serde_json::from_value(value).map_err(|e| format!("no knob: {e}"))?;
+                return Ok(json!({"ok": true, "rows": request.run(shared)?}));
+            }
+            let knob: Knob = serde_json::from_value(value).map_err(|e| format!("no knob: {e}"))?;
             lock(&shared.knobs).add(knob, shared.clock.now_ms());
             Ok(done)
         }

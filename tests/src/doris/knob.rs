@@ -279,6 +279,19 @@ pub enum Fault {
         /// Milliseconds of the simulator's clock.
         ms: u64,
     },
+    /// F33: the SQL port is that of a follower: a table stays as it was first read, until somebody says SYNC. It is never spent.
+    #[serde(rename = "F33")]
+    FollowerBehind,
+    /// F34: a SELECT is slow. The knob's `table` and `label` are both looked for in the statement's text.
+    #[serde(rename = "F34")]
+    SlowSelect {
+        /// Milliseconds of the simulator's clock before it takes its version of the table.
+        #[serde(default)]
+        before_ms: u64,
+        /// Milliseconds between that and its answer.
+        #[serde(default)]
+        after_ms: u64,
+    },
 }
 
 /// A fault with its scope.

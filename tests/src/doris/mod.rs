@@ -23,6 +23,7 @@ mod be;
 mod clock;
 mod columns;
 mod csv;
+mod damage;
 mod expr;
 mod fe;
 mod http1;
@@ -54,6 +55,7 @@ mod types;
 mod words;
 mod world;
 
+pub use damage::Damage;
 pub use knob::{Fault, Garbage, Knob, LostAt, Op, Side};
 pub use load::sum;
 pub use options::{Dialect, Profile, Release, SimOptions};

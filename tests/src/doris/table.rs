@@ -1,6 +1,7 @@
 //! A table's schema and its visible rows: UNIQUE (merge-on-write) and DUPLICATE semantics of doris.md 6.1 and 6.2.
 
 use super::alter::{History, Origin, current};
+use super::damage::drop_copy;
 use super::partial::completed as completed_row;
 use super::row::{Batch, Mark, Values, put_value};
 use super::types::ColType;
@@ -215,6 +216,8 @@ pub(crate) struct Entry {
     pub(crate) mark: Mark,
     pub(crate) version: u32,
     pub(crate) row: Box<[u8]>,
+    /// The version that it replaced.
+    pub(crate) older: Option<Box<Self>>,
 }
 
 /// The visible rows.
@@ -241,13 +244,25 @@ pub(crate) struct Table {
     /// Rows that came with the sequence of a live row of other content (conformance check T22).
     pub(crate) sequence_conflicts: u64,
     pub(crate) history: History,
+    /// Whether a key was ever doubled.
+    pub(crate) doubled: bool,
 }
 
 impl Table {
     pub(crate) fn new(id: i64, mut schema: Schema) -> Self {
         let (data, history) = (Self::empty(schema.model), History::begin(id, &mut schema));
         let schema = Arc::new(schema);
-        Self { id, schema, data, rows: 0, version: 1, uncompacted: (0, 0), sequence_conflicts: 0, history }
+        Self {
+            id,
+            schema,
+            data,
+            rows: 0,
+            version: 1,
+            uncompacted: (0, 0),
+            sequence_conflicts: 0,
+            history,
+            doubled: false,
+        }
     }
 
     fn empty(model: Model) -> Data {
@@ -348,9 +363,10 @@ impl Table {
                 for i in 0..batch.len() {
                     let (key, mark) = batch.keyed(i);
                     let row = batch.row(i);
+                    self.rows -= u64::from(self.doubled && drop_copy(map, key, mark.sequence, version));
                     let Some(old) = map.get_mut(key) else {
                         self.rows += u64::from(!mark.deleted);
-                        map.insert(key.into(), Entry { mark, version, row: row.into() });
+                        map.insert(key.into(), Entry { mark, version, row: row.into(), older: None });
                         continue;
                     };
                     if has_sequence && !wins(mark, old.mark) {
@@ -364,7 +380,8 @@ impl Table {
                     }
                     self.rows += u64::from(!mark.deleted);
                     self.rows -= u64::from(!old.mark.deleted);
-                    *old = Entry { mark, version, row: row.into() };
+                    let older = std::mem::replace(old, Entry { mark, version, row: row.into(), older: None });
+                    old.older = Some(Box::new(Entry { older: None, ..older }));
                 }
             }
         }

@@ -56,6 +56,8 @@ pub(crate) struct World {
     pub(crate) globals: Globals,
     /// Of the SQL port.
     pub(crate) connections: Connections,
+    /// Tables by `db.table`, as a follower that is behind shows them.
+    pub(crate) replayed: BTreeMap<String, (Arc<Schema>, Data, u64)>,
     next_id: i64,
     /// The newest transaction's number. They are counted by themselves.
     pub(crate) last_txn: i64,
@@ -69,6 +71,7 @@ impl World {
             accounts: Accounts::default(),
             globals: Globals::default(),
             connections: Connections::default(),
+            replayed: BTreeMap::new(),
             next_id: 10_000,
             last_txn: limits.txns_before,
             limits,

@@ -17,7 +17,7 @@ impl Table {
                 for (key, entry) in rows.iter() {
                     let row: Box<[u8]> = map.row(&entry.row)?.into();
                     let key = if map.keys { map.key(&row) } else { key.clone() };
-                    new.insert(key, Entry { row, ..*entry });
+                    new.insert(key, Entry { row, older: None, ..*entry });
                 }
                 Data::Unique(Arc::new(new))
             }

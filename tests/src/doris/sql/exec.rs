@@ -111,6 +111,10 @@ fn execute(shared: &Shared, session: &mut Session, statement: Statement) -> Resu
         Statement::Use(db) => use_db(shared, session, &db).map(|()| Outcome::Ok(0)),
         Statement::Set(assignments) => variables::set(shared, session, &assignments),
         Statement::Nothing => Ok(Outcome::Ok(0)),
+        Statement::Sync => {
+            shared.world().replayed.clear();
+            Ok(Outcome::Ok(0))
+        }
         Statement::Alter(alter) => super::alter::run(shared, session, alter),
         Statement::Select(select) => select::run(shared, session, &select),
         Statement::Explain(select) => Err(select::explain(shared, session, &select)),

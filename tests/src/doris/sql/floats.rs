@@ -29,7 +29,7 @@ impl Hand {
     /// The text of a DOUBLE, or of a FLOAT. None: it is no number.
     pub(super) fn write(self, text: &str, single: bool) -> Option<String> {
         let (double, float) = (text.parse::<f64>().ok()?, text.parse::<f32>().ok()?);
-        if self == Self::Short || !double.is_finite() {
+        if !double.is_finite() {
             return Some(text.to_owned());
         }
         let scientific = match (self, single) {
@@ -46,7 +46,7 @@ impl Hand {
         let digits = mantissa.replace('.', "");
         let digits = if digits.trim_end_matches('0').is_empty() { "0" } else { digits.trim_end_matches('0') };
         let java = self == Self::Java;
-        let plain = if java { -3..7 } else { -4..if single { 7 } else { 16 } };
+        let plain = if java { -3..7 } else { -4..if single && self != Self::Short { 7 } else { 16 } };
         let (whole, fraction) = if !plain.contains(&exponent) {
             let (first, rest) = digits.split_at(1);
             (first.to_owned(), rest.to_owned())
@@ -105,7 +105,9 @@ mod tests {
         ] {
             assert_eq!(Hand::of(Release::V3_0, true).write(text, single).as_deref(), Some(java));
             assert_eq!(Hand::of(Release::V4_0, true).write(text, single).as_deref(), Some(digits));
-            assert_eq!(Hand::of(Release::V2_1, false).write(text, single).as_deref(), Some(text));
+        }
+        for text in ["0.30000000000000004", "1000000000000000", "1e+16", "0.0001", "1e-05", "-0"] {
+            assert_eq!(Hand::of(Release::V2_1, false).write(text, false).as_deref(), Some(text));
         }
     }
 }

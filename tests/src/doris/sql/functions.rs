@@ -2,12 +2,16 @@
 
 use super::value::{Bound, Value};
 use crate::doris::types::{ColType, VARCHAR_MAX};
+use md5::{Digest, Md5};
 
 /// A function of values of one row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Function {
     Md5,
     Concat,
+    /// With a separator, and without the NULLs.
+    ConcatWs,
+    Repeat,
     /// In bytes.
     Length,
     CharLength,
@@ -43,6 +47,8 @@ pub(super) fn function(name: &str, arguments: &[Bound]) -> Option<(Function, Col
     Some(match (name, arguments) {
         ("md5", [_]) => (Function::Md5, ColType::Varchar(32)),
         ("concat", [_, ..]) => (Function::Concat, TEXT),
+        ("concat_ws", [_, _, ..]) => (Function::ConcatWs, TEXT),
+        ("repeat", [_, _]) => (Function::Repeat, TEXT),
         ("length", [_]) => (Function::Length, ColType::Int),
         ("char_length" | "character_length", [_]) => (Function::CharLength, ColType::Int),
         ("ifnull" | "nvl", [first, _]) | ("coalesce", [first, ..]) => (Function::Coalesce, first.ty),
@@ -50,7 +56,7 @@ pub(super) fn function(name: &str, arguments: &[Bound]) -> Option<(Function, Col
         ("conv", [_, _, _]) => (Function::Conv, TEXT),
         ("lower" | "lcase", [_]) => (Function::Lower, TEXT),
         ("upper" | "ucase", [_]) => (Function::Upper, TEXT),
-        ("murmur_hash3_32", [_]) => (Function::Murmur32, ColType::Int),
+        ("murmur_hash3_32", [_, ..]) => (Function::Murmur32, ColType::Int),
         ("crc32", [_]) => (Function::Crc32, ColType::BigInt),
         ("negative", [of]) if whole(of.ty) || of.ty.is_floating() => (Function::Negative, of.ty),
         ("+" | "-" | "*" | "%", [a, b]) if whole(a.ty) && whole(b.ty) => {
@@ -73,26 +79,41 @@ fn number(value: &Value<'_>) -> Option<i128> {
 }
 
 impl Function {
+    /// Whether a number that it is given is written as text first.
+    pub(super) fn takes_text(self) -> bool {
+        !matches!(self, Self::Coalesce | Self::Whole(_) | Self::Double(_) | Self::Negative)
+    }
+
     /// The value; NULL if an argument is, but for the first that is not.
     pub(super) fn value(self, of: &[Value<'_>], ty: ColType) -> Option<Vec<u8>> {
         if self == Self::Coalesce {
             return of.iter().flatten().next().map(|v| v.clone().into_owned());
+        }
+        if let (Self::ConcatWs, [separator, parts @ ..]) = (self, of) {
+            return Some(parts.iter().flatten().map(|v| &**v).collect::<Vec<_>>().join(separator.as_deref()?));
         }
         if of.iter().any(Option::is_none) {
             return None;
         }
         let first = of.first()?.as_deref()?;
         Some(match self {
-            Self::Coalesce => return None,
-            Self::Md5 => hex(&md5(first)),
-            Self::Concat => of.iter().flatten().flat_map(|v| v.iter().copied()).collect(),
+            Self::Coalesce | Self::ConcatWs => return None,
+            Self::Repeat => first.repeat(usize::try_from(number(&of[1])?).unwrap_or(0)),
+            Self::Md5 => hex(&Md5::digest(first)),
+            Self::Concat => of.iter().flatten().map(|v| &**v).collect::<Vec<_>>().concat(),
             Self::Length => first.len().to_string().into(),
             Self::CharLength => text(&of[0])?.chars().count().to_string().into(),
             Self::Lower => text(&of[0])?.to_lowercase().into(),
             Self::Upper => text(&of[0])?.to_uppercase().into(),
             Self::Substr => substr(&text(&of[0])?, number(&of[1])?, of.get(2).map(number))?.into(),
             Self::Conv => conv(&text(&of[0])?, number(&of[1])?, number(&of[2])?)?.into(),
-            Self::Murmur32 => murmur(first, MURMUR_SEED).cast_signed().to_string().into(),
+            Self::Murmur32 => of
+                .iter()
+                .flatten()
+                .fold(MURMUR_SEED, |seed, value| murmur(value, seed))
+                .cast_signed()
+                .to_string()
+                .into(),
             Self::Crc32 => crc32fast::hash(first).to_string().into(),
             Self::Whole(op) => {
                 let (a, b) = (number(&of[0])?, number(&of[1])?);
@@ -161,49 +182,7 @@ fn conv(text: &str, from: i128, to: i128) -> Option<String> {
 }
 
 fn hex(bytes: &[u8]) -> Vec<u8> {
-    bytes.iter().flat_map(|b| format!("{b:02x}").into_bytes()).collect()
-}
-
-/// RFC 1321.
-fn md5(data: &[u8]) -> [u8; 16] {
-    const TURNS: [[u32; 4]; 4] = [[7, 12, 17, 22], [5, 9, 14, 20], [4, 11, 16, 23], [6, 10, 15, 21]];
-    let mut padded = data.to_vec();
-    padded.push(0x80);
-    padded.resize((padded.len() + 8).next_multiple_of(64), 0);
-    let bits = (data.len() as u64).wrapping_mul(8).to_le_bytes();
-    let end = padded.len() - 8;
-    padded[end..].copy_from_slice(&bits);
-    let mut state = [0x6745_2301u32, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476];
-    for block in padded.chunks_exact(64) {
-        let word = |i: usize| u32::from_le_bytes([block[i * 4], block[i * 4 + 1], block[i * 4 + 2], block[i * 4 + 3]]);
-        let [mut a, mut b, mut c, mut d] = state;
-        for i in 0..64u32 {
-            let at = i as usize;
-            let (mix, from) = match at / 16 {
-                0 => ((b & c) | (!b & d), at),
-                1 => ((d & b) | (!d & c), (5 * at + 1) % 16),
-                2 => (b ^ c ^ d, (3 * at + 5) % 16),
-                _ => (c ^ (b | !d), 7 * at % 16),
-            };
-            let sum = a.wrapping_add(mix).wrapping_add(sine(i + 1)).wrapping_add(word(from));
-            (a, d, c) = (d, c, b);
-            b = b.wrapping_add(sum.rotate_left(TURNS[at / 16][at % 4]));
-        }
-        for (state, new) in state.iter_mut().zip([a, b, c, d]) {
-            *state = state.wrapping_add(new);
-        }
-    }
-    let mut out = [0; 16];
-    for (to, word) in out.chunks_exact_mut(4).zip(state) {
-        to.copy_from_slice(&word.to_le_bytes());
-    }
-    out
-}
-
-/// The first 32 bits of a sine's fraction, which MD5 takes its constants from.
-fn sine(i: u32) -> u32 {
-    let scaled = (f64::from(i).sin().abs() * 4_294_967_296.0).floor();
-    format!("{scaled}").parse().unwrap_or(0)
+    bytes.iter().flat_map(|b| [b >> 4, b & 15]).map(|digit| b"0123456789abcdef"[usize::from(digit)]).collect()
 }
 
 /// MurmurHash3 of 32 bits.
@@ -237,9 +216,8 @@ mod tests {
                 "57edf4a22be3c955ac49da2e2107b67a",
             ),
         ] {
-            assert_eq!(String::from_utf8(hex(&md5(text.as_bytes()))).unwrap(), hash);
+            assert_eq!(String::from_utf8(hex(&Md5::digest(text.as_bytes()))).unwrap(), hash);
         }
-        assert_eq!(md5(&[b'x'; 56]), md5(&[b'x'; 56]));
         for (text, seed, hash) in [("", 1, 0x514e_28b7), ("test", 0, 0xba6b_d213), ("Hello, world!", 0, 0xc036_3e43)] {
             assert_eq!(murmur(text.as_bytes(), seed), hash);
         }

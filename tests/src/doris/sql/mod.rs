@@ -156,7 +156,7 @@ async fn commands(wire: &mut Wire, shared: &Arc<Shared>, session: &mut Session) 
                 Ok(()) => wire.ok(0).await?,
                 Err(e) => wire.err(e.code, e.state, &e.text).await?,
             },
-            3 => match answered(shared, session, &text) {
+            3 => match answered(shared, session, &text).await {
                 Ok(Outcome::Lost) => return Ok(()),
                 Ok(Outcome::Later(ms, truncate)) => {
                     let done = truncate.late(shared.clone(), ms).await.map(|()| Outcome::Ok(0));
@@ -212,9 +212,20 @@ async fn commands(wire: &mut Wire, shared: &Arc<Shared>, session: &mut Session) 
 }
 
 /// Runs a statement, which others can see meanwhile.
-fn answered(shared: &Shared, session: &mut Session, text: &str) -> Result<Outcome, Fail> {
+async fn answered(shared: &Shared, session: &mut Session, text: &str) -> Result<Outcome, Fail> {
     connections::asked(shared, session, text);
+    let selects = text.trim_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case("SELECT"));
+    let slow = shared.knob(text, text, |fault| match fault {
+        super::Fault::SlowSelect { before_ms, after_ms } if selects => Some((*before_ms, *after_ms)),
+        _ => None,
+    });
+    if let Some((before, _)) = slow {
+        shared.clock.sleep(before).await;
+    }
     let outcome = exec::run(shared, session, text);
+    if let Some((_, after)) = slow {
+        shared.clock.sleep(after).await;
+    }
     if !matches!(outcome, Ok(Outcome::Later(..))) {
         connections::answered(shared, session, &outcome);
     }
@@ -352,6 +363,25 @@ pub(crate) fn run_local(shared: &Shared, statement: &str) -> Result<Vec<Vec<Opti
             })
             .collect(),
     })
+}
+
+/// The encoded rows of a table that the SQL behind a WHERE selects.
+pub(crate) fn stored_rows(
+    shared: &Shared,
+    table: select::Source,
+    condition: &str,
+    deleted_too: bool,
+) -> Result<Vec<Vec<u8>>, String> {
+    let mut session = Session::new(Identity::anywhere("root"));
+    session.show_hidden = deleted_too;
+    let parser = parse::Parser::new(shared.release(), &format!("SELECT * FROM t WHERE {condition}"));
+    if let parse::Statement::Select(query) = parser.and_then(|mut p| p.parse()).map_err(|e| e.text)?
+        && let select::Selected::Scan(_, scan) =
+            select::select(shared, &session, &query, table, shared.opts.counting).map_err(|e| e.text)?
+    {
+        return Ok(scan.rows().map(|(row, _)| row.to_vec()).collect());
+    }
+    Err(format!("{condition} does not select rows"))
 }
 
 /// The table a CREATE TABLE makes, for tests.

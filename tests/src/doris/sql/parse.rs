@@ -39,7 +39,9 @@ pub(crate) enum Statement {
     },
     Use(String),
     Set(Vec<Assignment>),
-    /// What changes nothing here: SYNC.
+    /// SYNC.
+    Sync,
+    /// What changes nothing here.
     Nothing,
     Select(Box<Select>),
     Explain(Box<Select>),
@@ -301,7 +303,7 @@ impl Parser {
             return self.table_name().map(|name| Statement::Use(name.table));
         }
         if self.word("SYNC") {
-            return Ok(Statement::Nothing);
+            return Ok(Statement::Sync);
         }
         if self.word("SET") {
             return variables::assignments(self).map(Statement::Set);

@@ -11,7 +11,7 @@ use super::{Fail, Outcome, Session, schemata};
 use crate::doris::row::{Batch, Values, put_value};
 use crate::doris::table::{Column, Data, Model, Schema, VERSION_COL};
 use crate::doris::types::ColType;
-use crate::doris::{Release, Shared};
+use crate::doris::{Fault, Release, Shared};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -70,7 +70,7 @@ pub(super) enum Selected {
 }
 
 /// What is read: a table as it is now, and how many live rows it has.
-type Source = (Arc<Schema>, Data, u64);
+pub(super) type Source = (Arc<Schema>, Data, u64);
 
 /// SELECT.
 pub(super) fn run(shared: &Shared, session: &Session, s: &Select) -> Result<Outcome, Fail> {
@@ -112,7 +112,7 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
             let found = if db.eq_ignore_ascii_case("information_schema") {
                 schemata::table(shared, session, &name.table)
             } else {
-                shared.world().snapshot(&db, &name.table)
+                shown(shared, &db, &name.table)
             };
             let table = (db.as_str(), name.table.as_str());
             let view = shared.world().dbs.get(&db).and_then(|db| db.views.get(&name.table)).cloned();
@@ -131,6 +131,19 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
         }
     };
     select(shared, session, s, source, false)
+}
+
+/// A table as this front end shows it, which may be a follower that is behind.
+fn shown(shared: &Shared, db: &str, table: &str) -> Option<Source> {
+    let name = format!("{db}.{table}");
+    let behind = shared.standing(&name, |fault| (*fault == Fault::FollowerBehind).then_some(())).is_some();
+    let mut world = shared.world();
+    let now = world.snapshot(db, table)?;
+    if behind {
+        return Some(world.replayed.entry(name).or_insert(now).clone());
+    }
+    world.replayed.remove(&name);
+    Some(now)
 }
 
 fn no_table(shared: &Shared, s: &Select, db: &str, table: &str, at: usize) -> Fail {
@@ -430,7 +443,9 @@ impl Sum {
                 ColType::Decimal { precision: 38, scale }.cast(text.as_bytes(), &mut out).ok()?;
                 Some(out)
             }
-            ("sum", _) => Some(self.whole.to_string().into_bytes()),
+            ("sum", Some(ColType::LargeInt)) => Some(self.whole.to_string().into_bytes()),
+            // A BIGINT wraps.
+            ("sum", _) => Some((self.whole << 64 >> 64).to_string().into_bytes()),
             _ => self.best.and_then(|(_, value)| value),
         }
     }
@@ -522,7 +537,25 @@ impl Scan {
     }
 
     fn matching(&self) -> impl Iterator<Item = (&[u8], u32)> + Send + '_ {
-        self.data.iter(self.deleted_too).filter(|(row, version)| self.matches(row, *version))
+        self.candidates().filter(|(row, version)| self.matches(row, *version))
+    }
+
+    /// The rows within the bounds that the conditions set for the key's first column.
+    fn candidates(&self) -> Box<dyn Iterator<Item = (&[u8], u32)> + Send + '_> {
+        let Data::Unique(rows) = &self.data else { return self.data.iter(self.deleted_too) };
+        let bound = |operators: [&str; 3]| {
+            self.filters.iter().find_map(|filter| match filter {
+                Filter::Compare(0, op, literal) if operators.contains(op) => {
+                    Some(Box::<[u8]>::from([&[1], &literal[..]].concat()))
+                }
+                _ => None,
+            })
+        };
+        let (low, high) = (bound(["=", ">", ">="]).unwrap_or_default(), bound(["=", "<", "<="]));
+        let within = rows
+            .range(low..)
+            .take_while(move |(key, _)| high.as_ref().is_none_or(|high| *key < high || key.starts_with(high)));
+        Box::new(within.filter(|(_, e)| self.deleted_too || !e.mark.deleted).map(|(_, e)| (&*e.row, e.version)))
     }
 
     /// The rows asked for, in order.

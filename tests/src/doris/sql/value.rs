@@ -39,7 +39,8 @@ pub(super) enum Node {
     /// Both sides as this type.
     Compare(&'static str, ColType, Box<Bound>, Box<Bound>),
     And(Box<Bound>, Box<Bound>),
-    Or(Box<Bound>, Box<Bound>),
+    /// OR, and IN.
+    Any(Vec<Bound>),
     Not(Box<Bound>),
     IsNull(Box<Bound>),
     Like(Box<Bound>, Box<Bound>),
@@ -148,14 +149,8 @@ impl Scope<'_> {
             Expr::Cast(inner, ty) => {
                 let types = Types { release: self.release(), decimal256: false };
                 let ty = types.read(ty)?;
-                let inner = Box::new(self.bind(inner)?);
-                let text = matches!(ty, ColType::String | ColType::Varchar(_) | ColType::Char(_));
-                if !(inner.ty.is_floating() && text) {
-                    return Ok(Bound { node: Node::Cast(inner), ty });
-                }
-                let skips = variables::is_on(self.release(), self.session, "debug_skip_fold_constant");
-                let hand = Hand::of(self.release(), inner.is_constant() && !skips);
-                Ok(Bound { node: Node::Written(hand, inner), ty })
+                let inner = self.bind(inner)?;
+                Ok(self.converted(inner, ty))
             }
             Expr::Call(name, arguments) => self.call(name, arguments),
             Expr::Negative(inner) => match &**inner {
@@ -165,21 +160,44 @@ impl Scope<'_> {
             Expr::Not(inner) => boolean(Node::Not(Box::new(self.bind(inner)?))),
             Expr::IsNull(inner) => boolean(Node::IsNull(Box::new(self.bind(inner)?))),
             Expr::Like(text, pattern) => boolean(Node::Like(Box::new(self.bind(text)?), Box::new(self.bind(pattern)?))),
-            Expr::In(inner, values) => {
-                let mut any: Option<Bound> = None;
-                for value in values {
-                    let one = self.compare("=", inner, value)?;
-                    any = Some(match any {
-                        None => one,
-                        Some(any) => Bound { node: Node::Or(Box::new(any), Box::new(one)), ty: ColType::Boolean },
-                    });
-                }
-                any.ok_or_else(|| told(self.release(), Planner::Tables, 1105, "the simulator does not know IN ()"))
-            }
+            Expr::In(inner, values) => boolean(Node::Any(
+                values.iter().map(|value| self.compare("=", inner, value)).collect::<Result<_, _>>()?,
+            )),
             Expr::Binary("AND", a, b) => boolean(Node::And(Box::new(self.bind(a)?), Box::new(self.bind(b)?))),
-            Expr::Binary("OR", a, b) => boolean(Node::Or(Box::new(self.bind(a)?), Box::new(self.bind(b)?))),
+            Expr::Binary("OR", ..) => {
+                // Without recursion: there may be thousands in a row.
+                let (mut rest, mut others) = (e, Vec::new());
+                while let Expr::Binary("OR", a, b) = rest {
+                    others.push(&**b);
+                    rest = a;
+                }
+                others.push(rest);
+                boolean(Node::Any(others.into_iter().rev().map(|e| self.bind(e)).collect::<Result<_, _>>()?))
+            }
             Expr::Binary(op @ ("+" | "-" | "*" | "/" | "%"), a, b) => self.call(op, &[(**a).clone(), (**b).clone()]),
             Expr::Binary(op, a, b) => self.compare(op, a, b),
+        }
+    }
+
+    /// A CAST, written or implied.
+    fn converted(&self, inner: Bound, ty: ColType) -> Bound {
+        let text = matches!(ty, ColType::String | ColType::Varchar(_) | ColType::Char(_));
+        if !(inner.ty.is_floating() && text) {
+            return Bound { node: Node::Cast(Box::new(inner)), ty };
+        }
+        // A statement without FROM is answered by the front end, whatever the session says.
+        let skips = !self.schema.columns.is_empty()
+            && variables::is_on(self.release(), self.session, "debug_skip_fold_constant");
+        let hand = Hand::of(self.release(), inner.is_constant() && !skips);
+        Bound { node: Node::Written(hand, Box::new(inner)), ty }
+    }
+
+    /// An argument as the function takes it.
+    fn argument(&self, function: Function, given: Bound) -> Bound {
+        match (function, given.ty) {
+            (Function::Double(_), ColType::Float) => self.converted(given, ColType::Double),
+            (_, ty) if ty.is_floating() && function.takes_text() => self.converted(given, TEXT),
+            _ => given,
         }
     }
 
@@ -229,7 +247,10 @@ impl Scope<'_> {
         }
         let arguments: Vec<Bound> = arguments.iter().map(|a| self.bind(a)).collect::<Result<_, _>>()?;
         match function(name, &arguments) {
-            Some((function, ty)) => Ok(Bound { node: Node::Call(function, arguments), ty }),
+            Some((function, ty)) => {
+                let arguments = arguments.into_iter().map(|given| self.argument(function, given)).collect();
+                Ok(Bound { node: Node::Call(function, arguments), ty })
+            }
             None => self.refused(format!("the simulator does not know {name}() of such arguments")),
         }
     }
@@ -330,11 +351,17 @@ impl Bound {
                 (Some(true), Some(true)) => truth(true),
                 _ => None,
             },
-            Node::Or(a, b) => match (a.test(row), b.test(row)) {
-                (Some(true), _) | (_, Some(true)) => truth(true),
-                (Some(false), Some(false)) => truth(false),
-                _ => None,
-            },
+            Node::Any(conditions) => {
+                let mut otherwise = truth(false);
+                for condition in conditions {
+                    match condition.test(row) {
+                        Some(true) => return truth(true),
+                        Some(false) => {}
+                        None => otherwise = None,
+                    }
+                }
+                otherwise
+            }
             Node::Not(inner) => truth(!inner.test(row)?),
             Node::IsNull(inner) => truth(inner.value(row).is_none()),
             Node::Like(text, pattern) => {
@@ -350,6 +377,10 @@ fn cast(from: ColType, to: ColType, value: Cow<'_, [u8]>) -> Value<'_> {
     let bytes = match (from, to) {
         (_, ColType::Varchar(n) | ColType::Char(n)) if value.len() > n as usize => {
             return shortened(&value, n as usize);
+        }
+        // The value is widened, not its shortest text.
+        (ColType::Float, ColType::Double) => {
+            format!("{:e}", f64::from(std::str::from_utf8(&value).ok()?.parse::<f32>().ok()?)).into_bytes()
         }
         // The fraction is cut.
         (
