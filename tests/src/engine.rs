@@ -36,7 +36,10 @@ fn build() -> Result<PathBuf, String> {
     // built with for the tests.
     command.args(["build", "--workspace", "--bin", "millstream"]);
     command.arg("--message-format=json-render-diagnostics");
-    if !cfg!(debug_assertions) {
+    if cfg!(debug_assertions) {
+        // Any example brings the features of dev-dependencies in: without them the libraries would be built a second time.
+        command.args(["--example", "instructions"]);
+    } else {
         command.arg("--release");
     }
     command.arg("--manifest-path").arg(paths::repo_root().join("Cargo.toml"));
