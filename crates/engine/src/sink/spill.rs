@@ -6,6 +6,7 @@ use std::fs::{File, OpenOptions};
 use std::hash::BuildHasher as _;
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
@@ -215,7 +216,7 @@ impl SpillFile {
         }
         std::fs::create_dir_all(&self.dir)?;
         let path = self.dir.join(NAME);
-        let file = OpenOptions::new().create(true).truncate(true).read(true).write(true).open(&path)?;
+        let file = OpenOptions::new().create(true).truncate(true).read(true).write(true).mode(0o600).open(&path)?;
         std::fs::remove_file(&path)?;
         let file = Arc::new(file);
         (self.file, self.end) = (Arc::downgrade(&file), 0);

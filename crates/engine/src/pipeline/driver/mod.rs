@@ -501,6 +501,8 @@ impl<B: Backend> Driver<'_, B> {
             self.chunks.pending.retain(|chunk, _| merge.is_open(*chunk));
             self.chunks.tables.retain(|chunk, _| merge.is_open(*chunk));
             if !was_live && self.core.is_live() {
+                // A full disk is told instead of the good news, not after it.
+                self.sink.flush_lines(self.core.outputs_mut().lines_mut())?;
                 let seconds = self.chunks.snapshot_began.take().map_or(0.0, |at| now.duration_since(at).as_secs_f64());
                 self.core.report_mut().snapshot_seconds += seconds;
                 tracing::info!(rows = self.core.report().snapshot_rows, seconds, "every table is live");
