@@ -46,7 +46,7 @@ pub struct DorisClient {
     frontends: Vec<Endpoint>,
     backends: Vec<Endpoint>,
     transport: http::Transport,
-    sql: sql::SqlPort,
+    pub(crate) sql: sql::SqlPort,
     rng: Mutex<fastrand::Rng>,
     frontend: AtomicUsize,
     backend: AtomicUsize,
