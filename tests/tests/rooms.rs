@@ -8,7 +8,7 @@ use std::path::Path;
 use millstream_tests::paths::repo_root;
 
 /// From the command line down to what imports nothing.
-const ROOMS: [&str; 22] = [
+const ROOMS: &[&str] = &[
     "cli",
     "pipeline",
     "dispatch",
@@ -16,7 +16,9 @@ const ROOMS: [&str; 22] = [
     "source",
     "sink",
     "snapshot",
+    "http",
     "control",
+    "status",
     "failpoint",
     "metrics",
     "random",
@@ -31,6 +33,7 @@ const ROOMS: [&str; 22] = [
     "offset",
     "key",
     "mutants",
+    "text",
 ];
 
 /// Files by their modules.

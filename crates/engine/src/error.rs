@@ -91,6 +91,19 @@ impl RunError {
         self.0.reason.filter(|_| self.0.kind != RunErrorKind::Away)
     }
 
+    /// Whether another start may do better without anybody's help.
+    #[must_use]
+    pub fn is_passing(&self) -> bool {
+        use StopReason::{Fault, OutputFile, StateDirectory, StoppedInside, Unreachable};
+        match self.reason() {
+            _ if self.0.kind == RunErrorKind::Refused => false,
+            None | Some(Fault | StateDirectory | StoppedInside | Unreachable) => true,
+            // A write that failed, not a file that is another one.
+            Some(OutputFile) => self.0.source.is_some(),
+            Some(_) => false,
+        }
+    }
+
     /// Adds the cause.
     #[must_use]
     pub fn with_source(mut self, source: impl Into<Box<dyn core::error::Error + Send + Sync>>) -> Self {
@@ -171,8 +184,13 @@ impl core::error::Error for RunError {
 
 impl From<crate::checkpoint::StoreError> for RunError {
     fn from(e: crate::checkpoint::StoreError) -> Self {
-        let text = e.to_string();
-        Self::stopped(text).with_reason(StopReason::StateDamaged)
+        use crate::checkpoint::StoreError::{Io, Locked, Superseded};
+        let reason = match e {
+            Io { .. } | Locked { .. } => StopReason::StateDirectory,
+            Superseded { .. } => StopReason::TakenOver,
+            _ => StopReason::StateDamaged,
+        };
+        reason.stopped(e.to_string())
     }
 }
 

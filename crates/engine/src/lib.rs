@@ -13,6 +13,7 @@ pub mod delivery;
 pub(crate) mod dispatch;
 pub(crate) mod error;
 pub mod failpoint;
+pub(crate) mod http;
 pub mod key;
 pub mod merge;
 pub(crate) mod metrics;
@@ -26,6 +27,8 @@ pub mod schema;
 pub(crate) mod sink;
 pub mod snapshot;
 pub mod source;
+pub(crate) mod status;
+pub(crate) mod text;
 
 // As earlier releases called them.
 #[doc(hidden)]

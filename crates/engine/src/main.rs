@@ -1,13 +1,12 @@
 //! The `millstream` binary.
 #![forbid(unsafe_code)]
 
-use std::io::{self, Write};
 use std::panic::{self, PanicHookInfo};
 use std::process::ExitCode;
 
 use clap::Parser;
 use millstream_engine::checkpoint::MEND;
-use millstream_engine::cli::Program;
+use millstream_engine::cli::{FAILED, Failure, NEEDS_A_PERSON, Program};
 
 /// What one thread reads another one encodes and a third one sends.
 #[global_allocator]
@@ -19,8 +18,7 @@ fn main() -> ExitCode {
     match Program::parse().execute() {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            // Without stderr the exit code has to say it alone.
-            let _unwritten = failure.write_to(&mut io::stderr().lock());
+            failure.print();
             ExitCode::from(failure.code)
         }
     }
@@ -31,14 +29,14 @@ fn main() -> ExitCode {
 fn panic_hook(info: &PanicHookInfo<'_>) {
     let place = info.location().map(ToString::to_string).unwrap_or_default();
     let text = info.payload_as_str().unwrap_or_default();
-    let mut out = io::stderr().lock();
-    let _unwritten = if place.contains("/redb-") {
-        writeln!(out, "error: the state is damaged (millstream.redb in the state directory; {text} in {place}); {MEND}")
-    } else {
-        writeln!(
-            out,
-            "error: a fault of millstream itself ({text} in {place}); please report it. Starting again is safe"
+    let (code, message) = if place.contains("/redb-") {
+        (
+            NEEDS_A_PERSON,
+            format!("the state is damaged (millstream.redb in the state directory; {text} in {place}); {MEND}"),
         )
+    } else {
+        (FAILED, format!("a fault of millstream itself ({text} in {place}); please report it. Starting again is safe"))
     };
-    std::process::exit(1);
+    Failure { code, message, causes: Vec::new() }.print();
+    std::process::exit(code.into());
 }

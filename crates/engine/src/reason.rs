@@ -131,8 +131,11 @@ reasons! {
         "It has no key that its targets need, a type that is not taken, or settings in `[[table]]` that do not fit it."
         "The message names the setting. `!database.table` in `source.tables` leaves it out.";
     StoppedInside "E0501" "the run was asked to stop and could not finish its epoch"
-        "The source, Doris or a long transaction did not end in time."
+        "The source, Doris or a long transaction did not end within `shutdown_timeout`, or a second signal came."
         "Start again: what was not committed comes again, once.";
+    Unreachable "E0502" "a server could not be reached at the start"
+        "A run that has an end (`--until`, `snapshot.mode = \"only\"`) waits for the source and for Doris no longer than `connect_timeout`."
+        "Check the address and that the server runs, then start again; or raise `connect_timeout`.";
     Fault "E0901" "a fault of millstream or of the system"
         "What should not happen has happened."
         "Start again, which is safe, and please report it.";
@@ -143,6 +146,11 @@ impl StopReason {
     #[must_use]
     pub fn parse(code: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|reason| reason.code().eq_ignore_ascii_case(code))
+    }
+
+    /// The reason of a text that was [marked](Self::marked).
+    pub(crate) fn of_marked(text: &str) -> Option<Self> {
+        Self::parse(text.strip_suffix(')')?.rsplit_once('(')?.1)
     }
 
     /// A text that ends with the code.

@@ -3,7 +3,7 @@ use std::path::{Path, PathBuf};
 
 use redb::{Database, DatabaseError, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition, TableError};
 
-use crate::checkpoint::{Backend, EMPTIED, NotFollowed, Store, StoreError, TableNotes};
+use crate::checkpoint::{Backend, EMPTIED, NotFollowed, Store, StoreError};
 
 const FILE: &str = "millstream.redb";
 const VALUES: TableDefinition<'_, &str, &str> = TableDefinition::new("values");
@@ -42,6 +42,12 @@ impl FileBackend {
             })?;
         }
         Self::checked(Database::create(&path), path, dir)
+    }
+
+    /// Removes the state file in `dir`, which the caller holds and which has no state.
+    pub(crate) fn discard(dir: &Path) {
+        // One that stays is a new pipeline's all the same.
+        std::fs::remove_file(dir.join(FILE)).ok();
     }
 
     /// Makes an empty state file. It is there as a whole or not at all: half of one, which a killed process left, could never be
@@ -109,15 +115,6 @@ impl FileBackend {
         state.source.as_ref()?;
         let followed = state.tables.iter().filter(|t| !state.is_left_out(&t.schema.database, &t.schema.table));
         Some(followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect())
-    }
-
-    /// What is to be remembered of tables of the state in `dir`; nothing if it cannot be looked at now.
-    pub(crate) fn notes(dir: &Path) -> BTreeMap<(String, String), TableNotes> {
-        if !Self::exists(dir) {
-            return BTreeMap::new();
-        }
-        let read = Self::open(dir).and_then(|backend| Store::new(backend).pending_changes());
-        read.map(|pending| pending.notes).unwrap_or_default()
     }
 
     /// Tables that the pipeline whose state is in `dir` does not follow; none if it cannot be looked at now.

@@ -7,6 +7,7 @@ mod change;
 mod claim;
 mod file;
 mod memory;
+mod remark;
 mod resync;
 mod schema;
 mod state;
@@ -17,6 +18,7 @@ pub(crate) use change::{Altering, PendingChanges, Renewal, Step, TableNotes, Tar
 pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub use file::FileBackend;
 pub use memory::MemoryBackend;
+pub(crate) use remark::Remark;
 pub use resync::{Again, restarted, with_interrupted};
 pub use schema::StoredTable;
 pub use state::{Quarantine, ResyncRequest, SourceState, StoredState, StoredTarget};

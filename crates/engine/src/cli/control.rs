@@ -1,14 +1,15 @@
 //! `millstream status`, `set` and `resync`: asks the engine that runs, or works on the state when none does.
 
-use core::fmt::Write as _;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::checkpoint::{FileBackend, Store, StoreError, StoredState};
+use crate::checkpoint::{FileBackend, Remark, Store, StoreError, StoredState};
 use crate::config::Config;
-use crate::control::not_followed;
+use crate::control::command::Answer;
+pub(super) use crate::control::command::Command;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status};
-use crate::control::{ask, request_when_stopped, stored_status};
+use crate::control::{exchange, request_when_stopped, stored_tables, whole_status};
+use crate::status::{Overview, Phase, Time};
 
 /// One `NAME=N` of `millstream set`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,20 +43,21 @@ const TRIES: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Who has the state directory.
-enum Holder {
+enum Holder<R> {
     /// An engine, which answered.
-    Engine(Reply),
+    Engine(R),
     /// We do: no engine runs.
     Nobody(Box<Store<FileBackend>>),
 }
 
-fn hold(config: &Config, request: &Request) -> Result<Holder, String> {
+fn hold<R: serde::de::DeserializeOwned>(config: &Config, request: &impl serde::Serialize) -> Result<Holder<R>, String> {
     let dir = &config.state_dir;
     for _ in 0..TRIES {
-        if let Some(reply) = ask(dir, request)? {
+        if let Some(reply) = exchange(dir, request)? {
             return Ok(Holder::Engine(reply));
         }
         if !FileBackend::exists(dir) {
+            let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.clone());
             return Err(format!("there is no state in {}: this pipeline has not run yet", dir.display()));
         }
         match FileBackend::open(dir) {
@@ -97,16 +99,42 @@ pub fn status(config: &Config) -> Result<Status, String> {
     match hold(config, &Request::Status)? {
         Holder::Engine(Reply::Status(status)) => Ok(*status),
         Holder::Engine(other) => Err(unexpected(other)),
-        Holder::Nobody(store) => {
-            let mut status = stored_status(&stored(config, &store)?);
-            let pending = store.pending_changes().map_err(|e| e.to_string())?;
-            for table in &mut status.tables {
-                table.reason = table.table.split_once('.').and_then(|(database, name)| pending.kept(database, name));
-            }
-            status.tables.extend(store.not_followed().map_err(|e| e.to_string())?.into_iter().map(not_followed));
-            status.tables.sort_by(|a, b| a.table.cmp(&b.table));
-            Ok(status)
-        }
+        Holder::Nobody(store) => whole_status(&store, &stored(config, &store)?).map_err(|e| e.to_string()),
+    }
+}
+
+/// The same with servers, lag, and why the last run ended.
+pub(super) fn overview(config: &Config) -> Result<Overview, String> {
+    match hold(config, &Command::Overview)? {
+        Holder::Engine(Answer::Overview(overview)) => Ok(*overview),
+        // An engine of an earlier release.
+        Holder::Engine(_) => status(config).map(overview_of),
+        Holder::Nobody(store) => Ok(Overview {
+            pipeline: config.name.clone(),
+            stop: store.remark(Remark::LastStop),
+            detail: stored_tables(&store, &stored(config, &store)?).map_err(|e| e.to_string())?,
+            ..Overview::default()
+        }),
+    }
+}
+
+fn overview_of(status: Status) -> Overview {
+    let state = if status.running { Phase::Running } else { Phase::Stopped };
+    Overview {
+        pipeline: status.pipeline.clone(),
+        running: status.running,
+        state,
+        detail: status.into(),
+        ..Overview::default()
+    }
+}
+
+/// Has the engine that runs carry a command out; what it answers.
+pub(super) fn tell_engine(config: &Config, command: &Command) -> Result<String, String> {
+    match hold(config, command)? {
+        Holder::Engine(Reply::Done(text)) => Ok(text),
+        Holder::Engine(other) => Err(unexpected(other)),
+        Holder::Nobody(_) => Err("no engine runs: `millstream run` starts one".to_owned()),
     }
 }
 
@@ -151,42 +179,7 @@ pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
 /// A status for people.
 #[must_use]
 pub fn text(status: &Status) -> String {
-    let mut out = String::new();
-    // Writing to a String cannot fail.
-    let mut line = |text: String| writeln!(out, "{text}").unwrap_or_default();
-    line(format!(
-        "pipeline {}: {}",
-        status.pipeline,
-        if status.running { "running" } else { "no engine runs; this is the stored state" }
-    ));
-    if let Some(position) = &status.position {
-        line(format!("position {position}"));
-    }
-    line(format!("durable  {}", status.durable));
-    if let (Some(workers), Some(rows)) = (status.workers, status.rows_per_second) {
-        let rows = if rows == 0 { "no limit".to_owned() } else { rows.to_string() };
-        line(format!("readers  {workers}, rows in a second: {rows}"));
-    }
-    for target in &status.left_out {
-        line(format!("quarantined {target}"));
-    }
-    for xid in &status.undecided {
-        line(format!("undecided XA transaction {xid}"));
-    }
-    let width = status.tables.iter().map(|t| t.table.chars().count()).max().unwrap_or(0);
-    for table in &status.tables {
-        let [done, reading, unread] = table.ranges;
-        let progress = match (reading, unread) {
-            (0, 0) => String::new(),
-            _ => format!("; ranges: {done} done, {reading} being read, {unread} to read"),
-        };
-        let rows = table.snapshot_rows.filter(|n| *n > 0).map_or_else(String::new, |n| format!("; {n} row(s) read"));
-        let reason = table.reason.as_ref().map_or_else(String::new, |r| format!("; {r}"));
-        let targets =
-            if table.targets.is_empty() { String::new() } else { format!(" -> {}", table.targets.join(", ")) };
-        line(format!("{:width$}  {:9}{targets}{progress}{rows}{reason}", table.table, table.state.name()));
-    }
-    out
+    overview_of(status.clone()).text(Time::now())
 }
 
 #[cfg(test)]

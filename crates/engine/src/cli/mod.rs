@@ -2,18 +2,22 @@
 
 pub mod binlog;
 pub mod control;
+mod generate;
+mod log;
+mod run;
+mod status;
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::checkpoint::{FileBackend, NotFollowed};
-use crate::config::{Config, Sink, Until};
+use crate::config::{Config, Until};
 use crate::control::protocol::Resync;
-use crate::pipeline::{self, Report, RunErrorKind, RunOptions};
 use crate::preflight;
 use crate::reason::StopReason;
+use crate::status::Paused;
+use crate::text::one_line;
 use binlog::BinlogArgs;
 use control::Setting;
 
@@ -41,10 +45,33 @@ pub struct Program {
 
 #[derive(Debug, Subcommand)]
 enum Commands {
-    #[command(flatten)]
-    Known(Command),
+    /// Replicate: existing rows first, then changes as they happen
+    Run(RunArgs),
+    /// Look at source, tables and sink without changing anything, and print what a run will do
+    Check(CheckArgs),
+    /// Say how a pipeline is doing: servers, lag and tables, or why it stopped
+    Status {
+        #[command(flatten)]
+        args: StatusArgs,
+        /// Show it again every two seconds, until Ctrl-C
+        #[arg(long)]
+        watch: bool,
+    },
+    /// Stop reading from the source until `resume`; what was read is still delivered
+    Pause(PauseArgs),
+    /// Go on after `pause`
+    Resume(PauseArgs),
+    /// Change how fast a running engine reads snapshots, until it ends
+    Set(SetArgs),
+    /// Read tables again: beside the stream of the engine that runs, or when the next one starts
+    Resync(ResyncArgs),
+    /// Show, filter or count the events of binlog files or of a server's log
+    Binlog(Box<BinlogArgs>),
     /// Say what a code such as E0103 at the end of a message means, and what to do
     Explain(ExplainArgs),
+    /// Write man pages and completions for shells
+    #[command(hide = true)]
+    Generate { dir: PathBuf },
 }
 
 impl Program {
@@ -53,10 +80,44 @@ impl Program {
     /// # Errors
     /// What to print and what to exit with.
     pub fn execute(self) -> Result<(), Failure> {
-        match self.command {
-            Commands::Known(command) => execute(&Cli { command }),
-            Commands::Explain(args) => explain(&args),
-        }
+        let command = match self.command {
+            Commands::Run(args) => Command::Run(args),
+            Commands::Check(args) => Command::Check(args),
+            Commands::Set(args) => Command::Set(args),
+            Commands::Resync(args) => Command::Resync(args),
+            Commands::Binlog(args) => Command::Binlog(args),
+            Commands::Status { args, watch } => return status::show(&args, watch),
+            Commands::Pause(args) => return args.send(control::Command::Pause),
+            Commands::Resume(args) => return args.send(control::Command::Resume),
+            Commands::Explain(args) => return explain(&args),
+            Commands::Generate { dir } => return generate::write(&dir).map_err(|e| Failure::new(FAILED, &e)),
+        };
+        execute(&Cli { command })
+    }
+}
+
+/// `millstream pause` and `resume`.
+#[derive(Debug, Args)]
+struct PauseArgs {
+    /// Configuration file (TOML)
+    #[arg(short, long, value_name = "FILE")]
+    config: PathBuf,
+    /// One of the two; without it both. Snapshots wait while the stream does
+    #[arg(value_enum)]
+    what: Option<Part>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Part {
+    Stream,
+    #[value(alias = "snapshot")]
+    Snapshots,
+}
+
+impl PauseArgs {
+    fn send(&self, command: fn(Paused) -> control::Command) -> Result<(), Failure> {
+        let what = Paused { stream: self.what != Some(Part::Snapshots), snapshots: self.what != Some(Part::Stream) };
+        print_reply(control::tell_engine(&load(&self.config)?, &command(what)))
     }
 }
 
@@ -169,7 +230,7 @@ pub enum LogFormat {
 /// A command that failed: what the process exits with, and why.
 #[derive(Debug)]
 pub struct Failure {
-    /// 1: after anything was changed or while running. 2: refused before any change.
+    /// [`FAILED`], [`REFUSED`] or [`NEEDS_A_PERSON`].
     pub code: u8,
     /// What happened; each line is one problem.
     pub message: String,
@@ -177,10 +238,12 @@ pub struct Failure {
     pub causes: Vec<String>,
 }
 
-/// Refused before any change.
+/// Refused before any change, and no waiting mends it.
 pub const REFUSED: u8 = 2;
-/// Failed while running.
+/// A fault that passes: another start may do better.
 pub const FAILED: u8 = 1;
+/// Stopped for something that a person has to put right.
+pub const NEEDS_A_PERSON: u8 = 3;
 
 impl Failure {
     fn new(code: u8, error: &dyn core::error::Error) -> Self {
@@ -202,16 +265,21 @@ impl Failure {
         Self { code: REFUSED, message, causes: Vec::new() }
     }
 
+    /// Writes it to standard error, in the form of the log. Where that is closed the exit code has to say it alone.
+    pub fn print(&self) {
+        log::last(self).ok();
+    }
+
     /// Writes it for a person.
     ///
     /// # Errors
     /// The output is closed.
     pub fn write_to(&self, out: &mut impl Write) -> io::Result<()> {
         for line in self.message.lines() {
-            writeln!(out, "error: {line}")?;
+            writeln!(out, "error: {}", one_line(line))?;
         }
         for cause in &self.causes {
-            writeln!(out, "  because: {cause}")?;
+            writeln!(out, "  because: {}", one_line(cause))?;
         }
         Ok(())
     }
@@ -223,9 +291,9 @@ impl Failure {
 /// What to print and what to exit with.
 pub fn execute(cli: &Cli) -> Result<(), Failure> {
     match &cli.command {
-        Command::Run(args) => run(args),
+        Command::Run(args) => run::run(args),
         Command::Check(args) => check(args),
-        Command::Status(args) => status(args),
+        Command::Status(args) => status::show(args, false),
         Command::Set(args) => print_reply(control::set(&load(&args.config)?, &args.settings)),
         Command::Resync(args) => {
             let resync = Resync { tables: args.tables.clone(), all: args.all, truncate: args.truncate };
@@ -235,108 +303,10 @@ pub fn execute(cli: &Cli) -> Result<(), Failure> {
     }
 }
 
-fn status(args: &StatusArgs) -> Result<(), Failure> {
-    let status = control::status(&load(&args.config)?).map_err(Failure::refused)?;
-    let text = if args.json {
-        let json = serde_json::to_string(&status).map_err(|e| Failure::new(FAILED, &e))?;
-        format!("{json}\n")
-    } else {
-        control::text(&status)
-    };
-    ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e))
-}
-
 /// Prints what a request came to.
 fn print_reply(result: Result<String, String>) -> Result<(), Failure> {
     let text = result.map_err(Failure::refused)?;
-    ignore_closed(writeln!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e))
-}
-
-/// What `run --json` ends with.
-#[derive(serde::Serialize)]
-struct Ended<'r> {
-    #[serde(flatten)]
-    report: &'r Report,
-    /// Tables that `source.tables` names and whose rows are skipped.
-    not_followed: Vec<Skipped>,
-}
-
-#[derive(serde::Serialize)]
-struct Skipped {
-    table: String,
-    reason: String,
-}
-
-fn skipped(config: &Config) -> Vec<Skipped> {
-    let skipped = |t: NotFollowed| Skipped { table: format!("{}.{}", t.database, t.table), reason: t.reason };
-    FileBackend::not_followed(&config.state_dir).into_iter().map(skipped).collect()
-}
-
-fn run(args: &RunArgs) -> Result<(), Failure> {
-    log_to_stderr(args.log_format);
-    let config = load(&args.config)?;
-    let options = RunOptions { until: args.until.clone(), ..RunOptions::default() };
-    let report = runtime()?.block_on(async {
-        let checked = Box::pin(preflight::check(&config)).await.map_err(|e| Failure::new(REFUSED, &e))?;
-        for warning in checked.warnings() {
-            tracing::warn!("{warning}");
-        }
-        Box::pin(pipeline::run(&config, &options)).await.map_err(|e| {
-            let refused = e.kind() == RunErrorKind::Refused;
-            let mut failure = Failure::new(if refused { REFUSED } else { FAILED }, &e);
-            if let Some(reason) = e.reason() {
-                failure.message.push_str(&format!(" (`millstream explain {}` says more)", reason.code()));
-            }
-            failure
-        })
-    })?;
-    let text = if args.json {
-        let ended = Ended { report: &report, not_followed: skipped(&config) };
-        serde_json::to_string(&ended).map_err(|e| Failure::new(FAILED, &e))?
-    } else {
-        summary(&report)
-    };
-    let stdout_is_sink = matches!(&config.sink, Sink::Jsonl(jsonl) if jsonl.path.is_none());
-    let written = if args.json && !stdout_is_sink {
-        writeln!(io::stdout().lock(), "{text}")
-    } else {
-        writeln!(io::stderr().lock(), "{text}")
-    };
-    ignore_closed(written).map_err(|e| Failure::new(FAILED, &e))?;
-    if report.quarantined.is_empty() {
-        return Ok(());
-    }
-    let names: Vec<&str> = report.quarantined.iter().map(|q| q.target.as_str()).collect();
-    let message = format!(
-        "done, but for {} quarantined target(s): {}. The log and --json say why; `millstream resync` heals them",
-        names.len(),
-        names.join(", ")
-    );
-    Err(Failure { code: FAILED, message, causes: Vec::new() })
-}
-
-/// The counts of a run for a person: what came in, what went out, and by which rule the rest was dropped.
-fn summary(report: &Report) -> String {
-    let list = |rules: &std::collections::BTreeMap<&'static str, u64>| -> String {
-        let rules: Vec<String> = rules.iter().map(|(rule, n)| format!("{rule} {n}")).collect();
-        if rules.is_empty() { "none".to_owned() } else { rules.join(", ") }
-    };
-    format!(
-        "done, {}: {} snapshot row(s) in {} chunk(s); {} change(s) in = {} emitted + dropped ({}); {} row(s) sent, {} replaced \
-         within a load; {} load(s) in {} epoch(s); events skipped: {}; of other tables: {}",
-        report.guarantee,
-        report.snapshot_rows,
-        report.chunks,
-        report.changes_in,
-        report.changes_emitted,
-        list(&report.changes_dropped),
-        report.rows_sent,
-        report.rows_collapsed,
-        report.loads,
-        report.epochs,
-        list(&report.skipped),
-        report.filtered_events,
-    )
+    ignore_closed(writeln!(io::stdout().lock(), "{}", one_line(&text))).map_err(|e| Failure::new(FAILED, &e))
 }
 
 fn explain(args: &ExplainArgs) -> Result<(), Failure> {
@@ -352,7 +322,7 @@ fn explain(args: &ExplainArgs) -> Result<(), Failure> {
 }
 
 fn check(args: &CheckArgs) -> Result<(), Failure> {
-    log_to_stderr(args.log_format);
+    log::to_stderr(args.log_format);
     let config = load(&args.config)?;
     let checked = runtime()?.block_on(preflight::check(&config)).map_err(|e| Failure::new(REFUSED, &e))?;
     ignore_closed(write!(io::stdout().lock(), "{checked}")).map_err(|e| Failure::new(FAILED, &e))
@@ -393,21 +363,6 @@ fn ignore_closed(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
-/// Sends the log to stderr: warnings and what the engine says; `RUST_LOG` chooses more or less.
-fn log_to_stderr(format: LogFormat) {
-    use tracing_subscriber::EnvFilter;
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_target(false);
-    // A second subscriber in one process (a test) is no reason to fail.
-    let installed = match format {
-        LogFormat::Text => builder.with_ansi(io::stderr().is_terminal()).try_init(),
-        LogFormat::Json => builder.json().try_init(),
-    };
-    if installed.is_err() {
-        tracing::debug!("a subscriber is installed already");
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
@@ -417,6 +372,7 @@ mod tests {
     #[test]
     fn the_command_line_is_sound() {
         Cli::command().debug_assert();
+        Program::command().debug_assert();
         let cli = Cli::try_parse_from(["millstream", "check", "-c", "a.toml"]).unwrap();
         assert!(matches!(cli.command, Command::Check(args) if args.config == Path::new("a.toml")));
         let cli =
@@ -444,17 +400,6 @@ mod tests {
         for bad in [&["millstream"][..], &["millstream", "binlog"], &["millstream", "check"], &["millstream", "x"]] {
             assert_eq!(Cli::try_parse_from(bad).unwrap_err().exit_code(), 2, "{bad:?}");
         }
-    }
-
-    #[test]
-    fn the_summary_accounts_for_every_change() {
-        let mut report = Report { changes_in: 5, changes_emitted: 3, ..Report::default() };
-        report.drop_change("unread");
-        report.drop_change("held");
-        report.skip("account_statement");
-        let text = summary(&report);
-        assert!(text.contains("5 change(s) in = 3 emitted + dropped (held 1, unread 1)"), "{text}");
-        assert!(text.contains("events skipped: account_statement 1"), "{text}");
     }
 
     #[test]

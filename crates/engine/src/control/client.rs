@@ -16,6 +16,14 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// # Errors
 /// The socket cannot be used, or what comes is no reply.
 pub fn ask(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
+    exchange(dir, request)
+}
+
+/// The same for any request and reply.
+pub(crate) fn exchange<R: serde::de::DeserializeOwned>(
+    dir: &Path,
+    request: &impl serde::Serialize,
+) -> Result<Option<R>, String> {
     let failed = |e: std::io::Error| format!("the control socket in {} cannot be used: {e}", dir.display());
     let connected = address(dir, SOCKET).and_then(|(name, _open)| UnixStream::connect(name));
     let mut stream = match connected {

@@ -1,9 +1,11 @@
-//! The control socket: a unix socket in the state directory, for `millstream status`, `set` and `resync`.
+//! The control socket: a unix socket in the state directory, for `millstream status` and the other commands that speak to a run.
 //!
 //! One request and one reply per connection, each a line of JSON ([`protocol`]). The socket is made while the state's lock is
 //! held, is readable and writable for its owner alone from its first moment on, and replaces one that a killed engine left.
 
 mod client;
+pub(crate) mod command;
+mod observer;
 mod offline;
 pub mod protocol;
 pub(crate) mod resync;
@@ -13,19 +15,22 @@ use std::io;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 
 pub use client::ask;
+pub(crate) use client::exchange;
+pub(crate) use observer::{Observer, ProbeWishes};
 pub(crate) use offline::left_out;
-pub(crate) use offline::not_followed;
 pub use offline::{request_when_stopped, stored_status};
+pub(crate) use offline::{stored_tables, whole_status};
 
+use crate::status::Board;
+use command::{Answer, Command};
 use protocol::{REQUEST_LIMIT, Reply, Request};
 
 /// The socket's name in the state directory.
@@ -34,23 +39,23 @@ const SOCKET: &str = "control.sock";
 const SOCKET_TMP_DIR: &str = "control.new";
 /// A socket's path has 108 bytes on Linux, a NUL included, and fewer elsewhere.
 const PATH_LIMIT: usize = 100;
-/// Connections that are answered beside each other.
-const CONNECTIONS: usize = 8;
+/// Connections at a time. The oldest gives way to a new one, so that idle clients keep nobody out.
+const CONNECTIONS: usize = 64;
 /// How long a request may take to come, and the engine to answer it.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A request with the way back.
+/// What the loop is asked, with the way back.
 #[derive(Debug)]
-pub(crate) struct Asked {
-    pub(crate) request: Request,
-    pub(crate) reply: oneshot::Sender<Reply>,
+pub(crate) enum Asked {
+    Request(Request, oneshot::Sender<Reply>),
+    /// To read the board, and to write its tables there.
+    Refresh(oneshot::Sender<()>),
 }
 
 /// The socket of a running engine. It is gone when this is.
 pub(crate) struct Control {
     requests: mpsc::Receiver<Asked>,
-    /// What the engine does while nobody takes requests.
-    phase: Arc<Mutex<String>>,
+    observer: Observer,
     socket: Option<(PathBuf, JoinHandle<()>)>,
 }
 
@@ -58,7 +63,7 @@ impl Drop for Control {
     fn drop(&mut self) {
         if let Some((path, task)) = &self.socket {
             task.abort();
-            // Whoever asks next finds nobody, or a file that nobody listens at: the same.
+            // A missing and a stale socket both mean that no engine runs.
             fs::remove_file(path).ok();
         }
     }
@@ -66,12 +71,13 @@ impl Drop for Control {
 
 impl Control {
     /// Makes the socket in `dir`, whose lock the caller holds. Without one the engine runs all the same.
-    pub(crate) fn open(dir: &Path) -> Self {
+    pub(crate) fn open(dir: &Path, board: Board) -> (Self, ProbeWishes) {
         let (sender, requests) = mpsc::channel(CONNECTIONS);
-        let phase = Arc::new(Mutex::new("is starting".to_owned()));
+        let (probes, wishes) = mpsc::channel(CONNECTIONS);
+        let observer = Observer { board, requests: sender, probes };
         let socket = match bind(dir) {
             Ok(listener) => {
-                let task = tokio::spawn(serve(listener, sender, Arc::clone(&phase)));
+                let task = tokio::spawn(serve(listener, observer.clone()));
                 Some((dir.join(SOCKET), task))
             }
             Err(e) => {
@@ -79,14 +85,11 @@ impl Control {
                 None
             }
         };
-        Self { requests, phase, socket }
+        (Self { requests, observer, socket }, wishes)
     }
 
-    /// Says what the engine does (`is starting`), for those whose request it does not take.
-    pub(crate) fn set_phase(&self, phase: impl Into<String>) {
-        if let Ok(mut now) = self.phase.lock() {
-            *now = phase.into();
-        }
+    pub(crate) const fn observer(&self) -> &Observer {
+        &self.observer
     }
 
     /// The next request. Cancel-safe; waits for ever when there is no socket.
@@ -109,44 +112,54 @@ fn address(dir: &Path, name: &str) -> io::Result<(PathBuf, Option<File>)> {
 }
 
 fn bind(dir: &Path) -> io::Result<UnixListener> {
-    let cradle = dir.join(SOCKET_TMP_DIR);
-    match fs::remove_dir_all(&cradle) {
+    let private = dir.join(SOCKET_TMP_DIR);
+    match fs::remove_dir_all(&private) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
         _ => {}
     }
-    DirBuilder::new().mode(0o700).create(&cradle)?;
-    let made = cradle.join("s");
-    let (name, _open) = address(&cradle, "s")?;
+    DirBuilder::new().mode(0o700).create(&private)?;
+    let made = private.join("s");
+    let (name, _open) = address(&private, "s")?;
     let listener = std::os::unix::net::UnixListener::bind(name)?;
     fs::set_permissions(&made, Permissions::from_mode(0o600))?;
     // In one step, over what a killed engine left.
     fs::rename(&made, dir.join(SOCKET))?;
-    fs::remove_dir(&cradle)?;
+    fs::remove_dir(&private)?;
     listener.set_nonblocking(true)?;
     UnixListener::from_std(listener)
 }
 
-async fn serve(listener: UnixListener, requests: mpsc::Sender<Asked>, phase: Arc<Mutex<String>>) {
-    let slots = Arc::new(Semaphore::new(CONNECTIONS));
-    let mut connections = JoinSet::new();
-    while let Ok(slot) = Arc::clone(&slots).acquire_owned().await {
+async fn serve(listener: UnixListener, observer: Observer) {
+    let mut connections = Connections::default();
+    loop {
         match listener.accept().await {
-            Ok((stream, _)) => {
-                let (requests, phase) = (requests.clone(), Arc::clone(&phase));
-                connections.spawn(async move {
-                    // A client that goes away has lost its own answer.
-                    converse(stream, &requests, &phase).await.ok();
-                    drop(slot);
-                });
-            }
+            Ok((stream, _)) => connections.add(converse(stream, observer.clone())),
             // Out of descriptors, for example.
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
-        while connections.try_join_next().is_some() {}
     }
 }
 
-async fn converse(mut stream: UnixStream, requests: &mpsc::Sender<Asked>, phase: &Mutex<String>) -> io::Result<()> {
+/// The tasks of a listener's connections, [`CONNECTIONS`] at most. They end with it.
+#[derive(Default)]
+pub(crate) struct Connections {
+    tasks: JoinSet<()>,
+    by_age: Vec<AbortHandle>,
+}
+
+impl Connections {
+    /// Its result is dropped: a client that goes away has lost its own answer.
+    pub(crate) fn add(&mut self, connection: impl Future + Send + 'static) {
+        while self.tasks.try_join_next().is_some() {}
+        self.by_age.retain(|task| !task.is_finished());
+        if self.by_age.len() >= CONNECTIONS {
+            self.by_age.remove(0).abort();
+        }
+        self.by_age.push(self.tasks.spawn(async { drop(connection.await) }));
+    }
+}
+
+async fn converse(mut stream: UnixStream, observer: Observer) -> io::Result<()> {
     let (reader, mut writer) = stream.split();
     let limit = u64::try_from(REQUEST_LIMIT).unwrap_or(u64::MAX).saturating_add(1);
     let mut line = Vec::new();
@@ -154,33 +167,39 @@ async fn converse(mut stream: UnixStream, requests: &mpsc::Sender<Asked>, phase:
     let reply = match tokio::time::timeout(PATIENCE, reader.read_until(b'\n', &mut line)).await {
         Ok(read) => {
             read?;
-            match Request::parse(&line) {
-                Ok(request) => answer(request, requests, phase).await,
-                Err(problem) => Reply::Error(problem),
+            match (serde_json::from_slice(&line), Request::parse(&line)) {
+                (Ok(command), _) => [serde_json::to_vec(&carry_out(command, &observer).await)?, vec![b'\n']].concat(),
+                (_, Ok(request)) => ask_loop(&observer, |reply| Asked::Request(request, reply))
+                    .await
+                    .unwrap_or_else(Reply::Error)
+                    .line(),
+                (_, Err(problem)) => Reply::Error(problem).line(),
             }
         }
-        Err(_) => Reply::Error("no request came".to_owned()),
+        Err(_) => Reply::Error("no request came".to_owned()).line(),
     };
-    match tokio::time::timeout(PATIENCE, writer.write_all(&reply.line())).await {
-        Ok(written) => written,
-        Err(_) => Err(io::ErrorKind::TimedOut.into()),
+    tokio::time::timeout(PATIENCE, writer.write_all(&reply)).await?
+}
+
+async fn carry_out(command: Command, observer: &Observer) -> Answer {
+    match command {
+        Command::Overview => Answer::Overview(Box::new(observer.overview().await)),
+        Command::Pause(what) => Answer::Done(observer.pause(what, true).await),
+        Command::Resume(what) => Answer::Done(observer.pause(what, false).await),
     }
 }
 
-async fn answer(request: Request, requests: &mpsc::Sender<Asked>, phase: &Mutex<String>) -> Reply {
+/// A request that is not answered in time is not carried out later: its way back is closed.
+async fn ask_loop<T>(observer: &Observer, request: impl FnOnce(oneshot::Sender<T>) -> Asked) -> Result<T, String> {
     let (reply, answered) = oneshot::channel();
     let asked = async {
-        requests.send(Asked { request, reply }).await.ok()?;
+        observer.requests.send(request(reply)).await.ok()?;
         answered.await.ok()
     };
-    match tokio::time::timeout(PATIENCE, asked).await {
-        Ok(Some(reply)) => reply,
-        // A request whose client was told so is not carried out later: its way back is closed.
-        Ok(None) | Err(_) => {
-            let phase = phase.lock().map_or_else(|e| e.into_inner().clone(), |phase| phase.clone());
-            Reply::Error(format!("the engine does not answer: it {phase}; try again later"))
-        }
-    }
+    let answer = tokio::time::timeout(PATIENCE, asked).await.ok().flatten();
+    answer.ok_or_else(|| {
+        format!("the engine does not answer: it is {}; try again later", observer.board.summary().headline())
+    })
 }
 
 #[cfg(test)]
@@ -190,6 +209,10 @@ mod tests {
     use super::protocol::Resync;
     use super::*;
 
+    fn open(dir: &Path) -> Control {
+        Control::open(dir, Board::named("shop", false, dir.to_owned())).0
+    }
+
     async fn asked_in(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
         let (dir, request) = (dir.to_owned(), request.clone());
         tokio::task::spawn_blocking(move || ask(&dir, &request)).await.unwrap()
@@ -198,9 +221,9 @@ mod tests {
     async fn answers(dir: &Path, control: &mut Control) {
         let request = Request::Resync(Resync { tables: vec!["a.b".to_owned()], all: false, truncate: false });
         let serve = async {
-            let asked = control.next().await;
-            assert_eq!(asked.request, request);
-            asked.reply.send(Reply::Done("well".to_owned())).unwrap();
+            let Asked::Request(asked, reply) = control.next().await else { panic!() };
+            assert_eq!(asked, request);
+            reply.send(Reply::Done("well".to_owned())).unwrap();
         };
         let (reply, ()) = tokio::join!(asked_in(dir, &request), serve);
         assert_eq!(reply, Ok(Some(Reply::Done("well".to_owned()))));
@@ -212,7 +235,7 @@ mod tests {
         for dir in [home.path().join("s"), home.path().join("long/".repeat(40))] {
             fs::create_dir_all(&dir).unwrap();
             assert_eq!(asked_in(&dir, &Request::Status).await, Ok(None), "nobody is there");
-            let mut control = Control::open(&dir);
+            let mut control = open(&dir);
             let socket = fs::metadata(dir.join(SOCKET)).unwrap();
             assert!(socket.file_type().is_socket());
             assert_eq!(socket.permissions().mode() & 0o777, 0o600);
@@ -232,7 +255,7 @@ mod tests {
         fs::write(dir.join(SOCKET_TMP_DIR).join("s"), b"").unwrap();
         assert!(dir.join(SOCKET).exists());
         assert_eq!(asked_in(dir, &Request::Status).await, Ok(None), "nobody listens");
-        let mut control = Control::open(dir);
+        let mut control = open(dir);
         answers(dir, &mut control).await;
         assert!(!dir.join(SOCKET_TMP_DIR).exists());
     }
@@ -240,7 +263,7 @@ mod tests {
     #[tokio::test]
     async fn what_is_no_request_never_reaches_the_engine() {
         let home = tempfile::tempdir().unwrap();
-        let mut control = Control::open(home.path());
+        let mut control = open(home.path());
         for (text, want) in [
             (b"what?\n".to_vec(), "cannot be read"),
             (vec![b'x'; REQUEST_LIMIT + 100], "longer than"),

@@ -1,17 +1,25 @@
 //! What is said and asked while no engine runs.
 
-use crate::checkpoint::{Backend, NotFollowed, Store, StoredState};
+use std::collections::HashMap;
+
+use crate::checkpoint::{Backend, NotFollowed, Store, StoreError, StoredState};
 use crate::config::{Config, NameCase, Sink};
 use crate::control::protocol::{Resync, Status, TableState, TableStatus};
 use crate::control::resync;
+use crate::delivery::SourceOffset;
 use crate::merge::{RangeSet, RangeState};
 use crate::metrics::Quarantined;
+use crate::status::{Table, Tables};
 
 /// Where a pipeline stands by its stored state alone.
 #[must_use]
 pub fn stored_status(state: &StoredState) -> Status {
+    let mut by_source: HashMap<_, Vec<_>> = HashMap::new();
+    for target in &state.targets {
+        by_source.entry((target.source.0.clone(), target.source.1.clone())).or_default().push(target);
+    }
     let table = |schema: &millstream_binlog::TableSchema| {
-        let targets = || state.targets.iter().filter(|t| t.source.0 == schema.database && t.source.1 == schema.table);
+        let targets = || by_source.get(&(schema.database.clone(), schema.table.clone())).into_iter().flatten();
         let mut ranges = [0usize; 3];
         let mut live = true;
         for target in targets() {
@@ -41,7 +49,7 @@ pub fn stored_status(state: &StoredState) -> Status {
         running: false,
         era: state.era,
         position: None,
-        durable: state.stream.passed.to_string(),
+        durable: committed(state).to_string(),
         undecided: state.xa.without_rows.iter().map(ToString::to_string).collect(),
         rows_per_second: None,
         workers: None,
@@ -55,8 +63,63 @@ pub fn stored_status(state: &StoredState) -> Status {
     }
 }
 
+/// Transactions that are known to be committed in every target that is not quarantined. A record is written before its commits.
+fn committed(state: &StoredState) -> SourceOffset {
+    let open = state.record.iter().filter(|record| !record.committed);
+    let before =
+        open.flat_map(|r| r.targets.iter().filter_map(|change| change.previous.ahead.as_ref()).chain([&r.previous]));
+    let elsewhere = state.targets.iter().filter(|t| t.quarantine.is_none()).filter_map(|t| t.state.ahead.as_ref());
+    let mut passed = state.stream.passed.clone();
+    before.chain(elsewhere).for_each(|place| passed.intersect(&place.passed));
+    passed
+}
+
+/// [`stored_status`] with what the store keeps beside the state.
+pub(crate) fn whole_status<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Status, StoreError> {
+    let mut status = stored_status(state);
+    let pending = store.pending_changes()?;
+    for table in &mut status.tables {
+        table.reason = table.table.split_once('.').and_then(|(database, name)| pending.kept(database, name));
+    }
+    status.tables.extend(store.not_followed()?.into_iter().map(not_followed));
+    status.tables.sort_by(|a, b| a.table.cmp(&b.table));
+    Ok(status)
+}
+
+/// The same as part of an overview.
+pub(crate) fn stored_tables<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Tables, StoreError> {
+    let mut tables = Tables::from(whole_status(store, state)?);
+    state.targets.iter().filter_map(Quarantined::of).for_each(|target| tables.quarantine(&target));
+    Ok(tables)
+}
+
+impl From<Status> for Tables {
+    fn from(status: Status) -> Self {
+        let Status { era, position, durable, undecided, rows_per_second, workers, left_out, tables, .. } = status;
+        let table = |TableStatus { table, state, targets, ranges, snapshot_rows, reason }| Table {
+            table,
+            state: state.name().to_owned(),
+            targets,
+            ranges,
+            snapshot_rows,
+            reason,
+            ..Table::default()
+        };
+        Self {
+            era,
+            position,
+            durable,
+            undecided,
+            rows_per_second,
+            workers,
+            left_out,
+            tables: tables.into_iter().map(table).collect(),
+        }
+    }
+}
+
 /// What a status says of a table that is not followed.
-pub(crate) fn not_followed(table: NotFollowed) -> TableStatus {
+fn not_followed(table: NotFollowed) -> TableStatus {
     TableStatus {
         table: format!("{}.{}", table.database, table.table),
         state: TableState::Refused,

@@ -93,12 +93,13 @@ pub(crate) fn requests(resync: &Resync, known: &[Known], case: NameCase) -> Resu
             requests.push(ResyncRequest { database, table, truncate: resync.truncate });
         }
     }
-    if problems.is_empty() { Ok(requests) } else { Err(problems.join("\n")) }
+    if problems.is_empty() { Ok(requests) } else { Err(crate::text::lines(&problems)) }
 }
 
 /// What is answered to a request that is kept.
 pub(crate) fn accepted(requests: &[ResyncRequest], running: bool) -> String {
-    let names: Vec<String> = requests.iter().map(|r| format!("{}.{}", r.database, r.table)).collect();
+    let mut names: Vec<String> = requests.iter().take(20).map(|r| format!("{}.{}", r.database, r.table)).collect();
+    names.extend((requests.len() > 20).then(|| format!("and {} more", requests.len().saturating_sub(20))));
     let emptied = if requests.iter().any(|r| r.truncate) {
         ", its targets are emptied first"
     } else {

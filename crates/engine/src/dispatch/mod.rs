@@ -1,5 +1,6 @@
 //! The stream's events, one by one: transactions, verdicts, and what goes to the targets. No sockets, no clock.
 
+mod activity;
 mod epoch;
 mod full_scan;
 mod partial_rows;
@@ -21,6 +22,7 @@ use millstream_binlog::event::{Event, EventBody, Inflater, MariaGtidEvent, TwoPh
 use millstream_binlog::{EventDecoder, Position, PositionTracker, SharedRow, TableSchema};
 use rustc_hash::FxHashMap;
 
+use activity::Activity;
 use statements::Statements;
 pub(crate) use statements::{Held, LeftOut};
 use transaction::{GtidText, Names};
@@ -170,6 +172,7 @@ pub(crate) struct Dispatcher {
     gtid_text: GtidText,
     /// Per table: changes of the open transaction seen so far.
     ordinals: Vec<u32>,
+    activity: Activity,
     /// After a lost connection: the transaction that was open, and how many changes of each table were judged.
     again: Option<(TxnId, Vec<u32>)>,
     /// Prepared XA transactions, and their rows.
@@ -247,6 +250,7 @@ impl Dispatcher {
             transaction: None,
             gtid_text: GtidText::default(),
             ordinals,
+            activity: Activity::default(),
             again: None,
             xa,
             closed_at,
@@ -307,6 +311,7 @@ impl Dispatcher {
     /// The connection was lost: the open transaction will come again from its start.
     pub(crate) fn connection_lost(&mut self, decoder: EventDecoder) {
         self.decoder = decoder;
+        self.activity.set_at_end(false);
         self.maps.clear();
         self.unweighed = None;
         self.weights.forget_wanted();
@@ -526,7 +531,11 @@ impl Dispatcher {
                 self.statements.written_by(fde);
                 self.file_begins(event.header.timestamp)
             }
-            EventBody::Heartbeat(_) | EventBody::PreviousGtids(_) | EventBody::GtidList(_) => Ok(()),
+            EventBody::Heartbeat(_) => {
+                self.activity.set_at_end(true);
+                Ok(())
+            }
+            EventBody::PreviousGtids(_) | EventBody::GtidList(_) => Ok(()),
             EventBody::Stop => {
                 self.report.skip("stop");
                 Ok(())

@@ -103,6 +103,7 @@ impl Dispatcher {
                 return Ok(());
             }
         }
+        self.activity.touch(table, &self.ordinals);
         self.overtake(table, &schema, rows)?;
         let images = if self.plain_doubles { rows.with_plain_doubles(&schema) } else { Ok(None) };
         let images = images.map_err(|e| self.broken(e))?.map(Bytes::from);

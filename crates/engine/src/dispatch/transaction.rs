@@ -82,7 +82,7 @@ impl Dispatcher {
         if self.maps.len() >= TABLE_MAPS {
             self.maps.clear();
         }
-        self.ordinals.fill(0);
+        self.activity.begin(&mut self.ordinals, ts_micros.filter(|_| !known));
         if !known {
             self.merge.begin(id.clone());
         }
@@ -107,6 +107,7 @@ impl Dispatcher {
             ));
         }
         self.report.transactions = self.report.transactions.saturating_add(1);
+        self.activity.commit(&self.ordinals, transaction.origin.ts_micros);
         let was_ahead = self.merge.is_any_ahead();
         let position = self.position();
         self.xa.book.passed(&position);

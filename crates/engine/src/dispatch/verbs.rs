@@ -7,7 +7,7 @@ use millstream_binlog::Position;
 use millstream_wire::Row;
 
 use crate::delivery::{Delivery, SourceOffset, TargetNo, TargetOffset, TxnId};
-use crate::dispatch::{BufferedRow, Captured, Dispatcher};
+use crate::dispatch::{Activity, BufferedRow, Captured, Dispatcher};
 use crate::error::RunError;
 use crate::key::Key;
 use crate::key::weight_cache::Question;
@@ -96,6 +96,10 @@ impl Dispatcher {
     /// These hold nothing back of what was judged.
     pub(crate) const fn outputs_mut(&mut self) -> &mut Batcher {
         &mut self.outputs
+    }
+
+    pub(crate) const fn activity(&self) -> &Activity {
+        &self.activity
     }
 
     pub(crate) const fn report(&self) -> &Report {

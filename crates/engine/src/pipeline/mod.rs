@@ -1,18 +1,20 @@
 //! Runs a pipeline: starts it, keeps it going over lost connections, and ends it cleanly.
 //!
 //! [`run`] repeats attempts. Each attempt begins at the last durable record (`start`), then loops (`driver`) between
-//! the source, the chunk readers, the sink and the state. Events become rows of loads in `events` and `output`.
+//! the source, the chunk readers, the sink and the state. Events become rows of loads in `dispatch` and `sink`.
 
 mod add_table;
 mod driver;
 mod progress;
 pub(crate) mod quarantine;
+mod ready;
 mod session;
+pub(crate) mod signals;
 mod start;
 pub(crate) mod targets;
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use core::error::Error as _;
+use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use millstream_doris_sink::retry::Backoff;
@@ -26,12 +28,14 @@ pub use crate::metrics::{Quarantined, Report};
 #[doc(hidden)]
 pub use crate::{control, failpoint as hooks};
 
-use crate::control::Control;
+use crate::error::chain;
 use crate::failpoint::Hooks;
+use crate::status::{Board, Phase, Problem, Side};
 use session::RunContext;
+use signals::Signals;
 
-use crate::checkpoint::{Backend, FileBackend, Store, StoreError};
-use crate::config::{Config, Until};
+use crate::checkpoint::{Backend, FileBackend, Remark, Store, StoreError};
+use crate::config::{Config, SnapshotMode, Until};
 use crate::delivery::TxnId;
 use crate::merge::Rules;
 #[cfg(feature = "mutants")]
@@ -91,9 +95,42 @@ impl RunOptions {
 /// # Errors
 /// [`RunErrorKind::Refused`] before anything was changed, [`RunErrorKind::Stopped`] after.
 pub async fn run(config: &Config, options: &RunOptions) -> Result<Report, RunError> {
-    let stop = stop_on_signals()?;
-    let state = open_state(config).await?;
-    attempts(config, options, Store::new(state), stop).await
+    let signals = Signals::listen()?;
+    let mut store = Store::new(open_state(config).await?);
+    watched(config, options, &mut store, signals, std::io::stderr().is_terminal()).await
+}
+
+/// [`run`] behind its preflight, as the command does it. `terminal`: standard error may have a line that is redrawn.
+pub(crate) async fn check_and_run(config: &Config, options: &RunOptions, terminal: bool) -> Result<Report, RunError> {
+    let (signals, dir) = (Signals::listen()?, &config.state_dir);
+    let (had_dir, had_file) = (dir.exists(), FileBackend::exists(dir));
+    let mut store = Store::new(open_state(config).await?);
+    let mut session = RunContext::open(config);
+    let has_end = options.until.is_some() || config.snapshot.mode == SnapshotMode::Only;
+    let limit = has_end.then_some(config.operation().connect_timeout);
+    let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
+    show_stored(&store, &session.board);
+    let work = async {
+        ready::wait(config, &store, &session.board, limit, stop.clone()).await?;
+        attempts(config, options, &mut store, &mut session, stop).await
+    };
+    let ended = beside(config, Box::pin(work), observer, (signals, sender), terminal).await;
+    drop(session);
+    match &ended {
+        // A pipeline that never began leaves nothing behind.
+        Err(_) if !had_file && matches!(store.read(), Ok(None)) => {
+            FileBackend::discard(dir);
+            if !had_dir {
+                std::fs::remove_dir(dir).ok();
+            }
+        }
+        // Where the state cannot be written, the error alone tells it.
+        Err(e) if e.reason() != Some(StopReason::OtherPipeline) => {
+            store.set_remark(Remark::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
+        }
+        _ => {}
+    }
+    ended
 }
 
 /// The same with the durable state somewhere else than in a file of `state.dir`. Nobody else may use it meanwhile.
@@ -101,18 +138,84 @@ pub async fn run(config: &Config, options: &RunOptions) -> Result<Report, RunErr
 /// # Errors
 /// As [`run`].
 pub async fn run_over<B: Backend>(config: &Config, options: &RunOptions, state: B) -> Result<Report, RunError> {
-    let stop = stop_on_signals()?;
-    attempts(config, options, Store::new(state), stop).await
+    watched(config, options, &mut Store::new(state), Signals::listen()?, std::io::stderr().is_terminal()).await
+}
+
+async fn watched<B: Backend>(
+    config: &Config,
+    options: &RunOptions,
+    store: &mut Store<B>,
+    signals: Signals,
+    terminal: bool,
+) -> Result<Report, RunError> {
+    let mut session = RunContext::open(config);
+    let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
+    beside(
+        config,
+        Box::pin(attempts(config, options, store, &mut session, stop)),
+        observer,
+        (signals, sender),
+        terminal,
+    )
+    .await
+}
+
+/// Does `work` while its progress is told, and no longer than a stop allows.
+async fn beside(
+    config: &Config,
+    work: impl Future<Output = Result<Report, RunError>>,
+    observer: control::Observer,
+    (signals, stop): (Signals, watch::Sender<bool>),
+    terminal: bool,
+) -> Result<Report, RunError> {
+    tokio::select! {
+        // A loop that is always busy must not keep the others from their turn.
+        biased;
+        error = signals.overdue(stop, observer.board(), config.operation().shutdown_timeout) => Err(error),
+        never = progress::tell(observer.clone(), terminal) => match never {},
+        ended = work => ended,
+    }
+}
+
+/// Shows the tables as the state has them, until a loop knows better.
+fn show_stored<B: Backend>(store: &Store<B>, board: &Board) {
+    if let Some(tables) = store.read().ok().flatten().and_then(|state| control::stored_tables(store, &state).ok()) {
+        board.set_tables(tables);
+    }
+}
+
+/// Reports why an attempt has ended: as an outage, where a server is the cause.
+fn report_retry(board: &Board, error: &RunError, pause: Duration) {
+    let mut causes = core::iter::successors(error.source(), |cause| (*cause).source());
+    let sides = if error.source().is_some_and(|cause| cause.is::<millstream_doris_sink::SinkError>()) {
+        Some((Side::Doris, Side::Source))
+    } else {
+        (error.is_source_lost() || causes.any(|cause| cause.is::<millstream_wire::Error>()))
+            .then_some((Side::Source, Side::Doris))
+    };
+    if sides.is_none() || board.phase() != Phase::Starting {
+        let retry_in_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
+        tracing::warn!(reason = %error, retry_in_ms, "beginning again from the last durable record");
+    }
+    match sides {
+        // Every attempt speaks to the source first.
+        Some((Side::Doris, other)) => board.connected(other),
+        Some((Side::Source, other)) => board.not_asked(other),
+        None => {}
+    }
+    if let Some((side, _)) = sides {
+        board.away(side, Duration::ZERO, &chain(error));
+    }
+    board.enter(Phase::Waiting, Some(format!("about to begin again from the last durable record ({error})")));
 }
 
 async fn attempts<B: Backend>(
     config: &Config,
     options: &RunOptions,
-    mut store: Store<B>,
+    store: &mut Store<B>,
+    session: &mut RunContext,
     stop: watch::Receiver<bool>,
 ) -> Result<Report, RunError> {
-    let snapshot = &config.snapshot;
-    let mut session = RunContext::new(Control::open(&config.state_dir), snapshot.rows_per_second, snapshot.workers);
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(30));
     let mut carried = start::RetryState::new(&config.source);
     carried.total.guarantee = config.guarantee();
@@ -121,15 +224,10 @@ async fn attempts<B: Backend>(
     loop {
         let began = Instant::now();
         session.barrier = barrier.as_ref().map(|(txn, _)| txn.clone());
-        let running = Arc::clone(&session.running);
-        running.store(false, Ordering::Relaxed);
-        let attempt = start::run_once(config, options, &mut store, &mut session, &mut carried, stop.clone());
+        let attempt = start::run_once(config, options, store, session, &mut carried, stop.clone());
         let ended = tokio::select! {
             ended = Box::pin(attempt) => ended,
             () = options.hooks.death() => return Err(StopReason::Fault.stopped("a hook ended the run")),
-            () = overdue(stop.clone(), &running) => Err(StopReason::StoppedInside.stopped(
-                "stopped while the source or the sink did not answer; the next start goes on from the last durable record",
-            )),
         };
         let error = match (ended, barrier.take()) {
             (Err(e), barred) if e.kind() == RunErrorKind::Away => {
@@ -158,18 +256,13 @@ async fn attempts<B: Backend>(
         }
         carried.total.restarts = carried.total.restarts.saturating_add(1);
         let pause = backoff.next(&mut fastrand::Rng::new());
-        tracing::warn!(
-            reason = %error,
-            retry_in_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX),
-            "beginning again from the last durable record"
-        );
-        session.control.set_phase(format!("waits, and will begin again from the last durable record ({error})"));
+        session.board.interrupted((&carried.total).into());
+        report_retry(&session.board, &error, pause);
         let mut stop = stop.clone();
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
             _ = stop.changed() => return Err(error.into_fatal()),
         }
-        session.control.set_phase("is starting");
     }
 }
 
@@ -185,35 +278,4 @@ async fn open_state(config: &Config) -> Result<FileBackend, RunError> {
             opened => return opened.map_err(|e| StopReason::StateDirectory.refused(e.to_string())),
         }
     }
-}
-
-/// After a stop was asked for: an attempt ends by itself well before, unless a peer keeps it waiting. A start has nothing to finish.
-async fn overdue(mut stop: watch::Receiver<bool>, running: &AtomicBool) {
-    // The sender lives as long as the process.
-    if stop.wait_for(|stop| *stop).await.is_err() {
-        return std::future::pending().await;
-    }
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    if running.load(Ordering::Relaxed) {
-        tokio::time::sleep(Duration::from_secs(70)).await;
-    }
-}
-
-fn stop_on_signals() -> Result<watch::Receiver<bool>, RunError> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let (sender, receiver) = watch::channel(false);
-    let failed = |e: std::io::Error| StopReason::Fault.refused(format!("signals cannot be handled: {e}"));
-    let mut term = signal(SignalKind::terminate()).map_err(failed)?;
-    let mut int = signal(SignalKind::interrupt()).map_err(failed)?;
-    tokio::spawn(async move {
-        tokio::select! {
-            _ = term.recv() => {}
-            _ = int.recv() => {}
-        }
-        sender.send_replace(true);
-        // The sender stays: a receiver would take its end for a change.
-        core::future::pending::<()>().await;
-        drop(sender);
-    });
-    Ok(receiver)
 }

@@ -1,62 +1,72 @@
-//! One line of progress on a terminal.
+//! Tells what a run does while that takes long: one line on a terminal, lines in the log elsewhere.
 
-use std::io::IsTerminal as _;
+use core::convert::Infallible;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use tokio::time::Instant;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
+use tokio::time::{Instant, sleep};
 
-use crate::dispatch::Dispatcher;
+use crate::control::Observer;
+use crate::status::{Overview, Phase, Time};
+use crate::text::{count, one_line};
 
-/// Shows how far the run is, on standard error, if that is a terminal.
-pub(crate) struct Progress {
-    bar: Option<ProgressBar>,
-    next: Instant,
-    last: (Instant, u64),
+const TICK: Duration = Duration::from_millis(500);
+/// How often the source is asked while the stream is not read, or sizes of tables are missing.
+const PROBE: Duration = Duration::from_secs(4);
+
+/// How often the log tells of a phase.
+const fn every(phase: Phase) -> Duration {
+    Duration::from_secs(match phase {
+        Phase::Stopping => 3,
+        Phase::Starting => 5,
+        _ => 30,
+    })
 }
 
-impl Progress {
-    pub(crate) fn new(now: Instant) -> Self {
-        let bar = std::io::stderr().is_terminal().then(|| {
-            let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-            if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}") {
-                bar.set_style(style);
+/// Runs in the task of the loop, so that the board sees whether that turns. `terminal`: standard error may have a line that is redrawn.
+pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
+    let board = observer.board();
+    let bar = terminal.then(|| {
+        let style =
+            ProgressStyle::with_template("{spinner} {wide_msg}").unwrap_or_else(|_| ProgressStyle::default_spinner());
+        ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr())
+            .with_style(style)
+            .with_finish(ProgressFinish::AndClear)
+    });
+    let bar = bar.filter(|bar| !bar.is_hidden());
+    let (mut phase, mut told, mut probed) = (Phase::Starting, Instant::now(), Instant::now());
+    loop {
+        sleep(TICK).await;
+        board.tick(Time::now());
+        let summary = board.summary();
+        let lacks_sizes = summary.snapshot.as_ref().is_some_and(|progress| progress.percent.is_none());
+        if (lacks_sizes || board.is_stream_blocked()) && probed.elapsed() >= PROBE {
+            probed = Instant::now();
+            drop(observer.probe());
+        }
+        if let Some(bar) = &bar {
+            bar.set_message(one_line(&line(&summary)).into_owned());
+            bar.tick();
+        } else if core::mem::replace(&mut phase, summary.state) != phase {
+            told = Instant::now();
+        } else if told.elapsed() >= every(phase) {
+            told = Instant::now();
+            match (phase, &summary.snapshot) {
+                (Phase::Starting | Phase::Stopping, _) => tracing::info!("{}", summary.headline()),
+                (Phase::Running, Some(_)) => {
+                    let table = board.snapshots(|all| all.current());
+                    tracing::info!(table, "still reading tables; {}", line(&summary));
+                }
+                _ => {}
             }
-            bar
-        });
-        Self { bar, next: now, last: (now, 0) }
-    }
-
-    pub(crate) fn show(&mut self, core: &Dispatcher, now: Instant) {
-        let Some(bar) = &self.bar else { return };
-        if now < self.next {
-            return;
         }
-        self.next = now.checked_add(Duration::from_millis(250)).unwrap_or(now);
-        let rows = core.report().snapshot_rows.saturating_add(core.report().changes_emitted);
-        let (since, before) = self.last;
-        let seconds = now.duration_since(since).as_secs_f64().max(0.001);
-        #[allow(clippy::cast_precision_loss, reason = "a rate for people")]
-        let rate = rows.saturating_sub(before) as f64 / seconds;
-        if seconds > 2.0 {
-            self.last = (now, rows);
-        }
-        let live = core.tables().iter().filter(|t| t.groups.iter().all(|g| core.merge().is_live(g.id))).count();
-        let at = core.merge().position().map_or_else(String::new, ToString::to_string);
-        bar.set_message(format!(
-            "{live}/{} tables live, {} rows read, {} changes, {rate:.0}/s, at {at}",
-            core.tables().len(),
-            core.report().snapshot_rows,
-            core.report().changes_emitted,
-        ));
-        bar.tick();
     }
 }
 
-impl Drop for Progress {
-    fn drop(&mut self) {
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
-        }
+fn line(summary: &Overview) -> String {
+    match &summary.snapshot {
+        _ if summary.state != Phase::Running || summary.paused.is_any() => summary.headline(),
+        Some(progress) => format!("snapshot {progress}"),
+        None => format!("live, {} changes, lag {}", count(summary.counters.changes), summary.lag()),
     }
 }

@@ -1,14 +1,18 @@
-//! What outlives the attempts of a run: the control socket, and speeds that were set over it.
+//! What outlives the attempts of a run: the board, those who read it, and speeds that were set over the control socket.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use millstream_wire::ConnectOptions;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::config::Config;
 use crate::control::Control;
 use crate::delivery::TxnId;
 use crate::snapshot::rate_limit::RowRate;
+use crate::status::Board;
+use crate::{http, preflight};
 
 /// What outlives the attempts of a run.
 pub(crate) struct RunContext {
@@ -18,15 +22,31 @@ pub(crate) struct RunContext {
     pub(crate) workers: usize,
     /// The transaction that cannot be followed: the stream ends before it.
     pub(crate) barrier: Option<TxnId>,
-    /// The attempt is in its loop, which ends by itself where a stop is asked for.
-    pub(crate) running: Arc<AtomicBool>,
+    pub(crate) board: Board,
+    /// The host of the source that the last loop read from.
+    source: watch::Sender<Option<ConnectOptions>>,
+    _services: JoinSet<()>,
     began: Instant,
 }
 
 impl RunContext {
-    pub(crate) fn new(control: Control, rows_per_second: u64, workers: usize) -> Self {
-        let rate = RowRate::new(rows_per_second, Duration::ZERO);
-        Self { control, rate, workers, barrier: None, running: Arc::default(), began: Instant::now() }
+    /// The caller holds the state's lock.
+    pub(crate) fn open(config: &Config) -> Self {
+        let board = Board::new(config);
+        let (control, wishes) = Control::open(&config.state_dir, board.clone());
+        let (source, host) = watch::channel(None);
+        let mut services = JoinSet::new();
+        services.spawn(preflight::probe::serve(board.clone(), host, wishes));
+        if let Some(address) = config.operation().listen {
+            services.spawn(http::serve(address, control.observer().clone()));
+        }
+        let (rate, workers) = (RowRate::new(config.snapshot.rows_per_second, Duration::ZERO), config.snapshot.workers);
+        Self { control, rate, workers, barrier: None, board, source, _services: services, began: Instant::now() }
+    }
+
+    /// A start has come through, with this host of the source.
+    pub(crate) fn began_to_run(&self, source: &ConnectOptions) {
+        self.source.send_replace(Some(source.clone()));
     }
 
     /// The rate's clock.

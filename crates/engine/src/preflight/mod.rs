@@ -8,6 +8,7 @@ mod cascades;
 mod environment;
 mod full_scan;
 mod generated;
+pub(crate) mod probe;
 mod retention;
 mod settings;
 mod sink;
@@ -19,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
-use crate::checkpoint::{FileBackend, TableNotes};
+use crate::checkpoint::{Backend, FileBackend, Store, TableNotes};
 use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, Source, TableMode, Target};
 use crate::connect::connect;
 use crate::delivery::SourceKind;
@@ -29,6 +30,8 @@ use crate::schema::hidden;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::sql::{condition, quoted};
 use crate::snapshot::watermark::dialect_facts;
+use crate::status::Side;
+use crate::text::{lines, one_line};
 use account::Account;
 use settings::Facts;
 
@@ -50,10 +53,10 @@ impl Checked {
 impl fmt::Display for Checked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for line in &self.lines {
-            writeln!(f, "{line}")?;
+            writeln!(f, "{}", one_line(line))?;
         }
         for warning in &self.warnings {
-            writeln!(f, "warning: {warning}")?;
+            writeln!(f, "warning: {}", one_line(warning))?;
         }
         Ok(())
     }
@@ -63,9 +66,15 @@ impl fmt::Display for Checked {
 #[derive(Debug)]
 pub struct Refused {
     problems: Vec<String>,
+    away: Vec<(Side, String)>,
 }
 
 impl Refused {
+    /// The servers that cannot be reached, each with the reason, if nothing else is in the way: waiting may mend that.
+    pub(crate) fn away(&self) -> Option<&[(Side, String)]> {
+        self.problems.iter().all(|problem| self.away.iter().any(|(_, away)| away == problem)).then_some(&self.away)
+    }
+
     /// The reasons.
     #[must_use]
     pub fn problems(&self) -> &[String] {
@@ -75,7 +84,7 @@ impl Refused {
 
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.problems.join("\n"))
+        f.write_str(&lines(&self.problems))
     }
 }
 
@@ -87,6 +96,10 @@ struct Findings {
     lines: Vec<String>,
     warnings: Vec<String>,
     problems: Vec<String>,
+    /// Those of the problems that pass when a server is back.
+    away: Vec<(Side, String)>,
+    /// No pipeline has begun on this state.
+    fresh: bool,
     /// `binlog_row_image`, if it was asked for.
     row_image: Option<String>,
     /// How it becomes FULL.
@@ -101,6 +114,23 @@ struct Findings {
 }
 
 impl Findings {
+    /// What a state says before any server is asked. One that cannot be read is the start's to refuse.
+    fn of<B: Backend>(store: &Store<B>) -> Self {
+        let state = store.read();
+        let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
+        let known = state.ok().flatten().filter(|state| state.source.is_some()).map(|state| {
+            let followed = state.tables.iter().filter(|t| !state.is_left_out(&t.schema.database, &t.schema.table));
+            followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect()
+        });
+        Self { fresh, known, notes: store.pending_changes().unwrap_or_default().notes, ..Self::default() }
+    }
+
+    /// A server has failed; `passes`: it may be back soon.
+    fn failed(&mut self, side: Side, passes: bool, problem: String) {
+        self.away.extend(passes.then(|| (side, problem.clone())));
+        self.problems.push(problem);
+    }
+
     /// Columns of a table that are excluded under the names that they had.
     fn renamed(&self, database: &str, table: &str) -> &[String] {
         let notes = self.notes.get(&(database.to_owned(), table.to_owned())).filter(|notes| !notes.excluded.is_empty());
@@ -113,7 +143,7 @@ impl Findings {
     }
 
     fn is_known(&self, database: &str, table: &str) -> bool {
-        self.known.as_ref().is_none_or(|known| known.iter().any(|(d, t)| d == database && t == table))
+        self.known.as_ref().is_none_or(|known| known.contains(&(database.to_owned(), table.to_owned())))
     }
 
     /// A table cannot be captured.
@@ -131,11 +161,23 @@ impl Findings {
 /// # Errors
 /// Every problem that was found.
 pub async fn check(config: &Config) -> Result<Checked, Refused> {
-    let mut found = Findings {
-        known: FileBackend::tables(&config.state_dir),
-        notes: FileBackend::notes(&config.state_dir),
-        ..Findings::default()
+    let found = match FileBackend::exists(&config.state_dir).then(|| FileBackend::open(&config.state_dir)) {
+        Some(Ok(backend)) => Findings::of(&Store::new(backend)),
+        Some(Err(_)) => Findings::default(),
+        None => Findings { fresh: true, ..Findings::default() },
     };
+    look(config, found).await
+}
+
+/// The same for a run, which holds the state.
+pub(crate) fn before_run<'c, B: Backend>(
+    config: &'c Config,
+    store: &Store<B>,
+) -> impl Future<Output = Result<Checked, Refused>> + use<'c, B> {
+    look(config, Findings::of(store))
+}
+
+async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> {
     let catalog = source(config, &mut found).await;
     let plans = catalog.as_ref().map(|catalog| targets(config, catalog, &mut found)).unwrap_or_default();
     match &config.sink {
@@ -152,8 +194,8 @@ pub async fn check(config: &Config) -> Result<Checked, Refused> {
     if let Some(catalog) = &catalog {
         images(config, catalog, &plans, &mut found);
     }
-    let Findings { lines, warnings, problems, .. } = found;
-    if problems.is_empty() { Ok(Checked { lines, warnings }) } else { Err(Refused { problems }) }
+    let Findings { lines, warnings, problems, away, .. } = found;
+    if problems.is_empty() { Ok(Checked { lines, warnings }) } else { Err(Refused { problems, away }) }
 }
 
 /// One captured table (its place in the catalog) and where it goes.
@@ -170,7 +212,7 @@ struct Plan {
 pub(crate) async fn another_server(config: &Config, connection: &mut Connection) -> Result<Result<(), Refused>, Error> {
     let mut found = Findings::default();
     let _: Option<Catalog> = examine(config, &config.source.address, connection, &mut found).await?;
-    Ok(if found.problems.is_empty() { Ok(()) } else { Err(Refused { problems: found.problems }) })
+    Ok(if found.problems.is_empty() { Ok(()) } else { Err(Refused { problems: found.problems, away: found.away }) })
 }
 
 /// Examines the first host that can be reached.
@@ -180,10 +222,13 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
         let mut connection = match connect(&config.source.connect_options_to(&address)).await {
             Ok(connection) => connection,
             Err(e) => {
-                unreached.push(unreachable(&config.source, &address, &e));
+                let problem = unreachable(&config.source, &address, &e);
+                found.away.extend(passes(&e).then(|| (Side::Source, problem.clone())));
+                unreached.push(problem);
                 continue;
             }
         };
+        found.away.clear();
         found.warnings.append(&mut unreached);
         return match examine(config, &address, &mut connection, found).await {
             Ok(catalog) => {
@@ -191,7 +236,11 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
                 catalog
             }
             Err(e) => {
-                found.problems.push(format!("the source {address} answered with an error: {}", chain(&e)));
+                found.failed(
+                    Side::Source,
+                    passes(&e),
+                    format!("the source {address} answered with an error: {}", chain(&e)),
+                );
                 None
             }
         };
@@ -228,7 +277,11 @@ async fn examine(
         Err(e) => {
             match e.connection() {
                 Some(connection) => {
-                    found.problems.push(format!("the source's catalog could not be read: {}", chain(connection)));
+                    found.failed(
+                        Side::Source,
+                        passes(connection),
+                        format!("the source's catalog could not be read: {}", chain(connection)),
+                    );
                 }
                 None if e.problems().is_empty() => found.problems.push(e.to_string()),
                 None => found.problems.extend(e.problems().iter().map(|p| account.describe(p))),
@@ -268,7 +321,11 @@ async fn examine(
     let dialect = match dialect_facts(connection, kind).await {
         Ok(facts) => ChunkReadMode::choose(&facts),
         Err(e) => {
-            found.problems.push(format!("the source does not say how it can be read: {}", chain(&e)));
+            found.failed(
+                Side::Source,
+                e.is_retryable(),
+                format!("the source does not say how it can be read: {}", chain(&e)),
+            );
             return Ok(None);
         }
     };
@@ -473,6 +530,11 @@ async fn dump_nothing(config: &Config, end: Option<(String, u64)>) -> Result<(),
         Err(e) if e.is_duplicate_replica() => Ok(()),
         first => first,
     }
+}
+
+/// Whether waiting may mend it.
+fn passes(e: &Error) -> bool {
+    (e.is_retryable() || e.is_transport() || e.is_connect()) && !e.is_tls() && !e.is_auth()
 }
 
 fn unreachable(source: &Source, address: &Address, e: &Error) -> String {

@@ -1,6 +1,7 @@
 //! Whether the source keeps its log for as long as a snapshot may take.
 
 use core::fmt;
+use std::collections::BTreeMap;
 
 use millstream_wire::{Connection, Error};
 
@@ -8,6 +9,7 @@ use crate::config::SnapshotMode;
 use crate::preflight::account::Account;
 use crate::preflight::settings::{Facts, Managed};
 use crate::schema::catalog::Catalog;
+use crate::status::Size;
 
 /// What a snapshot reads per second at least, in bytes of table data: far below what it does on an ordinary machine.
 const BYTES_PER_SECOND: u64 = 10 << 20;
@@ -18,8 +20,8 @@ const DAY: u64 = 86_400;
 
 /// Sizes are the server's estimates, and never older than this statement.
 const FRESH_SIZES: &str = "SET /*!80003 SESSION information_schema_stats_expiry = 0, */ SESSION sql_mode = ''";
-const SIZES: &str = "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS tbl, DATA_LENGTH AS bytes FROM information_schema.TABLES \
-                     WHERE TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys')";
+/// Tables that one statement names.
+const TABLES_AT_ONCE: usize = 2000;
 
 /// What Amazon's servers go by, whatever their variables say.
 const HOURS: &str = "SELECT value AS hours FROM mysql.rds_configuration WHERE name = 'binlog retention hours'";
@@ -50,6 +52,44 @@ async fn kept(connection: &mut Connection, facts: &Facts) -> Result<Kept, Error>
     }
 }
 
+/// For how many seconds the server keeps its log, if that is known and has an end.
+pub(super) async fn seconds(connection: &mut Connection) -> Result<Option<u64>, Error> {
+    let facts = Facts::read(connection).await?;
+    Ok(match kept(connection, &facts).await? {
+        Kept::For(seconds, _) => Some(seconds),
+        Kept::AsShortAsCan(_) => Some(0),
+        Kept::ForEver | Kept::Unknown => None,
+    })
+}
+
+/// The server's estimates for these tables. It opens every table that it is asked about.
+pub(super) async fn sizes(
+    connection: &mut Connection,
+    tables: &[(String, String)],
+) -> Result<BTreeMap<(String, String), Size>, Error> {
+    connection.execute(FRESH_SIZES).await?;
+    // Under the `sql_mode` of that statement.
+    let literal = |text: &str| format!("'{}'", text.replace('\\', r"\\").replace('\'', "''"));
+    let mut sizes = BTreeMap::new();
+    for some in tables.chunk_by(|a, b| a.0 == b.0).flat_map(|of_database| of_database.chunks(TABLES_AT_ONCE)) {
+        let Some((database, _)) = some.first() else { continue };
+        let names: Vec<String> = some.iter().map(|(_, table)| literal(table)).collect();
+        let question = format!(
+            "SELECT TABLE_NAME AS tbl, TABLE_ROWS AS n, DATA_LENGTH AS bytes FROM information_schema.TABLES \
+             WHERE TABLE_SCHEMA = {} AND TABLE_NAME IN ({})",
+            literal(database),
+            names.join(",")
+        );
+        let answer = connection.query_all(&question).await?;
+        for row in 0..answer.len() {
+            let number = |name| answer.text(row, name).and_then(|n| n.parse().ok()).unwrap_or(0);
+            let name = (database.clone(), answer.text(row, "tbl").unwrap_or_default().to_owned());
+            sizes.insert(name, Size { rows: number("n"), bytes: number("bytes") });
+        }
+    }
+    Ok(sizes)
+}
+
 fn by_hours(hours: Option<&str>) -> Kept {
     match hours.and_then(|hours| hours.trim().parse::<u64>().ok()) {
         Some(hours @ 1..) => Kept::For(hours.saturating_mul(3600), "binlog retention hours"),
@@ -67,16 +107,9 @@ pub(crate) async fn warnings(
 ) -> Result<Vec<String>, Error> {
     let mut bytes = 0u64;
     if mode != SnapshotMode::Never {
-        connection.execute(FRESH_SIZES).await?;
-        let sizes = connection.query_all(SIZES).await?;
-        for row in 0..sizes.len() {
-            let (database, table) =
-                (sizes.text(row, "db").unwrap_or_default(), sizes.text(row, "tbl").unwrap_or_default());
-            if catalog.tables.iter().any(|t| t.schema.database == database && t.schema.table == table) {
-                let size = sizes.text(row, "bytes").and_then(|b| b.parse().ok()).unwrap_or(0u64);
-                bytes = bytes.saturating_add(size);
-            }
-        }
+        let names: Vec<_> =
+            catalog.tables.iter().map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect();
+        bytes = sizes(connection, &names).await?.values().map(|size| size.bytes).sum();
     }
     let snapshot = (mode != SnapshotMode::Never).then(|| Estimate::of(bytes));
     Ok(describe(facts, kept(connection, facts).await?, account, snapshot))

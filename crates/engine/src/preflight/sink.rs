@@ -13,6 +13,7 @@ use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain};
 use crate::schema::catalog::Catalog;
 use crate::schema::hidden;
+use crate::status::Side;
 
 pub(crate) fn jsonl(jsonl: &Jsonl, found: &mut Findings) {
     let Some(path) = &jsonl.path else {
@@ -112,7 +113,11 @@ pub(crate) async fn doris(
             if let Some(database) = &doris.atomic {
                 let count = targets.iter().filter(|t| t.target.database == *database).count();
                 if let Err(e) = atomic(&client, probe.version.as_deref(), database, count, found).await {
-                    found.problems.push(format!("whether {database} can be atomic is not known: {}", chain(&e)));
+                    found.failed(
+                        Side::Doris,
+                        e.is_retryable(),
+                        format!("whether {database} can be atomic is not known: {}", chain(&e)),
+                    );
                 }
             }
         }
@@ -122,11 +127,11 @@ pub(crate) async fn doris(
             } else {
                 "; check sink.fe, sink.be and sink.sql".to_owned()
             };
-            found.problems.push(format!("Doris cannot be used: {}{hint}", chain(&e)));
+            found.failed(Side::Doris, e.is_retryable(), format!("Doris cannot be used: {}{hint}", chain(&e)));
             return;
         }
     }
-    let fresh = !config.state_dir.exists();
+    let fresh = found.fresh;
     let mut databases: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for Planned { target, .. } in &targets {
         databases.entry(&target.database).or_default().push(&target.table);
@@ -135,8 +140,8 @@ pub(crate) async fn doris(
     for (database, tables) in databases {
         match rights(&client, database, &tables, doris.is_atomic(database)).await {
             Ok(warning) => found.warnings.extend(warning),
-            Err(problem) => {
-                found.problems.push(problem);
+            Err((passes, problem)) => {
+                found.failed(Side::Doris, passes, problem);
                 closed.insert(database);
             }
         }
@@ -149,7 +154,11 @@ pub(crate) async fn doris(
                 planned.schema.database, planned.schema.table, target.database, target.table, target.mode
             )),
             Err(e) => {
-                found.problems.push(format!("{}.{} cannot be looked at: {}", target.database, target.table, chain(&e)));
+                found.failed(
+                    Side::Doris,
+                    e.is_retryable(),
+                    format!("{}.{} cannot be looked at: {}", target.database, target.table, chain(&e)),
+                );
                 return;
             }
         }
@@ -157,25 +166,34 @@ pub(crate) async fn doris(
 }
 
 /// Makes sure that the account may do in `database` what a run must do there, and that loads will get through. Some rights can be
-/// missed once all targets are there: that is a warning.
-async fn rights(client: &DorisClient, database: &str, tables: &[&str], atomic: bool) -> Result<Option<String>, String> {
-    let missing = async |rights: &[Right]| client.missing_grant(database, rights).await.map_err(|e| chain(&e));
+/// missed once all targets are there: that is a warning. An error says whether it passes.
+async fn rights(
+    client: &DorisClient,
+    database: &str,
+    tables: &[&str],
+    atomic: bool,
+) -> Result<Option<String>, (bool, String)> {
+    let failed = |e: SinkError| (e.is_retryable(), chain(&e));
+    let missing = async |rights: &[Right]| client.missing_grant(database, rights).await.map_err(failed);
     let mut all = vec![Right::Select, Right::Load, Right::Create, Right::Alter];
     if atomic {
         // Tables in which rows wait.
         all.push(Right::Drop);
     }
     let load = client.may_load(database, tables.first().unwrap_or(&"")).await;
-    let Some(grant) = missing(&all).await? else { return load.map(|()| None).map_err(|e| chain(&e)) };
+    let Some(grant) = missing(&all).await? else { return load.map(|()| None).map_err(failed) };
     let mut must_create = atomic || missing(&[Right::Select, Right::Load]).await?.is_some();
     for table in tables {
-        must_create = must_create || client.describe_table(database, table).await.map_err(|e| chain(&e))?.is_none();
+        must_create = must_create || client.describe_table(database, table).await.map_err(failed)?.is_none();
     }
     if must_create {
         let load = load.err().filter(|e| !e.is_auth()).map(|e| format!("; {}", chain(&e))).unwrap_or_default();
-        return Err(format!("sink.user may not do in the Doris database {database} what a run needs: {grant}{load}"));
+        return Err((
+            false,
+            format!("sink.user may not do in the Doris database {database} what a run needs: {grant}{load}"),
+        ));
     }
-    load.map_err(|e| chain(&e))?;
+    load.map_err(failed)?;
     Ok(Some(format!(
         "sink.user may neither make nor alter tables in the Doris database {database}, so that no mark there shows when the state \
          directory is an old copy: {grant}"

@@ -28,6 +28,7 @@ pub(crate) use jsonl::JsonlSink;
 use crate::checkpoint::{Backend, Store};
 use crate::delivery::{CommitPermit, LoadId};
 use crate::error::RunError;
+use crate::status::Time;
 use doris::atomic::Group;
 use target::{Target, Upload};
 
@@ -80,6 +81,16 @@ impl Sink {
     /// Whether something is on its way, and Doris takes none of it.
     pub(crate) fn is_refused(&self) -> bool {
         matches!(self, Self::Doris(doris) if doris.is_refused())
+    }
+
+    /// See [`DorisSink::outage`].
+    pub(crate) fn outage(&self, now: Instant) -> Option<(Instant, String)> {
+        if let Self::Doris(doris) = self { doris.outage(now) } else { None }
+    }
+
+    /// The moment of the source that readers see, if Doris does not show everything up to `committed` yet.
+    pub(crate) fn held_back(&self, committed: Time) -> Option<Time> {
+        if let Self::Doris(doris) = self { doris.publishing().held_back(committed) } else { None }
     }
 
     /// See [`DorisSink::move_out`].

@@ -1,5 +1,6 @@
 //! Targets whose loads Doris does not take: epochs go on without them, the log says so, and they are not tried for ever.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -9,11 +10,15 @@ use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
+use crate::sink::Stuck;
 use crate::sink::spill::lost;
 use crate::sink::target::Target;
 
 /// How long the stream waits in front of a statement for a table whose loads are not taken.
 const STATEMENT_PATIENCE: Duration = Duration::from_secs(10);
+
+/// Tables that the log names at a time: where there are more, the trouble is not theirs.
+const NAMED: usize = 8;
 
 /// Why, where Doris says nothing.
 const SILENT: &str = "there is no answer";
@@ -22,29 +27,40 @@ impl<B: Backend> Driver<'_, B> {
     /// Looks after loads and commits that are not taken.
     pub(crate) fn look_after(&mut self, now: Instant) -> Result<(), RunError> {
         let stuck = self.sink.stuck(now);
+        let before = core::mem::take(&mut self.commits.stuck);
         self.commits.stuck = stuck.iter().map(|stuck| (stuck.load.target, stuck.reason.clone())).collect();
+        self.report_stuck(&before, &stuck);
         if stuck.is_empty() {
             self.commits.held_since = None;
             return Ok(());
         }
         let targets: Vec<TargetNo> = self.commits.stuck.keys().copied().collect();
         let others = self.core.targets().iter().any(|t| self.is_well(t));
-        for (stuck, seconds) in stuck.iter().filter_map(|stuck| Some((stuck, stuck.told?))) {
-            let Some(target) = self.core.targets().iter().find(|t| t.no == stuck.load.target) else { continue };
-            tracing::warn!(
-                table = format!("{}.{}", target.database, target.table),
-                seconds,
-                reason = stuck.reason.as_deref().unwrap_or(SILENT),
-                "Doris does not take a load; it is sent again{}",
-                if others { ", and the other tables go on" } else { "" }
-            );
-        }
         // Where none is taken, nothing is gained by going on.
         for no in targets.into_iter().filter(|_| others) {
             self.go_on_without(no)?;
         }
         self.is_asked_for()?;
         self.is_waited_for(now)
+    }
+
+    /// Tells of a table's refusals when they begin, at growing intervals, and when they end.
+    fn report_stuck(&self, before: &BTreeMap<TargetNo, Option<String>>, stuck: &[Stuck]) {
+        let name = |no| self.core.target(self.core.find_target(no)?).map(|t| format!("{}.{}", t.database, t.table));
+        for stuck in stuck.iter().take(NAMED).filter(|s| s.told.is_some() || !before.contains_key(&s.load.target)) {
+            tracing::warn!(
+                table = name(stuck.load.target),
+                seconds = stuck.told,
+                reason = stuck.reason.as_deref().unwrap_or(SILENT),
+                "Doris does not take a load; it is sent again{}",
+                if self.others_are_well(stuck.load.target) { ", and the other tables go on" } else { "" }
+            );
+        }
+        for table in
+            before.keys().take(NAMED).filter(|no| !self.commits.stuck.contains_key(no)).filter_map(|no| name(*no))
+        {
+            tracing::info!(table, "Doris takes loads of the table again");
+        }
     }
 
     /// A statement in the log that changes tables waits until everything in front of it is committed, and the stream with it: not for a
@@ -108,10 +124,12 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Why rows of a source table do not come.
     pub(crate) fn why_stuck(&self, table: usize) -> Option<String> {
-        self.core.targets().iter().filter(|t| t.source == table).find_map(|t| {
-            let reason = self.commits.stuck.get(&t.no)?.as_deref().unwrap_or(SILENT);
-            Some(format!("Doris does not take loads of {}.{}: {reason}", t.database, t.table))
-        })
+        self.core.table(table)?.groups.iter().flat_map(|g| &g.targets).filter_map(|i| self.core.target(*i)).find_map(
+            |t| {
+                let reason = self.commits.stuck.get(&t.no)?.as_deref().unwrap_or(SILENT);
+                Some(format!("Doris does not take loads of {}.{}: {reason}", t.database, t.table))
+            },
+        )
     }
 
     /// Whether all that is left to do is late.

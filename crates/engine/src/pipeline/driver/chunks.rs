@@ -21,8 +21,6 @@ use crate::snapshot::rate_limit::Reads;
 /// How long a table that was altered rests before it is asked for again, and how long this goes on without a word in the log.
 const AGAIN: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How often it is said what is still being read.
-pub(crate) const TELL: Duration = Duration::from_secs(30);
 
 /// How long one reader more is not tried after the source let in no more connections, at first and at most.
 const MORE_READERS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
@@ -44,8 +42,6 @@ pub(super) struct ChunkScheduler {
     pub(super) whole: BTreeSet<GroupId>,
     /// Tables that are not what they were when their rows were asked for: since when, and when they are asked for again.
     pub(super) altered: BTreeMap<GroupId, (Instant, Instant)>,
-    /// When it is said next what is still being read.
-    pub(super) tell_at: Instant,
     /// Rows per chunk where held changes forced smaller ones.
     pub(super) rows: BTreeMap<GroupId, u64>,
     /// Bytes of a row in memory, as the last chunk of each table had them.
@@ -66,13 +62,12 @@ pub(super) struct ChunkScheduler {
 }
 
 impl ChunkScheduler {
-    pub(super) fn new(now: Instant) -> Self {
+    pub(super) fn new() -> Self {
         Self {
             outcomes: VecDeque::new(),
             cutting: BTreeSet::new(),
             whole: BTreeSet::new(),
             altered: BTreeMap::new(),
-            tell_at: now.checked_add(TELL).unwrap_or(now),
             rows: BTreeMap::new(),
             row_bytes: BTreeMap::new(),
             pending: BTreeMap::new(),
@@ -188,25 +183,6 @@ impl<B: Backend> Driver<'_, B> {
             self.quarantine_failed()?;
         }
         Ok(())
-    }
-
-    /// From time to time, which tables are still being read.
-    pub(crate) fn tell_what_is_read(&mut self, now: Instant) {
-        if now < self.chunks.tell_at {
-            return;
-        }
-        self.chunks.tell_at = now.checked_add(TELL).unwrap_or(now);
-        let merge = self.core.merge();
-        let mut left = self.core.tables().iter().filter(|t| t.groups.iter().any(|g| !merge.is_live(g.id)));
-        if let Some(first) = left.next() {
-            tracing::info!(
-                table = format!("{}.{}", first.schema.database, first.schema.table),
-                rows = first.snapshot_rows,
-                others = left.count(),
-                filtered = first.access.sql.is_filtered(),
-                "still reading tables"
-            );
-        }
     }
 
     /// The source lets this account, or anybody, open no more connections: those that it has go on. Whether there are any.

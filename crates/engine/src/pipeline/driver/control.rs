@@ -13,7 +13,14 @@ use crate::pipeline::driver::{Driver, chunk_bytes};
 impl<B: Backend> Driver<'_, B> {
     /// Carries a request out, or begins to.
     pub(crate) fn on_request(&mut self, asked: Asked) -> Result<(), RunError> {
-        let Asked { request, reply } = asked;
+        let (request, reply) = match asked {
+            Asked::Request(request, reply) => (request, reply),
+            Asked::Refresh(done) => {
+                self.report_tables(Instant::now())?;
+                done.send(()).ok();
+                return Ok(());
+            }
+        };
         if reply.is_closed() {
             return Ok(());
         }
@@ -70,7 +77,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(Reply::Done(resync::accepted(&requests, true)))
     }
 
-    fn status(&self) -> Status {
+    pub(super) fn status(&self) -> Status {
         let pending = self.store.pending_changes().unwrap_or_default();
         let change = &self.change;
         let mut tables: Vec<TableStatus> = self
@@ -123,7 +130,7 @@ impl<B: Backend> Driver<'_, B> {
             running: true,
             era: self.era,
             position: self.core.merge().position().map(ToString::to_string),
-            durable: self.core.closed_at().passed.to_string(),
+            durable: self.reporter.durable(),
             undecided: self.core.undecided(),
             rows_per_second: Some(self.session.rate.rows_per_second()),
             workers: Some(self.session.workers),

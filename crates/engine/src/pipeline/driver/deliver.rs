@@ -111,6 +111,7 @@ impl<B: Backend> Driver<'_, B> {
                 if let Some(target) = target {
                     self.sink.remember(target, id);
                 }
+                self.session.board.committed();
                 self.commits.committing.remove(&id);
                 self.core.delivery_mut().committed(id);
                 self.core.count(|report| &mut report.loads);
@@ -118,6 +119,7 @@ impl<B: Backend> Driver<'_, B> {
             SinkEvent::Moved { group, result } => match result? {
                 Moved::Visible(_) => {
                     self.sink.moved(&group);
+                    self.session.board.committed();
                     let Self { core, commits, .. } = self;
                     commits.committing.retain(|id| {
                         let moved = id.epoch == group.epoch && core.delivery().is_staged(*id);
@@ -214,13 +216,14 @@ impl<B: Backend> Driver<'_, B> {
             && (self.stop_seen.is_some() || !self.alters.is_any())
             && !self.sink.is_aborting()
             && self.commits.uploading_bytes == 0;
+        let patience = LATE_PATIENCE.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));
         if idle && self.stop_seen.is_none() {
             self.sink.wait_visible().await?;
         } else if idle {
             // What is committed comes by itself.
-            tokio::time::timeout(LATE_PATIENCE, self.sink.wait_visible()).await.unwrap_or(Ok(()))?;
+            tokio::time::timeout(patience, self.sink.wait_visible()).await.unwrap_or(Ok(()))?;
         }
-        let stopped = self.stop_seen.is_some_and(|seen| seen.elapsed() > LATE_PATIENCE);
+        let stopped = self.stop_seen.is_some_and(|seen| seen.elapsed() > patience);
         if !idle && stopped && self.is_only_late() {
             tracing::warn!("stopped while Doris does not take all rows: those that are left come at the next start");
             return Ok(true);

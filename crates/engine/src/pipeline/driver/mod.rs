@@ -7,14 +7,15 @@ mod deliver;
 mod full_scan;
 mod look;
 mod quarantine;
+mod report;
 mod schema;
 mod source;
 mod statements;
+mod stop;
 mod tables;
 mod xa;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millstream_binlog::event::Checksum;
@@ -29,7 +30,6 @@ use crate::key::Collations;
 use crate::metrics::Report;
 use crate::mutants::Rules;
 use crate::pipeline::add_table::{TableKey, TablePreparer};
-use crate::pipeline::progress::Progress;
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::sink::Sink;
@@ -37,24 +37,20 @@ use crate::sink::throttle::Throttles;
 use crate::snapshot::pool::{Failure, Workers};
 use crate::snapshot::weights::{Answers, WeightFetcher};
 use crate::snapshot::xa_recover::XaPoller;
+use crate::status::Phase;
 use chunks::ChunkScheduler;
 use deliver::CommitState;
+use report::Reporter;
 use schema::Alters;
 use source::StreamState;
 use statements::Questions;
 use tables::Changes;
 
-use crate::checkpoint::{Backend, PendingChanges, Store};
+use crate::checkpoint::{Backend, PendingChanges, Remark, Store};
 use crate::delivery::{PrecommitAge, SourceOffset};
 use crate::source::{SourceReader, StreamPlan};
 use xa::XaTimers;
 
-/// How long SIGTERM waits for the end of an open transaction.
-const STOP_PATIENCE: Duration = Duration::from_secs(30);
-/// And for the sink to finish the last epoch.
-const SINK_PATIENCE: Duration = Duration::from_secs(60);
-/// And for a sink that takes nothing of it.
-const REFUSED_PATIENCE: Duration = Duration::from_secs(10);
 /// Events handled before the loop looks at everything else again.
 const EVENTS_PER_TURN: usize = 4096;
 
@@ -148,7 +144,7 @@ pub(crate) struct Driver<'r, B> {
     limits: Limits,
     goal: StopCondition,
     stop: watch::Receiver<bool>,
-    progress: Progress,
+    reporter: Reporter,
     hooks: Hooks,
     session: &'r mut RunContext,
     preparer: Arc<TablePreparer>,
@@ -186,6 +182,7 @@ impl<'r, B: Backend> Driver<'r, B> {
             config.source.tables.captures(database, table, case) && core.find(database, table).is_none()
         });
         Ok(Self {
+            reporter: Reporter::new(core.closed_at().passed.clone(), now),
             core,
             sink,
             store,
@@ -197,14 +194,13 @@ impl<'r, B: Backend> Driver<'r, B> {
             limits,
             goal,
             stop,
-            progress: Progress::new(now),
             hooks,
             session,
             preparer: parts.preparer,
             collations: parts.collations,
             rules: parts.rules,
             stream: StreamState::new(now),
-            chunks: ChunkScheduler::new(now),
+            chunks: ChunkScheduler::new(),
             commits: CommitState::new(now),
             xa: XaTimers::new(now),
             change,
@@ -228,7 +224,7 @@ impl<'r, B: Backend> Driver<'r, B> {
             chunks = self.preparer.dialect.describe(),
             "running"
         );
-        self.session.control.set_phase("runs, and is busy");
+        self.session.began_to_run(&self.plan.connect);
         let result = self.turn().await;
         self.core.finish_report();
         let paces = self.core.targets().iter().map(|t| (t.no, t.pace.carried())).collect();
@@ -244,7 +240,9 @@ pub(crate) fn stream_decoder() -> EventDecoder {
 impl<B: Backend> Driver<'_, B> {
     /// Runs until the goal, a stop, or an error.
     async fn turn(&mut self) -> Result<(), RunError> {
-        self.session.running.store(true, Ordering::Relaxed);
+        self.store.clear_remark(Remark::LastStop)?;
+        self.report_tables(Instant::now())?;
+        self.session.board.enter(Phase::Running, None);
         let mut tick = tokio::time::interval(Duration::from_millis(50));
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         loop {
@@ -258,8 +256,10 @@ impl<B: Backend> Driver<'_, B> {
             self.make_room()?;
             self.send_uploads();
             self.deliver().await?;
+            self.report_commits();
             self.make_changes().await?;
             if self.is_finished().await? {
+                self.report_snapshots(now, true)?;
                 return self.stopped.take().map_or(Ok(()), Err);
             }
             self.poll_once(&mut tick).await?;
@@ -301,7 +301,7 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Whether more of the stream may be judged now.
     fn may_read(&self) -> bool {
-        let closing = self.ending || self.pausing || self.core.outputs().wants_close();
+        let closing = self.ending || self.reporter.paused().stream || self.pausing || self.core.outputs().wants_close();
         if closing && !self.core.is_inside() {
             return false;
         }
@@ -416,28 +416,9 @@ impl<B: Backend> Driver<'_, B> {
         {
             return Err(RunError::away("the source is away: trying its next host").source_lost());
         }
-        if *self.stop.borrow() && self.stop_seen.is_none() {
-            tracing::info!("stopping: finishing the epoch");
-            self.stop_seen = Some(now);
-            self.ending = true;
-        }
-        if let Some(seen) = self.stop_seen
-            && self.core.is_inside()
-            && now.duration_since(seen) > STOP_PATIENCE
-        {
-            return Err(StopReason::StoppedInside
-                .stopped("stopped inside a transaction that did not end in time; it begins again at the next start"));
-        }
+        self.heed_stop(now)?;
         self.look_after(now)?;
         self.advance_changes(now)?;
-        if self.stop_seen.is_some_and(|seen| {
-            let patience = if self.sink.is_refused() { REFUSED_PATIENCE } else { SINK_PATIENCE };
-            now.duration_since(seen) > patience
-        }) {
-            return Err(StopReason::StoppedInside.stopped(
-                "stopped while the sink did not answer: what it has not committed is sent again at the next start",
-            ));
-        }
         let clock = self.clock(now);
         match self.core.delivery().precommit_age(clock) {
             PrecommitAge::Fine => self.commits.precommit_warned = false,
@@ -466,9 +447,8 @@ impl<B: Backend> Driver<'_, B> {
             self.sink.abort_leftovers();
         }
         self.report_xa(now);
-        self.tell_what_is_read(now);
-        self.progress.show(&self.core, now);
-        Ok(())
+        self.pulse(now);
+        self.report_snapshots(now, false)
     }
 
     fn clock(&self, now: Instant) -> u64 {
@@ -494,7 +474,7 @@ impl<B: Backend> Driver<'_, B> {
         let finished = if pausing { false } else { self.whole_rows(now)? };
         self.write_pieces().await?;
         let open = self.core.merge();
-        // Of some that are read again nobody was told.
+        // A resync drops chunks without an event; forget them here.
         self.chunks.pending.retain(|chunk, _| open.is_open(*chunk));
         if entered > 0 || finished {
             let merge = self.core.merge();
@@ -503,6 +483,9 @@ impl<B: Backend> Driver<'_, B> {
             if !was_live && self.core.is_live() {
                 // A full disk is told instead of the good news, not after it.
                 self.sink.flush_lines(self.core.outputs_mut().lines_mut())?;
+                if matches!(self.sink, Sink::Jsonl(_)) && self.core.outputs().has_emitted() {
+                    self.session.board.committed();
+                }
                 let seconds = self.chunks.snapshot_began.take().map_or(0.0, |at| now.duration_since(at).as_secs_f64());
                 self.core.report_mut().snapshot_seconds += seconds;
                 tracing::info!(rows = self.core.report().snapshot_rows, seconds, "every table is live");
@@ -513,7 +496,7 @@ impl<B: Backend> Driver<'_, B> {
         if !self.ending {
             if self.goal_reached() {
                 self.ending = true;
-            } else if !pausing {
+            } else if !pausing && !self.reporter.paused().is_any() {
                 self.ask_for_xa(now);
                 self.assign(now);
                 self.begin_whole(now);
@@ -531,6 +514,7 @@ impl<B: Backend> Driver<'_, B> {
             self.core.select_throttled(self.clock(now), self.ending || pausing);
             if self.core.close_epoch(self.sink.output_bytes())? {
                 self.commits.last_close = now;
+                self.report_close();
             }
         }
         Ok(())

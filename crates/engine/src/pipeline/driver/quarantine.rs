@@ -81,6 +81,7 @@ impl<B: Backend> Driver<'_, B> {
             self.core.report_mut().quarantined.push(found);
         }
         self.commits.committing.retain(|id| id.target != no);
+        self.reporter.forget(no);
         self.core.quarantine(index);
         self.forget_closed_chunks();
         Ok(())

@@ -8,10 +8,11 @@ use tokio::time::Instant;
 
 use crate::checkpoint::Backend;
 use crate::connect::way_on;
-use crate::error::{KEEP_LONGER, RESYNC_HINT, RunError};
+use crate::error::{KEEP_LONGER, RESYNC_HINT, RunError, chain};
 use crate::pipeline::driver::{Driver, stream_decoder};
 use crate::reason::StopReason;
 use crate::source::{Batch, RawEvent, SourceReader, StreamEnd};
+use crate::status::Side;
 
 /// What comes next; waits for ever without a stream. Cancel-safe.
 pub(crate) async fn next_batch(source: &mut Option<SourceReader>) -> Option<Result<Batch, StreamEnd>> {
@@ -39,7 +40,7 @@ impl StreamState {
             source: None,
             reconnect_at: Some(now),
             lost_at: None,
-            backoff: Backoff::new(Duration::from_millis(100), Duration::from_secs(30)),
+            backoff: Backoff::new(Duration::from_millis(100), Duration::from_secs(5)),
             backlog: VecDeque::new(),
             batch: None,
         }
@@ -50,6 +51,7 @@ impl<B: Backend> Driver<'_, B> {
     pub(crate) async fn batch(&mut self, batch: Option<Result<Batch, StreamEnd>>) -> Result<(), RunError> {
         match batch {
             Some(Ok(mut batch)) => {
+                self.heard();
                 self.stream.backoff.reset();
                 self.stream.lost_at = None;
                 // Nothing is left of the one before.
@@ -104,7 +106,7 @@ impl<B: Backend> Driver<'_, B> {
         }
         // Two that end each other's stream must not do it many times a second.
         let least = if e.is_duplicate_replica() { Duration::from_secs(5) } else { Duration::ZERO };
-        self.source_lost(&e.to_string(), least)
+        self.source_lost(&chain(&e), least)
     }
 
     /// The stream will be opened again from the last whole transaction, `least` from now at the earliest; chunks begin
@@ -118,11 +120,7 @@ impl<B: Backend> Driver<'_, B> {
             self.core.count(|report| &mut report.chunks_abandoned);
         }
         let pause = self.stream.backoff.next(&mut fastrand::Rng::new()).max(least);
-        tracing::warn!(
-            reason = why,
-            retry_in_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX),
-            "the source is away"
-        );
+        self.session.board.away(Side::Source, Duration::ZERO, why);
         let now = Instant::now();
         self.stream.lost_at.get_or_insert(now);
         self.stream.reconnect_at = now.checked_add(pause);

@@ -67,10 +67,15 @@ pub(crate) async fn run_once<B: Backend>(
     carried: &mut RetryState,
     stop: watch::Receiver<bool>,
 ) -> Result<(), RunError> {
+    session.board.starting("connecting to the source and the sink");
     let mut known = identify(config, store, &mut carried.hosts).await?;
+    session.board.starting("finishing the last epoch and preparing the targets");
     let mut layout = lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told)).await?;
+    session.board.starting("finding the place in the source's log");
     let offset = find_offset(&mut known, &mut layout, store, &mut carried.hosts).await?;
+    session.board.starting("writing the state, and emptying what is read anew");
     persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
+    session.board.starting("aborting loads that earlier runs left open");
     let driver = build(known, layout, offset, (store, options, stop), session, carried).await?;
     let (result, report, paces) = Box::pin(driver.run()).await;
     (carried.total, carried.paces) = (report, paces);

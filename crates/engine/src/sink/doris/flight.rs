@@ -12,9 +12,11 @@ use crate::delivery::LoadId;
 use crate::sink::doris::patience::Telling;
 
 /// From this age of a refusal on the others do not wait for a load.
-const REFUSED: Duration = Duration::from_secs(2);
+pub(super) const REFUSED: Duration = Duration::from_secs(2);
 /// And without any answer from this age on; a second more for each MiB.
 const SILENT: Duration = Duration::from_secs(20);
+/// From this age on, and as much more, silence is reported as an outage.
+pub(super) const OUTAGE: Duration = Duration::from_secs(7);
 
 /// A load, or its commit, on its way.
 #[derive(Debug)]
@@ -73,6 +75,24 @@ impl Flights {
                 Some(Stuck { load: *load, reason, told: flight.telling.due(now) })
             });
             stuck.collect()
+        })
+    }
+
+    /// The oldest refusal or silence that began after `last_commit` and has lasted.
+    pub(super) fn outage(&self, last_commit: Instant, now: Instant) -> Option<(Instant, String)> {
+        self.with(|flights| {
+            let troubles = flights.values().filter_map(|flight| {
+                let (since, limit, reason) = match &flight.refused {
+                    Some((since, reason)) => (*since, REFUSED.saturating_mul(2), reason.as_str()),
+                    None => (
+                        flight.began,
+                        flight.allowed.saturating_sub(SILENT).saturating_add(OUTAGE),
+                        "a load or its commit gets no answer",
+                    ),
+                };
+                (since >= last_commit && now.saturating_duration_since(since) >= limit).then_some((since, reason))
+            });
+            troubles.min().map(|(since, reason)| (since, reason.to_owned()))
         })
     }
 

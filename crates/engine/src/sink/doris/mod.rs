@@ -7,6 +7,7 @@ pub(crate) mod load;
 pub(crate) mod load_log;
 pub(crate) mod look;
 pub(crate) mod patience;
+mod publishing;
 pub(crate) mod replicas;
 pub(crate) mod takeover;
 pub(crate) mod txn;
@@ -32,6 +33,7 @@ use atomic::Group;
 use flight::{Flights, Stuck};
 use load_log::LoadLog;
 use look::{Changed, Matter, Watched};
+use publishing::Publishing;
 use takeover::{Marks, Owned};
 use txn::{Labels, all_visible, is_committed, sweep, truncate};
 
@@ -76,6 +78,11 @@ pub(crate) struct DorisSink {
     aborts: usize,
     slots: Arc<Semaphore>,
     flights: Flights,
+    publishing: Publishing,
+    /// When Doris last took a commit.
+    last_commit: Instant,
+    /// Since when a question about columns, or the transaction of an atomic database, is on its way.
+    statement: Option<Instant>,
     /// Loads that are not PRECOMMITTED, each with its task.
     uploads: BTreeMap<LoadId, (AbortHandle, Upload)>,
     /// The last load of each target, with its database.
@@ -99,7 +106,12 @@ impl DorisSink {
         last: BTreeMap<TargetNo, (String, Label)>,
         hooks: Hooks,
     ) -> Self {
+        let publishing = Publishing::start(Arc::clone(marks.client()), labels.unused());
+        last.iter().for_each(|(target, (database, label))| publishing.committed(*target, database, *label));
         Self {
+            publishing,
+            last_commit: Instant::now(),
+            statement: None,
             client: Arc::clone(marks.client()),
             promise,
             labels: Arc::new(labels),
@@ -160,6 +172,7 @@ impl DorisSink {
         if permit.epoch() != group.epoch {
             return;
         }
+        self.statement = Some(Instant::now());
         let (client, hooks, owned) = (Arc::clone(&self.client), self.hooks.clone(), Arc::clone(&self.owned));
         self.tasks.spawn(async move {
             let result = group.publish(&client, &hooks, &owned).await;
@@ -171,6 +184,7 @@ impl DorisSink {
     pub(crate) fn moved(&mut self, group: &Group) {
         let mut full = Vec::new();
         for (target, rows) in group.rows() {
+            self.publishing.committed(target, &group.database, group.label);
             self.last.insert(target, (group.database.clone(), group.label));
             let (count, epochs) = self.staged.entry(target).or_default();
             (*count, *epochs) = (count.saturating_add(rows.rows), epochs.saturating_add(1));
@@ -198,6 +212,7 @@ impl DorisSink {
         if watched.is_empty() {
             return false;
         }
+        self.statement = Some(Instant::now());
         watched.extend(self.owned.watched(&watched));
         let client = Arc::clone(&self.client);
         self.tasks.spawn(async move { SinkEvent::Looked(look::look(&client, &watched).await) });
@@ -234,8 +249,7 @@ impl DorisSink {
 
     /// Waits until the last committed load of every target can be read.
     pub(crate) async fn wait_visible(&self) -> Result<(), RunError> {
-        let last = self.last.values().cloned();
-        all_visible(&self.client, last).await
+        all_visible(&self.client, self.publishing.unseen().into_iter()).await
     }
 
     /// Empties a target table of which nothing is on its way.
@@ -246,6 +260,7 @@ impl DorisSink {
     /// The last load of a target, which the end of the run waits for.
     pub(crate) fn remember(&mut self, target: &Target, id: LoadId) {
         if let Some(label) = self.labels.label(id) {
+            self.publishing.committed(target.no, &target.database, label);
             self.last.insert(target.no, (target.database.clone(), label));
         }
     }
@@ -263,6 +278,8 @@ impl DorisSink {
                     match &event {
                         SinkEvent::Aborted => self.aborts = self.aborts.saturating_sub(1),
                         SinkEvent::Uploaded { id, .. } => drop(self.uploads.remove(id)),
+                        SinkEvent::Committed { result: Ok(_), .. } => self.last_commit = Instant::now(),
+                        SinkEvent::Looked(_) | SinkEvent::Moved { .. } => self.statement = None,
                         _ => {}
                     }
                     return event;
@@ -277,6 +294,19 @@ impl DorisSink {
     /// Loads and commits that the others do not wait for.
     pub(crate) fn stuck(&self, now: Instant) -> Vec<Stuck> {
         self.flights.stuck(now)
+    }
+
+    /// Since when Doris does not answer or takes nothing, and why. What it refuses while it commits other loads is a table's trouble.
+    pub(crate) fn outage(&self, now: Instant) -> Option<(Instant, String)> {
+        let statement = self.statement.filter(|since| now.saturating_duration_since(*since) >= flight::OUTAGE);
+        let question =
+            || self.publishing.trouble().filter(|(since, _)| now.saturating_duration_since(*since) >= flight::REFUSED);
+        let statement = || Some((statement?, "a statement on its SQL port does not get through".to_owned()));
+        self.flights.outage(self.last_commit, now).or_else(question).or_else(statement)
+    }
+
+    pub(crate) const fn publishing(&self) -> &Publishing {
+        &self.publishing
     }
 
     /// Whether something is on its way, and Doris takes none of it.

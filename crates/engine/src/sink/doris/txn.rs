@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millstream_doris_sink::classify::CommitOutcome;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::request::TxnRef;
@@ -17,6 +18,8 @@ use crate::reason::StopReason;
 /// The transaction's target in its label; tables have numbers from 1 on.
 pub(crate) const ALL_TARGETS: u32 = 0;
 
+/// Labels that are asked for at a time.
+pub(super) const AT_ONCE: usize = 8;
 /// How long the end of a run waits for its last transactions to become visible.
 const VISIBLE_PATIENCE: Duration = Duration::from_secs(120);
 /// Where transactions cannot be listed: how many labels are asked for at least, one for each target, epoch and run of before.
@@ -52,6 +55,11 @@ impl Labels {
         Self { pipeline: state.pipeline, era, before }
     }
 
+    /// A database of the run, and a label that no load has.
+    pub(super) fn unused(&self) -> Option<(String, Label)> {
+        self.before.keys().next().cloned().zip(Label::new(self.pipeline, ALL_TARGETS, 0, 0, 0).ok())
+    }
+
     /// The label of one of this run's loads.
     pub(crate) fn label(&self, id: LoadId) -> Option<Label> {
         Label::new(self.pipeline, id.target.0, self.era, id.epoch, id.part).ok()
@@ -63,10 +71,8 @@ pub(crate) async fn wait_published(
     client: &DorisClient,
     loads: impl Iterator<Item = (String, Label)>,
 ) -> Result<(), RunError> {
-    for (database, label) in loads {
-        visible(client, &database, label).await?;
-    }
-    Ok(())
+    let waits: Vec<_> = loads.map(|(database, label)| async move { visible(client, &database, label).await }).collect();
+    stream::iter(waits).buffer_unordered(AT_ONCE).try_collect().await
 }
 
 pub(crate) async fn all_visible(

@@ -1,0 +1,42 @@
+//! What a state keeps for people alone. No decision about a row rests on it.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::checkpoint::{Backend, Store, StoreError, encode};
+
+/// Which remark.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Remark {
+    /// Why the last run ended, if not by request.
+    LastStop,
+    /// How many rows are read of tables whose snapshot is not done.
+    SnapshotRows,
+}
+
+impl Remark {
+    const fn key(self) -> &'static str {
+        match self {
+            Self::LastStop => "remark/last_stop",
+            Self::SnapshotRows => "remark/snapshot_rows",
+        }
+    }
+}
+
+impl<B: Backend> Store<B> {
+    /// One that cannot be read counts as none.
+    pub(crate) fn remark<T: DeserializeOwned>(&self, remark: Remark) -> Option<T> {
+        serde_json::from_str(&self.backend.value(remark.key()).ok()??).ok()
+    }
+
+    pub(crate) fn set_remark<T: Serialize>(&mut self, remark: Remark, value: &T) -> Result<(), StoreError> {
+        self.backend.write(&[encode(remark.key(), value)?])
+    }
+
+    pub(crate) fn clear_remark(&mut self, remark: Remark) -> Result<(), StoreError> {
+        if self.backend.value(remark.key())?.is_none() {
+            return Ok(());
+        }
+        self.backend.apply(&[], &[remark.key().to_owned()])
+    }
+}

@@ -1,0 +1,67 @@
+//! The log on standard error. An event is one line, whatever names and answers it quotes.
+
+use core::fmt;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::sync::OnceLock;
+use std::time::SystemTime;
+
+use tracing::field::Field;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::MakeExt as _;
+use tracing_subscriber::fmt::format::{Writer, debug_fn};
+
+use crate::cli::{Failure, LogFormat};
+use crate::text::one_line;
+
+/// The form of this process' log.
+static FORMAT: OnceLock<LogFormat> = OnceLock::new();
+
+/// Logs warnings and what the engine says; `RUST_LOG` chooses more or less.
+pub(super) fn to_stderr(format: LogFormat) {
+    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_target(false);
+    let installed = match FORMAT.get_or_init(|| format) {
+        LogFormat::Text => {
+            let colours = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+            builder
+                .with_ansi(colours)
+                .with_writer(on_a_clean_line)
+                .fmt_fields(debug_fn(field).delimited(" "))
+                .try_init()
+        }
+        LogFormat::Json => builder.with_writer(io::stderr).json().try_init(),
+    };
+    // A second subscriber in one process (a test) is no reason to fail.
+    if installed.is_err() {
+        tracing::debug!("a subscriber is installed already");
+    }
+}
+
+fn field(out: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
+    if field.name() != "message" {
+        write!(out, "{field}=")?;
+    }
+    out.write_str(&one_line(&format!("{value:?}")))
+}
+
+/// Standard error, without the line of progress that a terminal may show. That is drawn again below.
+fn on_a_clean_line() -> io::StderrLock<'static> {
+    let mut out = io::stderr().lock();
+    if out.is_terminal() && FORMAT.get().is_some() {
+        out.write_all(b"\r\x1b[2K").ok();
+    }
+    out
+}
+
+/// The error that a process ends with, whatever `RUST_LOG` says.
+pub(super) fn last(failure: &Failure) -> io::Result<()> {
+    if FORMAT.get() != Some(&LogFormat::Json) {
+        return failure.write_to(&mut on_a_clean_line());
+    }
+    let line = serde_json::json!({
+        "timestamp": humantime::format_rfc3339_micros(SystemTime::now()).to_string(),
+        "level": "ERROR",
+        "fields": { "message": failure.message, "causes": failure.causes, "exit_code": failure.code },
+    });
+    io::stderr().write_all(format!("{line}\n").as_bytes())
+}

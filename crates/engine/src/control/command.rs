@@ -1,0 +1,23 @@
+//! Requests of the control socket beside those of [`Request`](crate::control::protocol::Request), which programs match in full.
+
+use serde::{Deserialize, Serialize};
+
+use crate::status::{Overview, Paused};
+
+/// A request.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(tag = "command", rename_all = "lowercase")]
+pub(crate) enum Command {
+    Overview,
+    Pause(Paused),
+    Resume(Paused),
+}
+
+/// Its reply. An engine that does not know the request answers with an error.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Answer {
+    Done(String),
+    Overview(Box<Overview>),
+    Error(String),
+}

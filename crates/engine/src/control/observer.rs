@@ -1,0 +1,74 @@
+//! The way to a run for those who watch it: an overview that is as fresh as can be had at once.
+
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use crate::control::Asked;
+use crate::status::{Board, Overview, Paused, Phase};
+
+/// How long the loop and the source are waited for. Without their answer the last one is shown.
+const LOOP_PATIENCE: Duration = Duration::from_secs(3);
+const SOURCE_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Wishes for fresh facts of the source's log, each with the way to say that they are on the board.
+pub(crate) type ProbeWishes = mpsc::Receiver<oneshot::Sender<()>>;
+
+/// Looks at a run.
+#[derive(Clone, Debug)]
+pub(crate) struct Observer {
+    pub(super) board: Board,
+    pub(super) requests: mpsc::Sender<Asked>,
+    pub(super) probes: mpsc::Sender<oneshot::Sender<()>>,
+}
+
+impl Observer {
+    pub(crate) const fn board(&self) -> &Board {
+        &self.board
+    }
+
+    pub(crate) async fn overview(&self) -> Overview {
+        timeout(SOURCE_PATIENCE, self.probe()).await.ok();
+        self.refresh().await;
+        self.board.overview()
+    }
+
+    /// Has the source asked about its log and the sizes of tables. Nobody needs to wait for the result.
+    pub(crate) fn probe(&self) -> oneshot::Receiver<()> {
+        let (done, probed) = oneshot::channel();
+        self.probes.try_send(done).ok();
+        probed
+    }
+
+    /// Has the loop, if it runs, read the board and write its tables there.
+    async fn refresh(&self) {
+        let (done, refreshed) = oneshot::channel();
+        if matches!(self.board.phase(), Phase::Running | Phase::Stopping)
+            && self.requests.try_send(Asked::Refresh(done)).is_ok()
+        {
+            timeout(LOOP_PATIENCE, refreshed).await.ok();
+        }
+    }
+
+    /// Pauses or resumes the parts that `what` names; says what holds then.
+    pub(super) async fn pause(&self, what: Paused, paused: bool) -> String {
+        let now = self.board.pause(|now| {
+            now.stream = if what.stream { paused } else { now.stream };
+            now.snapshots = if what.snapshots { paused } else { now.snapshots };
+        });
+        self.refresh().await;
+        let text = match now {
+            Paused { stream: true, .. } => {
+                "the stream and snapshots are paused until `millstream resume` or the next start; what was read is still delivered, \
+                 and the source must keep its log meanwhile"
+            }
+            Paused { snapshots: true, .. } => {
+                "snapshots are paused until `millstream resume` or the next start; the stream goes on"
+            }
+            _ => "the stream and snapshots go on",
+        };
+        tracing::info!("{text}");
+        text.to_owned()
+    }
+}

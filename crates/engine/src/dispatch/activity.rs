@@ -1,0 +1,69 @@
+//! What the stream has carried, and when: for those who watch a run.
+
+/// Row changes of one table.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TableActivity {
+    pub(crate) changes: u64,
+    /// When the last one was committed, in microseconds of the source's Unix time.
+    pub(crate) last: Option<u64>,
+}
+
+/// Of the whole stream.
+#[derive(Debug, Default)]
+pub(crate) struct Activity {
+    tables: Vec<TableActivity>,
+    /// Tables of which the open transaction has rows.
+    touched: Vec<usize>,
+    /// When the first and the latest transaction were committed.
+    times: Option<(u64, u64)>,
+    /// The source has said that it has nothing more, and no transaction came since.
+    at_end: bool,
+}
+
+impl Activity {
+    /// A transaction begins: its `ordinals`, the changes of each table, are all 0.
+    pub(super) fn begin(&mut self, ordinals: &mut [u32], time: Option<u64>) {
+        for table in self.touched.drain(..) {
+            if let Some(ordinal) = ordinals.get_mut(table) {
+                *ordinal = 0;
+            }
+        }
+        self.at_end = false;
+        if let Some(time) = time {
+            self.times.get_or_insert((time, time)).1 = time;
+        }
+    }
+
+    /// Rows of a table are about to be counted in `ordinals`.
+    pub(super) fn touch(&mut self, table: usize, ordinals: &[u32]) {
+        if ordinals.get(table) == Some(&0) && self.touched.last() != Some(&table) {
+            self.touched.push(table);
+        }
+    }
+
+    pub(super) fn commit(&mut self, ordinals: &[u32], time: Option<u64>) {
+        self.tables.resize(ordinals.len(), TableActivity::default());
+        for table in &self.touched {
+            if let (Some(of), Some(changes)) = (self.tables.get_mut(*table), ordinals.get(*table)) {
+                *of = TableActivity { changes: of.changes.saturating_add(u64::from(*changes)), last: time };
+            }
+        }
+    }
+
+    pub(super) const fn set_at_end(&mut self, at_end: bool) {
+        self.at_end = at_end;
+    }
+
+    pub(crate) const fn is_at_end(&self) -> bool {
+        self.at_end
+    }
+
+    /// When the first and the latest transaction were committed.
+    pub(crate) const fn times(&self) -> Option<(u64, u64)> {
+        self.times
+    }
+
+    pub(crate) fn of(&self, table: usize) -> TableActivity {
+        self.tables.get(table).copied().unwrap_or_default()
+    }
+}

@@ -1,0 +1,150 @@
+//! An overview as OpenMetrics. What is not known has no sample.
+
+use core::fmt;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _, text};
+use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+
+use crate::status::{LinkState, Overview, Phase, Table, Time};
+use crate::text::one_line;
+
+pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+pub(super) fn encode(overview: Overview) -> String {
+    let pipeline = ("pipeline".into(), escaped(&overview.pipeline).into());
+    let mut registry = Registry::with_prefix_and_labels("millstream", [pipeline].into_iter());
+    registry.register_collector(Box::new(Metrics(overview)));
+    let mut out = String::new();
+    // Writing to a String cannot fail.
+    text::encode(&mut out, &registry).unwrap_or_default();
+    out
+}
+
+/// The library writes values of labels as they are.
+fn escaped(value: &str) -> String {
+    one_line(value).replace('\\', r"\\").replace('"', "\\\"")
+}
+
+#[derive(Debug)]
+struct Metrics(Overview);
+
+impl Collector for Metrics {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut out = Writer(encoder);
+        [process, delivery, counters, snapshot, tables].iter().try_for_each(|part| part(&self.0, &mut out))
+    }
+}
+
+struct Writer<'e>(DescriptorEncoder<'e>);
+
+impl Writer<'_> {
+    fn gauge(&mut self, name: &str, help: &str, value: Option<f64>) -> fmt::Result {
+        let metric = self.0.encode_descriptor(name, help, None, Gauge)?;
+        value.map_or(Ok(()), |value| ConstGauge::new(value).encode(metric))
+    }
+
+    fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
+        ConstCounter::new(value).encode(self.0.encode_descriptor(name, help, None, Counter)?)
+    }
+
+    /// A metric with one label.
+    fn family<'v>(
+        &mut self,
+        kind: MetricType,
+        name: &str,
+        help: &str,
+        label: &str,
+        samples: impl IntoIterator<Item = (&'v str, f64)>,
+    ) -> fmt::Result {
+        let mut family = self.0.encode_descriptor(name, help, None, kind)?;
+        for (of, value) in samples {
+            let labels = [(label, escaped(of))];
+            let metric = family.encode_family(&labels)?;
+            match kind {
+                Counter => ConstCounter::new(value).encode(metric)?,
+                _ => ConstGauge::new(value).encode(metric)?,
+            }
+        }
+        Ok(())
+    }
+}
+
+fn process(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    out.family(Gauge, "build_info", "The version of the program.", "version", [(env!("CARGO_PKG_VERSION"), 1.0)])?;
+    out.gauge("start_time_seconds", "When the process started.", of.started.map(|at| at.0))?;
+    let states = [Phase::Starting, Phase::Waiting, Phase::Running, Phase::Paused, Phase::Stopping];
+    out.family(
+        Gauge,
+        "state",
+        "1 for what the engine is doing.",
+        "state",
+        states.map(|s| (s.name(), (s == of.state).into())),
+    )?;
+    out.gauge("state_disk_free_bytes", "Room left for the state directory.", of.disk.map(|d| d.free_bytes as f64))?;
+    out.gauge(
+        "state_disk_size_bytes",
+        "Size of the state directory's file system.",
+        of.disk.map(|d| d.size_bytes as f64),
+    )
+}
+
+fn delivery(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    let links = || ["source", "doris"].into_iter().zip(of.links().map(|(_, link)| link));
+    let connected = links().map(|(side, link)| (side, (link.state == LinkState::Connected).into()));
+    out.family(Gauge, "connected", "1 while the server answers and takes requests.", "side", connected)?;
+    let away = links().map(|(side, link)| (side, link.outage(Time::now()).unwrap_or(0.0)));
+    out.family(Gauge, "away_seconds", "For how long the server has been away.", "side", away)?;
+    out.gauge(
+        "replication_lag_seconds",
+        "Age of the source's state that readers see; 0 when caught up.",
+        of.lag_seconds,
+    )?;
+    out.gauge("backlog_bytes", "The source's log behind what is committed.", of.backlog_bytes.map(|n| n as f64))?;
+    out.gauge("last_commit_timestamp_seconds", "When rows were last committed.", of.last_commit.map(|at| at.0))?;
+    out.gauge(
+        "source_log_retention_seconds",
+        "For how long the source keeps its log.",
+        of.log_retention_seconds.map(|n| n as f64),
+    )?;
+    out.gauge("undecided_xa_transactions", "XA transactions that are prepared.", Some(of.detail.undecided.len() as f64))
+}
+
+fn counters(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    let counted = of.counters;
+    out.counter("transactions", "Transactions read from the source's log.", counted.transactions)?;
+    out.counter("changes", "Row changes of captured tables read from the log.", counted.changes)?;
+    out.counter("snapshot_rows", "Rows read by snapshots.", counted.snapshot_rows)?;
+    out.counter("loads", "Loads committed.", counted.loads)?;
+    out.counter("epochs", "Epochs committed.", counted.epochs)?;
+    out.counter("restarts", "Restarts from the last durable record within this process.", counted.restarts)
+}
+
+fn snapshot(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    let (percent, left) =
+        of.snapshot.as_ref().map_or((None, None), |progress| (progress.percent, progress.seconds_left));
+    out.gauge(
+        "snapshot_progress_ratio",
+        "Share of the estimated rows that is read.",
+        percent.map(|n| n as f64 / 100.0),
+    )?;
+    out.gauge("snapshot_remaining_seconds", "Estimated time until every table is live.", left.map(|n| n as f64))
+}
+
+fn tables(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    let tables = &of.detail.tables;
+    let states = Table::STATES.map(|state| (state, tables.iter().filter(|t| t.state == state).count() as f64));
+    out.family(Gauge, "tables", "Source tables by their state.", "state", states)?;
+    let mut by_table = |kind, name, help, value: fn(&Table) -> Option<f64>| {
+        out.family(kind, name, help, "table", tables.iter().filter_map(|t| Some((t.table.as_str(), value(t)?))))
+    };
+    by_table(Counter, "table_changes", "Row changes of each table that had any.", |t| {
+        t.changes.filter(|n| *n > 0).map(|n| n as f64)
+    })?;
+    by_table(Gauge, "table_quarantined_targets", "Quarantined targets of each table that has any.", |t| {
+        (!t.quarantine.is_empty()).then_some(t.quarantine.len() as f64)
+    })
+}

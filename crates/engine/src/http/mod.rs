@@ -1,0 +1,114 @@
+//! `[http] listen`: metrics, health, the status as JSON and as a page. Nothing can be changed here.
+
+mod metrics;
+
+use core::convert::Infallible;
+use core::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::header::{self, HeaderValue};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::control::{Connections, Observer};
+use crate::status::Phase;
+use crate::text::one_line;
+
+/// How long a connection may last.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// After which pause a port that is taken is tried again.
+const REBIND: Duration = Duration::from_secs(5);
+
+const TEXT: &str = "text/plain; charset=utf-8";
+const JSON: &str = "application/json";
+/// The page loads nothing but its own data, and has no way to turn text into markup.
+const POLICY: &str = "default-src 'none'; connect-src 'self'; img-src data:; style-src 'unsafe-inline'; script-src 'unsafe-inline'; \
+                      require-trusted-types-for 'script'; base-uri 'none'; form-action 'none'";
+
+/// Serves until it is dropped.
+pub(crate) async fn serve(address: SocketAddr, observer: Observer) {
+    let listener = bind(address).await;
+    tracing::info!("status page, metrics and health at http://{}/", listener.local_addr().unwrap_or(address));
+    let mut connections = Connections::default();
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) => connections.add(converse(stream, observer.clone())),
+            // Out of descriptors, for example.
+            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+        }
+    }
+}
+
+async fn bind(address: SocketAddr) -> TcpListener {
+    let mut warned = false;
+    loop {
+        match TcpListener::bind(address).await {
+            Ok(listener) => return listener,
+            Err(e) if !core::mem::replace(&mut warned, true) => tracing::warn!(
+                %address,
+                reason = %e,
+                "http.listen cannot be used; replication goes on, without metrics and health until the port is free"
+            ),
+            Err(_) => {}
+        }
+        tokio::time::sleep(REBIND).await;
+    }
+}
+
+async fn converse(stream: TcpStream, observer: Observer) {
+    let observer = &observer;
+    let service = service_fn(move |request: Request<_>| async move {
+        Ok::<_, Infallible>(respond(request.method(), request.uri().path(), observer).await)
+    });
+    let mut builder = http1::Builder::new();
+    builder.timer(TokioTimer::new()).keep_alive(false).max_buf_size(64 << 10);
+    // A client that goes away has lost its own answer.
+    tokio::time::timeout(PATIENCE, builder.serve_connection(TokioIo::new(stream), service)).await.ok();
+}
+
+async fn respond(method: &Method, path: &str, observer: &Observer) -> Response<Full<Bytes>> {
+    let board = observer.board();
+    let health = |well, text: &str| {
+        (if well { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, TEXT, format!("{}\n", one_line(text)))
+    };
+    let (status, kind, body) = match path {
+        _ if !matches!(*method, Method::GET | Method::HEAD) => {
+            (StatusCode::METHOD_NOT_ALLOWED, TEXT, "nothing can be changed here\n".to_owned())
+        }
+        "/" => (StatusCode::OK, "text/html; charset=utf-8", page()),
+        "/metrics" => (StatusCode::OK, metrics::CONTENT_TYPE, metrics::encode(observer.overview().await)),
+        "/status" => (StatusCode::OK, JSON, serde_json::to_string(&observer.overview().await).unwrap_or_default()),
+        "/history" => (StatusCode::OK, JSON, serde_json::to_string(&board.history()).unwrap_or_default()),
+        "/health/live" if board.is_alive() => health(true, "alive"),
+        "/health/live" => health(false, "the loop does not turn"),
+        "/health/ready" => {
+            let summary = board.summary();
+            health(board.is_alive() && matches!(summary.state, Phase::Running | Phase::Paused), &summary.headline())
+        }
+        _ => {
+            (StatusCode::NOT_FOUND, TEXT, "there are /, /status, /metrics, /health/live and /health/ready\n".to_owned())
+        }
+    };
+    let mut response = Response::new(Full::from(body));
+    *response.status_mut() = status;
+    let headers = [
+        (header::CONTENT_TYPE, kind),
+        (header::ALLOW, "GET, HEAD"),
+        (header::CACHE_CONTROL, "no-store"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+    ];
+    response.headers_mut().extend(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
+    response
+}
+
+fn page() -> String {
+    include_str!("page.html")
+        .replace("/* page.css */", include_str!("page.css"))
+        .replace("/* page.js */", include_str!("page.js"))
+}

@@ -1,0 +1,217 @@
+//! What the loop writes on the board: how far it is, who is away, how its tables stand.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::checkpoint::{Backend, Remark};
+use crate::delivery::{SourceOffset, TargetNo};
+use crate::error::RunError;
+use crate::pipeline::add_table::TableKey;
+use crate::pipeline::driver::Driver;
+use crate::status::{Freshness, Paused, Pulse, Reached, Side, Tables, Time};
+
+/// An idle source sends a heartbeat every second. It counts as idle for so long after one.
+const HEARTBEAT: Duration = Duration::from_millis(2500);
+/// A heartbeat that has waited in a buffer is followed by more within this time.
+const DRAINED: Duration = Duration::from_millis(40);
+/// A stream that brings nothing for so long is reported as away.
+const SILENCE: Duration = Duration::from_secs(7);
+/// How often the rows of snapshots are counted, and how often that count is kept for the next start.
+const COUNT: Duration = Duration::from_secs(1);
+const KEEP: Duration = Duration::from_secs(10);
+
+/// What the loop keeps for its reports.
+pub(super) struct Reporter {
+    freshness: Freshness,
+    paused: Paused,
+    /// Seconds by which the source's clock is ahead.
+    clock_ahead: f64,
+    /// The last moment at which the source had nothing that was not read.
+    idle_at: Option<Time>,
+    /// When the stream last brought something, and when the loop last did not wait for it.
+    heard: Instant,
+    busy: Instant,
+    /// Tables that are being read, each with its name, its count when that began, and the rows that earlier runs read.
+    reading: BTreeMap<usize, (TableKey, u64, u64)>,
+    /// The count of each table when it was last live.
+    read_before: BTreeMap<usize, u64>,
+    counted: Option<Instant>,
+    kept: Instant,
+}
+
+impl Reporter {
+    pub(super) fn new(committed: SourceOffset, now: Instant) -> Self {
+        Self {
+            freshness: Freshness::new(committed),
+            paused: Paused::default(),
+            clock_ahead: 0.0,
+            idle_at: None,
+            heard: now,
+            busy: now,
+            reading: BTreeMap::new(),
+            read_before: BTreeMap::new(),
+            counted: None,
+            kept: now,
+        }
+    }
+
+    pub(super) const fn paused(&self) -> Paused {
+        self.paused
+    }
+
+    pub(super) fn durable(&self) -> String {
+        self.freshness.committed().passed.to_string()
+    }
+
+    /// A target gets no rows any more.
+    pub(super) fn forget(&mut self, target: TargetNo) {
+        self.freshness.forget(target);
+    }
+
+    /// A time of the source on this machine's clock. A session can set any time for its statements.
+    fn local(&self, micros: u64) -> Time {
+        Time((Time::from_micros(micros).0 - self.clock_ahead).min(Time::now().0))
+    }
+}
+
+impl<B: Backend> Driver<'_, B> {
+    /// The stream has brought something.
+    pub(super) fn heard(&mut self) {
+        self.reporter.heard = Instant::now();
+        self.session.board.connected(Side::Source);
+    }
+
+    /// The last moment of the source up to which the stream is read.
+    fn read_as_of(&self) -> Option<Time> {
+        let latest = self.core.activity().times().map(|(_, latest)| self.reporter.local(latest));
+        if latest > self.reporter.idle_at { latest } else { self.reporter.idle_at }
+    }
+
+    pub(super) fn report_close(&mut self) {
+        let (passed, position) =
+            (Arc::new(self.core.closed_at().passed.clone()), self.core.merge().position().cloned());
+        self.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
+    }
+
+    /// Notes the end of the closed epoch, if it is over.
+    pub(super) fn report_commits(&mut self) {
+        let delivery = self.core.delivery();
+        if delivery.is_idle() {
+            let without = self.core.targets().iter().filter(|t| !t.out && (t.held || delivery.is_late(t.no)));
+            self.reporter.freshness.settle(without.map(|t| t.no));
+        }
+    }
+
+    /// Brings the board up to date, but for the tables.
+    pub(super) fn pulse(&mut self, now: Instant) {
+        let at_end = self.report_source(now);
+        match self.sink.outage(now) {
+            Some((since, reason)) => {
+                self.session.board.away(Side::Doris, now.saturating_duration_since(since), &reason)
+            }
+            None => self.session.board.connected(Side::Doris),
+        }
+        let (as_of, core, reporter) = (self.read_as_of(), &self.core, &mut self.reporter);
+        let first = core.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);
+        if let Some((position, first)) = core.merge().position().zip(first) {
+            reporter.freshness.began(position, first);
+        }
+        let nothing_new = !core.outputs().has_emitted() && !core.is_inside() && !core.is_held();
+        if nothing_new {
+            reporter.freshness.nothing_new(core.merge().position(), as_of);
+        }
+        let committed = reporter.freshness.committed();
+        let held_back = committed.as_of.and_then(|as_of| self.sink.held_back(as_of));
+        (reporter.paused, reporter.clock_ahead) = self.session.board.pulse(Pulse {
+            visible: held_back.or(committed.as_of),
+            committed: Some(committed),
+            caught_up: at_end && nothing_new && held_back.is_none() && reporter.freshness.is_settled(),
+            blocked: reporter.busy.saturating_duration_since(reporter.heard) > HEARTBEAT && reporter.busy == now,
+            counters: core.report().into(),
+        });
+    }
+
+    /// Reports a stream that is silent. Whether the source has nothing more to send.
+    fn report_source(&mut self, now: Instant) -> bool {
+        if !self.may_read() || self.core.is_paused() {
+            self.reporter.busy = now;
+            return false;
+        }
+        let reporter = &mut self.reporter;
+        let silent = now.saturating_duration_since(reporter.heard.max(reporter.busy));
+        if silent >= SILENCE && self.stream.lost_at.is_none() {
+            self.session.board.away(Side::Source, silent, "neither events nor heartbeats come");
+        }
+        let at_end = self.core.activity().is_at_end() && now.saturating_duration_since(reporter.heard) < HEARTBEAT;
+        if at_end && silent >= DRAINED && self.stream.backlog.is_empty() {
+            reporter.idle_at = Some(Time::now());
+        }
+        at_end
+    }
+
+    /// Counts the rows of tables that are being read, when that is due or `asked` for.
+    pub(super) fn report_snapshots(&mut self, now: Instant, asked: bool) -> Result<(), RunError> {
+        let Self { core, reporter, store, session, .. } = self;
+        let due = asked || reporter.counted.is_none_or(|at| now.saturating_duration_since(at) >= COUNT);
+        if !due || reporter.reading.is_empty() && core.is_live() {
+            return Ok(());
+        }
+        let is_first = reporter.counted.replace(now).is_none();
+        let earlier: Option<Vec<(TableKey, u64)>> = if is_first { store.remark(Remark::SnapshotRows) } else { None };
+        let earlier: BTreeMap<TableKey, u64> = earlier.into_iter().flatten().collect();
+        let mut begun = Vec::new();
+        session.board.snapshots(|snapshots| {
+            for (index, table) in core.tables().iter().enumerate() {
+                let live = table.groups.iter().all(|group| core.merge().is_live(group.id));
+                if live && !reporter.reading.contains_key(&index) {
+                    continue;
+                }
+                let (name, from, before) = reporter.reading.entry(index).or_insert_with(|| {
+                    let name = (table.schema.database.clone(), table.schema.table.clone());
+                    let resumed = table.groups.iter().any(|group| !core.merge().durable_ranges(group.id).is_empty());
+                    let before = earlier.get(&name).copied().filter(|_| resumed).unwrap_or(0);
+                    (name, reporter.read_before.get(&index).copied().unwrap_or(0), before)
+                });
+                let rows = table.snapshot_rows.saturating_sub(*from).saturating_add(*before);
+                snapshots.read(name.clone(), rows, live);
+                begun.extend((!live && rows > 0).then(|| (name.clone(), rows)));
+                if live {
+                    reporter.reading.remove(&index);
+                    reporter.read_before.insert(index, table.snapshot_rows);
+                }
+            }
+            snapshots.sample(Time::now());
+        });
+        if !begun.is_empty() && (now.saturating_duration_since(reporter.kept) >= KEEP || self.ending) {
+            reporter.kept = now;
+            store.set_remark(Remark::SnapshotRows, &begun)?;
+        }
+        Ok(())
+    }
+
+    /// Brings all of the board up to date.
+    pub(super) fn report_tables(&mut self, now: Instant) -> Result<(), RunError> {
+        self.pulse(now);
+        self.report_snapshots(now, true)?;
+        let (reporter, board) = (&self.reporter, &self.session.board);
+        let mut tables = Tables::from(self.status());
+        for (index, captured) in self.core.tables().iter().enumerate() {
+            let Some(table) = tables.find(&self.core.table_name(index)) else { continue };
+            let activity = self.core.activity().of(index);
+            let targets = captured.groups.iter().flat_map(|group| &group.targets).filter_map(|i| self.core.target(*i));
+            let ages =
+                targets.filter_map(|t| reporter.freshness.behind_since(t.no)).map(|since| Time::now().since(since));
+            table.changes = Some(activity.changes);
+            table.last_change = activity.last.map(|micros| reporter.local(micros));
+            table.lag_seconds = ages.reduce(f64::max);
+            table.snapshot_percent =
+                reporter.reading.get(&index).and_then(|(name, ..)| board.snapshots(|all| all.percent_of(name)));
+        }
+        self.core.report().quarantined.iter().for_each(|target| tables.quarantine(target));
+        board.set_tables(tables);
+        Ok(())
+    }
+}

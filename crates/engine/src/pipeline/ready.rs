@@ -1,0 +1,55 @@
+//! The preflight of a run: what is in the way refuses it, a server that cannot be reached is waited for.
+
+use std::time::Duration;
+
+use millstream_doris_sink::retry::Backoff;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use crate::checkpoint::{Backend, Store};
+use crate::config::Config;
+use crate::error::RunError;
+use crate::preflight;
+use crate::reason::StopReason;
+use crate::status::{Board, Side};
+
+/// Repeats the preflight until it passes. `limit`: how long servers are waited for.
+pub(super) async fn wait<B: Backend>(
+    config: &Config,
+    store: &Store<B>,
+    board: &Board,
+    limit: Option<Duration>,
+    mut stop: watch::Receiver<bool>,
+) -> Result<(), RunError> {
+    let (began, mut backoff) = (Instant::now(), Backoff::new(Duration::from_millis(200), Duration::from_secs(5)));
+    board.starting("checking the source, its tables and the sink");
+    loop {
+        let refused = match Box::pin(preflight::before_run(config, store)).await {
+            Ok(checked) => {
+                [Side::Source, Side::Doris].into_iter().for_each(|side| board.connected(side));
+                checked.warnings().iter().for_each(|warning| tracing::warn!("{warning}"));
+                return Ok(());
+            }
+            Err(refused) => refused,
+        };
+        let Some(away) = refused.away() else {
+            return Err(StopReason::Preflight.refused(refused.problems().join("; ")).with_source(refused));
+        };
+        let why = refused.problems().join("; ");
+        if let Some(limit) = limit.filter(|limit| began.elapsed() >= *limit) {
+            let limit = humantime::format_duration(limit);
+            return Err(StopReason::Unreachable.stopped(format!("{why}; gave up after connect_timeout = \"{limit}\"")));
+        }
+        for side in [Side::Source, Side::Doris] {
+            match away.iter().find(|(of, _)| *of == side) {
+                Some((_, reason)) => board.away(side, Duration::ZERO, reason),
+                None => board.connected(side),
+            }
+        }
+        let left = limit.map_or(Duration::MAX, |limit| limit.saturating_sub(began.elapsed()));
+        tokio::select! {
+            () = sleep(backoff.next(&mut fastrand::Rng::new()).min(left)) => {}
+            _ = stop.changed() => return Err(StopReason::StoppedInside.stopped(format!("stopped while waiting: {why}"))),
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! SIGTERM and SIGINT, and how long a run may take to end after one.
+
+use std::time::Duration;
+
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::status::{Board, Phase};
+
+/// How long a start may go on after a signal. It has nothing to finish, and ends more cleanly from its loop.
+const START_PATIENCE: Duration = Duration::from_secs(5);
+
+/// The signals that ask for a stop.
+pub(crate) struct Signals {
+    term: Signal,
+    int: Signal,
+}
+
+impl Signals {
+    pub(crate) fn listen() -> Result<Self, RunError> {
+        let of = |kind| signal(kind).map_err(|e| StopReason::Fault.refused(format!("signals cannot be handled: {e}")));
+        Ok(Self { term: of(SignalKind::terminate())?, int: of(SignalKind::interrupt())? })
+    }
+
+    pub(crate) async fn next(&mut self) {
+        tokio::select! {
+            _ = self.term.recv() => {}
+            _ = self.int.recv() => {}
+        }
+    }
+
+    /// Passes the first signal on; ends where the run has not ended a little before `timeout` after it.
+    pub(super) async fn overdue(mut self, stop: watch::Sender<bool>, board: &Board, timeout: Duration) -> RunError {
+        self.next().await;
+        stop.send_replace(true);
+        let timeout = timeout.saturating_sub(timeout.div_f32(5.0).min(Duration::from_secs(1)));
+        sleep(timeout.min(START_PATIENCE)).await;
+        if matches!(board.phase(), Phase::Running | Phase::Stopping) {
+            sleep(timeout.saturating_sub(START_PATIENCE)).await;
+        }
+        let doing = board.summary().doing.unwrap_or_else(|| "the source or the sink did not answer".to_owned());
+        StopReason::StoppedInside
+            .stopped(format!("stopped while {doing}; the next start goes on from the last durable record"))
+    }
+}

@@ -1,0 +1,84 @@
+//! What the stream does not tell of the source: where its log ends, for how long it is kept, how large tables are. Asked only when
+//! somebody wants to know, over a connection that is closed again.
+
+use std::time::Duration;
+
+use millstream_binlog::Position;
+use millstream_wire::statements::{Ask, statement};
+use millstream_wire::{ConnectOptions, Connection, Error};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use crate::connect::connect;
+use crate::control::ProbeWishes;
+use crate::error::chain;
+use crate::preflight::retention;
+use crate::status::{Board, Side, Time};
+
+/// For how long an answer holds: the end of the log, and everything else.
+const END_HOLDS: Duration = Duration::from_secs(1);
+const SETTINGS_HOLD: Duration = Duration::from_secs(60);
+/// How long a connection may take, and its questions.
+const CONNECT_PATIENCE: Duration = Duration::from_secs(4);
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Answers wishes from the host that `source` names, on the board.
+pub(crate) async fn serve(board: Board, source: watch::Receiver<Option<ConnectOptions>>, mut wishes: ProbeWishes) {
+    let (mut asked, mut settings_asked) = (None, None);
+    let is_old = |at: Option<Instant>, holds| at.is_none_or(|at| at.elapsed() >= holds);
+    while let Some(done) = wishes.recv().await {
+        let settings = is_old(settings_asked, SETTINGS_HOLD);
+        let wanted = settings
+            || board.summary().lag_seconds != Some(0.0)
+            || !board.snapshots(|all| all.without_size()).is_empty();
+        let options = source.borrow().clone().filter(|_| wanted && is_old(asked, END_HOLDS));
+        if let Some(options) = options {
+            if probe(&board, &options, settings).await.is_none() {
+                board.source_log(|log| log.files.clear());
+            } else if settings {
+                settings_asked = Some(Instant::now());
+            }
+            asked = Some(Instant::now());
+        }
+        done.send(()).ok();
+    }
+}
+
+async fn probe(board: &Board, options: &ConnectOptions, settings: bool) -> Option<()> {
+    let connected = timeout(CONNECT_PATIENCE, Box::pin(connect(options))).await;
+    // A stream that is read knows better.
+    if board.is_stream_blocked() {
+        match &connected {
+            Err(_) => board.away(Side::Source, CONNECT_PATIENCE, "a new connection gets no answer"),
+            Ok(Err(e)) if e.server_error().is_none() => board.away(Side::Source, Duration::ZERO, &chain(e)),
+            Ok(_) => board.connected(Side::Source),
+        }
+    }
+    let mut connection = connected.ok()?.ok()?;
+    let answered = timeout(PATIENCE, ask(board, &mut connection, settings)).await.ok()?;
+    connection.close().await;
+    answered.inspect_err(|e| tracing::debug!(reason = %e, "the source's log cannot be looked at")).ok()
+}
+
+async fn ask(board: &Board, connection: &mut Connection, settings: bool) -> Result<(), Error> {
+    let files = connection.query_all(statement(Ask::BinlogFiles, connection.version())).await?;
+    let end = |row| Some(Position::new(files.text(row, "Log_name")?, files.text(row, "File_size")?.parse().ok()?));
+    board.source_log(|log| log.files = (0..files.len()).filter_map(end).collect());
+    if settings {
+        let before = Time::now().0;
+        let clock =
+            connection.query_all("SELECT @@timestamp").await?.scalar().and_then(|text| text.parse::<f64>().ok());
+        // Whatever the way there and back took is no difference of clocks.
+        let ahead = clock.map_or(0.0, |clock| clock - clock.max(before).min(Time::now().0));
+        let retention = retention::seconds(connection).await?;
+        board.source_log(|log| (log.clock_ahead, log.retention_seconds) = (ahead, retention));
+    }
+    let tables = board.snapshots(|all| all.without_size());
+    if !tables.is_empty() {
+        let sizes = retention::sizes(connection, &tables).await?;
+        board.snapshots(|all| {
+            tables.iter().for_each(|table| all.set_size(table, sizes.get(table).copied().unwrap_or_default()))
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! Loads that are committed and were not seen visible yet, and whether Doris answers while nothing is loaded.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use millstream_doris_sink::Label;
+use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::txn::TxnStatus;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::delivery::TargetNo;
+use crate::error::chain;
+use crate::sink::doris::txn::AT_ONCE;
+use crate::status::Time;
+
+/// The pause between two rounds of questions, and the longest time without one.
+const ROUND: Duration = Duration::from_millis(500);
+const IDLE: Duration = Duration::from_secs(4);
+/// How long an answer may take.
+const PATIENCE: Duration = Duration::from_secs(4);
+
+/// A committed load.
+#[derive(Clone, Copy)]
+struct Load {
+    label: Label,
+    /// The moment of the source that its target shows without it.
+    shows: Option<Time>,
+}
+
+/// Of one target, whose loads become visible in their order.
+struct Unseen {
+    database: String,
+    first: Load,
+    /// The last one of those behind it, which stands for them all.
+    rest: Option<Load>,
+}
+
+#[derive(Default)]
+struct Known {
+    unseen: BTreeMap<TargetNo, Unseen>,
+    /// The moment of the source up to which everything is committed.
+    committed: Option<Time>,
+    /// Since when questions fail, and why.
+    trouble: Option<(Instant, String)>,
+}
+
+fn lock(known: &Mutex<Known>) -> MutexGuard<'_, Known> {
+    known.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Asks Doris beside the loop, until it is dropped.
+pub(crate) struct Publishing {
+    known: Arc<Mutex<Known>>,
+    _task: JoinSet<()>,
+}
+
+impl Publishing {
+    /// `ping`: a database and a label that is asked for where there is no other.
+    pub(super) fn start(client: Arc<DorisClient>, ping: Option<(String, Label)>) -> Self {
+        let (known, mut task) = (Arc::default(), JoinSet::new());
+        task.spawn(watch(client, Arc::clone(&known), ping));
+        Self { known, _task: task }
+    }
+
+    pub(super) fn committed(&self, target: TargetNo, database: &str, label: Label) {
+        let mut known = lock(&self.known);
+        let load = Load { label, shows: known.committed };
+        let entry = known.unseen.entry(target).and_modify(|unseen| unseen.rest.get_or_insert(load).label = label);
+        entry.or_insert_with(|| Unseen { database: database.to_owned(), first: load, rest: None });
+    }
+
+    /// The last load of each target that may not be visible yet, with its database.
+    pub(super) fn unseen(&self) -> Vec<(String, Label)> {
+        lock(&self.known).unseen.values().map(|of| (of.database.clone(), of.rest.unwrap_or(of.first).label)).collect()
+    }
+
+    /// Everything up to `committed` is committed. Gives the moment that readers see, if that is an earlier one.
+    pub(crate) fn held_back(&self, committed: Time) -> Option<Time> {
+        let mut known = lock(&self.known);
+        known.committed = Some(committed);
+        known.unseen.values_mut().map(|of| of.first.shows.get_or_insert(committed).0).reduce(f64::min).map(Time)
+    }
+
+    pub(super) fn trouble(&self) -> Option<(Instant, String)> {
+        lock(&self.known).trouble.clone()
+    }
+}
+
+async fn watch(client: Arc<DorisClient>, known: Arc<Mutex<Known>>, ping: Option<(String, Label)>) {
+    let mut answered = Instant::now();
+    loop {
+        sleep(ROUND).await;
+        let mut loads: Vec<_> =
+            lock(&known).unseen.iter().map(|(no, of)| (Some(*no), of.database.clone(), of.first.label)).collect();
+        if loads.is_empty() && answered.elapsed() >= IDLE {
+            loads.extend(ping.clone().map(|(database, label)| (None, database, label)));
+        }
+        let client = &client;
+        let ask = |(target, database, label): (Option<TargetNo>, String, Label)| async move {
+            (target, Instant::now(), timeout(PATIENCE, client.label_status(&database, label)).await)
+        };
+        let mut answers = stream::iter(loads).map(ask).buffer_unordered(AT_ONCE);
+        while let Some((target, asked, answer)) = answers.next().await {
+            let mut known = lock(&known);
+            let reason = match answer {
+                Ok(Ok(status)) => {
+                    (answered, known.trouble) = (Instant::now(), None);
+                    let seen =
+                        target.filter(|_| status != TxnStatus::Committed).and_then(|no| known.unseen.remove_entry(&no));
+                    if let Some((no, Unseen { database, rest: Some(first), .. })) = seen {
+                        known.unseen.insert(no, Unseen { database, first, rest: None });
+                    }
+                    continue;
+                }
+                Ok(Err(e)) => chain(&e),
+                Err(_) => "no FE answers".to_owned(),
+            };
+            known.trouble.get_or_insert((asked, String::new())).1 = reason;
+            break;
+        }
+    }
+}

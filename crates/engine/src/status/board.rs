@@ -1,0 +1,291 @@
+//! What a run shares with those who watch it. It outlives attempts, and can be read whatever the loop waits for.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use millstream_binlog::Position;
+use serde::Serialize;
+use tokio::time::Instant;
+
+use crate::config::{Config, Sink};
+use crate::status::freshness::Reached;
+use crate::status::link::{Link, LinkState};
+use crate::status::overview::{Counters, Disk, Overview, Paused, Phase, Tables};
+use crate::status::snapshot::Snapshots;
+use crate::status::time::Time;
+use crate::text::rounded;
+
+/// The history has a sample every so many seconds, of one hour.
+const SAMPLE_SECONDS: f64 = 5.0;
+const SAMPLES: usize = 720;
+/// A run whose loop has not turned for so long is not alive.
+const STALLED: Duration = Duration::from_secs(60);
+/// Seconds for which "caught up" holds without being said again.
+const CAUGHT_UP_SECONDS: f64 = 2.0;
+
+/// One of the two servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Side {
+    Source,
+    Doris,
+}
+
+impl Side {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Source => "the source",
+            Self::Doris => "Doris",
+        }
+    }
+}
+
+/// What the loop says of itself, some times a second.
+#[derive(Debug, Default)]
+pub(crate) struct Pulse {
+    pub(crate) committed: Option<Reached>,
+    /// The moment of the source that readers see.
+    pub(crate) visible: Option<Time>,
+    /// The source has nothing that readers do not see.
+    pub(crate) caught_up: bool,
+    /// The stream has not been read for some seconds, so it says nothing of the source.
+    pub(crate) blocked: bool,
+    pub(crate) counters: Counters,
+}
+
+/// What the source said of its log when it was asked.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SourceLog {
+    /// The end of each file.
+    pub(crate) files: Vec<Position>,
+    pub(crate) retention_seconds: Option<u64>,
+    /// Seconds by which its clock is ahead of this machine's.
+    pub(crate) clock_ahead: f64,
+}
+
+impl SourceLog {
+    fn bytes_behind(&self, at: &Position) -> Option<u64> {
+        let first = self.files.iter().position(|end| end.file == at.file)?;
+        Some(self.files.iter().skip(first).map(|end| end.offset).sum::<u64>().saturating_sub(at.offset))
+    }
+}
+
+/// A point of the status page's plots.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct Sample {
+    time: f64,
+    lag_seconds: Option<f64>,
+    #[serde(flatten)]
+    counters: Counters,
+}
+
+#[derive(Debug)]
+struct Notes {
+    /// Without `detail`, and without what follows from the other fields.
+    overview: Overview,
+    detail: Tables,
+    state_dir: PathBuf,
+    pulse: Pulse,
+    log: SourceLog,
+    snapshots: Snapshots,
+    history: VecDeque<Sample>,
+    turned: Instant,
+}
+
+impl Notes {
+    fn link(&mut self, side: Side) -> Option<&mut Link> {
+        match side {
+            Side::Source => Some(&mut self.overview.source),
+            Side::Doris => self.overview.doris.as_mut(),
+        }
+    }
+
+    fn lag(&self, now: Time) -> Option<f64> {
+        let age = now.since(self.pulse.visible?);
+        Some(if self.pulse.caught_up && age < CAUGHT_UP_SECONDS { 0.0 } else { age })
+    }
+}
+
+/// The shared notes of a run.
+#[derive(Clone, Debug)]
+pub(crate) struct Board(Arc<Mutex<Notes>>);
+
+impl Board {
+    pub(crate) fn new(config: &Config) -> Self {
+        Self::named(&config.name, matches!(config.sink, Sink::Doris(_)), config.state_dir.clone())
+    }
+
+    pub(crate) fn named(pipeline: &str, has_doris: bool, state_dir: PathBuf) -> Self {
+        let overview = Overview {
+            pipeline: pipeline.to_owned(),
+            running: true,
+            state: Phase::Starting,
+            started: Some(Time::now()),
+            doris: has_doris.then(Link::default),
+            ..Overview::default()
+        };
+        Self(Arc::new(Mutex::new(Notes {
+            overview,
+            detail: Tables::default(),
+            state_dir,
+            pulse: Pulse::default(),
+            log: SourceLog::default(),
+            snapshots: Snapshots::default(),
+            history: VecDeque::new(),
+            turned: Instant::now(),
+        })))
+    }
+
+    fn notes(&self) -> MutexGuard<'_, Notes> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The run's own phase, whatever is away or paused.
+    pub(crate) fn phase(&self) -> Phase {
+        self.notes().overview.state
+    }
+
+    pub(crate) fn enter(&self, phase: Phase, doing: Option<String>) {
+        let overview = &mut self.notes().overview;
+        (overview.state, overview.doing) = (phase, doing);
+    }
+
+    /// The next step of a start.
+    pub(crate) fn starting(&self, step: impl Into<String>) {
+        self.enter(Phase::Starting, Some(step.into()));
+    }
+
+    /// A server has been away for so long.
+    pub(crate) fn away(&self, side: Side, lasted: Duration, reason: &str) {
+        let now = Time::now();
+        if let Some(link) = self.notes().link(side) {
+            link.away(Time(now.0 - lasted.as_secs_f64()), reason);
+        }
+        self.report(side, now);
+    }
+
+    pub(crate) fn connected(&self, side: Side) {
+        let outage = self.notes().link(side).and_then(|link| link.connected(Time::now()));
+        if let Some(seconds) = outage {
+            tracing::info!(away_seconds = rounded(seconds), "{} is back", side.name());
+        }
+    }
+
+    /// Nobody speaks to a server at present: that it was connected says nothing any more.
+    pub(crate) fn not_asked(&self, side: Side) {
+        if let Some(link) = self.notes().link(side).filter(|link| link.state == LinkState::Connected) {
+            *link = Link::default();
+        }
+    }
+
+    fn report(&self, side: Side, now: Time) {
+        let due = self.notes().link(side).and_then(|link| link.report(now).zip(link.reason.clone()));
+        if let Some((seconds, reason)) = due {
+            tracing::warn!(seconds = rounded(seconds), reason, "{} is away; retrying", side.name());
+        }
+    }
+
+    /// Takes the loop's news. Gives what is paused, and by how many seconds the source's clock is ahead.
+    pub(crate) fn pulse(&self, pulse: Pulse) -> (Paused, f64) {
+        let mut notes = self.notes();
+        notes.pulse = Pulse { visible: pulse.visible.or(notes.pulse.visible), ..pulse };
+        (notes.overview.paused, notes.log.clock_ahead)
+    }
+
+    /// An attempt is over.
+    pub(crate) fn interrupted(&self, counters: Counters) {
+        let mut notes = self.notes();
+        (notes.pulse.caught_up, notes.pulse.blocked, notes.pulse.counters) = (false, false, counters);
+        notes.snapshots = Snapshots::default();
+    }
+
+    /// Rows were committed now.
+    pub(crate) fn committed(&self) {
+        self.notes().overview.last_commit = Some(Time::now());
+    }
+
+    /// Changes what is paused; gives the result.
+    pub(crate) fn pause(&self, change: impl FnOnce(&mut Paused)) -> Paused {
+        let paused = &mut self.notes().overview.paused;
+        change(paused);
+        *paused
+    }
+
+    pub(crate) fn set_tables(&self, tables: Tables) {
+        self.notes().detail = tables;
+    }
+
+    pub(crate) fn source_log<T>(&self, act: impl FnOnce(&mut SourceLog) -> T) -> T {
+        act(&mut self.notes().log)
+    }
+
+    pub(crate) fn snapshots<T>(&self, act: impl FnOnce(&mut Snapshots) -> T) -> T {
+        act(&mut self.notes().snapshots)
+    }
+
+    /// See [`Pulse::blocked`].
+    pub(crate) fn is_stream_blocked(&self) -> bool {
+        self.notes().pulse.blocked
+    }
+
+    /// The run's task has turned: reports outages that last, and adds to the history.
+    pub(crate) fn tick(&self, now: Time) {
+        self.report(Side::Source, now);
+        self.report(Side::Doris, now);
+        let mut notes = self.notes();
+        notes.turned = Instant::now();
+        if notes.history.back().is_none_or(|last| (now.0 - last.time).abs() >= SAMPLE_SECONDS) {
+            if notes.history.len() >= SAMPLES {
+                notes.history.pop_front();
+            }
+            let sample = Sample { time: now.0, lag_seconds: notes.lag(now), counters: notes.pulse.counters };
+            notes.history.push_back(sample);
+        }
+    }
+
+    pub(crate) fn is_alive(&self) -> bool {
+        self.notes().turned.elapsed() < STALLED
+    }
+
+    pub(crate) fn history(&self) -> Vec<Sample> {
+        self.notes().history.iter().copied().collect()
+    }
+
+    /// The overview without tables and disk.
+    pub(crate) fn summary(&self) -> Overview {
+        let notes = self.notes();
+        let lag_seconds = notes.lag(Time::now());
+        let behind = || notes.log.bytes_behind(notes.pulse.committed.as_ref()?.position.as_ref()?);
+        let state = match notes.overview.state {
+            Phase::Starting | Phase::Running if !notes.overview.away().is_empty() => Phase::Waiting,
+            Phase::Running if notes.overview.paused.stream => Phase::Paused,
+            state => state,
+        };
+        Overview {
+            state,
+            lag_seconds,
+            backlog_bytes: if lag_seconds == Some(0.0) { Some(0) } else { behind() },
+            log_retention_seconds: notes.log.retention_seconds,
+            snapshot: notes.snapshots.progress(),
+            counters: notes.pulse.counters,
+            ..notes.overview.clone()
+        }
+    }
+
+    /// Everything, with the tables as they were last told.
+    pub(crate) fn overview(&self) -> Overview {
+        let (mut detail, committed, dir) = {
+            let notes = self.notes();
+            (notes.detail.clone(), notes.pulse.committed.clone(), notes.state_dir.clone())
+        };
+        if let Some(committed) = committed {
+            detail.durable = committed.passed.to_string();
+        }
+        let disk = rustix::fs::statvfs(dir).ok().map(|fs| Disk {
+            free_bytes: fs.f_bavail.saturating_mul(fs.f_frsize),
+            size_bytes: fs.f_blocks.saturating_mul(fs.f_frsize),
+        });
+        Overview { detail, disk, ..self.summary() }
+    }
+}

@@ -1,0 +1,16 @@
+//! How a pipeline is doing. The run writes it on one [`Board`]; `millstream status`, the log, metrics and the status page read it there.
+
+mod board;
+mod freshness;
+mod link;
+mod overview;
+mod print;
+mod snapshot;
+mod time;
+
+pub(crate) use board::{Board, Pulse, Side};
+pub(crate) use freshness::{Freshness, Reached};
+pub(crate) use link::LinkState;
+pub(crate) use overview::{Overview, Paused, Phase, Problem, Table, Tables};
+pub(crate) use snapshot::Size;
+pub(crate) use time::Time;

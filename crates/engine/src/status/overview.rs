@@ -1,0 +1,218 @@
+//! Everything that is told of a pipeline: the JSON of `millstream status` and of `/status`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::metrics::{Quarantined, Report};
+use crate::reason::StopReason;
+use crate::status::link::{Link, LinkState};
+use crate::status::snapshot::Progress;
+use crate::status::time::Time;
+
+/// What an engine is doing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Phase {
+    /// None runs.
+    #[default]
+    Stopped,
+    Starting,
+    /// For a server that is away.
+    Waiting,
+    Running,
+    Paused,
+    Stopping,
+}
+
+impl Phase {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Stopped => "stopped",
+            Self::Starting => "starting",
+            Self::Waiting => "waiting",
+            Self::Running => "running",
+            Self::Paused => "paused",
+            Self::Stopping => "stopping",
+        }
+    }
+}
+
+/// What `millstream pause` holds. Snapshots wait while the stream does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Paused {
+    pub(crate) stream: bool,
+    pub(crate) snapshots: bool,
+}
+
+impl Paused {
+    pub(crate) const fn is_any(self) -> bool {
+        self.stream || self.snapshots
+    }
+}
+
+/// Why a run ended, or why a target is quarantined.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Problem {
+    pub(crate) code: Option<String>,
+    pub(crate) reason: String,
+    pub(crate) way_out: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) target: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) at: Option<Time>,
+}
+
+impl Problem {
+    /// A run ends now.
+    pub(crate) fn stop(why: Option<StopReason>, reason: String) -> Self {
+        let way_out = why.map_or("Start again.", StopReason::way_on).to_owned();
+        Self { code: why.map(|why| why.code().to_owned()), reason, way_out, target: None, at: Some(Time::now()) }
+    }
+
+    /// Reasons that the first release stored have no code.
+    pub(crate) fn quarantine(of: &Quarantined) -> Self {
+        let why = StopReason::of_marked(&of.reason);
+        let way_out = why.map_or("Remove the cause, then `millstream resync -c FILE DB.TABLE`.", StopReason::way_on);
+        Self {
+            code: why.map(|why| why.code().to_owned()),
+            reason: of.reason.clone(),
+            way_out: way_out.replace("DB.TABLE", &of.source),
+            target: Some(of.target.clone()),
+            at: None,
+        }
+    }
+}
+
+/// A source table.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Table {
+    pub(crate) table: String,
+    /// One of [`Table::STATES`].
+    pub(crate) state: String,
+    pub(crate) targets: Vec<String>,
+    /// Key ranges that are done, being read, and not read yet.
+    pub(crate) ranges: [usize; 3],
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) snapshot_rows: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) snapshot_percent: Option<u64>,
+    /// Row changes that the stream has carried since the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) changes: Option<u64>,
+    /// When the source committed the last of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_change: Option<Time>,
+    /// The age of what its targets show, while epochs go on without one of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lag_seconds: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) quarantine: Vec<Problem>,
+}
+
+impl Table {
+    pub(crate) const STATES: [&str; 7] =
+        ["live", "snapshot", "resync", "requested", "adding", "refused", "quarantined"];
+}
+
+/// What only the loop knows, or the stored state.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Tables {
+    pub(crate) era: u32,
+    /// How far the stream is read.
+    pub(crate) position: Option<String>,
+    /// Transactions that are committed in every target that is not quarantined.
+    pub(crate) durable: String,
+    pub(crate) undecided: Vec<String>,
+    pub(crate) rows_per_second: Option<u64>,
+    pub(crate) workers: Option<usize>,
+    pub(crate) left_out: Vec<String>,
+    /// In the order of their names.
+    pub(crate) tables: Vec<Table>,
+}
+
+impl Tables {
+    pub(crate) fn find(&mut self, name: &str) -> Option<&mut Table> {
+        let at = self.tables.binary_search_by(|table| table.table.as_str().cmp(name)).ok()?;
+        self.tables.get_mut(at)
+    }
+
+    /// Shows a quarantined target with its table.
+    pub(crate) fn quarantine(&mut self, target: &Quarantined) {
+        let Some(table) = self.find(&target.source) else { return };
+        table.quarantine.push(Problem::quarantine(target));
+        if table.state != "requested" {
+            "quarantined".clone_into(&mut table.state);
+        }
+    }
+}
+
+/// What a process has counted.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Counters {
+    pub(crate) transactions: u64,
+    pub(crate) changes: u64,
+    pub(crate) snapshot_rows: u64,
+    pub(crate) loads: u64,
+    pub(crate) epochs: u64,
+    pub(crate) restarts: u64,
+}
+
+impl From<&Report> for Counters {
+    fn from(report: &Report) -> Self {
+        let Report { transactions, changes_in: changes, snapshot_rows, loads, epochs, restarts, .. } = *report;
+        Self { transactions, changes, snapshot_rows, loads, epochs, restarts }
+    }
+}
+
+/// The file system of the state directory.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Disk {
+    pub(crate) free_bytes: u64,
+    pub(crate) size_bytes: u64,
+}
+
+/// A pipeline at one moment. What is not known is `None`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Overview {
+    pub(crate) pipeline: String,
+    /// Whether an engine runs; without one this is the stored state.
+    pub(crate) running: bool,
+    pub(crate) state: Phase,
+    /// The step of a start, or what a stop waits for.
+    pub(crate) doing: Option<String>,
+    pub(crate) started: Option<Time>,
+    pub(crate) paused: Paused,
+    pub(crate) source: Link,
+    /// `None` where the sink is not Doris.
+    pub(crate) doris: Option<Link>,
+    /// The age of the source's state that readers see; 0 when nothing is missing.
+    pub(crate) lag_seconds: Option<f64>,
+    /// Bytes of the source's log behind what is committed.
+    pub(crate) backlog_bytes: Option<u64>,
+    pub(crate) last_commit: Option<Time>,
+    /// For how long the source keeps its log, if that has an end.
+    pub(crate) log_retention_seconds: Option<u64>,
+    pub(crate) disk: Option<Disk>,
+    pub(crate) snapshot: Option<Progress>,
+    pub(crate) counters: Counters,
+    /// Why the last run ended, if not by request.
+    pub(crate) stop: Option<Problem>,
+    #[serde(flatten)]
+    pub(crate) detail: Tables,
+}
+
+impl Overview {
+    /// The servers by their names in sentences.
+    pub(crate) fn links(&self) -> impl Iterator<Item = (&'static str, &Link)> {
+        [("the source", Some(&self.source)), ("Doris", self.doris.as_ref())]
+            .into_iter()
+            .filter_map(|(name, link)| Some((name, link?)))
+    }
+
+    /// The names of those that are away.
+    pub(crate) fn away(&self) -> Vec<&'static str> {
+        self.links().filter(|(_, link)| link.state == LinkState::Away).map(|(name, _)| name).collect()
+    }
+}

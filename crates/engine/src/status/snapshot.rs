@@ -1,0 +1,177 @@
+//! How far snapshots are: rows read of the source's estimates, their rate, the time left. Pure.
+
+use core::fmt;
+use std::collections::{BTreeMap, VecDeque};
+
+use serde::{Deserialize, Serialize};
+
+use crate::status::time::Time;
+use crate::text::{bytes, count, rounded, span};
+
+/// Seconds over which the rate is taken.
+const WINDOW: f64 = 30.0;
+
+/// Database and table.
+type Name = (String, String);
+
+/// A table's size, as the source estimates it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Size {
+    pub(crate) rows: u64,
+    pub(crate) bytes: u64,
+}
+
+#[derive(Debug, Default)]
+struct Read {
+    rows: u64,
+    size: Option<Size>,
+    done: bool,
+}
+
+impl Read {
+    /// Rows and bytes that are read, and that there are. An estimate gives way to what was counted.
+    fn sizes(&self) -> [u64; 4] {
+        let size = self.size.unwrap_or_default();
+        let total = if self.done { self.rows } else { size.rows.max(self.rows) };
+        let share = if self.done { 1.0 } else { self.rows as f64 / total.max(1) as f64 };
+        [self.rows, rounded(size.bytes as f64 * share), total, size.bytes]
+    }
+}
+
+/// The tables that were read since every table was live.
+#[derive(Debug, Default)]
+pub(crate) struct Snapshots {
+    tables: BTreeMap<Name, Read>,
+    /// Rows of all of them at recent moments.
+    samples: VecDeque<(Time, u64)>,
+}
+
+/// The progress of all of them. Bytes are the source's own, in the share of the rows.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    pub(crate) tables_left: usize,
+    pub(crate) rows: u64,
+    pub(crate) bytes: u64,
+    pub(crate) estimated_rows: u64,
+    pub(crate) estimated_bytes: u64,
+    /// `None` until the source has given its estimates.
+    pub(crate) percent: Option<u64>,
+    pub(crate) rows_per_second: u64,
+    pub(crate) seconds_left: Option<u64>,
+}
+
+/// Never 100 while something is left.
+fn percent(rows: u64, total: u64) -> u64 {
+    rows.saturating_mul(100).checked_div(total).unwrap_or(0).min(99)
+}
+
+impl Snapshots {
+    /// So many rows of a table are read; `done`: these are all.
+    pub(crate) fn read(&mut self, table: Name, rows: u64, done: bool) {
+        let read = self.tables.entry(table).or_default();
+        (read.rows, read.done) = (rows, done);
+    }
+
+    /// Takes a sample for the rate; forgets everything once no table is left.
+    pub(crate) fn sample(&mut self, now: Time) {
+        if self.tables.values().all(|read| read.done) {
+            *self = Self::default();
+            return;
+        }
+        self.samples.retain(|(at, _)| now.since(*at) <= WINDOW);
+        self.samples.push_back((now, self.tables.values().map(|read| read.rows).sum()));
+    }
+
+    /// Tables whose size is to be asked for.
+    pub(crate) fn without_size(&self) -> Vec<Name> {
+        self.tables.iter().filter(|(_, read)| read.size.is_none()).map(|(name, _)| name.clone()).collect()
+    }
+
+    pub(crate) fn set_size(&mut self, table: &Name, size: Size) {
+        if let Some(read) = self.tables.get_mut(table) {
+            read.size = Some(size);
+        }
+    }
+
+    /// The first of the tables that are left.
+    pub(crate) fn current(&self) -> Option<String> {
+        self.tables.iter().find(|(_, read)| !read.done).map(|((database, table), _)| format!("{database}.{table}"))
+    }
+
+    /// Of a table that is being read.
+    pub(crate) fn percent_of(&self, table: &Name) -> Option<u64> {
+        let [rows, _, total, _] = self.tables.get(table).filter(|read| !read.done && read.size.is_some())?.sizes();
+        Some(percent(rows, total))
+    }
+
+    /// `None` while every table is live.
+    pub(crate) fn progress(&self) -> Option<Progress> {
+        let (first, last) = self.samples.front().zip(self.samples.back())?;
+        let mut sums = [0u64; 4];
+        for read in self.tables.values() {
+            sums.iter_mut().zip(read.sizes()).for_each(|(sum, n)| *sum = sum.saturating_add(n));
+        }
+        let [rows, bytes, estimated_rows, estimated_bytes] = sums;
+        let rows_per_second = rounded(last.1.saturating_sub(first.1) as f64 / last.0.since(first.0).max(0.5));
+        let known = self.tables.values().all(|read| read.done || read.size.is_some());
+        let left = estimated_rows.saturating_sub(rows);
+        Some(Progress {
+            tables_left: self.tables.values().filter(|read| !read.done).count(),
+            rows,
+            bytes,
+            estimated_rows,
+            estimated_bytes,
+            percent: known.then(|| percent(rows, estimated_rows)),
+            rows_per_second,
+            seconds_left: left.checked_div(rows_per_second).filter(|_| known && left > 0),
+        })
+    }
+}
+
+impl fmt::Display for Progress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(percent) = self.percent {
+            write!(f, "{percent} %, ")?;
+        }
+        if let Some(seconds) = self.seconds_left {
+            write!(f, "{} left, ", span(seconds as f64))?;
+        }
+        write!(f, "{} rows/s, {}", count(self.rows_per_second), count(self.rows))?;
+        match self.percent {
+            Some(_) => write!(
+                f,
+                " of ~{} rows, {} of ~{}",
+                count(self.estimated_rows),
+                bytes(self.bytes),
+                bytes(self.estimated_bytes)
+            )?,
+            None => f.write_str(" rows")?,
+        }
+        write!(f, ", {} table(s) to go", self.tables_left)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn estimates_give_way_to_counts() {
+        let name = ("a".to_owned(), "t".to_owned());
+        let mut all = Snapshots::default();
+        let mut after = |second: f64, rows, done| {
+            all.read(name.clone(), rows, done);
+            all.sample(Time(second));
+            let text = all.progress().map(|progress| progress.to_string());
+            all.set_size(&name, Size { rows: 4000, bytes: 4 << 20 });
+            text.unwrap_or_default()
+        };
+        assert_eq!(after(0.0, 0, false), "0 rows/s, 0 rows, 1 table(s) to go");
+        assert_eq!(
+            after(10.0, 1000, false),
+            "25 %, 30 s left, 100 rows/s, 1,000 of ~4,000 rows, 1.0 MiB of ~4.0 MiB, 1 table(s) to go"
+        );
+        assert!(after(20.0, 5000, false).starts_with("99 %, 250 rows/s, 5,000 of ~5,000 rows"));
+        assert_eq!(after(21.0, 5001, true), "");
+    }
+}

@@ -1,0 +1,54 @@
+//! Moments of the wall clock.
+
+use core::fmt;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+
+/// Seconds of Unix time; RFC 3339 in text and JSON.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub(crate) struct Time(pub(crate) f64);
+
+impl Time {
+    pub(crate) fn now() -> Self {
+        SystemTime::now().into()
+    }
+
+    pub(crate) fn from_micros(micros: u64) -> Self {
+        Self(micros as f64 / 1e6)
+    }
+
+    /// Seconds from `earlier` to this; 0 where the clock was set back.
+    pub(crate) fn since(self, earlier: Self) -> f64 {
+        ((self.0 - earlier.0).max(0.0) * 1e3).round() / 1e3
+    }
+}
+
+impl From<SystemTime> for Time {
+    fn from(time: SystemTime) -> Self {
+        Self(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64())
+    }
+}
+
+impl fmt::Display for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // RFC 3339 ends with the year 9999.
+        let since = Duration::try_from_secs_f64(self.0.min(253_402_300_799.0)).unwrap_or_default();
+        humantime::format_rfc3339_seconds(UNIX_EPOCH.checked_add(since).unwrap_or(UNIX_EPOCH)).fmt(f)
+    }
+}
+
+impl From<Time> for String {
+    fn from(time: Time) -> Self {
+        time.to_string()
+    }
+}
+
+impl TryFrom<String> for Time {
+    type Error = humantime::TimestampError;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        humantime::parse_rfc3339(&text).map(Self::from)
+    }
+}

@@ -1,0 +1,81 @@
+//! Text for people: names and messages that stay on their line, and numbers that can be read.
+
+use core::time::Duration;
+use std::borrow::Cow;
+
+/// Whether a character breaks a line, steers a terminal, or turns the direction of the text around it.
+fn is_active(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// The text with such characters written as escapes (`\n`, `\u{1b}`).
+pub(crate) fn one_line(text: &str) -> Cow<'_, str> {
+    if !text.contains(is_active) {
+        return Cow::Borrowed(text);
+    }
+    let mut out = String::with_capacity(text.len());
+    for c in text.chars() {
+        if is_active(c) { out.extend(c.escape_default()) } else { out.push(c) }
+    }
+    Cow::Owned(out)
+}
+
+/// One line for each text.
+pub(crate) fn lines(texts: &[String]) -> String {
+    texts.iter().map(|text| one_line(text)).collect::<Vec<_>>().join("\n")
+}
+
+/// `1,204,331`.
+pub(crate) fn count(n: u64) -> String {
+    if n < 1000 { n.to_string() } else { format!("{},{:03}", count(n / 1000), n % 1000) }
+}
+
+/// `3.4 GiB`.
+pub(crate) fn bytes(n: u64) -> String {
+    let units = [("TiB", 1u64 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+    match units.iter().find(|(_, size)| n >= *size) {
+        Some((unit, size)) => format!("{:.1} {unit}", n as f64 / *size as f64),
+        None => format!("{n} B"),
+    }
+}
+
+/// `3 h 40 min`.
+pub(crate) fn span(seconds: f64) -> String {
+    match rounded(seconds) {
+        _ if seconds > 0.0 && seconds < 9.95 => format!("{seconds:.1} s"),
+        s @ ..120 => format!("{s} s"),
+        s @ ..3600 => format!("{} min", s / 60),
+        s @ ..172_800 => format!("{} h {} min", s / 3600, s % 3600 / 60),
+        s => format!("{} days", s / 86_400),
+    }
+}
+
+/// The nearest whole number; 0 for a negative one.
+pub(crate) fn rounded(n: f64) -> u64 {
+    Duration::try_from_secs_f64(n.round()).map_or(0, |whole| whole.as_secs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_leaves_its_line() {
+        assert_eq!(one_line("größe \"5\" \\ 表"), "größe \"5\" \\ 表");
+        assert_eq!(
+            one_line("a\r\nERROR \x1b[31m\u{202e}\u{85}\u{2028}"),
+            r"a\r\nERROR \u{1b}[31m\u{202e}\u{85}\u{2028}"
+        );
+    }
+
+    #[test]
+    fn numbers_can_be_read() {
+        assert_eq!([0, 999, 1_004_031].map(count), ["0", "999", "1,004,031"]);
+        assert_eq!([1023, 1536, 3 << 30].map(bytes), ["1023 B", "1.5 KiB", "3.0 GiB"]);
+        assert_eq!(
+            [0.0, 1.26, 61.0, 600.0, 13_200.0, 3e5].map(span),
+            ["0 s", "1.3 s", "61 s", "10 min", "3 h 40 min", "3 days"]
+        );
+    }
+}
