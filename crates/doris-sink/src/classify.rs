@@ -449,7 +449,7 @@ pub fn classify_load(reply: Result<LoadReply, NoReply>, rows: u64, two_phase: Tw
         LoadStatus::Fail => {
             let mut message = reply.message;
             if let Some(first) = reply.first_error {
-                message.text = format!("{} ({first})", message.text);
+                message.text = format!("{} (first error: {first})", message.text);
             }
             load_failure(message, reply.error_url)
         }

@@ -18,6 +18,7 @@ mod error;
 mod fields;
 pub mod jsonl;
 pub mod label;
+mod redact;
 pub mod request;
 pub mod response;
 pub mod retry;

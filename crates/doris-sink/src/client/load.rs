@@ -275,7 +275,7 @@ impl DorisClient {
                     return Ok((Duration::ZERO, Step::Send));
                 }
                 let outcome = classify_load(parsed, load.rows, load.two_phase);
-                *last = note(&outcome);
+                *last = self.shown(note(&outcome), "");
                 return Ok(machine.on_outcome(outcome));
             }
             route = match self.redirected(&endpoint, &target, &reply) {
@@ -361,13 +361,18 @@ impl DorisClient {
         grant.map_or_else(|| text.clone(), |grant| format!("{text}; {grant}"))
     }
 
+    /// A message about a load, as far as it may be shown.
+    fn shown(&self, message: String, page: &str) -> String {
+        if self.quotes_rows { message } else { crate::redact::without_rows(&message, page) }
+    }
+
     async fn failure(&self, what: String, database: &str, failure: Failure) -> SinkError {
         let explained = async |text: String, url: Option<String>| match url {
             Some(url) => match self.error_page(&url).await {
-                Some(page) => format!("{text}; {page}"),
-                None => format!("{text}; see {url}"),
+                Some(page) if self.quotes_rows => format!("{text}; {page}"),
+                page => format!("{}; see {url}", self.shown(text, &page.unwrap_or_default())),
             },
-            None => text,
+            None => self.shown(text, ""),
         };
         SinkError::new(match failure {
             Failure::Fatal { cause, text, error_url } => {

@@ -54,6 +54,8 @@ pub struct DorisClient {
     compute_group: Option<HeaderValue>,
     /// Column names with a dot are written whole: the FE has refused them in parts.
     whole_names: AtomicBool,
+    /// Errors may quote rows.
+    quotes_rows: bool,
     /// The account may not list transactions.
     unlisted: AtomicBool,
     /// The last loads, each with its transaction.
@@ -112,6 +114,7 @@ impl DorisClient {
             backend: AtomicUsize::new(0),
             options,
             compute_group: None,
+            quotes_rows: true,
             whole_names: AtomicBool::new(false),
             unlisted: AtomicBool::new(false),
             seen: Mutex::default(),
@@ -129,6 +132,12 @@ impl DorisClient {
             Some(header.ok_or_else(|| SinkError::config("sink.compute_group: must be the name of a compute group"))?);
         self.sql.compute_group = Some(name.to_owned());
         Ok(self)
+    }
+
+    /// The same client, whose errors quote the rows that Doris refuses (as by default), or name column and reason alone.
+    #[must_use]
+    pub fn quoting_rows(self, quotes_rows: bool) -> Self {
+        Self { quotes_rows, ..self }
     }
 
     /// `headers` with the compute group. (It had another name before.)

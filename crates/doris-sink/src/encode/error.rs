@@ -91,6 +91,12 @@ impl EncodeError {
         &self.0.key
     }
 
+    /// The message without the row's key.
+    #[must_use]
+    pub fn without_key(&self) -> String {
+        format!("{}, column `{}`: {}", self.0.table, self.0.column, self.0.fault)
+    }
+
     /// Whether a zero or impossible date is the cause (`on_invalid_date`).
     #[must_use]
     pub fn is_invalid_date(&self) -> bool {

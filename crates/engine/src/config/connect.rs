@@ -61,6 +61,7 @@ impl Config {
     pub fn doris_client(&self) -> Result<Option<DorisClient>, SinkError> {
         let Sink::Doris(doris) = &self.sink else { return Ok(None) };
         let client = DorisClient::new(doris.client_options())?;
+        let client = client.quoting_rows(self.operation().log_values);
         match self.routes.compute_group() {
             Some(group) => client.in_compute_group(group).map(Some),
             None => Ok(Some(client)),

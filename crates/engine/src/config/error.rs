@@ -44,9 +44,9 @@ impl fmt::Display for ConfigError {
             let newline = if i == 0 { "" } else { "\n" };
             write!(f, "{newline}{}: ", self.0.file.display())?;
             if !key.is_empty() {
-                write!(f, "{key}: ")?;
+                write!(f, "{}: ", crate::text::one_line(key))?;
             }
-            f.write_str(message)?;
+            f.write_str(&crate::text::one_line(message))?;
         }
         Ok(())
     }

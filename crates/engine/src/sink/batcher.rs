@@ -35,6 +35,15 @@ fn load_size(full: usize, loads: usize) -> usize {
     full.saturating_mul(times).min(full.max(MAX_LOAD_BYTES))
 }
 
+/// Where a row comes from, for a message.
+fn place(meta: &RowMeta<'_>) -> String {
+    if meta.op == Op::Read {
+        "a row of the snapshot".to_owned()
+    } else {
+        format!("a row before {}:{}", meta.file, meta.pos)
+    }
+}
+
 /// A load that was cut from a batch.
 struct Cut {
     body: LoadBody,
@@ -59,6 +68,8 @@ pub(crate) struct Batcher {
     flush_bytes: usize,
     /// What becomes of a target that cannot be written to.
     on_poison: OnPoison,
+    /// Messages may quote keys and values.
+    log_values: bool,
     /// Targets that could not be written to and are to be left out, each with the reason.
     poisoned: Vec<(usize, String)>,
     /// The target that the next epoch takes first, where there are too many.
@@ -117,6 +128,7 @@ impl Batcher {
             sequence: Sequence::new(era),
             flush_bytes,
             on_poison,
+            log_values: false,
             poisoned: Vec::new(),
             turn: 0,
             appended: Vec::new(),
@@ -138,6 +150,15 @@ impl Batcher {
     /// Loads have so many bytes at most in memory while they wait for the driver; others wait in a file.
     pub(crate) const fn set_room(&mut self, bytes: usize) {
         self.room = bytes;
+    }
+
+    pub(crate) const fn set_log_values(&mut self, allowed: bool) {
+        self.log_values = allowed;
+    }
+
+    /// Whether messages may quote keys and values.
+    pub(crate) const fn logs_values(&self) -> bool {
+        self.log_values
     }
 
     /// The pipeline's number, which labels and marks have.
@@ -339,25 +360,34 @@ impl Batcher {
                         self.close_soon |= t.patched && batch.bytes() >= t.pace.limit(self.flush_bytes) / 2;
                         Ok(())
                     }
-                    Err(e) => self.refused_row(target, &e),
+                    Err(e) => self.refused_row(target, &e, &place(meta)),
                 }
             }
             Writer::Jsonl { encoder } => {
                 let (before, after) = (before().map(shown), after().map(shown));
                 encoder
                     .encode(before, after, meta, &mut self.lines)
-                    .map_err(|e| StopReason::ValueRefused.stopped(e.to_string()))
+                    .map_err(|e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta))))
             }
         }
     }
 
+    fn refusal(&self, e: &EncodeError, place: &str) -> String {
+        if self.logs_values() {
+            e.to_string()
+        } else {
+            format!("{} ({place}; log_values = true names its key)", e.without_key())
+        }
+    }
+
     /// A row has no faithful form.
-    pub(crate) fn refused_row(&mut self, target: usize, e: &EncodeError) -> Result<(), RunError> {
+    fn refused_row(&mut self, target: usize, e: &EncodeError, place: &str) -> Result<(), RunError> {
+        let text = self.refusal(e, place);
         // The other targets of its source cannot have the row either.
         if self.targets.iter().any(|t| !t.out && Some(t.source) != self.source_of(target)) {
-            self.poison(target, StopReason::ValueRefused, e.to_string())
+            self.poison(target, StopReason::ValueRefused, text)
         } else {
-            Err(StopReason::ValueRefused.stopped(e.to_string()))
+            Err(StopReason::ValueRefused.stopped(text))
         }
     }
 
@@ -404,7 +434,8 @@ impl Batcher {
     fn append(&mut self, written: Vec<Written>) -> Result<(), RunError> {
         for Written { target, lines, failed, .. } in written {
             if let Some((txn, e)) = failed {
-                self.refused_row(target, &e).map_err(|e| e.in_transaction(Some(txn)))?;
+                self.refused_row(target, &e, &format!("a row of transaction {txn}"))
+                    .map_err(|e| e.in_transaction(Some(txn)))?;
             }
             let Some(t) = self.targets.get_mut(target).filter(|t| !t.out) else { continue };
             let Writer::Doris { batch, .. } = &mut t.writer else { continue };
@@ -681,7 +712,7 @@ impl Batcher {
                  binlog_row_image = FULL for every session, then {RESYNC_HINT}",
                 t.database, t.table
             ))),
-            Err(e) => self.refused_row(target, &e),
+            Err(e) => self.refused_row(target, &e, &place(meta)),
         }
     }
 

@@ -117,6 +117,7 @@ pub(crate) async fn build<'r, B: Backend>(
     let delivery = Delivery::new(era, epoch);
     let limits = Limits { away: hosts.are_several().then_some(FAILOVER_AFTER), ..limits(config, session.workers) };
     outputs.set_room(limits.output);
+    outputs.set_log_values(config.operation().log_values);
     let weights = Weights::new(limits.weights);
     let room = XaBuffer::new(&config.state_dir, limits.xa).map_err(|e| {
         StopReason::StateDirectory.stopped(format!("{} cannot be read: {e}", config.state_dir.display()))

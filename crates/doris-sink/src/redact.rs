@@ -1,0 +1,85 @@
+//! What Doris says of refused rows, without the rows.
+//!
+//! Its reasons quote values in many forms, so nothing of such a text is passed on but the column's name and a reason that is known.
+
+/// Where a message begins to speak of one row, in lower case.
+const QUOTES: [&str; 9] = [
+    "reason: column",
+    "first error:",
+    "first_error_msg",
+    "src line",
+    "src value",
+    "tuple=",
+    "input str",
+    "key:[",
+    "column_name[",
+];
+
+/// Words of Doris in lower case, and what they mean.
+const REASONS: [(&str, &str); 10] = [
+    ("no partition", "the table has no partition for it"),
+    ("too long", "a value is longer than its column"),
+    ("null", "NULL for a column that takes none"),
+    ("decimal", "a number does not fit its DECIMAL column"),
+    ("partial update", "it is changed in part, and its key is not in the table"),
+    ("strict mode", "a value does not fit its column's type"),
+    ("column number", "it has another number of values than the load has columns"),
+    ("utf8", "it is not UTF-8"),
+    ("utf-8", "it is not UTF-8"),
+    ("json", "its JSON cannot be read"),
+];
+
+/// `message` of a load, and the `page` that its error URL shows, with column and reason in the place of rows.
+pub(crate) fn without_rows(message: &str, page: &str) -> String {
+    let lower = message.to_ascii_lowercase();
+    let at = QUOTES.iter().filter_map(|words| lower.find(words)).min().unwrap_or(message.len());
+    let (head, quoted) = message.split_at_checked(at).unwrap_or_default();
+    let Some(row) = [page, quoted].into_iter().find(|text| !text.is_empty()) else { return message.to_owned() };
+    // Behind these words stands the value.
+    let own = ["src line", "Src line", "src value", "tuple=", "input str", "value=", "key:["];
+    let own = own.iter().fold(row, |text, words| text.split(words).next().unwrap_or_default());
+    let named = |(open, close): (&str, char)| Some(own.split_once(open)?.1.split_once(close)?.0);
+    let column =
+        [("column_name[", ']'), ("column(", ')'), ("column=", ','), ("column `", '`')].into_iter().find_map(named);
+    let lower = own.replace(column.unwrap_or_default(), "").to_ascii_lowercase();
+    let reason = REASONS.iter().find(|(words, _)| lower.contains(words)).map(|(_, reason)| format!(": {reason}"));
+    format!(
+        "{}; a row is refused{}{} (log_values = true quotes it)",
+        head.trim_end_matches([' ', '(', ',', ';']),
+        column.map(|name| format!(" for its column `{name}`")).unwrap_or_default(),
+        reason.unwrap_or_default()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_form_of_a_reason_shows_the_row() {
+        for (reason, want) in [
+            (
+                "column(n) value is incorrect while strict mode is true, src value is SECRET. src line [SECRET]",
+                "`n`: a value does not fit",
+            ),
+            (
+                "column_name[nullable], the length of input is too long than schema. first 32 bytes of input str: [SECRET]",
+                "`nullable`: a value is longer",
+            ),
+            ("column_name[p], decimal value is not valid for definition, value=SECRET", "`p`: a number"),
+            ("no partition for this tuple. tuple= SECRET column(SECRET)", "refused: the table has no partition"),
+            ("SECRET is something new", "a row is refused ("),
+        ] {
+            for text in [
+                without_rows("too many filtered rows", reason),
+                without_rows(&format!("too many filtered rows (first error: {reason})"), ""),
+            ] {
+                assert!(
+                    text.starts_with("too many filtered rows; ") && text.contains(want) && !text.contains("SECRET"),
+                    "{text}"
+                );
+            }
+        }
+        assert_eq!(without_rows("unknown table", ""), "unknown table");
+    }
+}
