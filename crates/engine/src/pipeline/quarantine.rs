@@ -3,11 +3,33 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::checkpoint::{Backend, Quarantine, Store, StoredState, StoredTarget};
+use millstream_doris_sink::client::DorisClient;
+
+use crate::checkpoint::{Backend, Quarantine, ResyncRequest, Store, StoredState, StoredTarget};
 use crate::config::{self, OnPoison};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::reason::StopReason;
+use crate::sink::unanswered;
+
+/// Targets of tables that are to be read again which Doris does not have any more: a start makes them anew.
+pub(crate) async fn gone_and_requested(
+    client: &DorisClient,
+    targets: &[StoredTarget],
+    requests: &[ResyncRequest],
+) -> Result<Vec<TargetNo>, RunError> {
+    let requested: BTreeSet<_> = requests.iter().map(|r| (&r.database, &r.table)).collect();
+    let mut gone = Vec::new();
+    for target in targets {
+        let (database, table) = &target.sink;
+        if requested.contains(&(&target.source.0, &target.source.1))
+            && client.describe_table(database, table).await.map_err(unanswered)?.is_none()
+        {
+            gone.push(target.target);
+        }
+    }
+    Ok(gone)
+}
 
 /// Which targets this start goes without.
 pub(crate) struct FailedTargets {

@@ -24,6 +24,7 @@ use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::pipeline::add_table::{PrepareError, Prepared, TableKey};
 use crate::pipeline::driver::Driver;
+use crate::pipeline::quarantine::gone_and_requested;
 use crate::pipeline::targets::output;
 use crate::snapshot::sql::quoted;
 
@@ -292,6 +293,11 @@ impl<B: Backend> Driver<'_, B> {
         let asked = |t: &StoredTarget| requests.iter().any(|r| r.database == t.source.0 && r.table == t.source.1);
         if stored.iter().any(|t| t.quarantine.is_some() && asked(t)) {
             return Err(RunError::away("a target is taken back from quarantine, to be read again"));
+        }
+        if let Some(client) = &self.preparer.client
+            && !gone_and_requested(client, &stored, requests).await?.is_empty()
+        {
+            return Err(RunError::away("a target that is gone from Doris is made anew, to be read again"));
         }
         let mut states: BTreeMap<TargetNo, TargetState> = BTreeMap::new();
         let mut tables: Vec<(usize, bool)> = Vec::new();

@@ -14,7 +14,7 @@ use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::metrics::Quarantined;
 use crate::pipeline::RunOptions;
-use crate::pipeline::quarantine::FailedTargets;
+use crate::pipeline::quarantine::{FailedTargets, gone_and_requested};
 use crate::pipeline::targets::{StartMode, Tables, ToCapture, prepare_targets, tables, targets};
 use crate::random::random_bits;
 use crate::reason::StopReason;
@@ -121,6 +121,9 @@ pub(crate) async fn lay_out<B: Backend>(
         t.emptying || state.resync.iter().any(asked)
     };
     pending.remade = targets.iter().filter(emptied).map(|t| t.target).collect();
+    if let Some(client) = &*doris {
+        pending.remade.extend(gone_and_requested(client, &targets, &state.resync).await?);
+    }
     let floor =
         prepare_targets(config, doris.as_deref(), &tables, &targets, &recovered, &pending, &mut poisoned).await?;
     era = era.max(floor);
