@@ -519,6 +519,11 @@ impl Dispatcher {
         self.statements.held.is_some()
     }
 
+    /// The tables of the statement that waits.
+    pub(crate) fn held_tables(&self) -> &[LeftOut] {
+        self.statements.held.as_ref().map_or(&[], |held| &held.tables)
+    }
+
     /// The statement that waits. Once its tables are left out, [`pass`](Self::pass) goes on behind it.
     pub(crate) fn take_held(&mut self) -> Option<Held> {
         self.statements.held.take()

@@ -265,6 +265,11 @@ impl DorisSink {
         }
     }
 
+    /// The label of a target's last committed load.
+    pub(crate) fn last_label(&self, target: TargetNo) -> Option<Label> {
+        self.last.get(&target).map(|(_, label)| *label)
+    }
+
     /// Whether transactions are being aborted.
     pub(crate) const fn is_aborting(&self) -> bool {
         self.aborts > 0
