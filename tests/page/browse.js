@@ -8,7 +8,7 @@ const url = process.argv[2];
 // promtool lints the older text format, in which the name of a counter has its suffix everywhere.
 const metrics = await (await fetch(`${url}metrics`)).text();
 const input = metrics.replace(/^# HELP (\w+)(.*)\n# TYPE \1 counter/gm, "# HELP $1_total$2\n# TYPE $1_total counter");
-execFileSync("prometheus/bin/promtool", ["check", "metrics"], { input });
+execFileSync("prometheus/usr/bin/promtool", ["check", "metrics"], { input });
 
 const executablePath = execSync("command -v chromium").toString().trim();
 const browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });

@@ -125,7 +125,7 @@ pub(crate) async fn check_and_run(config: &Config, options: &RunOptions, termina
             }
         }
         // Where the state cannot be written, the error alone tells it.
-        Err(e) if e.reason() != Some(StopReason::OtherPipeline) => {
+        Err(e) if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) => {
             store.set_remark(Remark::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
         }
         _ => {}
