@@ -44,19 +44,16 @@ impl Dispatcher {
             self.emit_chunk(entry, &targets)?;
             entered = entered.saturating_add(1);
             if self.merge.is_live(table)
-                && let Some(t) = self.tables.iter().find(|t| t.groups.iter().any(|g| g.id == table))
+                && let Some((_, t, _)) = self.group(table)
             {
                 tracing::info!(table = format!("{}.{}", t.schema.database, t.schema.table), "table is live");
             }
-        }
-        if entered > 0 {
-            self.refresh_groups();
         }
         Ok(entered)
     }
 
     pub(crate) fn emit_chunk(&mut self, entry: Entry<BufferedRow>, targets: &[usize]) -> Result<(), RunError> {
-        let of_table = self.tables.iter_mut().find(|t| t.groups.iter().any(|g| g.id == entry.table));
+        let of_table = self.table_of.get(&entry.table).and_then(|index| self.tables.get_mut(*index));
         let Some(captured) = of_table else { return Ok(()) };
         let rows = u64::try_from(entry.rows.len()).unwrap_or(u64::MAX);
         captured.snapshot_rows = captured.snapshot_rows.saturating_add(rows);
@@ -99,7 +96,7 @@ impl Dispatcher {
     }
 
     pub(crate) fn targets_of(&self, table: GroupId) -> Vec<usize> {
-        self.tables.iter().flat_map(|t| &t.groups).find(|g| g.id == table).map_or_else(Vec::new, |g| g.targets.clone())
+        self.group(table).map_or_else(Vec::new, |(_, _, g)| g.targets.clone())
     }
 
     /// Where the stream stands, between transactions or (for one table) inside one.
@@ -128,7 +125,7 @@ impl Dispatcher {
     /// would be too many open transactions for one database.
     pub(crate) fn select_throttled(&mut self, now: u64, ending: bool) {
         let mut open: BTreeMap<String, usize> = BTreeMap::new();
-        for t in self.outputs.targets().iter().filter(|t| t.loads > 0 && t.staging.is_none()) {
+        for (_, t) in self.outputs.active().filter(|(_, t)| t.loads > 0 && t.staging.is_none()) {
             let n = open.entry(t.database.clone()).or_default();
             // And the one that is cut at the end.
             *n = n.saturating_add(t.loads).saturating_add(1);
@@ -172,7 +169,7 @@ impl Dispatcher {
     /// The closed epoch goes on without a target whose loads are not taken. Gives the target's place among all; `None`: nothing of it is
     /// in the way.
     pub(crate) fn put_off(&mut self, target: TargetNo) -> Option<usize> {
-        let index = self.outputs.targets().iter().position(|t| t.no == target)?;
+        let index = self.outputs.index_of(target)?;
         let off = self.delivery.put_off(target)?;
         self.xa.places.stands(&off.stands.passed);
         let target = self.outputs.target_mut(index)?;
@@ -228,20 +225,22 @@ impl Dispatcher {
         }
         self.drain_encoders()?;
         self.merge.settle();
-        self.refresh_groups();
+        self.outputs.retire();
         let next = TargetOffset::boundary(self.merge.judged().clone());
-        let dirty = self.outputs.targets().iter().any(|t| t.dirty && !t.held);
+        let dirty = self.outputs.active().any(|(_, t)| t.dirty && !t.held);
         let has_news = dirty || self.outputs.has_emitted() || self.delivery.has_loads() || self.delivery.wants_record();
         if !has_news && next == self.closed_at {
             return Ok(false);
         }
-        for target in 0..self.outputs.targets().len() {
+        let active: Vec<usize> = self.outputs.active().map(|(index, _)| index).collect();
+        for &target in &active {
             if self.outputs.target(target).is_some_and(|t| !t.held) {
                 self.seal_load(target)?;
             }
         }
         let mut changes = Vec::new();
-        for t in self.outputs.targets_mut() {
+        for target in active {
+            let Some(t) = self.outputs.target_mut(target) else { continue };
             if t.held {
                 // Its rows wait in its batch: it stays where the last epoch left it, and says so while the stream moves on.
                 t.dirty = true;
@@ -269,7 +268,8 @@ impl Dispatcher {
         }
         let previous = core::mem::replace(&mut self.closed_at, next.clone());
         self.outputs.epoch_closed();
-        let elsewhere = self.outputs.targets().iter().filter(|t| !t.out).filter_map(|t| t.last.ahead.as_ref());
+        self.ahead_are_dirty = false;
+        let elsewhere = self.outputs.active().filter(|(_, t)| !t.out).filter_map(|(_, t)| t.last.ahead.as_ref());
         let elsewhere = elsewhere.chain(self.delivery.late_places()).map(|place| &place.passed);
         let xa = self.xa.places.close(&self.xa.book, &next.passed, elsewhere);
         let extra = Extra { output_bytes, xa };

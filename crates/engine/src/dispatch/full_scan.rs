@@ -16,7 +16,7 @@ impl Dispatcher {
     pub(crate) fn enter_whole(&mut self, id: GroupId, rows: &[Row], hw: &Position) -> Result<(), RunError> {
         self.drain_encoders()?;
         let targets = self.targets_of(id);
-        let Some(captured) = self.tables.iter_mut().find(|t| t.groups.iter().any(|g| g.id == id)) else {
+        let Some(captured) = self.table_of.get(&id).and_then(|index| self.tables.get_mut(*index)) else {
             return Ok(());
         };
         let schema = Arc::clone(&captured.schema);
@@ -74,13 +74,11 @@ impl Dispatcher {
                 }
             }
             self.merge.finish_whole(id);
-            if let Some(t) = self.tables.iter().find(|t| t.groups.iter().any(|g| g.id == id)) {
+            self.full_scans.remove(&id);
+            if let Some((_, t, _)) = self.group(id) {
                 tracing::info!(table = format!("{}.{}", t.schema.database, t.schema.table), "table is live");
             }
             any = true;
-        }
-        if any {
-            self.refresh_groups();
         }
         Ok(any)
     }

@@ -65,7 +65,7 @@ pub(crate) enum BufferedRow {
 pub(crate) struct Group {
     pub(crate) id: GroupId,
     pub(crate) targets: Vec<usize>,
-    /// Every change is emitted without a look at its key.
+    /// Every change of the current event is emitted without a look at its key.
     plain: bool,
 }
 
@@ -163,6 +163,12 @@ pub(crate) struct Dispatcher {
     maps: FxHashMap<u64, Mapped>,
     tables: Vec<Captured>,
     names: Names,
+    /// The table of each group.
+    table_of: FxHashMap<GroupId, usize>,
+    /// Groups that are not live and are read in one piece.
+    full_scans: BTreeSet<GroupId>,
+    /// Targets that are ahead of the stream are part of the filling epoch.
+    ahead_are_dirty: bool,
     merge: Merge<BufferedRow>,
     delivery: Delivery,
     outputs: Batcher,
@@ -242,6 +248,9 @@ impl Dispatcher {
             maps: FxHashMap::default(),
             tables,
             names,
+            table_of: FxHashMap::default(),
+            full_scans: BTreeSet::new(),
+            ahead_are_dirty: false,
             merge,
             delivery,
             outputs,
@@ -279,7 +288,7 @@ impl Dispatcher {
 
     /// Whether everything judged is in a closed epoch; `but_altering`: but for rows of targets whose tables are being changed.
     pub(crate) fn is_clean(&self, but_altering: bool) -> bool {
-        let targets = self.outputs.targets().iter().all(|t| !t.dirty || but_altering && t.altering);
+        let targets = self.outputs.active().all(|(_, t)| !t.dirty || but_altering && t.altering);
         targets
             && !self.outputs.has_emitted()
             && !self.delivery.has_loads()
@@ -288,7 +297,7 @@ impl Dispatcher {
 
     /// Whether every table is live.
     pub(crate) fn is_live(&self) -> bool {
-        self.tables.iter().flat_map(|t| &t.groups).all(|g| self.merge.is_live(g.id))
+        self.merge.not_live().next().is_none()
     }
 
     /// How many tables are live.
@@ -296,12 +305,36 @@ impl Dispatcher {
         self.tables.iter().filter(|t| t.groups.iter().all(|g| self.merge.is_live(g.id))).count()
     }
 
+    /// Tables or groups have come or gone, or are read again.
     fn refresh_groups(&mut self) {
-        for group in self.tables.iter_mut().flat_map(|t| &mut t.groups) {
-            group.plain = self.merge.is_live(group.id)
-                && self.merge.ahead(group.id).is_none()
-                && !self.merge.has_watermarks(group.id);
-        }
+        let tables = self.tables.iter().enumerate();
+        self.table_of =
+            tables.flat_map(|(index, table)| table.groups.iter().map(move |group| (group.id, index))).collect();
+        self.full_scans = self
+            .merge
+            .not_live()
+            .filter(|id| self.group(*id).is_some_and(|(_, table, _)| table.access.is_whole()))
+            .collect();
+    }
+
+    /// A group, with its table and that one's place.
+    pub(crate) fn group(&self, id: GroupId) -> Option<(usize, &Captured, &Group)> {
+        let index = *self.table_of.get(&id)?;
+        let table = self.tables.get(index)?;
+        Some((index, table, table.groups.iter().find(|group| group.id == id)?))
+    }
+
+    /// The groups that are not live and may be read now: in one piece (`whole`), or in chunks.
+    pub(crate) fn to_read(&self, whole: bool) -> impl Iterator<Item = (&Captured, GroupId)> {
+        let begun = self.merge.is_start_passed();
+        let chunked = begun && !whole && self.merge.not_live().len() > self.full_scans.len();
+        let scans = self.full_scans.iter().copied().take_while(move |_| begun && whole);
+        let groups = scans.chain(self.merge.not_live().take_while(move |_| chunked)).filter_map(|id| self.group(id));
+        let altering = |group: &Group| group.targets.iter().any(|i| self.target(*i).is_some_and(|t| t.altering));
+        let groups = groups.filter(move |(_, table, group)| table.access.is_whole() == whole && !altering(group));
+        groups
+            .map(|(_, table, group)| (table, group.id))
+            .filter(|(_, id)| self.merge.may_open(*id) && self.xa.book.may_open(*id))
     }
 
     fn position(&self) -> Position {

@@ -96,6 +96,9 @@ impl Dispatcher {
         if self.transaction.is_none() {
             return Err(self.stop("rows outside of a transaction"));
         }
+        for group in self.tables.get_mut(table).into_iter().flat_map(|captured| &mut captured.groups) {
+            group.plain = self.merge.is_plain(group.id);
+        }
         if self.needs_weights(table) {
             self.weights.begin();
             self.prefetch_weights(table, &schema, rows)?;

@@ -112,11 +112,10 @@ impl Dispatcher {
         let position = self.position();
         self.xa.book.passed(&position);
         self.merge.commit(position);
-        if was_ahead {
+        if was_ahead && !core::mem::replace(&mut self.ahead_are_dirty, true) {
             for target in self.outputs.targets_mut() {
                 target.dirty |= target.last.ahead.is_some();
             }
-            self.refresh_groups();
         }
         Ok(())
     }

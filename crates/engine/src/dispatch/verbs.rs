@@ -70,7 +70,12 @@ impl Dispatcher {
 
     /// The place of a target that is not left out.
     pub(crate) fn find_target(&self, no: TargetNo) -> Option<usize> {
-        self.targets().iter().position(|t| t.no == no && !t.out)
+        self.outputs.index_of(no).filter(|index| self.target(*index).is_some_and(|t| !t.out))
+    }
+
+    /// A target by its number, left out or not.
+    pub(crate) fn numbered(&self, no: TargetNo) -> Option<&Target> {
+        self.target(self.outputs.index_of(no)?)
     }
 
     /// How far snapshots are, and how they stand to the stream.

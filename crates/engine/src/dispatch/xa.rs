@@ -282,7 +282,7 @@ impl Dispatcher {
 
     /// Of some XA transactions the first that is prepared, as far as the stream tells, and has changed the table.
     pub(crate) fn prepared_for<'x>(&self, table: GroupId, xids: impl Iterator<Item = &'x Xid>) -> Option<&'x Xid> {
-        let table = self.tables.iter().position(|t| t.groups.iter().any(|g| g.id == table))?;
+        let table = self.group(table)?.0;
         self.xa.prepared_for(table, xids)
     }
 

@@ -60,6 +60,7 @@ impl<R> Merge<R> {
             return false;
         }
         t.whole = Some(Whole { hw, read: false, seen });
+        self.reindex(table);
         true
     }
 
@@ -96,8 +97,12 @@ impl<R> Merge<R> {
 
     /// An XA PREPARE of `xid`, in an event that ends at `at`: behind a snapshot the id is another transaction's than the one it saw.
     pub fn prepared(&mut self, xid: &Xid, at: &Position) {
-        for whole in self.tables.values_mut().filter_map(|t| t.whole.as_mut()).filter(|whole| whole.hw < *at) {
-            whole.seen.remove(xid);
+        for table in &self.index.whole {
+            if let Some(whole) =
+                self.tables.get_mut(*table).and_then(|t| t.whole.as_mut()).filter(|whole| whole.hw < *at)
+            {
+                whole.seen.remove(xid);
+            }
         }
     }
 
@@ -114,7 +119,8 @@ impl<R> Merge<R> {
         let reached = |whole: &Whole| self.position.as_ref().is_some_and(|at| whole.hw <= *at);
         let due = move |whole: &Whole| whole.read && reached(whole);
         let between = self.is_between();
-        self.tables.iter().filter(move |(_, t)| between && t.whole.as_ref().is_some_and(due)).map(|(id, _)| id)
+        let whole = |id| self.tables.get(id)?.whole.as_ref();
+        self.index.whole.iter().copied().filter(move |id| between && whole(*id).is_some_and(due))
     }
 
     /// All of the table is Done.
@@ -124,6 +130,7 @@ impl<R> Merge<R> {
         {
             t.ranges.assign(&KeyRange::default(), RangeState::Done(None));
             t.keep_emitting = false;
+            self.reindex(table);
         }
     }
 

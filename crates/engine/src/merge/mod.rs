@@ -13,6 +13,7 @@
 
 mod chunk;
 mod full_scan;
+mod index;
 mod ranges;
 mod tables;
 mod xa;
@@ -149,8 +150,7 @@ struct Table {
 pub struct Merge<R> {
     rules: Rules,
     tables: Tables,
-    /// How many tables are ahead of the stream.
-    ahead: usize,
+    index: index::Index,
     chunks: BTreeMap<ChunkId, Chunk<R>>,
     next_chunk: u64,
     /// S0 and every transaction that ended since.
@@ -174,7 +174,7 @@ impl<R> Merge<R> {
         Self {
             rules,
             tables: Tables::new(),
-            ahead: 0,
+            index: index::Index::new(),
             chunks: BTreeMap::new(),
             next_chunk: 1,
             judged: start,
@@ -198,8 +198,9 @@ impl<R> Merge<R> {
     pub fn add_table(&mut self, table: GroupId, done: &[KeyRange], keep_emitting: bool, ahead: Option<TargetOffset>) {
         let ranges = RangeSet::with_done(done);
         let keep_emitting = keep_emitting && !ranges.is_live();
-        self.ahead = self.ahead.saturating_add(usize::from(ahead.is_some()));
+        self.index.set_ahead(table, ahead.as_ref());
         self.tables.insert(table, Table { ranges, keep_emitting, ahead, whole: None });
+        self.reindex(table);
     }
 
     /// Forgets a table: its chunks are given up, and nothing of it is judged any more.
@@ -208,9 +209,9 @@ impl<R> Merge<R> {
         for chunk in of_table {
             self.abandon(chunk);
         }
-        if self.tables.remove(table).is_some_and(|t| t.ahead.is_some()) {
-            self.ahead = self.ahead.saturating_sub(1);
-        }
+        self.tables.remove(table);
+        self.index.set_ahead(table, None);
+        self.reindex(table);
     }
 
     /// Every key of a table is Unread again, between transactions, whatever it was; its chunks are given up. `keep_emitting`:
@@ -225,6 +226,7 @@ impl<R> Merge<R> {
             t.keep_emitting = keep_emitting;
             t.whole = None;
         }
+        self.reindex(table);
     }
 
     /// Transactions judged so far: S0 and all that ended since.
@@ -292,7 +294,7 @@ impl<R> Merge<R> {
     /// Whether any table was delivered further than the stream is.
     #[must_use]
     pub fn is_any_ahead(&self) -> bool {
-        self.ahead > 0
+        !self.index.ahead.is_empty()
     }
 
     /// Where a table stands when the stream is at `here`: the end of a load that is cut here. A table that was delivered
@@ -328,7 +330,7 @@ impl<R> Merge<R> {
         fence && reached && self.is_between()
     }
 
-    fn is_start_passed(&self) -> bool {
+    pub(crate) fn is_start_passed(&self) -> bool {
         match (&self.start_fence, &self.position) {
             (None, _) => true,
             (Some(p0), Some(at)) => at >= p0,
@@ -594,14 +596,15 @@ impl<R> Merge<R> {
             self.judged.pass(&txn, &position);
         }
         self.advance(position);
-        if self.ahead == 0 {
+        if self.index.ahead.is_empty() {
             return;
         }
         let judged = &self.judged;
-        for t in self.tables.values_mut() {
-            if t.ahead.as_ref().is_some_and(|c| c.is_reached_by(judged)) {
+        for table in
+            self.index.ahead.extract_if(.., |(place, _)| place.is_reached_by(judged)).flat_map(|(_, tables)| tables)
+        {
+            if let Some(t) = self.tables.get_mut(table) {
                 t.ahead = None;
-                self.ahead = self.ahead.saturating_sub(1);
             }
         }
     }
@@ -615,15 +618,17 @@ impl<R> Merge<R> {
     /// Forgets the watermarks of Done ranges that the stream has passed, so that ranges join. Between transactions, now and
     /// then. Whether there were any.
     pub fn settle(&mut self) -> bool {
-        let Self { tables, judged, position, .. } = self;
+        let Self { tables, index, judged, position, .. } = self;
         let passed = |hw: &Watermark| match hw {
             Watermark::Position(hw) => position.as_ref().is_some_and(|at| at >= hw),
             Watermark::Set(set) => judged.is_superset(set),
         };
         let mut any = false;
-        for t in tables.values_mut() {
+        index.marked.retain(|table| {
+            let Some(t) = tables.get_mut(*table) else { return false };
             any |= t.ranges.settle(passed);
-        }
+            t.ranges.watermarks() > 0
+        });
         any
     }
 
@@ -670,6 +675,7 @@ impl<R> Merge<R> {
                 t.keep_emitting = false;
             }
         }
+        self.reindex(c.table);
         Some(Entry { table: c.table, chunk, range: c.range.clone(), rows: c.normalize() })
     }
 

@@ -47,10 +47,6 @@ impl Tables {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (GroupId, &Table)> {
         self.0.iter().map(|(id, table)| (*id, table))
     }
-
-    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut Table> {
-        self.0.iter_mut().map(|(_, table)| table)
-    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Targets: rows become bytes of loads here, and loads are cut here.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 
 use millstream_binlog::event::RowsEvent;
@@ -19,8 +19,9 @@ use crate::sink::projection::shown;
 use crate::sink::sequence::Sequence;
 use crate::sink::spill::{MOST_ROWS, SpillFile, lost};
 use crate::sink::target::{Target, Upload, Writer};
+use crate::sink::targets::Targets;
 
-/// Loads of a database in one epoch from which on a small one is not spent for its memory alone.
+/// Above this many loads in an epoch, small batches are spilled instead of loaded.
 const SMALL_LOADS: usize = 200;
 /// Behind these, loads of an epoch are twice as large for each further hundred: Doris allows a database 1,000 open transactions
 /// (2.1), and one transaction of the source may be of any size.
@@ -62,7 +63,9 @@ impl From<Body> for Cut {
 pub(crate) struct Batcher {
     pipeline: u64,
     era: u32,
-    targets: Vec<Target>,
+    targets: Targets,
+    /// Targets that had most in memory when that was last looked for, the largest last.
+    fullest: Vec<usize>,
     sequence: Sequence,
     /// A batch of this size becomes a load.
     flush_bytes: usize,
@@ -79,7 +82,7 @@ pub(crate) struct Batcher {
     /// Rows on their way into batches.
     encoding: Encoding,
     /// Targets that got rows from there since all of these were in the batches.
-    appended: Vec<usize>,
+    appended: BTreeSet<usize>,
     /// Where rows wait that have no room.
     overflow: SpillFile,
     /// Bytes of loads that may wait in memory for the driver to take them.
@@ -124,14 +127,15 @@ impl Batcher {
         Self {
             pipeline,
             era,
-            targets,
+            targets: Targets::new(targets),
+            fullest: Vec::new(),
             sequence: Sequence::new(era),
             flush_bytes,
             on_poison,
             log_values: false,
             poisoned: Vec::new(),
             turn: 0,
-            appended: Vec::new(),
+            appended: BTreeSet::new(),
             batches: 0,
             encoding: Encoding::new(),
             overflow: SpillFile::new(spill_dir),
@@ -171,7 +175,23 @@ impl Batcher {
     }
 
     pub(crate) fn targets_mut(&mut self) -> &mut [Target] {
-        &mut self.targets
+        self.targets.all_mut()
+    }
+
+    /// The targets that may have rows, loads or a place of their own, with their places.
+    pub(crate) fn active(&self) -> impl Iterator<Item = (usize, &Target)> {
+        self.targets.active()
+    }
+
+    /// Forgets which targets were active and are at rest now.
+    pub(crate) fn retire(&mut self) {
+        self.targets.retire();
+        self.fullest.clear();
+    }
+
+    /// The place of a target, left out or not.
+    pub(crate) fn index_of(&self, no: TargetNo) -> Option<usize> {
+        self.targets.index_of(no)
     }
 
     pub(crate) fn target(&self, index: usize) -> Option<&Target> {
@@ -188,7 +208,7 @@ impl Batcher {
 
     /// A load of a target was taken, by a table with many versions or few.
     pub(crate) fn loaded(&mut self, no: TargetNo, too_many_versions: u32, clock: u64) {
-        if let Some(target) = self.targets.iter_mut().find(|t| t.no == no) {
+        if let Some(target) = self.index_of(no).and_then(|index| self.targets.get_mut(index)) {
             target.pace.loaded(too_many_versions, clock, &mut fastrand::Rng::new());
         }
     }
@@ -227,10 +247,11 @@ impl Batcher {
         (self.emitted, self.loads, self.close_soon) = (false, 0, false);
     }
 
-    /// All targets, in the order in which the next epoch takes them.
+    /// The active targets, in the order in which the next epoch takes them.
     pub(crate) fn turns(&self) -> impl Iterator<Item = usize> + use<> {
-        let (turn, count) = (self.turn, self.targets.len());
-        (turn..count).chain(0..turn.min(count))
+        let (last, first): (Vec<usize>, Vec<usize>) =
+            self.active().map(|(index, _)| index).partition(|index| *index < self.turn);
+        first.into_iter().chain(last)
     }
 
     /// The target that the epoch after this takes first.
@@ -413,12 +434,11 @@ impl Batcher {
     /// Brings what is encoded so far into the batches. Whether one of them is full.
     pub(crate) fn collect_encoded(&mut self) -> Result<bool, RunError> {
         let written = self.encoding.take_done();
-        self.append(written)?;
-        Ok(self.appended.iter().any(|target| self.is_full(*target)))
+        self.append(written)
     }
 
     /// Brings everything that is being encoded into the batches. Gives the targets that got rows since the last time.
-    pub(crate) fn drain_encoders(&mut self) -> Result<Vec<usize>, RunError> {
+    pub(crate) fn drain_encoders(&mut self) -> Result<BTreeSet<usize>, RunError> {
         self.join_encoders()?;
         Ok(core::mem::take(&mut self.appended))
     }
@@ -431,7 +451,9 @@ impl Batcher {
         Ok(())
     }
 
-    fn append(&mut self, written: Vec<Written>) -> Result<(), RunError> {
+    /// Whether one of the batches is full then.
+    fn append(&mut self, written: Vec<Written>) -> Result<bool, RunError> {
+        let mut full = false;
         for Written { target, lines, failed, .. } in written {
             if let Some((txn, e)) = failed {
                 self.refused_row(target, &e, &format!("a row of transaction {txn}"))
@@ -442,11 +464,10 @@ impl Batcher {
             let held = batch.memory();
             batch.append(lines);
             self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
-            if !self.appended.contains(&target) {
-                self.appended.push(target);
-            }
+            self.appended.insert(target);
+            full |= self.is_full(target);
         }
-        Ok(())
+        Ok(full)
     }
 
     /// Whether a target's batch is to become a load.
@@ -521,7 +542,7 @@ impl Batcher {
 
     /// Rows may come that have some of their columns.
     pub(crate) fn expect_parts(&mut self) {
-        for target in &mut self.targets {
+        for target in self.targets.all_mut() {
             target.patched = target.mode == TableMode::Upsert && target.staging.is_none();
         }
     }
@@ -558,16 +579,24 @@ impl Batcher {
         self.uploads.iter().fold(begin, |sum, u| sum.saturating_add(u.body.memory()))
     }
 
-    /// The target whose batch has most in memory.
-    pub(crate) fn largest(&self) -> Option<usize> {
+    /// A target whose batch has most in memory; of thousands, one of those that have.
+    pub(crate) fn largest(&mut self) -> Option<usize> {
         // While its table is changed a target gets no load: rows that cannot be spilled stay in memory.
         let stays = |t: &Target| t.altering && (t.patched || t.below || t.away.rows() >= MOST_ROWS);
-        let movable = self.targets.iter().enumerate().filter(|(_, t)| !stays(t)).map(|(i, _)| i);
-        movable.max_by_key(|i| self.bytes_here(*i)).filter(|i| self.bytes_here(*i) > 0)
+        let movable = |this: &Self, i: usize| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_here(i) > 0;
+        while let Some(next) = self.fullest.pop() {
+            if movable(self, next) {
+                return Some(next);
+            }
+        }
+        let mut all: Vec<usize> = self.active().map(|(i, _)| i).filter(|i| movable(self, *i)).collect();
+        all.sort_unstable_by_key(|i| self.bytes_here(*i));
+        self.fullest = all.split_off(all.len().saturating_sub(all.len().div_ceil(64)));
+        self.fullest.pop()
     }
 
-    /// Makes room of a target's batch without spending a load on it, where that would be a small one and its database has
-    /// many in this epoch already: its rows wait in a file. `false`: it is to be cut.
+    /// Makes room of a target's batch without spending a load on it, where that would be a small one and the epoch has
+    /// many: its rows wait in a file. `false`: it is to be cut.
     pub(crate) fn spill(&mut self, target: usize) -> Result<bool, RunError> {
         self.join_encoders()?;
         let limit = self.load_limit(target);
@@ -577,9 +606,9 @@ impl Batcher {
         // Nor would it be taken soon where the others do not wait for its target.
         let behind = self.targets.get(target).is_some_and(|t| t.pace.is_behind() || t.altering);
         let may = |t: &&Target| (small || behind) && !t.patched && !t.below && t.away.rows() < MOST_ROWS;
-        let Some(t) = self.targets.get(target).filter(may) else { return Ok(false) };
-        let same = self.targets.iter().filter(|other| other.database == t.database);
-        if !behind && same.fold(0usize, |sum, t| sum.saturating_add(t.loads)) < SMALL_LOADS {
+        // Each active target may need a load at the epoch's end.
+        let few_loads = self.loads.max(self.targets.count_active()) < SMALL_LOADS;
+        if self.targets.get(target).filter(may).is_none() || few_loads && !behind {
             return Ok(false);
         }
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };

@@ -11,6 +11,7 @@ pub(crate) mod projection;
 pub(crate) mod sequence;
 pub(crate) mod spill;
 pub(crate) mod target;
+mod targets;
 pub(crate) mod throttle;
 
 use millstream_doris_sink::client::{LoadBody, NameSum};

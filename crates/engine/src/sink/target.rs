@@ -140,6 +140,14 @@ impl Target {
 }
 
 impl Target {
+    /// Whether epochs have nothing to do for it: no row waits, and it stands where the stream does.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        let has_rows =
+            matches!(&self.writer, Writer::Doris { batch, .. } if batch.bytes() > 0) || !self.away.is_empty();
+        let stands_apart = self.held || self.altering || self.pace.is_behind() || self.last.ahead.is_some();
+        self.out || !(has_rows || stands_apart || self.dirty || self.loads > 0)
+    }
+
     /// Which changes wait while its table is read in one piece.
     pub(crate) const fn waits(&self) -> DeferPolicy {
         match (&self.writer, self.mode) {

@@ -89,10 +89,9 @@ impl<B: Backend> Driver<'_, B> {
     fn is_asked_for(&self) -> Result<(), RunError> {
         let asked = |t: &&Target| {
             let source = self.core.table(t.source).map(|captured| &captured.schema);
-            self.commits.stuck.contains_key(&t.no)
-                && source.is_some_and(|s| self.change.is_requested(&s.database, &s.table))
+            source.is_some_and(|s| self.change.is_requested(&s.database, &s.table))
         };
-        match self.core.targets().iter().find(asked) {
+        match self.commits.stuck.keys().filter_map(|no| self.core.numbered(*no)).find(asked) {
             Some(t) => Err(RunError::away(format!(
                 "{}.{} is to be read again, and Doris does not take its loads: giving them up",
                 t.database, t.table

@@ -308,30 +308,22 @@ impl<B: Backend> Driver<'_, B> {
         let idle = self.workers.count().saturating_sub(self.workers.running());
         let mut ranges = 0usize;
         let mut first: Option<(GroupId, Arc<TableReader>, KeyRange)> = None;
-        for captured in self.core.tables().iter().filter(|t| !t.access.is_whole()) {
-            for group in &captured.groups {
-                let id = group.id;
-                let altering = |i: &usize| self.core.target(*i).is_some_and(|t| t.altering);
-                if self.chunks.cutting.contains(&id)
-                    || group.targets.iter().any(altering)
-                    || self.chunks.altered.get(&id).is_some_and(|(_, until)| now < *until)
-                    || self.core.merge().is_live(id)
-                    || !self.core.merge().may_open(id)
-                    || !self.core.xa_book().may_open(id)
-                    || self.xa.unlogged.keeps_out(id, &self.core)
-                {
-                    continue;
-                }
-                let unread = self.core.merge().unread(id);
-                ranges = ranges.saturating_add(unread.len());
-                if first.is_none() {
-                    let schema = &captured.schema;
-                    let may = |range: &KeyRange| self.hooks.may_open(&schema.database, &schema.table, range);
-                    first = unread.into_iter().find(may).map(|range| (id, Arc::clone(&captured.access), range));
-                }
-                if first.is_some() && ranges >= idle {
-                    break;
-                }
+        for (captured, id) in self.core.to_read(false) {
+            if self.chunks.cutting.contains(&id)
+                || self.chunks.altered.get(&id).is_some_and(|(_, until)| now < *until)
+                || self.xa.unlogged.keeps_out(id, &self.core)
+            {
+                continue;
+            }
+            let unread = self.core.merge().unread(id);
+            ranges = ranges.saturating_add(unread.len());
+            if first.is_none() {
+                let schema = &captured.schema;
+                let may = |range: &KeyRange| self.hooks.may_open(&schema.database, &schema.table, range);
+                first = unread.into_iter().find(may).map(|range| (id, Arc::clone(&captured.access), range));
+            }
+            if first.is_some() && ranges >= idle {
+                break;
             }
         }
         let (id, access, range) = first?;

@@ -97,7 +97,7 @@ impl<B: Backend> Driver<'_, B> {
                 if self.core.delivery().has(id) {
                     self.core.outputs_mut().loaded(id.target, uploaded.too_many_versions, clock);
                     self.core.delivery_mut().precommitted(id, uploaded.txn, clock);
-                } else if let Some(target) = self.core.targets().iter().find(|t| t.no == id.target) {
+                } else if let Some(target) = self.core.numbered(id.target) {
                     // It was left out meanwhile.
                     self.sink.abort(target, uploaded.txn);
                 }
@@ -107,7 +107,7 @@ impl<B: Backend> Driver<'_, B> {
                 if let Err(failed) = result {
                     return self.sink_failed(id, failed, 0);
                 }
-                let target = self.core.targets().iter().find(|t| t.no == id.target);
+                let target = self.core.numbered(id.target);
                 if let Some(target) = target {
                     self.sink.remember(target, id);
                 }
@@ -154,9 +154,8 @@ impl<B: Backend> Driver<'_, B> {
         loop {
             match self.core.delivery_mut().step() {
                 Step::Write(record) => {
-                    let targets = self.core.targets();
                     self.commits.group = Group::of(&record, self.core.outputs().pipeline(), |no| {
-                        targets.iter().find(|t| t.no == no).map(|t| (t.database.clone(), t.table.clone()))
+                        self.core.numbered(no).map(|t| (t.database.clone(), t.table.clone()))
                     })?;
                     let here = Subject::Record { epoch: record.epoch };
                     self.hooks.at(Point::BeforeRecord, here).await?;
@@ -180,7 +179,7 @@ impl<B: Backend> Driver<'_, B> {
                                 started = true;
                             }
                         } else {
-                            let target = self.core.targets().iter().find(|t| t.no == id.target);
+                            let target = self.core.numbered(id.target);
                             let load = self.core.delivery().label(id);
                             if let (Some(target), Some(permit), Some(load)) =
                                 (target, self.core.delivery().permit(), load)

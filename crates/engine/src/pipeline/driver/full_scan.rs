@@ -81,19 +81,13 @@ impl<B: Backend> Driver<'_, B> {
         if self.stream.source.is_none() {
             return;
         }
-        let (merge, book, state) = (self.core.merge(), self.core.xa_book(), &mut self.chunks);
+        let (merge, state) = (self.core.merge(), &mut self.chunks);
         let range = KeyRange::default();
-        let whole = self.core.tables().iter().filter(|t| t.access.is_whole());
-        for (table, id) in whole.flat_map(|t| t.groups.iter().map(move |group| (t, group.id))) {
+        for (table, id) in self.core.to_read(true) {
             if state.in_one_piece.count() >= self.workers.count() {
                 return;
             }
-            let altering = self.core.targets().iter().any(|t| t.group == id && t.altering);
-            let is_next = !merge.is_live(id)
-                && !altering
-                && !merge.reads_whole(id)
-                && merge.may_open(id)
-                && book.may_open(id)
+            let is_next = !merge.reads_whole(id)
                 && !state.in_one_piece.reading.iter().any(|reading| reading.id == id)
                 && !state.in_one_piece.is_paused(id, now)
                 && !self.change.is_requested(&table.schema.database, &table.schema.table)

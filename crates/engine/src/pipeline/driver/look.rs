@@ -1,7 +1,5 @@
 //! Between the last load of an epoch and its record: whether its tables still have the columns that its loads name.
 
-use std::collections::BTreeSet;
-
 use millstream_doris_sink::client::NameSum;
 use millstream_doris_sink::table::ExistingTable;
 
@@ -16,8 +14,7 @@ use crate::sink::{Changed, Matter, Watched};
 impl<B: Backend> Driver<'_, B> {
     /// Begins to look at the tables of these targets. The epoch's record waits for the answer.
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
-        let targets: BTreeSet<&TargetNo> = targets.iter().collect();
-        let watched = self.core.targets().iter().filter(|t| targets.contains(&t.no)).filter_map(|t| {
+        let watched = targets.iter().filter_map(|no| self.core.numbered(*no)).filter_map(|t| {
             let Writer::Doris { plan, .. } = &t.writer else { return None };
             let matter = Matter::Target(t.no);
             let made_with = || NameSum::of(plan.columns.iter().map(|column| column.name.as_str()));

@@ -100,7 +100,8 @@ impl<B: Backend> Driver<'_, B> {
     pub(super) fn report_commits(&mut self) {
         let delivery = self.core.delivery();
         if delivery.is_idle() {
-            let without = self.core.targets().iter().filter(|t| !t.out && (t.held || delivery.is_late(t.no)));
+            let without =
+                self.core.outputs().active().map(|(_, t)| t).filter(|t| !t.out && (t.held || delivery.is_late(t.no)));
             self.reporter.freshness.settle(without.map(|t| t.no));
         }
     }

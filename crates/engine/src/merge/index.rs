@@ -1,0 +1,63 @@
+//! The tables that need attention, so that nothing has to look at all of them.
+
+use std::collections::BTreeSet;
+
+use crate::delivery::TargetOffset;
+use crate::merge::{GroupId, Merge};
+
+/// Follows from the tables' own states.
+#[derive(Debug)]
+pub(super) struct Index {
+    pub(super) not_live: BTreeSet<GroupId>,
+    /// Those that may have watermarks.
+    pub(super) marked: BTreeSet<GroupId>,
+    /// Those that are being read in one piece.
+    pub(super) whole: BTreeSet<GroupId>,
+    /// Those that are ahead of the stream, by their places, of which there are few.
+    pub(super) ahead: Vec<(TargetOffset, BTreeSet<GroupId>)>,
+}
+
+impl Index {
+    pub(super) const fn new() -> Self {
+        Self { not_live: BTreeSet::new(), marked: BTreeSet::new(), whole: BTreeSet::new(), ahead: Vec::new() }
+    }
+
+    /// A table is added at this place, or is ahead no more.
+    pub(super) fn set_ahead(&mut self, table: GroupId, place: Option<&TargetOffset>) {
+        self.ahead.retain_mut(|(_, tables)| !(tables.remove(&table) && tables.is_empty()));
+        let Some(place) = place else { return };
+        match self.ahead.iter_mut().find(|(at, _)| at == place) {
+            Some((_, tables)) => drop(tables.insert(table)),
+            None => self.ahead.push((place.clone(), BTreeSet::from([table]))),
+        }
+    }
+}
+
+impl<R> Merge<R> {
+    /// A table has come or gone, or what is Done of it has changed.
+    pub(super) fn reindex(&mut self, id: GroupId) {
+        let table = self.tables.get(id);
+        for (set, is_in) in [
+            (&mut self.index.not_live, table.is_some_and(|t| !t.ranges.is_live())),
+            (&mut self.index.marked, table.is_some_and(|t| t.ranges.watermarks() > 0)),
+            (&mut self.index.whole, table.is_some_and(|t| t.whole.is_some())),
+        ] {
+            if is_in {
+                set.insert(id)
+            } else {
+                set.remove(&id)
+            };
+        }
+    }
+
+    /// Tables of which something is not Done, in the order of their ids.
+    pub(crate) fn not_live(&self) -> impl ExactSizeIterator<Item = GroupId> + '_ {
+        self.index.not_live.iter().copied()
+    }
+
+    /// Whether every change of a table is emitted without a look at its key.
+    #[inline]
+    pub(crate) fn is_plain(&self, table: GroupId) -> bool {
+        self.tables.get(table).is_some_and(|t| t.ahead.is_none() && t.ranges.is_live() && t.ranges.watermarks() == 0)
+    }
+}
