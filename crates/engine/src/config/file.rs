@@ -8,6 +8,7 @@ use toml::Table;
 
 use crate::config::address::{self, HostPort, HttpEndpoint, MysqlUrl};
 use crate::config::expand::Context;
+use crate::config::pacing::{self, Pacing};
 use crate::config::position::Start;
 use crate::config::route::{Route, TableMode};
 use crate::config::schema::{SchemaRules, SomePolicy};
@@ -20,8 +21,6 @@ use crate::config::{
 
 /// Budgets below this cannot hold a few packets and buffers.
 pub(crate) const MIN_MEMORY: u64 = 16 << 20;
-/// Doris closes a precommitted load after 3600 s; half of it is the most an epoch may wait (design 4.2).
-const MAX_FLUSH_INTERVAL: Duration = Duration::from_secs(1800);
 
 pub(crate) struct RawConfig {
     pub(crate) name: Option<String>,
@@ -152,13 +151,16 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let memory = top.size(r, "memory", MIN_MEMORY, 1 << 40);
     let source = source(top.section(r, "source"), r);
     let snapshot = snapshot(top.section(r, "snapshot"), r);
-    let sink = sink(top.section(r, "sink"), r);
+    let mut of_sink = top.section(r, "sink");
+    let mut pacing =
+        Pacing { loads_per_minute: of_sink.integer(r, "loads_per_minute", 0, 10_000_000), ..Pacing::default() };
+    let sink = sink(of_sink, r);
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();
-    let routes = route_sections.into_iter().filter_map(|s| route(r, s)).collect();
+    let routes = route_sections.into_iter().filter_map(|s| route(r, s, &mut pacing)).collect();
     let mut schema = schema(top.section(r, "schema"), r);
     let mut tables = Vec::new();
-    for (rule, policy) in top.sections(r, "table").into_iter().filter_map(|s| table_rule(r, s)) {
+    for (rule, policy) in top.sections(r, "table").into_iter().filter_map(|s| table_rule(r, s, &mut pacing)) {
         schema.tables.push((rule.pattern.clone(), policy));
         tables.push(rule);
     }
@@ -166,7 +168,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut state = top.section(r, "state");
     let state_dir = state.string(r, "dir");
     state.finish(r);
-    let added = Added { operation: operation::read(r, &mut top) };
+    let added = Added { operation: operation::read(r, &mut top), pacing };
     top.finish(r);
     RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }
 }
@@ -360,15 +362,12 @@ fn endpoints(r: &mut Reading<'_>, s: &mut Section, key: &'static str, port: u16)
 
 fn flush(r: &mut Reading<'_>, s: &mut Section) -> Flush {
     let mut f = s.section(r, "flush");
-    let flush = Flush {
-        interval: f.duration(r, "interval", Duration::from_millis(10), MAX_FLUSH_INTERVAL),
-        bytes: f.size(r, "bytes", 64 << 10, 4 << 30),
-    };
+    let flush = Flush { interval: pacing::interval(r, &mut f), bytes: f.size(r, "bytes", 64 << 10, 4 << 30) };
     f.finish(r);
     flush
 }
 
-fn route(r: &mut Reading<'_>, mut s: Section) -> Option<Route> {
+fn route(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<Route> {
     let pattern = s.string(r, "match");
     let to = s.string(r, "to");
     let mode = s.choice(r, "mode", &MODES);
@@ -382,12 +381,15 @@ fn route(r: &mut Reading<'_>, mut s: Section) -> Option<Route> {
     }
     let pattern = pattern.and_then(|text| noted(r, s.key("match"), Pattern::parse(&text)));
     let to = to.and_then(|text| noted(r, s.key("to"), Route::parse_to(&text)));
+    let interval = pacing::own_interval(r, &mut s);
     s.finish(r);
     let (database, table) = to?;
-    Some(Route { pattern: pattern?, database, table, mode })
+    let route = Route { pattern: pattern?, database, table, mode };
+    pacing.routes.extend(interval.map(|interval| (route.clone(), interval)));
+    Some(route)
 }
 
-fn table_rule(r: &mut Reading<'_>, mut s: Section) -> Option<(TableRule, SomePolicy)> {
+fn table_rule(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<(TableRule, SomePolicy)> {
     let pattern = s.string(r, "match");
     if pattern.is_none() {
         r.problems.push(s.key("match"), "is missing: the source tables it is about (\"shop.orders\", \"shop.*\")");
@@ -405,6 +407,7 @@ fn table_rule(r: &mut Reading<'_>, mut s: Section) -> Option<(TableRule, SomePol
     let key = columns(r, &mut s, "key");
     let mode = s.choice(r, "mode", &MODES);
     let policy = policy(r, &mut s);
+    pacing.tables.extend(pattern.clone().zip(pacing::own_interval(r, &mut s)));
     s.finish(r);
     Some((TableRule { pattern: pattern?, filter, exclude, key, mode }, policy))
 }

@@ -7,6 +7,7 @@ mod error;
 mod expand;
 mod file;
 mod operation;
+mod pacing;
 mod password;
 mod pattern;
 mod position;
@@ -64,6 +65,7 @@ pub struct Config {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Added {
     pub(crate) operation: Operation,
+    pacing: pacing::Pacing,
 }
 
 /// `[source]`.

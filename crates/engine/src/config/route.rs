@@ -71,6 +71,13 @@ impl Template {
 }
 
 impl Route {
+    /// Whether it leads from this source table to this target.
+    pub(super) fn leads(&self, (database, table): (&str, &str), sink: (&str, &str), case: NameCase) -> bool {
+        self.pattern.matches(database, table, case)
+            && self.database.fill(database, table) == sink.0
+            && self.table.fill(database, table) == sink.1
+    }
+
     /// Splits `to` at the first point outside braces and parses both sides.
     pub(crate) fn parse_to(to: &str) -> Result<(Template, Template), String> {
         let form = "must be database.table, in which {db} and {table} may be used (\"ods.{table}_log\")";

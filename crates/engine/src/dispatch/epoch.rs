@@ -10,11 +10,8 @@ use crate::delivery::{Extra, PartialTxn, TargetChange, TargetNo, TargetOffset, T
 use crate::dispatch::{BufferedRow, Dispatcher, Mapped};
 use crate::error::RunError;
 use crate::merge::{Entry, GroupId};
+use crate::sink::schedule::{Close, Schedule};
 use crate::snapshot::values::select_values;
-
-/// Loads of one database that an epoch has at most, unless single transactions need more. Doris allows a database 1,000 running transactions (2.1), and two
-/// epochs are on their way at a time.
-const MAX_OPEN_LOADS: usize = 400;
 
 impl Dispatcher {
     /// Brings every chunk that is due into the output, as long as that takes less than `room` bytes: others wait, as the
@@ -121,49 +118,45 @@ impl Dispatcher {
         self.outputs.seal_load(target, &mut self.delivery, at, self.merge.durable_ranges(group))
     }
 
-    /// Chooses which targets the next close goes without: those that are to be loaded less often now, and in turn those that
-    /// would be too many open transactions for one database.
-    pub(crate) fn select_throttled(&mut self, now: u64, ending: bool) {
+    /// Chooses which targets the next close goes without: those whose rows are not due, and in turn those that would be too many open
+    /// transactions for one database. Whether there are any of the latter.
+    pub(crate) fn select_throttled(&mut self, schedule: &Schedule, close: Close, now: u64) -> bool {
         let mut open: BTreeMap<String, usize> = BTreeMap::new();
         for (_, t) in self.outputs.active().filter(|(_, t)| t.loads > 0 && t.staging.is_none()) {
             let n = open.entry(t.database.clone()).or_default();
             // And the one that is cut at the end.
             *n = n.saturating_add(t.loads).saturating_add(1);
         }
-        let mut first_refused = None;
+        let (mut first_refused, close_soon) = (None, self.outputs.wants_close());
         for i in self.outputs.turns() {
             let waits = self.outputs.batch_bytes(i) > 0;
-            let close_soon = self.outputs.wants_close();
             let Some(t) = self.outputs.target_mut(i) else { continue };
             t.pace.set_behind(self.delivery.is_late(t.no));
-            // A target with loads in this epoch has its place in it.
-            t.held = false;
-            if t.altering && t.loads == 0 {
-                t.held = true;
-                continue;
-            }
-            if t.pace.is_behind() && t.loads == 0 && !(close_soon && t.patched) {
+            let urgent = close_soon && t.patched;
+            t.held = if t.loads > 0 || t.out {
+                // A target with loads in this epoch has its place in it.
+                false
+            } else if t.altering || t.pace.is_behind() && !urgent {
                 // What it has is not taken: its rows wait, and it goes along again when that is over.
-                t.held = true;
-                continue;
-            }
-            // An atomic database shows all of an epoch or nothing, and its loads leave no transaction open.
-            if t.loads > 0 || t.out || !waits || t.staging.is_some() {
-                continue;
-            }
-            let n = open.entry(t.database.clone()).or_default();
-            if close_soon && t.patched {
+                true
+            } else if !waits || t.staging.is_some() {
+                // An atomic database shows all of an epoch or nothing, and its loads leave no transaction open.
+                false
+            } else if urgent || t.pace.is_due(close, now, schedule.tick(), schedule.gap(&t.database, t.no)) {
+                let n = open.entry(t.database.clone()).or_default();
                 *n = n.saturating_add(1);
-            } else if *n >= MAX_OPEN_LOADS {
-                t.held = true;
-                first_refused.get_or_insert(i);
-            } else if !ending && t.pace.is_held(now) {
-                t.held = true;
+                let refused = *n > schedule.open_loads() && !urgent;
+                first_refused = first_refused.or_else(|| refused.then_some(i));
+                refused
             } else {
-                *n = n.saturating_add(1);
+                true
+            };
+            if !t.held && (waits || t.loads > 0) {
+                t.pace.taken(now);
             }
         }
         self.outputs.next_turn(first_refused);
+        first_refused.is_some()
     }
 
     /// The closed epoch goes on without a target whose loads are not taken. Gives the target's place among all; `None`: nothing of it is

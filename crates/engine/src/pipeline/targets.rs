@@ -28,6 +28,7 @@ use crate::sink::batcher::Batcher;
 use crate::sink::deferred::Late;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::projection::Projection;
+use crate::sink::schedule::millis;
 use crate::sink::sequence::era_above;
 use crate::sink::spill::Away;
 use crate::sink::target::{Target, Writer};
@@ -74,6 +75,8 @@ pub(crate) struct ToCapture {
     pub(crate) excluded: Vec<usize>,
     /// It is read in one piece: no key leads through it.
     whole: bool,
+    /// How its server compares names.
+    case: NameCase,
 }
 
 impl ToCapture {
@@ -86,7 +89,7 @@ impl ToCapture {
         let StoredTable { schema, index, defaults, whole } = table;
         let excluded = hidden::excluded(&config.table_rules, &schema, &defaults, &notes.excluded, case);
         let excluded = excluded.map_err(|e| StopReason::TableRefused.refused(e.join("\n")))?;
-        Ok(Self { schema: Arc::new(schema), index, defaults: defaults.into(), excluded, whole })
+        Ok(Self { schema: Arc::new(schema), index, defaults: defaults.into(), excluded, whole, case })
     }
 
     /// What is kept of it in the state.
@@ -595,7 +598,11 @@ pub(crate) fn output(
         loads: 0,
         away: Away::default(),
         late: Late::default(),
-        pace: Throttle::default(),
+        pace: Throttle::every(millis(config.interval(
+            name(&table.schema),
+            (&target.sink.0, &target.sink.1),
+            table.case,
+        ))),
         held: false,
         out: false,
         patched: false,

@@ -8,6 +8,7 @@ pub(crate) mod event;
 pub(crate) mod evolve;
 mod jsonl;
 pub(crate) mod projection;
+pub(crate) mod schedule;
 pub(crate) mod sequence;
 pub(crate) mod spill;
 pub(crate) mod target;
@@ -15,6 +16,7 @@ mod targets;
 pub(crate) mod throttle;
 
 use millstream_doris_sink::client::{LoadBody, NameSum};
+use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
 pub(crate) use doris::finish::finish;
@@ -27,7 +29,7 @@ pub(crate) use event::{Failed, SinkEvent};
 pub(crate) use jsonl::JsonlSink;
 
 use crate::checkpoint::{Backend, Store};
-use crate::delivery::{CommitPermit, LoadId};
+use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::status::Time;
 use doris::atomic::Group;
@@ -92,6 +94,11 @@ impl Sink {
     /// The moment of the source that readers see, if Doris does not show everything up to `committed` yet.
     pub(crate) fn held_back(&self, committed: Time) -> Option<Time> {
         if let Self::Doris(doris) = self { doris.publishing().held_back(committed) } else { None }
+    }
+
+    /// Targets with a load that is slow to be published, and for how many milliseconds.
+    pub(crate) fn unpublished(&self) -> FxHashMap<TargetNo, u64> {
+        if let Self::Doris(doris) = self { doris.publishing().slow() } else { FxHashMap::default() }
     }
 
     /// See [`DorisSink::move_out`].

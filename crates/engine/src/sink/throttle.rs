@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::delivery::TargetNo;
+use crate::sink::schedule::Close;
 
 /// The first and the greatest interval between two loads of a table that has too many versions (`-235`).
 const FIRST_INTERVAL: u64 = 5_000;
@@ -26,9 +27,39 @@ pub(crate) struct Throttle {
     clean: u32,
     /// Epochs go on without it until loads that it has are taken.
     behind: bool,
+    /// The greatest age of its rows, as configured.
+    age: u64,
+    /// When the rows that wait are that old.
+    deadline: Option<u64>,
+    /// They were due at the last regular close.
+    overdue: bool,
+    /// When an epoch last took its rows.
+    taken: Option<u64>,
 }
 
 impl Throttle {
+    /// Of a target whose rows may wait for so long.
+    pub(crate) fn every(age: u64) -> Self {
+        Self { age, ..Self::default() }
+    }
+
+    /// Whether the rows that wait belong into the epoch that closes now. The next regular one closes `tick` later; `gap` is what strain asks
+    /// for between two loads.
+    pub(crate) fn is_due(&mut self, close: Close, now: u64, tick: u64, gap: u64) -> bool {
+        if close == Close::Regular {
+            // They came after the close before this one.
+            let deadline = *self.deadline.get_or_insert_with(|| now.saturating_add(self.age).saturating_sub(tick));
+            let rests = self.is_held(now) || self.taken.is_some_and(|taken| now < taken.saturating_add(gap));
+            self.overdue = deadline < now.saturating_add(tick) && !rests;
+        }
+        close == Close::Flush || self.overdue
+    }
+
+    /// An epoch has taken its rows.
+    pub(crate) const fn taken(&mut self, now: u64) {
+        (self.deadline, self.overdue, self.taken) = (None, false, Some(now));
+    }
+
     /// A load has gone in after `too_many_versions` refusals (`-235`): widens the interval, or narrows it again.
     pub(crate) fn loaded(&mut self, too_many_versions: u32, now: u64, rng: &mut fastrand::Rng) {
         self.interval = if too_many_versions > 0 {
@@ -78,7 +109,7 @@ impl Throttle {
 
     /// What a later attempt keeps; its clock begins again.
     pub(crate) fn carried(&self) -> Self {
-        Self { held_until: 0, behind: false, ..self.clone() }
+        Self { held_until: 0, behind: false, deadline: None, taken: None, ..self.clone() }
     }
 }
 

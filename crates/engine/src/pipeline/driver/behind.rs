@@ -34,6 +34,10 @@ impl<B: Backend> Driver<'_, B> {
             self.commits.held_since = None;
             return Ok(());
         }
+        stuck
+            .iter()
+            .filter_map(|stuck| stuck.reason.as_deref())
+            .for_each(|reason| self.commits.schedule.refused(reason));
         let targets: Vec<TargetNo> = self.commits.stuck.keys().copied().collect();
         let others = self.core.targets().iter().any(|t| self.is_well(t));
         // Where none is taken, nothing is gained by going on.

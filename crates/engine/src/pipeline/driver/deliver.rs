@@ -10,9 +10,11 @@ use crate::delivery::{LoadId, Step, TargetNo};
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::pipeline::driver::Driver;
-use crate::sink::SinkEvent;
 use crate::sink::doris::atomic::{Group, Moved};
+use crate::sink::schedule::{Close, Schedule};
 use crate::sink::target::Upload;
+use crate::sink::{Sink, SinkEvent};
+use crate::status::Phase;
 
 /// How long a stop waits for loads that Doris does not take, when everything else is done.
 const LATE_PATIENCE: Duration = Duration::from_secs(5);
@@ -31,14 +33,16 @@ pub(super) struct CommitState {
     pub(super) uploading_bytes: usize,
     /// Loads of some columns, which wait until the epoch before theirs is committed.
     pub(super) waiting_uploads: Vec<Upload>,
-    pub(super) last_close: Instant,
+    pub(super) schedule: Schedule,
+    /// Why tables are loaded less often than configured, as it was last told.
+    strain: Option<&'static str>,
     pub(super) leftovers_at: Instant,
     /// Whether it was said that loads wait for their commit for long.
     pub(super) precommit_warned: bool,
 }
 
 impl CommitState {
-    pub(super) fn new(now: Instant) -> Self {
+    pub(super) fn new(now: Instant, schedule: Schedule) -> Self {
         Self {
             committing: BTreeSet::new(),
             looking: false,
@@ -47,7 +51,8 @@ impl CommitState {
             group: None,
             uploading_bytes: 0,
             waiting_uploads: Vec::new(),
-            last_close: now,
+            schedule,
+            strain: None,
             leftovers_at: now.checked_add(Duration::from_secs(60)).unwrap_or(now),
             precommit_warned: false,
         }
@@ -66,6 +71,43 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
+    /// Closes the filling epoch, between transactions, if that is due.
+    pub(super) fn close_epoch(&mut self, now: Instant) -> Result<(), RunError> {
+        let clock = self.clock(now);
+        let close = match self.commits.schedule.due(clock) {
+            _ if !self.core.delivery().may_close() => return Ok(()),
+            _ if self.ending || self.pausing => Close::Flush,
+            _ if self.core.outputs().wants_close() => Close::Regular,
+            Some(close) => close,
+            None => return Ok(()),
+        };
+        self.sink.flush_lines(self.core.outputs_mut().lines_mut())?;
+        if matches!(self.sink, Sink::Jsonl(_)) && self.core.outputs().has_emitted() {
+            self.session.board.committed();
+        }
+        self.core.drain_encoders()?;
+        self.observe_strain(clock);
+        let overflow = self.core.select_throttled(&self.commits.schedule, close, clock);
+        let closed = self.core.close_epoch(self.sink.output_bytes())?;
+        if closed {
+            self.report_close();
+        }
+        // The first change after a quiet time goes at once; rows that wait are looked at again a tick later.
+        if closed || close == Close::Overflow || self.core.outputs().active().any(|(_, t)| t.held) {
+            self.commits.schedule.closed(close, clock, overflow);
+        }
+        Ok(())
+    }
+
+    fn observe_strain(&mut self, clock: u64) {
+        self.commits.schedule.observe(clock, self.sink.unpublished());
+        let strain = self.commits.schedule.strain();
+        if core::mem::replace(&mut self.commits.strain, strain) != strain && !self.ending {
+            tracing::info!("{}", strain.unwrap_or("loading as often as configured again"));
+            self.session.board.enter(Phase::Running, strain.map(str::to_owned));
+        }
+    }
+
     pub(crate) fn send_uploads(&mut self) {
         let new = self.core.outputs_mut().take_uploads();
         for upload in &new {
@@ -81,6 +123,7 @@ impl<B: Backend> Driver<'_, B> {
                 continue;
             }
             let Some(target) = self.core.target(upload.target) else { continue };
+            self.commits.schedule.loaded(&target.database, target.no, self.clock(Instant::now()));
             self.sink.upload(target, upload);
         }
     }

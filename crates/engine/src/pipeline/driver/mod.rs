@@ -33,6 +33,7 @@ use crate::pipeline::add_table::{TableKey, TablePreparer};
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::sink::Sink;
+use crate::sink::schedule::{Schedule, millis};
 use crate::sink::throttle::Throttles;
 use crate::snapshot::pool::{Failure, Workers};
 use crate::snapshot::weights::{Answers, WeightFetcher};
@@ -91,8 +92,6 @@ pub(crate) struct Limits {
     pub(crate) chunk_rows: u64,
     /// Bytes of a chunk.
     pub(crate) chunk_bytes: usize,
-    /// Greatest age of an epoch.
-    pub(crate) interval: Duration,
     /// How long the source may be away before another of its hosts is tried; `None`: there is no other.
     pub(crate) away: Option<Duration>,
 }
@@ -181,6 +180,7 @@ impl<'r, B: Backend> Driver<'r, B> {
         change.resume(store.not_followed()?, |database, table| {
             config.source.tables.captures(database, table, case) && core.find(database, table).is_none()
         });
+        let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
         Ok(Self {
             reporter: Reporter::new(core.closed_at().passed.clone(), now),
             core,
@@ -201,7 +201,7 @@ impl<'r, B: Backend> Driver<'r, B> {
             rules: parts.rules,
             stream: StreamState::new(now),
             chunks: ChunkScheduler::new(),
-            commits: CommitState::new(now),
+            commits: CommitState::new(now, schedule),
             xa: XaTimers::new(now),
             change,
             alters: Alters::of(&pending, now),
@@ -452,7 +452,7 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     fn clock(&self, now: Instant) -> u64 {
-        u64::try_from(now.duration_since(self.began).as_millis()).unwrap_or(u64::MAX)
+        millis(now.duration_since(self.began))
     }
 
     /// Everything that belongs between transactions.
@@ -506,18 +506,7 @@ impl<B: Backend> Driver<'_, B> {
             // What is there of a table in one piece is emptied by the next start.
             self.chunks.in_one_piece.give_up();
         }
-        let due = now.duration_since(self.commits.last_close) >= self.limits.interval;
-        let close = due || self.ending || pausing || self.core.outputs().wants_close();
-        if close && self.core.delivery().may_close() {
-            self.sink.flush_lines(self.core.outputs_mut().lines_mut())?;
-            self.core.drain_encoders()?;
-            self.core.select_throttled(self.clock(now), self.ending || pausing);
-            if self.core.close_epoch(self.sink.output_bytes())? {
-                self.commits.last_close = now;
-                self.report_close();
-            }
-        }
-        Ok(())
+        self.close_epoch(now)
     }
 
     fn goal_reached(&self) -> bool {

@@ -89,7 +89,9 @@ pub(crate) async fn build<'r, B: Backend>(
     let (groups, mut outputs) = groups_and_outputs(config, era, &state, &tables, &targets, &recovered)?;
     for target in outputs.targets_mut() {
         target.altering = target.staging.is_none() && pending.altering.contains_key(&target.no);
-        target.pace = carried.paces.remove(&target.no).unwrap_or_default();
+        if let Some(pace) = carried.paces.remove(&target.no) {
+            target.pace = pace;
+        }
     }
     let mut merge = Merge::new(begin.clone(), start_fence, options.rules());
     if !fencing.dialect.covers_xa() {
@@ -211,7 +213,6 @@ fn limits(config: &Config, workers: usize) -> Limits {
         xa: memory / 32,
         chunk_rows: config.snapshot.chunk_rows,
         chunk_bytes: chunk_bytes(eighth, workers),
-        interval: config.sink.flush().interval,
         away: None,
     }
 }

@@ -37,7 +37,7 @@ use publishing::Publishing;
 use takeover::{Marks, Owned};
 use txn::{Labels, all_visible, is_committed, sweep, truncate};
 
-/// Loads on their way at the same time.
+/// Loads on their way at the same time, and as many commits.
 const CONCURRENT_LOADS: usize = 8;
 /// A staging table is emptied after so many rows, or epochs: what is moved only takes room, and each time costs Doris a version.
 const STAGED_ROWS: u64 = 2_000_000;
@@ -77,6 +77,7 @@ pub(crate) struct DorisSink {
     /// Aborts among them.
     aborts: usize,
     slots: Arc<Semaphore>,
+    commit_slots: Arc<Semaphore>,
     flights: Flights,
     publishing: Publishing,
     /// When Doris last took a commit.
@@ -118,6 +119,7 @@ impl DorisSink {
             tasks: JoinSet::new(),
             aborts: 0,
             slots: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
+            commit_slots: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
             flights: Flights::default(),
             uploads: BTreeMap::new(),
             last,
@@ -150,9 +152,9 @@ impl DorisSink {
         }
         let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
         let (database, table) = (target.database.clone(), target.table.clone());
-        let flights = self.flights.clone();
+        let (flights, slots) = (self.flights.clone(), Arc::clone(&self.commit_slots));
         self.tasks.spawn(async move {
-            let way = flights.begin(id, 0, None);
+            let way = flights.begin(id, 0, slots.acquire_owned().await.ok());
             let here = Subject::Load { load: id, database: &database, table: &table };
             let result = async {
                 hooks.at(Point::BeforeCommit, here).await?;

@@ -8,12 +8,14 @@ use futures_util::{StreamExt as _, stream};
 use millstream_doris_sink::Label;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::txn::TxnStatus;
+use rustc_hash::FxHashMap;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::delivery::TargetNo;
 use crate::error::chain;
 use crate::sink::doris::txn::AT_ONCE;
+use crate::sink::schedule::{SLOW_PUBLISH, millis};
 use crate::status::Time;
 
 /// The pause between two rounds of questions, and the longest time without one.
@@ -26,6 +28,9 @@ const PATIENCE: Duration = Duration::from_secs(4);
 #[derive(Clone, Copy)]
 struct Load {
     label: Label,
+    at: Instant,
+    /// Doris has said that it is not visible.
+    pending: bool,
     /// The moment of the source that its target shows without it.
     shows: Option<Time>,
 }
@@ -67,7 +72,7 @@ impl Publishing {
 
     pub(super) fn committed(&self, target: TargetNo, database: &str, label: Label) {
         let mut known = lock(&self.known);
-        let load = Load { label, shows: known.committed };
+        let load = Load { label, at: Instant::now(), pending: false, shows: known.committed };
         let entry = known.unseen.entry(target).and_modify(|unseen| unseen.rest.get_or_insert(load).label = label);
         entry.or_insert_with(|| Unseen { database: database.to_owned(), first: load, rest: None });
     }
@@ -82,6 +87,14 @@ impl Publishing {
         let mut known = lock(&self.known);
         known.committed = Some(committed);
         known.unseen.values_mut().map(|of| of.first.shows.get_or_insert(committed).0).reduce(f64::min).map(Time)
+    }
+
+    /// Targets with a load that is slow to be published, and for how many milliseconds.
+    pub(crate) fn slow(&self) -> FxHashMap<TargetNo, u64> {
+        let known = lock(&self.known);
+        let waits =
+            known.unseen.iter().filter(|(_, of)| of.first.pending).map(|(no, of)| (*no, millis(of.first.at.elapsed())));
+        waits.filter(|(_, waited)| *waited >= SLOW_PUBLISH).collect()
     }
 
     pub(super) fn trouble(&self) -> Option<(Instant, String)> {
@@ -108,6 +121,9 @@ async fn watch(client: Arc<DorisClient>, known: Arc<Mutex<Known>>, ping: Option<
             let reason = match answer {
                 Ok(Ok(status)) => {
                     (answered, known.trouble) = (Instant::now(), None);
+                    if let Some(of) = target.and_then(|no| known.unseen.get_mut(&no)) {
+                        of.first.pending = true;
+                    }
                     let seen =
                         target.filter(|_| status != TxnStatus::Committed).and_then(|no| known.unseen.remove_entry(&no));
                     if let Some((no, Unseen { database, rest: Some(first), .. })) = seen {

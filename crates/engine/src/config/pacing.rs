@@ -1,0 +1,58 @@
+//! How often tables are loaded: `interval` of `[[table]]` and `[[route]]`, and `sink.loads_per_minute`.
+
+use core::time::Duration;
+
+use crate::config::section::{Reading, Section};
+use crate::config::{Config, NameCase, Pattern, Route};
+
+/// Doris closes a precommitted load after 3600 s; half of it is the most an epoch may wait.
+const MAX_INTERVAL: Duration = Duration::from_secs(1800);
+/// Doris' default of `label_num_threshold`: at this rate a database remembers a label for a minute.
+const LOADS_PER_MINUTE: usize = 2000;
+
+/// As far as it was typed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Pacing {
+    pub(super) tables: Vec<(Pattern, Duration)>,
+    pub(super) routes: Vec<(Route, Duration)>,
+    pub(super) loads_per_minute: Option<i64>,
+}
+
+/// The key `interval` of a section.
+pub(super) fn interval(r: &mut Reading<'_>, section: &mut Section) -> Option<Duration> {
+    section.duration(r, "interval", Duration::from_millis(10), MAX_INTERVAL)
+}
+
+/// That of a table or a route, which may also be written `flush.interval`, as the sink's is.
+pub(super) fn own_interval(r: &mut Reading<'_>, section: &mut Section) -> Option<Duration> {
+    let mut flush = section.section(r, "flush");
+    let nested = interval(r, &mut flush);
+    flush.finish(r);
+    interval(r, section).or(nested)
+}
+
+impl Config {
+    /// The greatest age of a target's rows: by its table, else by its route, else by the sink.
+    pub(crate) fn interval(&self, (database, table): (&str, &str), sink: (&str, &str), case: NameCase) -> Duration {
+        let pacing = &self.routes.added.pacing;
+        let tables = pacing.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
+        let routes = pacing.routes.iter().filter(|(route, _)| route.leads((database, table), sink, case));
+        tables.map(|of| of.1).chain(routes.map(|of| of.1)).next().unwrap_or_else(|| self.sink.flush().interval)
+    }
+
+    /// The shortest that any target can have.
+    pub(crate) fn shortest_interval(&self) -> Duration {
+        let pacing = &self.routes.added.pacing;
+        pacing
+            .tables
+            .iter()
+            .map(|of| of.1)
+            .chain(pacing.routes.iter().map(|of| of.1))
+            .fold(self.sink.flush().interval, Ord::min)
+    }
+
+    /// Loads of one database from which on busy tables are loaded less often; 0: no limit.
+    pub(crate) fn loads_per_minute(&self) -> usize {
+        self.routes.added.pacing.loads_per_minute.and_then(|n| usize::try_from(n).ok()).unwrap_or(LOADS_PER_MINUTE)
+    }
+}

@@ -1,0 +1,212 @@
+//! When epochs close, and how much they may ask of a Doris that shows strain. Pure; time is milliseconds of a clock that only grows.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rustc_hash::FxHashMap;
+
+use crate::delivery::TargetNo;
+
+/// Loads of one database that an epoch has at most, unless single transactions need more, and at least. Doris allows a database 1,000 running
+/// transactions (2.1), and two epochs are on their way at a time.
+const OPEN_LOADS: (usize, usize) = (400, 16);
+const MINUTE: u64 = 60_000;
+/// A load that is committed and not visible for so long is slow to be published.
+pub(crate) const SLOW_PUBLISH: u64 = 4000;
+
+pub(crate) fn millis(time: core::time::Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Why an epoch is closed, which says whose rows it takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Close {
+    /// Those that would be too old at the next such close.
+    Regular,
+    /// Those that were due, and for which the last epoch had no room.
+    Overflow,
+    /// All: the run ends, or waits for everything to be committed.
+    Flush,
+}
+
+/// The loads of a database in the last minute.
+#[derive(Debug, Default)]
+struct Recent {
+    loads: VecDeque<(u64, TargetNo)>,
+    /// How many each target had, if any.
+    targets: FxHashMap<TargetNo, u32>,
+}
+
+impl Recent {
+    fn expire(&mut self, now: u64) {
+        while let Some((_, target)) = self.loads.pop_front_if(|(at, _)| now.saturating_sub(*at) >= MINUTE) {
+            if let Some(count @ 2..) = self.targets.remove(&target) {
+                self.targets.insert(target, count.saturating_sub(1));
+            }
+        }
+    }
+
+    /// The time between two loads of each target at which they come to `limit` in a minute, once they are near it.
+    fn gap(&self, limit: usize) -> u64 {
+        let near = self.loads.len() >= limit.saturating_sub(limit / 4);
+        let gap = self.targets.len().saturating_mul(60_000).checked_div(limit).filter(|_| near);
+        gap.and_then(|gap| u64::try_from(gap).ok()).unwrap_or(0)
+    }
+}
+
+/// The times of epochs, and the strain.
+#[derive(Debug)]
+pub(crate) struct Schedule {
+    /// Between two regular closes: the shortest interval of any target.
+    tick: u64,
+    /// `sink.loads_per_minute`; 0: no limit.
+    loads_per_minute: usize,
+    last_close: u64,
+    overflow: bool,
+    recent: BTreeMap<String, Recent>,
+    /// Targets with a load that is slow to be published, and for how long.
+    unpublished: FxHashMap<TargetNo, u64>,
+    open_loads: usize,
+    /// Doris has refused a load for its running transactions since the last close.
+    crowded: bool,
+}
+
+impl Schedule {
+    pub(crate) fn new(tick: u64, loads_per_minute: usize) -> Self {
+        let (recent, unpublished) = Default::default();
+        Self {
+            tick,
+            loads_per_minute,
+            last_close: 0,
+            overflow: false,
+            recent,
+            unpublished,
+            open_loads: OPEN_LOADS.0,
+            crowded: false,
+        }
+    }
+
+    pub(crate) const fn tick(&self) -> u64 {
+        self.tick
+    }
+
+    /// The close that is due.
+    pub(crate) fn due(&self, now: u64) -> Option<Close> {
+        if now.saturating_sub(self.last_close) >= self.tick {
+            Some(Close::Regular)
+        } else {
+            self.overflow.then_some(Close::Overflow)
+        }
+    }
+
+    /// Takes note of how Doris stands before a close.
+    pub(crate) fn observe(&mut self, now: u64, unpublished: FxHashMap<TargetNo, u64>) {
+        self.unpublished = unpublished;
+        self.recent.retain(|_, recent| {
+            recent.expire(now);
+            !recent.loads.is_empty()
+        });
+    }
+
+    /// Targets were chosen for an epoch. `overflow`: not all that were due.
+    pub(crate) fn closed(&mut self, close: Close, now: u64, overflow: bool) {
+        if close != Close::Overflow {
+            self.last_close = now;
+        }
+        let open =
+            if core::mem::take(&mut self.crowded) { self.open_loads / 2 } else { self.open_loads.saturating_add(8) };
+        self.open_loads = open.clamp(OPEN_LOADS.1, OPEN_LOADS.0);
+        // Loads that are not published still run: more of them at once would not help.
+        self.overflow = overflow && self.unpublished.is_empty();
+    }
+
+    pub(crate) fn loaded(&mut self, database: &str, target: TargetNo, now: u64) {
+        let recent = self.recent.entry(database.to_owned()).or_default();
+        recent.loads.push_back((now, target));
+        recent.targets.entry(target).and_modify(|count| *count = count.saturating_add(1)).or_insert(1);
+    }
+
+    /// Doris refuses a load with these words.
+    pub(crate) fn refused(&mut self, reason: &str) {
+        self.crowded |= reason.contains("running txns");
+    }
+
+    /// Loads of one database that the next epoch may have.
+    pub(crate) fn open_loads(&self) -> usize {
+        self.open_loads.saturating_sub(self.unpublished.len()).max(OPEN_LOADS.1)
+    }
+
+    /// The least time between two loads of a target; 0 without strain.
+    pub(crate) fn gap(&self, database: &str, target: TargetNo) -> u64 {
+        let labels = self.recent.get(database).map_or(0, |recent| recent.gap(self.loads_per_minute));
+        labels.max(self.unpublished.get(&target).map_or(0, |waited| (waited / 2).min(MINUTE)))
+    }
+
+    /// Why tables are loaded less often than configured.
+    pub(crate) fn strain(&self) -> Option<&'static str> {
+        if !self.unpublished.is_empty() {
+            Some("loading less often, as Doris is slow to publish")
+        } else if self.open_loads < OPEN_LOADS.0 {
+            Some("loading fewer tables at a time, as Doris has too many running transactions")
+        } else {
+            let limited = self.recent.values().any(|recent| recent.gap(self.loads_per_minute) > self.tick);
+            limited.then_some("loading busy tables less often, to keep to sink.loads_per_minute")
+        }
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
+mod tests {
+    use super::*;
+    use crate::sink::throttle::Throttle;
+
+    /// Tables that always change, for twenty minutes: loads a minute, and the longest time between two loads of one table.
+    fn busy(tables: u32, interval: u64, tick: u64) -> (u64, u64) {
+        let mut schedule = Schedule::new(tick, 2000);
+        let mut paces = vec![(Throttle::every(interval), 0); tables.try_into().unwrap()];
+        let (mut loads, mut longest) = (0, 0);
+        for now in (0..=20 * MINUTE).step_by(500) {
+            let Some(close) = schedule.due(now) else { continue };
+            schedule.observe(now, FxHashMap::default());
+            let (mut room, mut overflow) = (schedule.open_loads(), false);
+            for (no, (pace, last)) in (0..).map(TargetNo).zip(&mut paces) {
+                if !pace.is_due(close, now, tick, schedule.gap("d", no)) {
+                    continue;
+                }
+                overflow = room == 0;
+                if !overflow {
+                    pace.taken(now);
+                    schedule.loaded("d", no, now);
+                    longest = longest.max(if *last > 0 { now - *last } else { 0 });
+                    (room, loads, *last) = (room - 1, loads + 1, now);
+                }
+            }
+            schedule.closed(close, now, overflow);
+        }
+        (loads / 20, longest)
+    }
+
+    #[test]
+    fn an_interval_is_the_greatest_age_and_grows_under_strain_alone() {
+        assert_eq!(busy(20, 2000, 2000), (600, 2000));
+        assert_eq!(busy(20, 30_000, 2000), (40, 30_000));
+        assert!(matches!(busy(2000, 2 * MINUTE, 2 * MINUTE), (900..=1000, 120_000)));
+        assert!(matches!(busy(200, 2000, 2000), (1500..=2100, 6000)));
+    }
+
+    #[test]
+    fn slow_publishing_and_running_transactions_slow_loads_down_while_they_last() {
+        let mut schedule = Schedule::new(2000, 0);
+        schedule.observe(0, (0..100).map(|no| (TargetNo(no), 20_000)).collect());
+        assert_eq!(
+            (schedule.gap("d", TargetNo(1)), schedule.gap("d", TargetNo(100)), schedule.open_loads()),
+            (10_000, 0, 300)
+        );
+        schedule.observe(0, FxHashMap::default());
+        schedule.refused("current running txns on db 7 is 1000, larger than limit 1000");
+        schedule.closed(Close::Regular, 0, false);
+        assert_eq!((schedule.open_loads(), schedule.strain().is_some()), (200, true));
+        (0..25).for_each(|_| schedule.closed(Close::Regular, 0, false));
+        assert_eq!((schedule.open_loads(), schedule.strain()), (400, None));
+    }
+}
