@@ -1,4 +1,5 @@
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::{Gtid, Intervals, Tsid};
 
@@ -7,8 +8,8 @@ use super::{Gtid, Intervals, Tsid};
 /// Exact: a gap stays a gap. No operation is quadratic, whatever the order in which numbers come.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct GtidSet {
-    /// None of them empty.
-    sids: BTreeMap<Tsid, Intervals>,
+    /// None of them empty. Copies of a set share those that neither has changed.
+    sids: BTreeMap<Tsid, Arc<Intervals>>,
 }
 
 impl GtidSet {
@@ -37,7 +38,7 @@ impl GtidSet {
 
     /// The TSIDs with their intervals, in order.
     pub fn tsids(&self) -> impl ExactSizeIterator<Item = (&Tsid, &Intervals)> + '_ {
-        self.sids.iter()
+        self.sids.iter().map(|(tsid, list)| (tsid, &**list))
     }
 
     /// Adds one transaction and returns whether it was new. Numbers that no transaction has (0, and the greatest of 63
@@ -49,12 +50,12 @@ impl GtidSet {
     /// Adds `[start, end)` of one TSID, but for numbers that no transaction has. Returns whether something was new.
     pub fn insert_interval(&mut self, tsid: Tsid, start: u64, end: u64) -> bool {
         if let Some(list) = self.sids.get_mut(&tsid) {
-            return list.insert(start, end);
+            return Arc::make_mut(list).insert(start, end);
         }
         let mut list = Intervals::default();
         let new = list.insert(start, end);
         if new {
-            self.sids.insert(tsid, list);
+            self.sids.insert(tsid, Arc::new(list));
         }
         new
     }
@@ -69,7 +70,9 @@ impl GtidSet {
     #[must_use]
     pub fn is_superset(&self, other: &Self) -> bool {
         other.sids.iter().all(|(tsid, theirs)| {
-            self.sids.get(tsid).is_some_and(|ours| theirs.iter().all(|(start, end)| ours.covers(start, end)))
+            self.sids.get(tsid).is_some_and(|ours| {
+                Arc::ptr_eq(ours, theirs) || theirs.iter().all(|(start, end)| ours.covers(start, end))
+            })
         })
     }
 
@@ -81,8 +84,14 @@ impl GtidSet {
 
     /// Adds everything in `other`.
     pub fn union(&mut self, other: &Self) {
-        for (tsid, start, end) in other.iter() {
-            self.insert_interval(tsid, start, end);
+        for (tsid, theirs) in &other.sids {
+            let ours = self.sids.entry(*tsid).or_insert_with(|| Arc::clone(theirs));
+            if ours != theirs {
+                let ours = Arc::make_mut(ours);
+                for (start, end) in theirs.iter() {
+                    ours.insert(start, end);
+                }
+            }
         }
     }
 
@@ -90,8 +99,12 @@ impl GtidSet {
     pub fn subtract(&mut self, other: &Self) {
         for (tsid, theirs) in &other.sids {
             if let Some(list) = self.sids.get_mut(tsid) {
-                theirs.iter().for_each(|(start, end)| list.remove(start, end));
-                if list.is_empty() {
+                let same = list == theirs;
+                if !same {
+                    let list = Arc::make_mut(list);
+                    theirs.iter().for_each(|(start, end)| list.remove(start, end));
+                }
+                if same || list.is_empty() {
                     self.sids.remove(tsid);
                 }
             }
@@ -101,7 +114,7 @@ impl GtidSet {
     /// Keeps only what is in `other` too.
     pub fn intersect(&mut self, other: &Self) {
         self.sids.retain(|tsid, list| {
-            *list = other.sids.get(tsid).map(|theirs| list.intersection(theirs)).unwrap_or_default();
+            *list = other.sids.get(tsid).map(|theirs| Arc::new(list.intersection(theirs))).unwrap_or_default();
             !list.is_empty()
         });
     }

@@ -183,7 +183,7 @@ impl SourceOffset {
     /// Leaves those that are in both.
     pub fn intersect(&mut self, other: &Self) {
         match (self, other) {
-            (Self::Gtids(set), Self::Gtids(other)) => {
+            (Self::Gtids(set), Self::Gtids(other)) if set != other => {
                 let mut beyond = set.clone();
                 beyond.subtract(other);
                 set.subtract(&beyond);
