@@ -1,7 +1,8 @@
 # promtool test rules alerts.test.yml. In each test the pipeline `bad` has the trouble, and the others come close.
 rule_files: [alerts.yml]
 tests:
-  - input_series:
+  - interval: 1m
+    input_series:
       - { series: 'millstream_build_info{pipeline="bad"}', values: 1x10 stale }
       - { series: 'millstream_build_info{pipeline="upgraded",version="1"}', values: 1x10 stale }
       - { series: 'millstream_build_info{pipeline="upgraded",version="2"}', values: _x12 1x30 }
@@ -11,7 +12,8 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: critical }
             exp_annotations: { summary: "No engine of bad answers" }
-  - input_series:
+  - interval: 1m
+    input_series:
       - { series: 'millstream_replication_lag_seconds{pipeline="bad"}', values: 600x30 }
       - { series: 'millstream_replication_lag_seconds{pipeline="burst"}', values: 0x25 600x5 }
     alert_rule_test:
@@ -20,7 +22,8 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning }
             exp_annotations: { summary: "bad is 10m 0s behind its source" }
-  - input_series:
+  - interval: 1m
+    input_series:
       - { series: 'millstream_epochs_total{pipeline="bad"}', values: 7x30 }
       - { series: 'millstream_replication_lag_seconds{pipeline="bad"}', values: 0+60x30 }
       - { series: 'millstream_epochs_total{pipeline="idle"}', values: 7x30 }
@@ -37,7 +40,8 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: critical }
             exp_annotations: { summary: "bad is behind and commits nothing" }
-  - input_series:
+  - interval: 1m
+    input_series:
       - { series: 'millstream_away_seconds{pipeline="bad",side="doris"}', values: 0+60x30 }
       - { series: 'millstream_away_seconds{pipeline="bad",side="source"}', values: 0x28 60 120 }
     alert_rule_test:
@@ -46,7 +50,8 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning, side: doris }
             exp_annotations: { summary: "bad: doris is away" }
-  - input_series:
+  - interval: 1m
+    input_series:
       - { series: 'millstream_table_quarantined_targets{pipeline="bad",table="shop.orders"}', values: 1x30 }
       - { series: 'millstream_table_quarantined_targets{pipeline="healed",table="shop.orders"}', values: 1x20 stale }
     alert_rule_test:
@@ -55,7 +60,8 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning, table: shop.orders }
             exp_annotations: { summary: "bad: shop.orders is quarantined" }
-  - input_series:
+  - interval: 1m
+    input_series:
       - { series: 'millstream_tables{pipeline="bad",state="refused"}', values: 2x70 }
       - { series: 'millstream_tables{pipeline="well",state="live"}', values: 2x70 }
     alert_rule_test:
@@ -64,7 +70,8 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning, state: refused }
             exp_annotations: { summary: "bad does not follow 2 table(s) that its patterns name" }
-  - input_series:
+  - interval: 1m
+    input_series:
       - { series: 'millstream_replication_lag_seconds{pipeline="bad"}', values: 2000x30 }
       - { series: 'millstream_source_log_retention_seconds{pipeline="bad"}', values: 3600x30 }
       - { series: 'millstream_replication_lag_seconds{pipeline="roomy"}', values: 2000x30 }
@@ -75,7 +82,8 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: critical }
             exp_annotations: { summary: "The source will soon purge logs that bad needs" }
-  - input_series:
+  - interval: 1m
+    input_series:
       - { series: 'millstream_state_disk_free_bytes{pipeline="bad"}', values: 5x30 }
       - { series: 'millstream_state_disk_size_bytes{pipeline="bad"}', values: 100x30 }
       - { series: 'millstream_state_disk_free_bytes{pipeline="roomy"}', values: 11x30 }
