@@ -6,6 +6,7 @@
 mod change;
 mod claim;
 mod file;
+mod gtid_base;
 mod memory;
 mod remark;
 mod resync;
@@ -155,6 +156,7 @@ struct Kept<'t> {
 /// The pipeline's state over a backend.
 pub struct Store<B> {
     backend: B,
+    bases: gtid_base::Bases,
 }
 
 fn encode<T: serde::Serialize>(key: &str, value: &T) -> Result<(String, String), StoreError> {
@@ -174,7 +176,7 @@ fn kept(target: &StoredTarget, last: Option<i64>) -> Result<(String, String), St
 impl<B: Backend> Store<B> {
     /// A store over `backend`.
     pub const fn new(backend: B) -> Self {
-        Self { backend }
+        Self { backend, bases: gtid_base::Bases::new() }
     }
 
     /// The backend, for another store over the same values.
@@ -191,7 +193,9 @@ impl<B: Backend> Store<B> {
         if values.keys().all(|key| key == EMPTIED) {
             return Ok(None);
         }
-        state::read(&values).map(Some)
+        let mut state = state::read(&values)?;
+        gtid_base::expand(&mut state, &values)?;
+        Ok(Some(state))
     }
 
     /// Writes the first state, before anything else happens.
@@ -511,8 +515,13 @@ impl<B: Backend> Store<B> {
     /// [`StoreError::Superseded`] when the writer's era is not the stored one; otherwise [`StoreError`].
     pub fn write_record(&mut self, era: u32, record: &EpochRecord) -> Result<CommitPermit, StoreError> {
         self.own(era)?;
-        let mut batch =
-            vec![encode(RECORD, record)?, encode(state::STREAM, &record.next)?, encode(state::XA, &record.xa.next)?];
+        let (mut record, mut bases) = (record.clone(), core::mem::take(&mut self.bases));
+        let gtid_base::Changes { mut batch, remove } = bases.shrink(&self.backend, gtid_base::places(&mut record))?;
+        batch.extend([
+            encode(RECORD, &record)?,
+            encode(state::STREAM, &record.next)?,
+            encode(state::XA, &record.xa.next)?,
+        ]);
         let mut brought: BTreeMap<TargetNo, i64> = BTreeMap::new();
         for load in &record.loads {
             brought.entry(load.id.target).and_modify(|last| *last = load.seq.1.max(*last)).or_insert(load.seq.1);
@@ -520,7 +529,8 @@ impl<B: Backend> Store<B> {
         for change in &record.targets {
             batch.push(self.target_with(change.target, &change.next, brought.get(&change.target).copied())?);
         }
-        self.backend.write(&batch)?;
+        self.backend.apply(&batch, &remove)?;
+        self.bases = bases;
         Ok(CommitPermit::issue(record.epoch))
     }
 
@@ -571,16 +581,20 @@ impl<B: Backend> Store<B> {
         targets: &[(TargetNo, TargetState)],
     ) -> Result<(), StoreError> {
         self.own(era)?;
-        let mut batch = vec![encode(state::STREAM, stream)?];
+        let mut targets = targets.to_vec();
+        let places = targets.iter_mut().filter_map(|(_, state)| state.ahead.as_mut());
+        let gtid_base::Changes { mut batch, remove } =
+            core::mem::take(&mut self.bases).shrink(&self.backend, places)?;
+        batch.push(encode(state::STREAM, stream)?);
         if let Some(text) = self.backend.value(RECORD)? {
             let mut record: EpochRecord = decode(RECORD, &text)?;
             record.committed = true;
             batch.push(encode(RECORD, &record)?);
         }
-        for (target, state) in targets {
+        for (target, state) in &targets {
             batch.push(self.target_with(*target, state, None)?);
         }
-        self.backend.write(&batch)
+        self.backend.apply(&batch, &remove)
     }
 }
 

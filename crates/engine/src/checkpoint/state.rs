@@ -19,8 +19,10 @@ const TARGET: &str = "target/";
 const TABLE: &str = "table/";
 const RESYNC: &str = "resync/";
 
-/// The format this version reads and writes.
+/// The format of a new state.
 const CURRENT: u32 = 1;
+/// That of one with large GTID sets (`gtid_base`), and the latest that this version reads.
+pub(super) const WITH_BASES: u32 = 2;
 
 /// The server that the stream comes from, and where it began.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -214,8 +216,8 @@ pub(crate) fn read(values: &BTreeMap<String, String>) -> Result<StoredState, Sto
         values.get(key).ok_or_else(|| StoreError::Corrupt { key: key.to_owned(), reason: "it is missing".to_owned() })
     };
     let found: u32 = decode(FORMAT, need(FORMAT)?)?;
-    if found != CURRENT {
-        return Err(StoreError::Format { found, known: CURRENT });
+    if !(CURRENT..=WITH_BASES).contains(&found) {
+        return Err(StoreError::Format { found, known: WITH_BASES });
     }
     let pipeline: String = decode(PIPELINE, need(PIPELINE)?)?;
     let pipeline = u64::from_str_radix(&pipeline, 16)
