@@ -46,6 +46,12 @@ impl EventHeader {
         self.flags & Self::ARTIFICIAL != 0
     }
 
+    /// The header that `raw` begins with, whatever follows it; `None` if there are too few bytes.
+    #[must_use]
+    pub fn of(raw: &[u8]) -> Option<Self> {
+        Self::parse(&mut Reader::new(raw)).ok()
+    }
+
     #[inline]
     pub(crate) fn parse(r: &mut Reader<'_>) -> Result<Self, ParseError> {
         let [t0, t1, t2, t3, ty, s0, s1, s2, s3, l0, l1, l2, l3, p0, p1, p2, p3, f0, f1] =

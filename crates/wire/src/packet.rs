@@ -44,17 +44,20 @@ struct Joining {
     left: usize,
     /// The current frame is the packet's last.
     last: bool,
+    /// What comes is not kept.
+    skipped: bool,
 }
 
 impl Joining {
     /// Takes what has come of the current frame.
     fn take(&mut self, buf: &mut BytesMut) {
         let n = self.left.min(buf.len());
-        if self.body.capacity().saturating_sub(self.body.len()) < n {
+        let kept = if self.skipped { 0 } else { n };
+        if self.body.capacity().saturating_sub(self.body.len()) < kept {
             // Room for the whole frame, but not for more than was there already: what is declared may never come.
             self.body.reserve_exact(self.left.min(self.body.len().max(FIRST_ROOM)).max(n));
         }
-        self.body.extend_from_slice(buf.get(..n).unwrap_or_default());
+        self.body.extend_from_slice(buf.get(..kept).unwrap_or_default());
         buf.advance(n);
         self.left = self.left.saturating_sub(n);
     }
@@ -192,7 +195,33 @@ impl PacketCodec {
     /// The size of the packet that is being gathered, as far as its frames have said; 0 if there is none.
     #[must_use]
     pub fn gathering(&self) -> usize {
-        self.joining.as_ref().map_or(0, |joining| joining.body.len().saturating_add(joining.left))
+        self.joining
+            .as_ref()
+            .filter(|joining| !joining.skipped)
+            .map_or(0, |joining| joining.body.len().saturating_add(joining.left))
+    }
+
+    /// What has come of the packet that is being gathered.
+    #[must_use]
+    pub fn gathered(&self) -> &[u8] {
+        self.joining.as_ref().map_or(&[], |joining| &joining.body)
+    }
+
+    /// The packet that is being gathered is cut after `keep` bytes: the rest is read and dropped.
+    pub fn skip_rest(&mut self, keep: usize) {
+        if let Some(joining) = &mut self.joining {
+            joining.body.truncate(keep);
+            joining.body.shrink_to_fit();
+            joining.skipped = true;
+        }
+    }
+
+    /// The packet that is being gathered will have so many bytes: it gets its room at once, and is not moved as it grows.
+    pub fn expect_size(&mut self, bytes: usize) {
+        if let Some(joining) = &mut self.joining {
+            // Without that room it grows as ever.
+            joining.body.try_reserve_exact(bytes.min(self.limit).saturating_sub(joining.body.len())).ok();
+        }
     }
 }
 

@@ -41,7 +41,7 @@ use crate::schema::hidden::Unseen;
 use crate::sink::batcher::Batcher;
 use crate::sink::encoder_pool::Origin;
 use crate::snapshot::pool::TableReader;
-use crate::source::RawEvent;
+use crate::source::{RawEvent, unwanted};
 
 /// Table maps that are kept at most.
 const TABLE_MAPS: usize = 10_000;
@@ -395,7 +395,15 @@ impl Dispatcher {
 
     /// One event that lies in the log itself.
     pub(crate) fn event(&mut self, raw: &Bytes) -> Result<Flow, RunError> {
-        let event = self.decoder.decode(raw).map_err(|e| self.broken(e))?;
+        let event = match self.decoder.decode(raw) {
+            Ok(event) => event,
+            Err(e) => {
+                let header = unwanted::skipped(raw).ok_or_else(|| self.broken(e))?;
+                self.at.follow(&Event { header, body: EventBody::Ignored { rule: "unwanted" } });
+                self.count(|report| &mut report.filtered_events);
+                return Ok(self.flow());
+            }
+        };
         self.at.follow(&event);
         self.process(raw, &event, false)
     }

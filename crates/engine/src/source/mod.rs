@@ -5,6 +5,7 @@ pub(crate) mod identity;
 mod payload;
 mod reader;
 mod scan;
+pub(crate) mod unwanted;
 
 pub use payload::RawEvent;
 pub use reader::{Batch, SourceReader, StreamEnd, StreamPlan};

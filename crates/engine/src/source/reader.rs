@@ -11,6 +11,7 @@ use crate::delivery::SourceOffset;
 use crate::snapshot::ReadError;
 use crate::snapshot::reader::server_identity;
 use crate::source::payload::{PayloadDecompressor, RawEvent};
+use crate::source::unwanted::Unwanted;
 
 /// Bytes per unit of the budget.
 const UNIT: usize = 1024;
@@ -83,6 +84,16 @@ impl SourceReader {
     /// were read and not yet dropped; one event may exceed it.
     #[must_use]
     pub fn open(plan: StreamPlan, judged: SourceOffset, memory: usize) -> Self {
+        Self::open_without(plan, judged, memory, None)
+    }
+
+    /// The same, but of large events that are `unwanted` only the heads come.
+    pub(crate) fn open_without(
+        plan: StreamPlan,
+        judged: SourceOffset,
+        memory: usize,
+        unwanted: Option<Unwanted>,
+    ) -> Self {
         let (sender, batches) = mpsc::channel(64);
         let units = (memory / UNIT).clamp(1, Semaphore::MAX_PERMITS);
         let mut plan = plan;
@@ -91,7 +102,7 @@ impl SourceReader {
         plan.connect = plan.connect.large_packets(LargePackets::over(memory));
         let task = tokio::spawn(async move {
             let feed = BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units };
-            if let Err(end) = feed.read(&plan, judged).await {
+            if let Err(end) = feed.read(&plan, judged, unwanted).await {
                 // The receiver may be gone; then nobody wants to know.
                 drop(feed.sender.send(Ahead::End(end)).await);
             }
@@ -140,7 +151,12 @@ struct BatchSender {
 struct Gone;
 
 impl BatchSender {
-    async fn read(&self, plan: &StreamPlan, judged: SourceOffset) -> Result<(), StreamEnd> {
+    async fn read(
+        &self,
+        plan: &StreamPlan,
+        judged: SourceOffset,
+        mut unwanted: Option<Unwanted>,
+    ) -> Result<(), StreamEnd> {
         let mut connection = Connection::connect(&plan.connect).await.map_err(StreamEnd::Wire)?;
         let server = server_identity(&mut connection).await.map_err(StreamEnd::Read)?;
         if server != plan.server_uuid {
@@ -154,7 +170,8 @@ impl BatchSender {
         // As many as there were in the last batch.
         let mut expected = 0;
         loop {
-            let Some(first) = stream.next().await.map_err(StreamEnd::Wire)? else { return Ok(()) };
+            let next = stream.next_skipping(|head| unwanted.as_ref().is_some_and(|unwanted| unwanted.is(head)));
+            let Some(first) = next.await.map_err(StreamEnd::Wire)? else { return Ok(()) };
             let mut gathered = Gathered { events: Vec::with_capacity(expected), ..Gathered::default() };
             gathered.push(first, &mut opener);
             let mut end = Ok(());
@@ -170,6 +187,9 @@ impl BatchSender {
                 }
             }
             expected = gathered.events.len();
+            if let Some(unwanted) = &mut unwanted {
+                unwanted.follow(&gathered.events);
+            }
             if self.pass_on(gathered, &opener).await.is_err() {
                 return Ok(());
             }

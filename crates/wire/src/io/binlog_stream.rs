@@ -13,6 +13,11 @@ const DURING: &str = "waiting for the next binlog event";
 /// How long a server may search its logs for the start of a dump before it sends anything.
 const FIRST_EVENT_PATIENCE: Duration = Duration::from_secs(60);
 
+/// Once so much of an event has come, the length in its header is believed.
+const LARGE_EVENT: usize = 1 << 20;
+/// Where that length stands.
+const LENGTH_AT: usize = 9;
+
 impl Connection {
     /// Turns the connection into a stream of binlog events.
     ///
@@ -35,7 +40,8 @@ impl Connection {
         self.channel.send_command(&request).await?;
         let silence = dump.silence(self.channel.timeout);
         let reader = DumpReader::new(dump.semi_sync, dump.non_blocking);
-        Ok(BinlogStream { channel: self.channel, reader, silence, begun: false, wants_ack: false })
+        let prefix = if dump.semi_sync { 3 } else { 1 };
+        Ok(BinlogStream { channel: self.channel, prefix, reader, silence, begun: false, wants_ack: false })
     }
 }
 
@@ -45,11 +51,16 @@ pub struct BinlogStream {
     channel: Channel,
     reader: DumpReader,
     silence: Option<Duration>,
+    /// Bytes of a packet before its event.
+    prefix: usize,
     begun: bool,
     wants_ack: bool,
 }
 
 impl BinlogStream {
+    /// The bytes that [`next_skipping`](Self::next_skipping) keeps of an event that it skips.
+    pub const HEAD: usize = 32;
+
     /// The next event: header, body and checksum, without the protocol's status byte; `None` at the end of a
     /// non-blocking dump. Safe to cancel: no byte is lost.
     ///
@@ -60,12 +71,35 @@ impl BinlogStream {
     /// The server's error (`is_position_lost`, `is_duplicate_replica`, `is_access_denied`), silence, a closed or broken
     /// connection. The stream is then of no more use.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
+        self.next_skipping(|_| false).await
+    }
+
+    /// The same, but an event of more than a MiB is not kept if `is_unwanted` says so of its first [`HEAD`](Self::HEAD) bytes. These alone
+    /// are returned for it: fewer than its header says, and without a checksum.
+    ///
+    /// # Errors
+    /// As [`next`](Self::next).
+    pub async fn next_skipping(&mut self, is_unwanted: impl Fn(&[u8]) -> bool) -> Result<Option<Bytes>, Error> {
         loop {
             if let Some(event) = self.try_next()? {
                 return Ok(Some(event));
             }
             if self.reader.is_ended() {
                 return Ok(None);
+            }
+            let (codec, keep) = (self.channel.codec(), self.prefix.saturating_add(Self::HEAD));
+            if let Some(head) =
+                codec.gathered().get(self.prefix..keep).filter(|_| codec.gathered().len() >= LARGE_EVENT)
+            {
+                let length =
+                    head.get(LENGTH_AT..).and_then(<[u8]>::first_chunk).map_or(0, |bytes| u32::from_le_bytes(*bytes));
+                let bytes = usize::try_from(length).unwrap_or(0).saturating_add(self.prefix);
+                if is_unwanted(head) {
+                    codec.skip_rest(keep);
+                } else {
+                    self.channel.wait_for_room(bytes).await?;
+                    self.channel.codec().expect_size(bytes);
+                }
             }
             let patience = if self.begun { self.silence } else { self.silence.map(|s| s.max(FIRST_EVENT_PATIENCE)) };
             self.channel.fill(DURING, patience).await?;

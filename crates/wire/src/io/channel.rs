@@ -63,6 +63,27 @@ impl Channel {
         self.codec.set_limit(limit);
     }
 
+    pub(super) const fn codec(&mut self) -> &mut PacketCodec {
+        &mut self.codec
+    }
+
+    /// Waits for the one place of large packets, where the packet that is being gathered has so many bytes. Safe to cancel.
+    pub(super) async fn wait_for_room(&mut self, bytes: usize) -> Result<(), Error> {
+        if let Some(large) = &self.large
+            && self.place.is_none()
+            && large.is_large(bytes)
+        {
+            match within(large.patience, "waiting for room for a large packet", large.place()).await {
+                Ok(place) => self.place = place,
+                Err(timeout) => {
+                    self.broken = true;
+                    return Err(timeout);
+                }
+            }
+        }
+        Ok(())
+    }
+
     pub(super) const fn is_broken(&self) -> bool {
         self.broken
     }
@@ -249,18 +270,7 @@ impl Channel {
 
     /// Reads once, when there is room for what is coming. Safe to cancel.
     pub(super) async fn fill(&mut self, during: &'static str, limit: Option<Duration>) -> Result<(), Error> {
-        if let Some(large) = &self.large
-            && self.place.is_none()
-            && large.is_large(self.codec.gathering())
-        {
-            match within(large.patience, "waiting for room for a large packet", large.place()).await {
-                Ok(place) => self.place = place,
-                Err(timeout) => {
-                    self.broken = true;
-                    return Err(timeout);
-                }
-            }
-        }
+        self.wait_for_room(self.codec.gathering()).await?;
         let input = match &mut self.compressed {
             None => {
                 let needed = self.codec.needed(&self.input);

@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use crate::error::Error;
 use crate::response::Row;
 
@@ -11,6 +13,17 @@ pub struct ResultSet {
 impl ResultSet {
     pub(super) const fn new(columns: Vec<String>) -> Self {
         Self { columns, rows: Vec::new() }
+    }
+
+    /// Its rows in groups, by what `key` says of each row's number; each group keeps their order.
+    #[must_use]
+    pub fn group_by<K: Ord>(self, key: impl Fn(&Self, usize) -> K) -> BTreeMap<K, Self> {
+        let keys: Vec<K> = (0..self.len()).map(|row| key(&self, row)).collect();
+        let mut groups = BTreeMap::new();
+        for (key, row) in keys.into_iter().zip(self.rows) {
+            groups.entry(key).or_insert_with(|| Self::new(self.columns.clone())).rows.push(row);
+        }
+        groups
     }
 
     pub(super) fn push(&mut self, row: &Row) -> Result<(), Error> {

@@ -49,6 +49,7 @@ use tables::Changes;
 
 use crate::checkpoint::{Backend, PendingChanges, Remark, Store};
 use crate::delivery::{PrecommitAge, SourceOffset};
+use crate::source::unwanted::Unwanted;
 use crate::source::{SourceReader, StreamPlan};
 use xa::XaTimers;
 
@@ -409,7 +410,9 @@ impl<B: Backend> Driver<'_, B> {
         if self.stream.reconnect_at.is_some_and(|at| now >= at) && (!self.ending || self.core.is_inside()) {
             self.stream.reconnect_at = None;
             let judged = self.core.xa_book().read_from(self.core.merge().judged());
-            self.stream.source = Some(SourceReader::open(self.plan.clone(), judged, self.limits.packets));
+            let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case);
+            self.stream.source =
+                Some(SourceReader::open_without(self.plan.clone(), judged, self.limits.packets, Some(unwanted)));
         }
         if let (Some(since), Some(limit)) = (self.stream.lost_at, self.limits.away)
             && now.duration_since(since) > limit

@@ -1,0 +1,92 @@
+//! Large events that nobody needs: rows of tables that are not captured, and the statements that made rows. The stream keeps their heads
+//! alone.
+
+use std::collections::VecDeque;
+
+use millstream_binlog::event::{EventHeader, EventType};
+use millstream_wire::BinlogStream;
+
+use crate::config::{NameCase, TablePatterns};
+use crate::source::payload::RawEvent;
+
+/// Bytes of the common header, and of a table's id behind it.
+const HEADER: usize = EventHeader::LEN;
+const TABLE_ID: usize = 6;
+/// So many of the last TABLE_MAPs are remembered. Rows of a statement over more tables may be kept for nothing.
+const MAPS: usize = 8;
+
+fn event_type(event: &[u8]) -> Option<EventType> {
+    event.get(4).copied().map(EventType)
+}
+
+const fn is_statement(ty: EventType) -> bool {
+    matches!(ty, EventType::ROWS_QUERY | EventType::ANNOTATE_ROWS)
+}
+
+fn is_rows(ty: EventType) -> bool {
+    use EventType as T;
+    let kinds = [
+        (T::WRITE_ROWS_V1, T::DELETE_ROWS_V1),
+        (T::WRITE_ROWS, T::DELETE_ROWS),
+        (T::PARTIAL_UPDATE_ROWS, T::PARTIAL_UPDATE_ROWS),
+        (T::WRITE_ROWS_COMPRESSED_V1, T::DELETE_ROWS_COMPRESSED),
+    ];
+    kinds.iter().any(|(first, last)| (first.0..=last.0).contains(&ty.0))
+}
+
+/// The header of an event of which the stream has kept the head alone.
+pub(crate) fn skipped(raw: &[u8]) -> Option<EventHeader> {
+    let header = EventHeader::of(raw)?;
+    let is_cut = raw.len() == BinlogStream::HEAD && header.length >= 1 << 19;
+    (is_cut && (is_rows(header.event_type) || is_statement(header.event_type))).then_some(header)
+}
+
+/// Tells them by their heads.
+#[derive(Debug)]
+pub(crate) struct Unwanted {
+    tables: TablePatterns,
+    case: NameCase,
+    /// The beginnings of the last TABLE_MAPs' bodies, the newest first. The newest with an id is that of the rows with this id.
+    maps: VecDeque<Vec<u8>>,
+}
+
+impl Unwanted {
+    pub(crate) const fn but(tables: TablePatterns, case: NameCase) -> Self {
+        Self { tables, case, maps: VecDeque::new() }
+    }
+
+    /// Takes note of events in their turn.
+    pub(super) fn follow(&mut self, events: &[RawEvent]) {
+        let maps = events.iter().rev().filter_map(|event| match event {
+            // Both names are within these bytes.
+            RawEvent::Logged(raw) if event_type(raw) == Some(EventType::TABLE_MAP) => {
+                raw.get(HEADER..raw.len().min(600))
+            }
+            _ => None,
+        });
+        for (at, map) in maps.take(MAPS).enumerate() {
+            self.maps.insert(at, map.to_vec());
+        }
+        self.maps.truncate(MAPS);
+    }
+
+    pub(super) fn is(&self, head: &[u8]) -> bool {
+        let of_others =
+            || self.table(head).is_some_and(|(database, table)| !self.tables.captures(database, table, self.case));
+        event_type(head).is_some_and(|ty| is_statement(ty) || is_rows(ty) && of_others())
+    }
+
+    fn table(&self, rows: &[u8]) -> Option<(&str, &str)> {
+        let id = rows.get(HEADER..)?.get(..TABLE_ID)?;
+        let flags_and_names = self.maps.iter().find_map(|map| map.strip_prefix(id))?;
+        let (database, rest) = name(flags_and_names.get(2..)?)?;
+        Some((database, name(rest)?.0))
+    }
+}
+
+/// A length, a name and a NUL; and what follows.
+fn name(bytes: &[u8]) -> Option<(&str, &[u8])> {
+    let (length, rest) = bytes.split_first()?;
+    let (name, rest) = rest.split_at_checked(usize::from(*length))?;
+    Some((str::from_utf8(name).ok()?, rest.strip_prefix(b"\0")?))
+}
