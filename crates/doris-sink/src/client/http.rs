@@ -6,18 +6,18 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{HOST, HeaderValue, LOCATION};
+use http::header::{EXPECT, HOST, HeaderValue, LOCATION};
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use millstream_wire::{ByteStream, Dialer};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 
 use super::body::{LoadBody, Parts};
 use super::endpoint::Endpoint;
+use super::pool::{Link, Pool};
 use crate::error::{Kind, SinkError, Source};
+use crate::response::{LoadStatus, parse_load};
 
 /// Replies are small; more than this is cut off and an error.
 const REPLY_LIMIT: usize = 4 * 1024 * 1024;
@@ -86,6 +86,7 @@ impl Reply {
 #[derive(Clone)]
 pub(crate) struct Transport {
     dialer: Dialer,
+    pool: Pool,
     connect_timeout: Duration,
     tls: Arc<rustls::ClientConfig>,
 }
@@ -96,9 +97,12 @@ impl fmt::Debug for Transport {
     }
 }
 
-/// A connection on which nothing was sent yet.
+/// A connection that is ready for a request.
 pub(crate) struct Connected {
-    stream: Box<dyn ByteStream>,
+    link: Link,
+    pool: Pool,
+    /// It has carried a request before.
+    reused: bool,
     endpoint: Endpoint,
 }
 
@@ -126,11 +130,15 @@ impl Transport {
             })?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        Ok(Self { dialer, connect_timeout, tls: Arc::new(config) })
+        Ok(Self { dialer, pool: Pool::default(), connect_timeout, tls: Arc::new(config) })
     }
 
-    /// Connects, TLS included.
+    /// A connection that was kept, or a new one, TLS included.
     pub(crate) async fn connect(&self, endpoint: &Endpoint) -> Result<Connected, SendError> {
+        let connected = |link, reused| Connected { link, pool: self.pool.clone(), reused, endpoint: endpoint.clone() };
+        if let Some(link) = self.pool.take(endpoint) {
+            return Ok(connected(link, true));
+        }
         let failed = |source: Source| {
             let stranger = source.to_string().contains("UnknownIssuer");
             let hint = if stranger { " (sink.tls_ca names the authority of its certificate)" } else { "" };
@@ -146,7 +154,7 @@ impl Transport {
             Ok(Box::new(tls))
         };
         match tokio::time::timeout(self.connect_timeout, connecting).await {
-            Ok(Ok(stream)) => Ok(Connected { stream, endpoint: endpoint.clone() }),
+            Ok(Ok(stream)) => Ok(connected(Link::over(stream).await.map_err(|e| failed(e.into()))?, false)),
             Ok(Err(source)) => Err(failed(source)),
             Err(_) => Err(failed(format!("no answer within {:?}", self.connect_timeout).into())),
         }
@@ -161,13 +169,21 @@ impl Transport {
         headers: HeaderMap,
         timeout: Duration,
     ) -> Result<Reply, SendError> {
-        self.connect(endpoint).await?.exchange(method, path, headers, Bytes::new().into(), timeout).await
+        loop {
+            let (connected, began) = (self.connect(endpoint).await?, tokio::time::Instant::now());
+            let may_repeat = connected.reused && method == Method::GET;
+            match connected.exchange(method.clone(), path, headers.clone(), Bytes::new().into(), timeout).await {
+                // The server may have closed it just then.
+                Err(_) if may_repeat && began.elapsed() < timeout => {}
+                reply => return reply,
+            }
+        }
     }
 }
 
 impl Connected {
-    /// Sends one request and reads the reply, which may come before the body is sent. The connection is then given up:
-    /// a load is long compared with a handshake, and a fresh connection cannot be one the server is about to close.
+    /// Sends one request and reads the reply, which may come before the body is sent. The connection is kept only where the
+    /// server has surely read all that it was told to expect.
     pub(crate) async fn exchange(
         self,
         method: Method,
@@ -176,7 +192,8 @@ impl Connected {
         body: LoadBody,
         timeout: Duration,
     ) -> Result<Reply, SendError> {
-        let Self { stream, endpoint } = self;
+        let Self { link, pool, endpoint, .. } = self;
+        let has_body = body.size() > 0 || headers.contains_key(EXPECT);
         let failed =
             |reached: bool, source: Source| SendError { reached, what: format!("{method} to {endpoint}"), source };
         let mut request = Request::builder().method(method.clone()).uri(path);
@@ -187,29 +204,43 @@ impl Connected {
             *all = headers;
         }
         let request = request.body(body.parts()).map_err(|source| failed(false, Box::new(source)))?;
-        match tokio::time::timeout(timeout, Box::pin(converse(stream, request))).await {
-            Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(source)) => Err(failed(true, source)),
-            Err(_) => Err(failed(true, format!("no reply within {timeout:?}").into())),
-        }
+        let source = match tokio::time::timeout(timeout, Box::pin(converse(link, request))).await {
+            Ok(Ok((reply, link))) => {
+                let is_loaded = || {
+                    parse_load(reply.status.as_u16(), &reply.body).is_ok_and(|load| load.status == LoadStatus::Success)
+                };
+                if let Some(link) = link.filter(|_| !has_body || is_loaded()) {
+                    pool.keep(endpoint, link);
+                }
+                return Ok(reply);
+            }
+            Ok(Err(source)) => source,
+            Err(_) => format!("no reply within {timeout:?}").into(),
+        };
+        pool.forget(&endpoint);
+        Err(failed(true, source))
     }
 }
 
-async fn converse(stream: Box<dyn ByteStream>, request: Request<Parts>) -> Result<Reply, Source> {
-    let (mut sender, connection) = http1::Builder::new().handshake(TokioIo::new(stream)).await?;
+/// The reply, and the connection unless it has ended.
+async fn converse(mut link: Link, request: Request<Parts>) -> Result<(Reply, Option<Link>), Source> {
+    let sent = link.sender.send_request(request);
     let exchange = async move {
-        let (head, body) = sender.send_request(request).await?.into_parts();
+        let (head, body) = sent.await?.into_parts();
         let body = Limited::new(body, REPLY_LIMIT).collect().await?.to_bytes();
         Ok::<Reply, Source>(Reply { status: head.status, location: head.headers.get(LOCATION).cloned(), body })
     };
-    // The connection makes progress only while it is polled, and ends before the exchange does when it breaks.
-    tokio::pin!(exchange, connection);
-    tokio::select! {
-        reply = &mut exchange => reply,
-        ended = &mut connection => match (exchange.await, ended) {
-            (Ok(reply), _) => Ok(reply),
-            (Err(_), Err(error)) => Err(error.into()),
-            (Err(error), Ok(())) => Err(error),
-        },
+    tokio::pin!(exchange);
+    // The connection ends before the exchange does when it breaks.
+    let ended = tokio::select! {
+        reply = &mut exchange => return Ok((reply?, Some(link))),
+        ended = &mut link.connection => ended,
+    };
+    // A request that it has not begun fails with it.
+    drop(link);
+    match (exchange.await, ended) {
+        (Ok(reply), _) => Ok((reply, None)),
+        (Err(_), Err(error)) => Err(error.into()),
+        (Err(error), Ok(())) => Err(error),
     }
 }

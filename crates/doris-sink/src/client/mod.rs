@@ -9,6 +9,7 @@ mod load;
 mod marks;
 mod names;
 mod options;
+mod pool;
 mod proof;
 mod replace;
 mod sql;

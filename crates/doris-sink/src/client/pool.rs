@@ -1,0 +1,72 @@
+//! HTTP connections that are kept for the next request.
+
+use core::pin::Pin;
+use core::task::{Context, Waker};
+use core::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use millstream_wire::ByteStream;
+use tokio::time::Instant;
+
+use super::body::Parts;
+use super::endpoint::Endpoint;
+
+/// Idle connections that are kept, of all servers.
+const KEPT: usize = 64;
+/// For how long. Servers and proxies close idle connections after 30 s or more, and one that is about to be closed would lose its request.
+const IDLE: Duration = Duration::from_secs(15);
+
+/// A connection, which makes progress only while it is polled.
+pub(super) struct Link {
+    pub(super) sender: http1::SendRequest<Parts>,
+    pub(super) connection: Pin<Box<http1::Connection<TokioIo<Box<dyn ByteStream>>, Parts>>>,
+}
+
+impl Link {
+    pub(super) async fn over(stream: Box<dyn ByteStream>) -> hyper::Result<Self> {
+        let (sender, connection) = http1::Builder::new().handshake(TokioIo::new(stream)).await?;
+        Ok(Self { sender, connection: Box::pin(connection) })
+    }
+
+    /// Whether the last exchange is over, and the server has not closed it since.
+    fn is_ready(&mut self) -> bool {
+        self.connection.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() && self.sender.is_ready()
+    }
+}
+
+/// The youngest is last.
+#[derive(Clone, Default)]
+pub(super) struct Pool(Arc<Mutex<Vec<(Endpoint, Instant, Link)>>>);
+
+impl Pool {
+    fn idle(&self) -> MutexGuard<'_, Vec<(Endpoint, Instant, Link)>> {
+        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.retain(|(_, since, _)| since.elapsed() < IDLE);
+        idle
+    }
+
+    pub(super) fn take(&self, endpoint: &Endpoint) -> Option<Link> {
+        let mut idle = self.idle();
+        loop {
+            let at = idle.iter().rposition(|(to, ..)| to == endpoint)?;
+            let (.., mut link) = idle.remove(at);
+            if link.is_ready() {
+                return Some(link);
+            }
+        }
+    }
+
+    pub(super) fn keep(&self, endpoint: Endpoint, mut link: Link) {
+        let mut idle = self.idle();
+        if idle.len() < KEPT && link.is_ready() {
+            idle.push((endpoint, Instant::now(), link));
+        }
+    }
+
+    /// A connection to this server has broken: its others are not trusted.
+    pub(super) fn forget(&self, endpoint: &Endpoint) {
+        self.idle().retain(|(to, ..)| to != endpoint);
+    }
+}
