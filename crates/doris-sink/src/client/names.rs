@@ -76,6 +76,24 @@ fn sums(answer: &ResultSet, tables: &[(&str, &str)]) -> Vec<Option<NameSum>> {
 }
 
 impl DorisClient {
+    /// The tables of a database, each with a text that changes when the name, type, nullability or key of one of its columns does: by one
+    /// statement.
+    ///
+    /// # Errors
+    /// When the SQL port does not answer.
+    pub async fn shapes(&self, database: &str) -> Result<HashMap<String, String>, SinkError> {
+        let sql = format!(
+            "SELECT TABLE_NAME AS t, COUNT(*) AS n, SUM(MURMUR_HASH3_32(CONCAT(COLUMN_NAME, ' ', COLUMN_TYPE, IS_NULLABLE, IFNULL(COLUMN_KEY, '')))) AS s \
+             FROM information_schema.columns WHERE TABLE_SCHEMA = {} GROUP BY TABLE_NAME",
+            literal(database)
+        );
+        let answer = self.sql.query("looking at the columns of a database", &sql).await?;
+        let shape = |row| {
+            Some((answer.text(row, "t")?.to_owned(), format!("{} {}", answer.text(row, "n")?, answer.text(row, "s")?)))
+        };
+        Ok((0..answer.len()).filter_map(shape).collect())
+    }
+
     /// The sums of the column names of `tables`, each as (database, table): by one statement, with some ten bytes a table beside its
     /// name. `None` where Doris tells none: mostly there is no such table, which
     /// [`describe_table`](Self::describe_table) makes sure of. So does it where a sum is another than expected: while

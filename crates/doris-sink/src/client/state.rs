@@ -29,6 +29,9 @@ const REMEMBERED: usize = 1024;
 /// As many labels in a row that Doris does not know are the end of a run. So many loads may be on their way at once, of which a later
 /// one begins first.
 const GAP: u16 = 8;
+/// Of more runs than this, only those are searched whose first label Doris knows. No epoch is committed before all of its loads have begun, so
+/// what is missed then is never committed, and expires by itself.
+const MANY_RUNS: usize = 256;
 /// Labels that are asked for at the same time.
 const AT_ONCE: usize = 32;
 
@@ -229,6 +232,9 @@ impl DorisClient {
                 .collect());
         }
         let (mut open, mut runs) = (Vec::new(), runs.to_vec());
+        if runs.len() > MANY_RUNS {
+            runs = self.begun(database, &runs).await?;
+        }
         while !runs.is_empty() {
             let mut known = Vec::new();
             for some in runs.chunks(AT_ONCE.checked_div(usize::from(GAP)).unwrap_or(1)) {
@@ -256,6 +262,19 @@ impl DorisClient {
                 .collect();
         }
         Ok(open)
+    }
+
+    /// Those of the labels that Doris knows.
+    async fn begun(&self, database: &str, labels: &[Label]) -> Result<Vec<Label>, SinkError> {
+        let mut known = Vec::new();
+        for some in labels.chunks(AT_ONCE) {
+            for (label, status) in
+                some.iter().zip(all(some.iter().map(|label| self.label_status(database, *label))).await)
+            {
+                known.extend((status? != TxnStatus::Unknown).then_some(*label));
+            }
+        }
+        Ok(known)
     }
 
     /// Waits until a committed transaction is visible; false when it is not within `timeout`, or is not committed at all.

@@ -10,6 +10,7 @@ use crate::config::{NameCase, Pattern, TablePatterns, TableRules, column_names, 
 use crate::key::{Collations, KeyCodec, UnsupportedKey, can_be_key};
 use crate::schema::column_type::{ColumnRow, column};
 use crate::schema::default::{ColumnDefault, DefaultRow};
+use crate::schema::described::{AT_ONCE, Described, among, describe};
 use crate::schema::hidden::Denied;
 use crate::schema::ident::{quoted, text_literal};
 use crate::schema::versioned::Period;
@@ -180,17 +181,6 @@ fn setup(version: ServerVersion) -> &'static str {
     }
 }
 
-/// A condition on `information_schema.STATISTICS`: an index that the optimizer must not use cannot be forced.
-fn usable(version: ServerVersion) -> &'static str {
-    if version.is_at_least(Flavor::MySql, (8, 0, 0)) {
-        "AND (INDEX_NAME = 'PRIMARY' OR IS_VISIBLE = 'YES')"
-    } else if version.is_at_least(Flavor::MariaDb, (10, 6, 0)) {
-        "AND (INDEX_NAME = 'PRIMARY' OR IGNORED = 'NO')"
-    } else {
-        ""
-    }
-}
-
 /// Reads the captured tables. The connection's results must be in utf8mb4, as they are after connecting.
 ///
 /// # Errors
@@ -267,23 +257,7 @@ pub async fn read_known(
     let case = connection.query_all("SELECT @@GLOBAL.lower_case_table_names").await?;
     let case = case.scalar().and_then(|n| n.parse().ok()).map(NameCase::from_lower_case_table_names);
     let case = case.ok_or_else(|| CatalogError::answer("lower_case_table_names is no number"))?;
-    let listed = connection
-        .query_all(
-            "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, TABLE_TYPE AS k, ENGINE AS e FROM information_schema.TABLES \
-             WHERE TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys') ORDER BY 1, 2",
-        )
-        .await?;
-    let listed: Vec<Listed> = (0..listed.len())
-        .filter_map(|row| {
-            Some(Listed {
-                database: listed.text(row, "d")?.to_owned(),
-                table: listed.text(row, "t")?.to_owned(),
-                base: BASE.contains(&listed.text(row, "k")?),
-                versioned: listed.text(row, "k")? == VERSIONED,
-                engine: listed.text(row, "e").unwrap_or_default().to_owned(),
-            })
-        })
-        .collect();
+    let listed = list_named(connection, patterns, case).await?;
     // Of a pipeline that has run before, a table that is gone since says so in the stream; and the others go on.
     let begins = known("", "");
     let Selection { chosen, mut problems, warnings } = select(patterns, case, &listed, begins);
@@ -294,19 +268,22 @@ pub async fn read_known(
     let ids = collation_ids(connection).await?;
     let mut tables: Vec<CatalogTable> = Vec::new();
     let mut left_out = Vec::new();
-    for listed in chosen {
-        let key = rules.key(&listed.database, &listed.table, case);
-        let excluded = rules.excluded_names(&listed.database, &listed.table, case);
-        let found = table(connection, listed, &ids, excluded).await?.and_then(|mut table| {
-            match key.map_or(Ok(()), |columns| choose_key(&mut table, columns)) {
-                Ok(()) => Ok(table),
-                Err(problem) => Err(vec![problem]),
+    for some in chosen.chunks(AT_ONCE) {
+        let names: Vec<(&str, &str)> = some.iter().map(|listed| (&*listed.database, &*listed.table)).collect();
+        for (listed, described) in some.iter().zip(describe(connection, &names).await?) {
+            let key = rules.key(&listed.database, &listed.table, case);
+            let excluded = rules.excluded_names(&listed.database, &listed.table, case);
+            let found = table(connection, listed, described, &ids, excluded).await?.and_then(|mut table| {
+                match key.map_or(Ok(()), |columns| choose_key(&mut table, columns)) {
+                    Ok(()) => Ok(table),
+                    Err(problem) => Err(vec![problem]),
+                }
+            });
+            match found {
+                Ok(table) => tables.push(table),
+                Err(mut found) if known(&listed.database, &listed.table) => problems.append(&mut found),
+                Err(found) => left_out.push((listed.database.clone(), listed.table.clone(), found)),
             }
-        });
-        match found {
-            Ok(table) => tables.push(table),
-            Err(mut found) if known(&listed.database, &listed.table) => problems.append(&mut found),
-            Err(found) => left_out.push((listed.database.clone(), listed.table.clone(), found)),
         }
     }
     if problems.is_empty() {
@@ -315,6 +292,50 @@ pub async fn read_known(
     } else {
         Err(CatalogError(Box::new(Kind::Tables(problems))))
     }
+}
+
+/// The tables that the patterns may name. Where one names none, all tables: they may tell what was meant.
+async fn list_named(
+    connection: &mut Connection,
+    patterns: &TablePatterns,
+    case: NameCase,
+) -> Result<Vec<Listed>, CatalogError> {
+    let include = patterns.include();
+    let narrowed = |column, part: fn(&Pattern) -> &str| {
+        let is_plain = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-$".contains(&b));
+        include.iter().map(part).all(is_plain).then(|| format!(" AND {}", among(column, include.iter().map(part))))
+    };
+    let condition: String = [narrowed("TABLE_SCHEMA", Pattern::database), narrowed("TABLE_NAME", Pattern::table)]
+        .into_iter()
+        .flatten()
+        .collect();
+    let listed = list(connection, &condition).await?;
+    let is_found = |pattern: &Pattern| listed.iter().any(|l| pattern.matches(&l.database, &l.table, case));
+    let has_case = include.iter().any(|pattern| pattern.to_string().contains(char::is_uppercase));
+    if condition.is_empty() || include.iter().all(is_found) && (case == NameCase::Sensitive || !has_case) {
+        return Ok(listed);
+    }
+    list(connection, "").await
+}
+
+async fn list(connection: &mut Connection, condition: &str) -> Result<Vec<Listed>, CatalogError> {
+    let listed = connection
+        .query_all(&format!(
+            "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, TABLE_TYPE AS k, ENGINE AS e FROM information_schema.TABLES \
+             WHERE TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys'){condition} ORDER BY 1, 2")
+        )
+        .await?;
+    Ok((0..listed.len())
+        .filter_map(|row| {
+            Some(Listed {
+                database: listed.text(row, "d")?.to_owned(),
+                table: listed.text(row, "t")?.to_owned(),
+                base: BASE.contains(&listed.text(row, "k")?),
+                versioned: listed.text(row, "k")? == VERSIONED,
+                engine: listed.text(row, "e").unwrap_or_default().to_owned(),
+            })
+        })
+        .collect())
 }
 
 /// A row of `information_schema.TABLES`.
@@ -411,28 +432,11 @@ pub(crate) async fn collation_ids(
 async fn table(
     connection: &mut Connection,
     listed: &Listed,
+    Described { columns, indexes }: Described,
     collations: &BTreeMap<String, u16>,
     excluded: &[String],
 ) -> Result<Result<CatalogTable, Vec<String>>, CatalogError> {
     let Listed { database, table, engine, .. } = listed;
-    let place = format!("TABLE_SCHEMA = {} AND TABLE_NAME = {}", text_literal(database), text_literal(table));
-    let columns = connection
-        .query_all(&format!(
-            "SELECT COLUMN_NAME AS name, ORDINAL_POSITION AS o, IS_NULLABLE AS nullable, DATA_TYPE AS data_type, COLUMN_TYPE AS column_type, \
-             CHARACTER_MAXIMUM_LENGTH AS characters, CHARACTER_OCTET_LENGTH AS octets, NUMERIC_PRECISION AS p, \
-             NUMERIC_SCALE AS s, DATETIME_PRECISION AS fsp, CHARACTER_SET_NAME AS charset, COLLATION_NAME AS collation, \
-             COLUMN_DEFAULT AS dflt, EXTRA AS extra \
-             FROM information_schema.COLUMNS WHERE {place} ORDER BY ORDINAL_POSITION"
-        ))
-        .await?;
-    // An expression has no column name.
-    let indexes = connection
-        .query_all(&format!(
-            "SELECT INDEX_NAME AS i, COLUMN_NAME AS name, SUB_PART AS part, INDEX_TYPE AS kind FROM information_schema.STATISTICS WHERE {place} \
-             AND NON_UNIQUE = 0 {} ORDER BY INDEX_NAME, SEQ_IN_INDEX",
-            usable(connection.version())
-        ))
-        .await?;
     let mut problems = Vec::new();
     let mut schema =
         TableSchema { database: database.clone(), table: table.clone(), columns: Vec::new(), key: Vec::new() };

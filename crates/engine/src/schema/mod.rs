@@ -4,6 +4,7 @@ pub mod catalog;
 pub mod column_type;
 pub mod ddl;
 pub mod default;
+pub(crate) mod described;
 pub(crate) mod hidden;
 pub(crate) mod ident;
 pub(crate) mod migration;

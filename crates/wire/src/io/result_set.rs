@@ -4,7 +4,7 @@ use crate::error::Error;
 use crate::response::Row;
 
 /// A small result, owned: every value is the server's text, or `None` for NULL.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResultSet {
     columns: Vec<String>,
     rows: Vec<Vec<Option<Vec<u8>>>>,

@@ -1,0 +1,78 @@
+//! What `information_schema` says of the columns and unique indexes of many tables, by two statements for each thousand.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_wire::{Connection, Error, Flavor, ResultSet, ServerVersion};
+
+use crate::schema::ident::text_literal;
+
+/// Tables that one statement names.
+pub(super) const AT_ONCE: usize = 1000;
+
+/// A condition on `information_schema.STATISTICS`: an index that the optimizer must not use cannot be forced.
+fn usable(version: ServerVersion) -> &'static str {
+    if version.is_at_least(Flavor::MySql, (8, 0, 0)) {
+        "AND (INDEX_NAME = 'PRIMARY' OR IS_VISIBLE = 'YES')"
+    } else if version.is_at_least(Flavor::MariaDb, (10, 6, 0)) {
+        "AND (INDEX_NAME = 'PRIMARY' OR IGNORED = 'NO')"
+    } else {
+        ""
+    }
+}
+
+/// A condition: the column has one of these values. Servers look an equation up, and may search for a list.
+pub(crate) fn among<'n>(column: &str, names: impl Iterator<Item = &'n str>) -> String {
+    let literals: Vec<String> = names.collect::<BTreeSet<_>>().into_iter().map(text_literal).collect();
+    match literals.as_slice() {
+        [] => "FALSE".to_owned(),
+        [one] => format!("{column} = {one}"),
+        many => format!("{column} IN ({})", many.join(",")),
+    }
+}
+
+/// Of one table.
+pub(super) struct Described {
+    pub(super) columns: ResultSet,
+    /// An expression has no column name.
+    pub(super) indexes: ResultSet,
+}
+
+async fn ask(connection: &mut Connection, tables: &[(&str, &str)]) -> Result<Described, Error> {
+    let place = format!(
+        "{} AND {}",
+        among("TABLE_SCHEMA", tables.iter().map(|t| t.0)),
+        among("TABLE_NAME", tables.iter().map(|t| t.1))
+    );
+    let columns = format!(
+        "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, COLUMN_NAME AS name, ORDINAL_POSITION AS o, IS_NULLABLE AS nullable, DATA_TYPE AS data_type, \
+         COLUMN_TYPE AS column_type, CHARACTER_MAXIMUM_LENGTH AS characters, CHARACTER_OCTET_LENGTH AS octets, NUMERIC_PRECISION AS p, \
+         NUMERIC_SCALE AS s, DATETIME_PRECISION AS fsp, CHARACTER_SET_NAME AS charset, COLLATION_NAME AS collation, COLUMN_DEFAULT AS dflt, \
+         EXTRA AS extra FROM information_schema.COLUMNS WHERE {place} ORDER BY ORDINAL_POSITION"
+    );
+    let indexes = format!(
+        "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, INDEX_NAME AS i, COLUMN_NAME AS name, SUB_PART AS part, INDEX_TYPE AS kind \
+         FROM information_schema.STATISTICS WHERE {place} AND NON_UNIQUE = 0 {} ORDER BY INDEX_NAME, SEQ_IN_INDEX",
+        usable(connection.version())
+    );
+    Ok(Described { columns: connection.query_all(&columns).await?, indexes: connection.query_all(&indexes).await? })
+}
+
+fn by_table(rows: ResultSet) -> BTreeMap<[String; 2], ResultSet> {
+    rows.group_by(|rows, row| ["d", "t"].map(|column| rows.text(row, column).unwrap_or_default().to_owned()))
+}
+
+/// Describes these tables, in their order.
+pub(super) async fn describe(connection: &mut Connection, tables: &[(&str, &str)]) -> Result<Vec<Described>, Error> {
+    let all = ask(connection, tables).await?;
+    let (mut columns, mut indexes) = (by_table(all.columns), by_table(all.indexes));
+    let mut described = Vec::new();
+    for table in tables {
+        let name = [table.0.to_owned(), table.1.to_owned()];
+        described.push(match columns.remove(&name) {
+            Some(columns) => Described { columns, indexes: indexes.remove(&name).unwrap_or_default() },
+            // A server whose names have no case may spell it otherwise here.
+            None => ask(connection, &[*table]).await?,
+        });
+    }
+    Ok(described)
+}
