@@ -2,6 +2,7 @@
 
 mod http;
 mod outages;
+mod scale;
 mod stops;
 mod text;
 

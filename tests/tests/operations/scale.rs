@@ -1,0 +1,65 @@
+//! What many tables, slow tables and other people's large rows cost: counted, not timed.
+
+use millstream_tests::proxy::Proxy;
+use millstream_tests::rig::PATIENCE;
+
+use crate::{Shop, assert_ended, is_durable};
+
+#[test]
+fn a_table_with_an_interval_of_its_own_waits_while_the_others_go_on_and_loses_nothing_to_a_kill() {
+    let Some(mut shop) = Shop::open("ops_interval") else { return };
+    shop.rig.sink = "[[table]]\nmatch = \"*.a\"\ninterval = \"20m\"".to_owned();
+    shop.rig.run_well();
+    let mut engine = shop.live();
+    let gtid = shop.insert(2);
+    shop.sql("INSERT INTO b VALUES (2, 'x')");
+    shop.rig.wait_for_rows(&mut engine, "up_ops_interval", "b", 2);
+    let status = shop.status_when(&engine, |s| s["tables"][0]["lag_seconds"].as_f64() > Some(2.0));
+    assert!(!is_durable(&status, &gtid) && shop.rig.row_count("up_ops_interval", "a") == 1, "{status:#}");
+    engine.kill9().unwrap();
+    shop.rig.run_well();
+    shop.assert_exact();
+}
+
+#[test]
+fn a_large_event_of_another_table_is_not_kept() {
+    let Some(shop) = Shop::open("ops_large") else { return };
+    let before = shop.rig.run_well().peak_rss;
+    shop.sql(
+        "CREATE DATABASE ops_other; CREATE TABLE ops_other.t (n INT PRIMARY KEY, v LONGBLOB); \
+         INSERT INTO ops_other.t VALUES (1, REPEAT('x', 24 << 20)); \
+         XA START 'large'; UPDATE a SET v = 'y'; UPDATE ops_other.t SET n = 2; UPDATE b SET v = 'y'; XA END 'large'; XA PREPARE 'large'; \
+         XA COMMIT 'large'",
+    );
+    let peak = shop.rig.run_well().peak_rss;
+    assert!(peak < before + (20 << 20), "{before} bytes without an event of 48 MiB, {peak} with it");
+    shop.assert_exact();
+}
+
+#[test]
+fn many_tables_share_connections_and_a_restart_describes_only_those_that_changed() {
+    let Some(mut shop) = Shop::open("ops_many") else { return };
+    shop.sql(
+        &(0..60).map(|n| format!("CREATE TABLE t{n} LIKE a; INSERT INTO t{n} VALUES (1, 'x');")).collect::<String>(),
+    );
+    let backend = Proxy::start(shop.rig.sim().be_addrs()[0]).unwrap();
+    shop.rig.sink = format!("be = [\"http://127.0.0.1:{}\"]", backend.port());
+    shop.rig.run_well();
+    assert!(backend.stats().connections < 62, "124 loads and as many commits: {:?}", backend.stats());
+
+    shop.rig.sql("ALTER TABLE up_ops_many.t7 DROP COLUMN v").unwrap();
+    let asked = || {
+        shop.server.value(
+        "SELECT SUM(COUNT_STAR) FROM performance_schema.events_statements_summary_by_user_by_event_name WHERE USER = 'ops_many'",
+    )
+    };
+    shop.sql("CREATE USER ops_many IDENTIFIED BY 'p'; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO ops_many");
+    let config = shop
+        .rig
+        .config()
+        .replace(&shop.rig.source_url, &format!("mysql://ops_many:p@127.0.0.1:{}", shop.server.port()));
+    let output = shop.rig.home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
+    assert_ended(&output, 1, "up_ops_many.t7 is not what it was");
+    assert!(output.stderr.contains("unchanged=123"), "{}", output.stderr);
+    assert!(asked().parse::<u32>().unwrap() < 80, "{} statements for 62 tables", asked());
+}
