@@ -45,21 +45,19 @@ fn many_tables_share_connections_and_a_restart_describes_only_those_that_changed
     let backend = Proxy::start(shop.rig.sim().be_addrs()[0]).unwrap();
     shop.rig.sink = format!("be = [\"http://127.0.0.1:{}\"]", backend.port());
     shop.rig.run_well();
-    assert!(backend.stats().connections < 62, "124 loads and as many commits: {:?}", backend.stats());
+    assert!(backend.stats().accepted < 62, "124 loads and as many commits: {:?}", backend.stats());
 
     shop.rig.sql("ALTER TABLE up_ops_many.t7 DROP COLUMN v").unwrap();
-    let asked = || {
-        shop.server.value(
-        "SELECT SUM(COUNT_STAR) FROM performance_schema.events_statements_summary_by_user_by_event_name WHERE USER = 'ops_many'",
-    )
-    };
+    let asked = || shop.server.value("SELECT COUNT(*) FROM mysql.general_log WHERE user_host LIKE 'ops_many%'");
     shop.sql("CREATE USER ops_many IDENTIFIED BY 'p'; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO ops_many");
+    shop.sql("SET GLOBAL log_output = 'TABLE', general_log = ON");
     let config = shop
         .rig
         .config()
         .replace(&shop.rig.source_url, &format!("mysql://ops_many:p@127.0.0.1:{}", shop.server.port()));
     let output = shop.rig.home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
+    shop.sql("SET GLOBAL general_log = OFF");
     assert_ended(&output, 1, "up_ops_many.t7 is not what it was");
     assert!(output.stderr.contains("unchanged=123"), "{}", output.stderr);
-    assert!(asked().parse::<u32>().unwrap() < 80, "{} statements for 62 tables", asked());
+    assert!((10..80).contains(&asked().parse::<u32>().unwrap()), "{} statements for 62 tables", asked());
 }

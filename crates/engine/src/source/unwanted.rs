@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use millstream_binlog::event::{EventHeader, EventType};
+use millstream_binlog::{EventHeader, EventType};
 use millstream_wire::BinlogStream;
 
 use crate::config::{NameCase, TablePatterns};
