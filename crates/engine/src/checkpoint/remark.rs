@@ -1,4 +1,4 @@
-//! What a state keeps for people alone. No decision about a row rests on it.
+//! What a state keeps for people, or to save work. A state is whole without it.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -12,12 +12,15 @@ pub(crate) enum Remark {
     LastStop,
     /// How many rows are read of tables whose snapshot is not done.
     SnapshotRows,
+    /// Digests of the targets that the last start found fit.
+    CheckedTargets,
 }
 
 impl Remark {
     const fn key(self) -> &'static str {
         match self {
             Self::LastStop => "remark/last_stop",
+            Self::CheckedTargets => "remark/checked_targets",
             Self::SnapshotRows => "remark/snapshot_rows",
         }
     }

@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_binlog::Position;
 use serde::{Deserialize, Serialize};
@@ -133,6 +133,18 @@ impl StoredState {
     pub fn is_left_out(&self, database: &str, table: &str) -> bool {
         let mut targets = self.targets.iter().filter(|t| t.source.0 == database && t.source.1 == table).peekable();
         targets.peek().is_some() && targets.all(|t| t.quarantine.is_some())
+    }
+
+    /// All such tables.
+    pub(crate) fn left_out(&self) -> BTreeSet<(&str, &str)> {
+        let sources = |out| {
+            self.targets
+                .iter()
+                .filter(|t| t.quarantine.is_some() == out)
+                .map(|t| (&*t.source.0, &*t.source.1))
+                .collect::<BTreeSet<_>>()
+        };
+        sources(true).difference(&sources(false)).copied().collect()
     }
 
     /// What a stream that goes on at `begin` has to know of XA transactions.

@@ -168,7 +168,7 @@ pub(crate) fn name(schema: &TableSchema) -> (&str, &str) {
 }
 
 /// Where each table is among `tables`, by its name: there may be thousands.
-fn by_name(tables: &[ToCapture]) -> HashMap<(&str, &str), usize> {
+pub(crate) fn by_name(tables: &[ToCapture]) -> HashMap<(&str, &str), usize> {
     tables.iter().enumerate().map(|(i, t)| (name(&t.schema), i)).collect()
 }
 
@@ -200,7 +200,8 @@ pub(crate) async fn tables(
 ) -> Result<Tables, RunError> {
     let all: HashSet<(&str, &str)> = state.tables.iter().map(|t| name(&t.schema)).collect();
     let stored = |database: &str, table: &str| all.contains(&(database, table));
-    let is_out = |database: &str, table: &str| past == StartMode::Kept && state.is_left_out(database, table);
+    let left_out = state.left_out();
+    let is_out = |database: &str, table: &str| past == StartMode::Kept && left_out.contains(&(database, table));
     let known =
         |database: &str, table: &str| past == StartMode::New || stored(database, table) && !is_out(database, table);
     let read = catalog::read_known(control, &config.source.tables, &config.table_rules, known);
@@ -404,7 +405,11 @@ pub(crate) async fn prepare_targets(
     };
     let mut floor = 0;
     let by_name = by_name(tables);
-    for target in targets {
+    let mut databases = HashSet::new();
+    for (done, target) in targets.iter().enumerate() {
+        if done > 0 && done % 1000 == 0 {
+            tracing::info!(done, of = targets.len(), "preparing the targets");
+        }
         // One whose table is being changed is looked at when that is done.
         if poisoned.is_out(target.target) || pending.altering.contains_key(&target.target) {
             continue;
@@ -413,7 +418,7 @@ pub(crate) async fn prepare_targets(
         let (database, table) = (&target.sink.0, &target.sink.1);
         let table_of = by_name.get(&(target.source.0.as_str(), target.source.1.as_str()));
         let plan = planned(table_of.and_then(|i| tables.get(*i)), target)?;
-        if !known {
+        if !known && databases.insert(database) {
             client.ensure_database(database).await.map_err(unavailable)?;
             // Before anything is made or emptied.
             client.may_load(database, table).await.map_err(unavailable)?;

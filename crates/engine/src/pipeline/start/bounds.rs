@@ -24,6 +24,9 @@ pub(crate) async fn check_bounds(
     states: &BTreeMap<TargetNo, TargetState>,
     collations: &Collations,
 ) -> Result<(), RunError> {
+    let has_bounds = |state: &TargetState| state.done.iter().any(|range| range.lo.is_some() || range.hi.is_some());
+    let targets: Vec<&StoredTarget> =
+        targets.iter().filter(|t| states.get(&t.target).is_some_and(has_bounds)).collect();
     for table in tables.iter().filter(|t| !t.is_whole()).map(|t| &t.schema) {
         let codec = KeyCodec::new(table, collations).map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
         if codec.weighed().next().is_none() {

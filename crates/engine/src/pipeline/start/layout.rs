@@ -7,8 +7,9 @@ use crate::pipeline::add_table::TableKey;
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::owner::own;
 use crate::pipeline::start::recover::recover;
+use crate::pipeline::start::unchanged::Unchanged;
 
-use crate::checkpoint::{Backend, ResyncRequest, Store, StoredState, StoredTarget, restarted};
+use crate::checkpoint::{Backend, Remark, ResyncRequest, Store, StoredState, StoredTarget, restarted};
 use crate::config::{self};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -124,8 +125,12 @@ pub(crate) async fn lay_out<B: Backend>(
     if let Some(client) = &*doris {
         pending.remade.extend(gone_and_requested(client, &targets, &state.resync).await?);
     }
+    let unchanged = Unchanged::find(doris.as_deref(), store.remark(Remark::CheckedTargets), &tables, &targets).await;
+    let is_ready = |no| unchanged.has(no) && recovered.contains_key(&no) && !pending.remade.contains(&no);
+    let others: Vec<StoredTarget> = targets.iter().filter(|t| !is_ready(t.target)).cloned().collect();
     let floor =
-        prepare_targets(config, doris.as_deref(), &tables, &targets, &recovered, &pending, &mut poisoned).await?;
+        prepare_targets(config, doris.as_deref(), &tables, &others, &recovered, &pending, &mut poisoned).await?;
+    unchanged.keep(doris.as_deref(), store, |no| !poisoned.is_out(no) && !pending.altering.contains_key(&no)).await?;
     era = era.max(floor);
     if let Some(marks) = &mut marks {
         era = if floor < era { era } else { marks.free(era) };

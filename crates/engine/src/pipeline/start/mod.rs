@@ -9,6 +9,7 @@ mod offset;
 mod owner;
 mod persist;
 mod recover;
+mod unchanged;
 
 use tokio::sync::watch;
 

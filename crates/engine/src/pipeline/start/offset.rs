@@ -1,5 +1,7 @@
 //! Where the stream goes on.
 
+use std::collections::HashMap;
+
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
 use crate::source::identity::{Unfit, descends, first_position, is_the_same_file, retains, wait_until_listed};
@@ -49,8 +51,13 @@ pub(crate) async fn find_offset<B: Backend>(
         begin
     };
     // What a table is, is what it was where its targets stand: the statements behind that come again.
+    let mut by_source: HashMap<_, Vec<_>> = HashMap::new();
+    for target in targets.iter() {
+        by_source.entry(&target.source).or_default().extend(recovered.get(&target.target));
+    }
     for table in tables {
-        let targets = targets.iter().filter(|t| table.is_source_of(t)).filter_map(|t| recovered.get(&t.target));
+        let name = (table.schema.database.clone(), table.schema.table.clone());
+        let targets = by_source.remove(&name).unwrap_or_default();
         let mut place = begin.clone();
         let mut stands: Option<SourceOffset> = None;
         for target in targets {
@@ -61,7 +68,6 @@ pub(crate) async fn find_offset<B: Backend>(
             }
         }
         place.union(&stands.unwrap_or_default());
-        let name = (table.schema.database.clone(), table.schema.table.clone());
         if let Some(before) = store.as_of(*era, (&name.0, &name.1), &place)? {
             *table = ToCapture::new(config, facts.case, before, &pending.notes(&name.0, &name.1))?;
         }

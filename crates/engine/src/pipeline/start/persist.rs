@@ -47,11 +47,8 @@ pub(crate) async fn persist<B: Backend>(
     if early {
         // Loads are visible before anything is written down, so the tables may hold more than the state says.
         // One that is read in one piece is emptied where that matters.
-        let whole = |no: &TargetNo| {
-            let target = targets.iter().find(|t| t.target == *no);
-            tables.iter().any(|t| t.is_whole() && target.is_some_and(|target| t.is_source_of(target)))
-        };
-        recovered.iter_mut().filter(|(no, _)| !whole(no)).for_each(|(_, state)| state.may_hold_more = true);
+        let whole = in_one_piece(tables, targets);
+        recovered.iter_mut().filter(|(no, _)| !whole.contains(no)).for_each(|(_, state)| state.may_hold_more = true);
     }
     let stored: HashSet<_> = state.tables.iter().map(|t| crate::pipeline::targets::name(&t.schema)).collect();
     let new_tables: Vec<StoredTable> = tables
@@ -106,6 +103,13 @@ pub(crate) async fn persist<B: Backend>(
     begin_again(store, era, marks.as_mut(), state, (tables, targets), recovered).await
 }
 
+/// The targets of tables that are read in one piece.
+fn in_one_piece(tables: &[ToCapture], targets: &[StoredTarget]) -> HashSet<TargetNo> {
+    let whole: HashSet<_> =
+        tables.iter().filter(|t| t.is_whole()).map(|t| crate::pipeline::targets::name(&t.schema)).collect();
+    targets.iter().filter(|t| whole.contains(&(&*t.source.0, &*t.source.1))).map(|t| t.target).collect()
+}
+
 /// Carries out what was asked for while no engine ran, and what an engine had begun: tables that are read again, targets that
 /// are emptied first, and tables in one piece that were read in part. The last record is settled: nothing of these targets is on
 /// its way.
@@ -118,10 +122,10 @@ async fn begin_again<B: Backend>(
     recovered: &mut BTreeMap<TargetNo, TargetState>,
 ) -> Result<(), RunError> {
     // Not one that this start has made.
-    let known = |t: &&StoredTarget| state.targets.iter().any(|s| s.target == t.target);
-    let known: Vec<StoredTarget> = targets.iter().filter(known).cloned().collect();
-    let is_whole = |target: &StoredTarget| tables.iter().any(|t| t.is_whole() && t.is_source_of(target));
-    let requests = with_interrupted(&state.resync, &known, recovered, is_whole);
+    let known: HashSet<TargetNo> = state.targets.iter().map(|t| t.target).collect();
+    let known: Vec<StoredTarget> = targets.iter().filter(|t| known.contains(&t.target)).cloned().collect();
+    let whole = in_one_piece(tables, targets);
+    let requests = with_interrupted(&state.resync, &known, recovered, |t| whole.contains(&t.target));
     let again = Again::plan(targets, &requests, recovered);
     for request in requests.iter().filter(|r| targets.iter().any(|t| t.source.0 == r.database && t.source.1 == r.table))
     {

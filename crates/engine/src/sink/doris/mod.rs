@@ -1,6 +1,7 @@
 //! Delivery to Doris: loads, transactions, atomic databases.
 
 pub(crate) mod atomic;
+pub(crate) mod checked;
 pub(crate) mod finish;
 pub(crate) mod flight;
 pub(crate) mod load;

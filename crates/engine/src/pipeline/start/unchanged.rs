@@ -1,0 +1,57 @@
+//! Of thousands of targets a start looks at those alone that may have changed.
+
+use std::collections::BTreeMap;
+
+use millstream_doris_sink::TargetTable;
+use millstream_doris_sink::client::DorisClient;
+
+use crate::checkpoint::{Backend, Remark, Store, StoredTarget};
+use crate::delivery::TargetNo;
+use crate::error::RunError;
+use crate::pipeline::targets::{ToCapture, by_name, planned};
+use crate::sink::doris::checked::{FEW_TARGETS, digests};
+
+/// Which targets are as an earlier start found them.
+#[derive(Default)]
+pub(super) struct Unchanged {
+    same: BTreeMap<TargetNo, u64>,
+    others: Vec<(TargetNo, TargetTable)>,
+}
+
+impl Unchanged {
+    pub(super) async fn find(
+        client: Option<&DorisClient>,
+        before: Option<BTreeMap<TargetNo, u64>>,
+        tables: &[ToCapture],
+        targets: &[StoredTarget],
+    ) -> Self {
+        let Some(client) = client.filter(|_| targets.len() > FEW_TARGETS) else { return Self::default() };
+        let by_name = by_name(tables);
+        let plan = |t: &StoredTarget| {
+            Some((t.target, planned(tables.get(*by_name.get(&(&*t.source.0, &*t.source.1))?), t).ok()?))
+        };
+        let mut others: Vec<_> = targets.iter().filter_map(plan).collect();
+        let mut same = digests(client, &others).await;
+        same.retain(|no, digest| before.as_ref().and_then(|before| before.get(no)) == Some(digest));
+        others.retain(|(no, _)| !same.contains_key(no));
+        tracing::info!(targets = targets.len(), unchanged = same.len(), "preparing the targets");
+        Self { same, others }
+    }
+
+    pub(super) fn has(&self, target: TargetNo) -> bool {
+        self.same.contains_key(&target)
+    }
+
+    /// Remembers these for the next start, with those of the others that `are_fit` now.
+    pub(super) async fn keep<B: Backend>(
+        mut self,
+        client: Option<&DorisClient>,
+        store: &mut Store<B>,
+        are_fit: impl Fn(TargetNo) -> bool,
+    ) -> Result<(), RunError> {
+        self.others.retain(|(no, _)| are_fit(*no));
+        let Some(client) = client.filter(|_| !self.others.is_empty()) else { return Ok(()) };
+        self.same.extend(digests(client, &self.others).await);
+        Ok(store.set_remark(Remark::CheckedTargets, &self.same)?)
+    }
+}

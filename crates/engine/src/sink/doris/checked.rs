@@ -1,0 +1,27 @@
+//! Targets that a start need not describe one by one: neither they nor their sources have changed since a start found them fit.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use millstream_doris_sink::TargetTable;
+use millstream_doris_sink::client::DorisClient;
+use sha2::{Digest as _, Sha256};
+
+use crate::delivery::TargetNo;
+
+/// Up to so many targets, each is described at every start.
+pub(crate) const FEW_TARGETS: usize = 100;
+
+/// A digest of what each target is and of what it must be, by one statement for each database. A target that Doris does not show has none.
+pub(crate) async fn digests(client: &DorisClient, plans: &[(TargetNo, TargetTable)]) -> BTreeMap<TargetNo, u64> {
+    let mut shapes = HashMap::new();
+    for database in plans.iter().map(|(_, plan)| &plan.database).collect::<BTreeSet<_>>() {
+        // Whatever is wrong is found when the tables are described.
+        shapes.insert(database, client.shapes(database).await.unwrap_or_default());
+    }
+    let digest = |(no, plan): &(TargetNo, TargetTable)| {
+        let shape = shapes.get(&plan.database)?.get(&plan.table)?;
+        let digest = Sha256::new().chain_update(shape).chain_update(plan.create_table_sql(None, None)).finalize();
+        Some((*no, u64::from_be_bytes(*digest.first_chunk()?)))
+    };
+    plans.iter().filter_map(digest).collect()
+}
