@@ -53,7 +53,7 @@ pub fn convert<'r>(column: &Column, value: Value<'r>) -> Option<ColumnValue<'r>>
         },
         (ColumnType::Float, Value::Float(v)) => ColumnValue::Float(v),
         (ColumnType::Double, Value::Double(v)) => ColumnValue::Double(v),
-        (ColumnType::Decimal { .. }, Value::Bytes(text)) => ColumnValue::DecimalText(text),
+        (ColumnType::Decimal { .. }, Value::Bytes(text)) => ColumnValue::DecimalText(without_zerofill(text)),
         (ColumnType::Bit { .. }, Value::Bytes(bytes)) if bytes.len() <= 8 => {
             ColumnValue::Bit(bytes.iter().fold(0, |acc, b| (acc << 8) | u64::from(*b)))
         }
@@ -90,6 +90,16 @@ pub fn convert<'r>(column: &Column, value: Value<'r>) -> Option<ColumnValue<'r>>
         }
         _ => return None,
     })
+}
+
+/// A result row has the zeros of ZEROFILL before a DECIMAL, and the log has not.
+fn without_zerofill(mut text: &[u8]) -> &[u8] {
+    while let [b'0', rest @ ..] = text
+        && rest.first().is_some_and(u8::is_ascii_digit)
+    {
+        text = rest;
+    }
+    text
 }
 
 /// A UUID from its 32 digits and 4 dashes.
