@@ -26,6 +26,8 @@ mod rights;
 pub mod table;
 pub mod txn;
 pub mod types;
+#[doc(hidden)]
+pub mod verify;
 
 pub use batch::{Batch, BatchRow, Body, Lines, Pushed};
 pub use classify::{AbortOutcome, CommitOutcome};

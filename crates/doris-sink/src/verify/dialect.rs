@@ -1,0 +1,169 @@
+//! How a cluster prints values. Versions differ, so it is asked: each expression is tried on values whose text is known.
+
+use core::mem::{Discriminant, discriminant};
+
+use super::{Session, line_hash};
+use crate::error::SinkError;
+use crate::types::DorisType;
+
+/// How back ends print a DOUBLE.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Digits {
+    /// The shortest text that reads back: up to Doris 3.
+    Shortest,
+    /// Sixteen digits, which neighbours may share: Doris 4.
+    Sixteen,
+}
+
+impl Digits {
+    fn print(self, n: f64) -> String {
+        let scientific = if self == Self::Shortest { format!("{n:e}") } else { format!("{n:.15e}") };
+        let Some((mantissa, exponent)) = scientific.split_once('e') else { return scientific };
+        let exponent: i32 = exponent.parse().unwrap_or(0);
+        let trimmed = |text: &str| {
+            if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }.to_owned()
+        };
+        match (self, exponent) {
+            (Self::Shortest, -4..16) => n.to_string(),
+            (Self::Sixteen, -4..16) => {
+                trimmed(&format!("{n:.*}", usize::try_from(15_i32.saturating_sub(exponent)).unwrap_or(0)))
+            }
+            _ => format!("{}e{exponent:+03}", trimmed(mantissa)),
+        }
+    }
+
+    /// With what the printed text has lost.
+    fn exactly(self, n: f64) -> String {
+        let text = self.print(n);
+        format!("{text}~{}", self.print(n - text.parse().unwrap_or(n)))
+    }
+}
+
+const DOUBLES: [f64; 12] = [
+    0.0,
+    -0.0,
+    1.0,
+    -0.1,
+    0.300_000_000_000_000_04,
+    1e-4,
+    1e-5,
+    1e15,
+    1e16,
+    1.234_567_890_123_456_7e300,
+    f64::MIN_POSITIVE,
+    5e-324,
+];
+const FLOATS: [f32; 7] = [0.0, -0.0, 0.1, -16_107_050.0, 1e-5, f32::MAX, f32::MIN_POSITIVE];
+/// Rounded to sixteen digits these are no DOUBLE any more.
+const GREATEST: [f64; 4] = [f64::MAX, f64::MAX.next_down(), f64::MIN, f64::MIN.next_up()];
+/// Values that must be printed as they are written.
+const PLAIN: [(DorisType, &[&str]); 8] = [
+    (DorisType::Boolean, &["0", "1"]),
+    (DorisType::LargeInt, &["-1", "18446744073709551615"]),
+    (DorisType::Decimal { precision: 38, scale: 10 }, &["0.0000000000", "-0.0000000100", "10.5000000000"]),
+    (DorisType::Decimal { precision: 9, scale: 0 }, &["0", "-100"]),
+    (DorisType::Date, &["0001-02-03"]),
+    (DorisType::DateTime { fsp: 0 }, &["2026-01-02 00:00:00"]),
+    (DorisType::DateTime { fsp: 2 }, &["2026-01-02 03:04:05.00", "2026-01-02 03:04:05.10"]),
+    (DorisType::DateTime { fsp: 6 }, &["2026-01-02 03:04:05.000000", "9999-12-31 23:59:59.999999"]),
+];
+
+/// The expression for the text of `c`, a value of this type.
+pub(super) fn printed(c: &str, ty: DorisType) -> String {
+    match ty {
+        DorisType::Boolean => format!("CAST(CAST({c} AS INT) AS STRING)"),
+        DorisType::Float => format!("CAST(CAST({c} AS DOUBLE) AS STRING)"),
+        DorisType::Double => {
+            format!("CONCAT(CAST({c} AS STRING),'~',CAST({c} - CAST(CAST({c} AS STRING) AS DOUBLE) AS STRING))")
+        }
+        _ => format!("CAST({c} AS STRING)"),
+    }
+}
+
+/// A constant that a back end computes: a front end would print it in Java's way.
+fn unfolded(text: &str, ty: DorisType) -> String {
+    printed(&format!("CAST(CONCAT('{text}',REPEAT('0',CAST(number AS INT))) AS {ty})"), ty)
+}
+
+/// What a cluster has answered.
+#[derive(Clone, Debug, Default)]
+pub struct Dialect {
+    double: Option<Digits>,
+    float: Option<Digits>,
+    /// The texts of [`GREATEST`].
+    greatest: Vec<Option<String>>,
+    /// Types whose texts are not the expected ones.
+    other: Vec<Discriminant<DorisType>>,
+    hashes_lines: bool,
+}
+
+impl Dialect {
+    pub(super) async fn ask(session: &mut Session) -> Result<Self, SinkError> {
+        let mut dialect = Self::default();
+        for (ty, texts) in PLAIN {
+            let expressions: Vec<String> = texts.iter().map(|text| unfolded(text, ty)).collect();
+            let answers = session.evaluate(&expressions).await?;
+            if !answers.iter().map(Option::as_deref).eq(texts.iter().copied().map(Some)) {
+                dialect.other.push(discriminant(&ty));
+            }
+        }
+        let ways = [Digits::Shortest, Digits::Sixteen];
+        let double = |n: f64| unfolded(&format!("{n:e}"), DorisType::Double);
+        let answers = session.evaluate(&DOUBLES.map(double)).await?;
+        dialect.double = ways.into_iter().find(|way| answers == DOUBLES.map(|n| Some(way.exactly(n))));
+        dialect.greatest = session.evaluate(&GREATEST.map(double)).await?;
+        let answers = session.evaluate(&FLOATS.map(|n| unfolded(&format!("{n:e}"), DorisType::Float))).await?;
+        dialect.float = ways.into_iter().find(|way| answers == FLOATS.map(|n| Some(way.print(n.into()))));
+        let text = "millstream ü";
+        let answers = session.evaluate(&[format!("murmur_hash3_32({})", unfolded(text, DorisType::String))]).await?;
+        dialect.hashes_lines = answers == [Some(line_hash(text.as_bytes()).to_string())];
+        Ok(dialect)
+    }
+
+    /// Whether the text of every value of the type is known.
+    #[must_use]
+    pub fn prints(&self, ty: DorisType) -> bool {
+        match ty {
+            DorisType::Double => self.double.is_some(),
+            DorisType::Float => self.float.is_some(),
+            _ => !self.other.contains(&discriminant(&ty)),
+        }
+    }
+
+    /// Whether it computes [`line_hash`].
+    #[must_use]
+    pub const fn hashes_lines(&self) -> bool {
+        self.hashes_lines
+    }
+
+    /// `None`: the expression gives NULL.
+    pub(super) fn double(&self, n: f64) -> Option<String> {
+        match GREATEST.iter().zip(&self.greatest).find(|(greatest, _)| **greatest == n) {
+            Some((_, text)) => text.clone(),
+            None => self.double.map(|way| way.exactly(n)),
+        }
+    }
+
+    pub(super) fn float(&self, n: f32) -> Option<String> {
+        self.float.map(|way| way.print(n.into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn doubles_are_printed_as_back_ends_do() {
+        for (n, shortest, sixteen) in [
+            (0.0, "0~0", "0~0"),
+            (-120.5, "-120.5~0", "-120.5~0"),
+            (1e15, "1000000000000000~0", "1000000000000000~0"),
+            (1e16, "1e+16~0", "1e+16~0"),
+            (1e-5, "1e-05~0", "1e-05~0"),
+            (0.1 + 0.2, "0.30000000000000004~0", "0.3~5.551115123125783e-17"),
+        ] {
+            assert_eq!([Digits::Shortest.exactly(n), Digits::Sixteen.exactly(n)], [shortest, sixteen]);
+        }
+    }
+}

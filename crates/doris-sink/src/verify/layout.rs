@@ -1,0 +1,223 @@
+//! Which columns of an upsert target are compared, and the same texts of them on both sides.
+
+use millstream_binlog::{ColumnValue, TableSchema};
+
+use super::dialect::printed;
+use super::text::framed;
+use super::value::Printer;
+use super::{Dialect, Field, RowText, SinkKey, SinkRange};
+use crate::encode::{Binary, EncodeOptions, InvalidDate};
+use crate::table::{ExistingTable, TargetTable, quote_name};
+use crate::types::DorisType;
+
+/// A column that is not compared.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeftOut {
+    /// Its name.
+    pub column: String,
+    /// Why.
+    pub reason: String,
+}
+
+#[derive(Clone, Debug)]
+struct Compared {
+    name: String,
+    /// In the source table.
+    ordinal: usize,
+    nullable: bool,
+    printer: Printer,
+}
+
+impl Compared {
+    fn expression(&self) -> String {
+        printed(&quote_name(&self.name), self.printer.stored)
+    }
+
+    const fn is_number(&self) -> bool {
+        use DorisType::{Char, Date, DateTime, String, VarChar};
+        !matches!(self.printer.stored, Date | DateTime { .. } | Char(_) | VarChar(_) | String)
+    }
+
+    /// `op` is one of `=`, `>`, `<` and `<=`. NULL sorts first.
+    fn compared(&self, op: &str, literal: Option<&str>) -> String {
+        let name = quote_name(&self.name);
+        match (op, literal) {
+            (">", None) => format!("{name} IS NOT NULL"),
+            ("<", None) => "1 = 0".to_owned(),
+            (_, None) => format!("{name} IS NULL"),
+            ("<" | "<=", Some(value)) if self.nullable => format!("({name} {op} {value} OR {name} IS NULL)"),
+            (_, Some(value)) => format!("{name} {op} {value}"),
+        }
+    }
+}
+
+/// An upsert target as it is compared with its source.
+#[derive(Clone, Debug)]
+pub struct Layout {
+    /// As statements name it.
+    pub(super) table: String,
+    /// In the source's order.
+    columns: Vec<Compared>,
+    key: Vec<Compared>,
+    left_out: Vec<LeftOut>,
+    dialect: Dialect,
+    scratch: Vec<u8>,
+}
+
+impl Layout {
+    /// For rows of `source` that are sent as `plan` and `options` say, to the table that was `found`.
+    ///
+    /// # Errors
+    /// A column that the table lacks, or one of the key that cannot be compared.
+    pub fn new(
+        source: &TableSchema,
+        plan: &TargetTable,
+        found: &ExistingTable,
+        options: &EncodeOptions,
+        dialect: &Dialect,
+    ) -> Result<Self, LeftOut> {
+        let (mut columns, mut left_out) = (Vec::new(), Vec::new());
+        let same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
+        for (ordinal, column) in source.columns.iter().enumerate() {
+            let because = |reason: String| LeftOut { column: column.name.clone(), reason };
+            if !plan.columns.iter().any(|planned| planned.name == column.name) {
+                left_out.push(because("it is not replicated".to_owned()));
+                continue;
+            }
+            let there = found.columns.iter().find(|there| same(&there.name, &column.name));
+            let there = there.ok_or_else(|| because("Doris has no such column".to_owned()))?;
+            let is_key = source.key.contains(&ordinal);
+            let Some(stored) = stored_type(&there.type_text).filter(|ty| dialect.prints(*ty)) else {
+                let unknown = because(format!("this Doris prints {} in an unknown way", there.type_text));
+                if is_key {
+                    return Err(unknown);
+                }
+                left_out.push(unknown);
+                continue;
+            };
+            let (base64, epoch) = (options.binary == Binary::Base64, options.invalid_date == InvalidDate::Epoch);
+            let printer = Printer { source: column.ty.clone(), stored, base64: base64 && !is_key, epoch };
+            columns.push(Compared { name: column.name.clone(), ordinal, nullable: there.nullable, printer });
+        }
+        let own = found.columns.iter().filter(|there| !source.columns.iter().any(|c| same(&c.name, &there.name)));
+        left_out.extend(own.map(|c| LeftOut { column: c.name.clone(), reason: "only Doris has it".to_owned() }));
+        let key = source.key.iter().filter_map(|i| columns.iter().find(|c| c.ordinal == *i)).cloned().collect();
+        let table = format!("{}.{}", quote_name(&plan.database), quote_name(&plan.table));
+        Ok(Self { table, columns, key, left_out, dialect: dialect.clone(), scratch: Vec::new() })
+    }
+
+    /// Columns that are not compared.
+    #[must_use]
+    pub fn left_out(&self) -> &[LeftOut] {
+        &self.left_out
+    }
+
+    /// Makes `out` the text of a row, whose values come by ascending ordinal.
+    pub fn write<'v>(&mut self, values: impl Iterator<Item = (usize, ColumnValue<'v>)>, out: &mut RowText) {
+        out.0.clear();
+        let mut columns = self.columns.iter().peekable();
+        values.for_each(|(ordinal, value)| {
+            while let Some(column) = columns.next_if(|column| column.ordinal <= ordinal) {
+                if column.ordinal < ordinal {
+                    out.push(Field::Unknown);
+                } else {
+                    let printed = column.printer.print(value, &self.dialect, &mut self.scratch);
+                    out.push(printed.map_or(Field::Null, |()| Field::Text(&self.scratch)));
+                }
+            }
+        });
+        columns.for_each(|_| out.push(Field::Unknown));
+    }
+
+    /// The key of a row; `value` gives that of a column by its ordinal.
+    pub fn key<'v>(&mut self, mut value: impl FnMut(usize) -> Option<ColumnValue<'v>>) -> SinkKey {
+        let mut key = SinkKey(Vec::with_capacity(16));
+        for column in &self.key {
+            let printed = value(column.ordinal).and_then(|v| column.printer.print(v, &self.dialect, &mut self.scratch));
+            key.push(printed.map(|()| self.scratch.as_slice()), column.is_number());
+        }
+        key
+    }
+
+    /// The key that Doris has printed.
+    pub(super) fn read_key(&self, text: &[u8]) -> Option<SinkKey> {
+        let (text, mut key) = (RowText(text.to_vec()), SinkKey::default());
+        let mut fields = text.fields();
+        for column in &self.key {
+            key.push(if let Field::Text(text) = fields.next()? { Some(text) } else { None }, column.is_number());
+        }
+        Some(key)
+    }
+
+    /// The columns of a key, by name.
+    #[must_use]
+    pub fn show_key(&self, key: &SinkKey) -> Vec<(String, Option<String>)> {
+        self.key.iter().zip(key.parts()).map(|(c, part)| (c.name.clone(), part.text().map(str::to_owned))).collect()
+    }
+
+    /// The columns of a row, by name, as a person reads them.
+    #[must_use]
+    pub fn show_row(&self, row: &RowText) -> Vec<(String, Option<String>)> {
+        let show = |column: &Compared, field| {
+            let Field::Text(text) = field else { return None };
+            let text = String::from_utf8_lossy(text);
+            let number = || match column.printer.stored {
+                DorisType::Float => Some(format!("{:?}", text.parse::<f32>().ok()?)),
+                DorisType::Double => {
+                    let (most, rest) = text.split_once('~')?;
+                    Some(format!("{:?}", most.parse::<f64>().ok()? + rest.parse::<f64>().ok()?))
+                }
+                _ => None,
+            };
+            Some(number().unwrap_or_else(|| text.to_string()))
+        };
+        self.columns
+            .iter()
+            .zip(row.fields())
+            .map(|(column, field)| (column.name.clone(), show(column, field)))
+            .collect()
+    }
+
+    pub(super) fn row_expression(&self) -> String {
+        framed(self.columns.iter().map(Compared::expression))
+    }
+
+    pub(super) fn key_expression(&self) -> String {
+        framed(self.key.iter().map(Compared::expression))
+    }
+
+    pub(super) fn key_names(&self) -> String {
+        self.key.iter().map(|column| quote_name(&column.name)).collect::<Vec<_>>().join(", ")
+    }
+
+    pub(super) fn in_range(&self, range: &SinkRange) -> String {
+        let above = range.lo.iter().map(|lo| self.beyond(lo, ">", ">"));
+        let terms: Vec<String> = above.chain(range.hi.iter().map(|hi| self.beyond(hi, "<", "<="))).collect();
+        if terms.is_empty() { "1 = 1".to_owned() } else { terms.join(" AND ") }
+    }
+
+    /// `(a, b) > (1, 2)` as `a >= 1 AND (a > 1 OR (a = 1 AND b > 2))`: the first term lets Doris use its index.
+    fn beyond(&self, bound: &SinkKey, op: &str, last_op: &str) -> String {
+        let parts: Vec<_> = self.key.iter().zip(bound.parts().map(|part| part.literal())).collect();
+        let Some(((last, value), before)) = parts.split_last() else { return "1 = 1".to_owned() };
+        let exact = before.iter().rev().fold(last.compared(last_op, value.as_deref()), |rest, (column, value)| {
+            let [beyond, at] = [op, "="].map(|op| column.compared(op, value.as_deref()));
+            format!("({beyond} OR ({at} AND {rest}))")
+        });
+        match before.first() {
+            Some((first, Some(value))) => format!("{} AND {exact}", first.compared(&format!("{op}="), Some(value))),
+            _ => exact,
+        }
+    }
+
+    pub(super) fn is_key(&self, key: &SinkKey) -> String {
+        let terms =
+            self.key.iter().zip(key.parts()).map(|(column, part)| column.compared("=", part.literal().as_deref()));
+        terms.collect::<Vec<_>>().join(" AND ")
+    }
+}
+
+/// The type that DESC prints so.
+pub(super) fn stored_type(described: &str) -> Option<DorisType> {
+    if DorisType::Boolean.matches_described(described) { Some(DorisType::Boolean) } else { DorisType::parse(described) }
+}

@@ -1,0 +1,245 @@
+//! A session in which every SELECT sees all loads that were visible before it began.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use millstream_wire::Connection;
+
+use super::dialect::printed;
+use super::{Dialect, Layout, RowHash, RowText, SinkKey, SinkRange, Sums};
+use crate::client::DorisClient;
+use crate::error::{Kind, SinkError};
+use crate::table::{APPEND_SEQ, SEQUENCE_COL, TargetTable, quote_name};
+use crate::types::DorisType;
+
+const WHAT: &str = "comparing rows";
+/// The longest statement scans the key of a whole table.
+const SILENCE: Duration = Duration::from_secs(1800);
+/// No answer from a cache or an old version, and one thread of each back end. A version that lacks one refuses it.
+const SETTINGS: [&str; 11] = [
+    "enable_sql_cache = false",
+    "enable_query_cache = false",
+    "query_freshness_tolerance_ms = -1",
+    "enable_prefer_cached_rowset = false",
+    "cloud_partition_version_cache_ttl_ms = 0",
+    "skip_missing_version = false",
+    "show_hidden_columns = false",
+    "enable_strict_cast = false",
+    "sql_select_limit = 9223372036854775807",
+    "parallel_pipeline_task_num = 1",
+    "query_timeout = 1800",
+];
+
+/// A row of an upsert target.
+#[derive(Clone, Debug)]
+pub struct StoredRow<V> {
+    /// Its key.
+    pub key: SinkKey,
+    /// Its sequence number.
+    pub seq: Option<i64>,
+    /// Its text, or the hash of that.
+    pub value: V,
+}
+
+/// Rows of an append target.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LoadSums {
+    /// How many.
+    pub rows: u64,
+    /// The sum of their [hashes](super::line_hash).
+    pub hashes: i64,
+}
+
+/// What an append target has in a range of sequence numbers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LoadedRows {
+    /// Their sums.
+    pub sums: LoadSums,
+    /// The least and the greatest of their numbers.
+    pub seq: (i64, i64),
+}
+
+/// One connection to the SQL port, opened when it is needed.
+#[derive(Debug)]
+pub struct Session {
+    client: Arc<DorisClient>,
+    connection: Option<Connection>,
+    /// Asked once for each connection: the cluster may have been upgraded.
+    dialect: Option<Dialect>,
+}
+
+/// SUM over no rows is NULL.
+fn number<N: core::str::FromStr + Default>(field: Option<&[u8]>) -> Option<N> {
+    field.map_or_else(|| Some(N::default()), |text| str::from_utf8(text).ok()?.parse().ok())
+}
+
+fn unreadable() -> SinkError {
+    SinkError::new(Kind::Unexpected { what: WHAT.to_owned(), text: "not the columns that were asked for".to_owned() })
+}
+
+impl Session {
+    /// Nothing is connected yet.
+    #[must_use]
+    pub const fn new(client: Arc<DorisClient>) -> Self {
+        Self { client, connection: None, dialect: None }
+    }
+
+    /// How the cluster prints values.
+    ///
+    /// # Errors
+    /// Doris refuses, or does not answer.
+    pub async fn dialect(&mut self) -> Result<Dialect, SinkError> {
+        let dialect = match self.dialect.take() {
+            Some(dialect) => dialect,
+            None => Dialect::ask(self).await?,
+        };
+        Ok(self.dialect.insert(dialect).clone())
+    }
+
+    /// A connection whose front end has replayed what the master has.
+    async fn synced(&mut self) -> Result<Connection, SinkError> {
+        if let Some(mut connection) = self.connection.take()
+            && connection.execute("SYNC").await.is_ok()
+        {
+            return Ok(connection);
+        }
+        self.dialect = None;
+        let port = &self.client.sql;
+        let mut connection = port.session(WHAT, SILENCE).await?;
+        for setting in SETTINGS {
+            match connection.execute(&format!("SET {setting}")).await {
+                Err(e) if e.server_error().is_none() => return Err(port.error(WHAT, e)),
+                _ => {}
+            }
+        }
+        connection.execute("SYNC").await.map_err(|e| port.error(WHAT, e))?;
+        Ok(connection)
+    }
+
+    async fn select<T>(
+        &mut self,
+        sql: &str,
+        read: impl Fn(&[Option<&[u8]>]) -> Option<T>,
+    ) -> Result<Vec<T>, SinkError> {
+        let mut connection = self.synced().await?;
+        let failed = |e| self.client.sql.error(WHAT, e);
+        let mut all = Vec::new();
+        let mut rows = connection.query(sql).await.map_err(failed)?;
+        while let Some(row) = rows.next().await.map_err(failed)? {
+            let fields: Vec<_> = row.texts().collect::<Result<_, _>>().map_err(|_| unreadable())?;
+            all.push(read(&fields).ok_or_else(unreadable)?);
+        }
+        drop(rows);
+        self.connection = Some(connection);
+        Ok(all)
+    }
+
+    /// What a back end makes of expressions over a `number` that is 0.
+    pub(super) async fn evaluate(&mut self, expressions: &[String]) -> Result<Vec<Option<String>>, SinkError> {
+        let sql = format!("SELECT {} FROM numbers(\"number\"=\"1\")", expressions.join(", "));
+        let text = |field: &Option<&[u8]>| field.map(|text| String::from_utf8_lossy(text).into_owned());
+        self.select(&sql, |row| Some(row.iter().map(text).collect())).await?.pop().ok_or_else(unreadable)
+    }
+
+    /// The rows of a range.
+    ///
+    /// # Errors
+    /// Doris refuses, or does not answer; as for all that follow.
+    pub async fn count(&mut self, layout: &Layout, range: &SinkRange) -> Result<u64, SinkError> {
+        let sql = format!("SELECT COUNT(*) FROM {} WHERE {}", layout.table, layout.in_range(range));
+        self.select(&sql, |row| number(*row.first()?)).await?.pop().ok_or_else(unreadable)
+    }
+
+    /// Keys that cut a table into ranges of so many rows on average, ascending.
+    pub async fn bounds(&mut self, layout: &Layout, rows: u64) -> Result<Vec<SinkKey>, SinkError> {
+        let key = layout.key_expression();
+        let sql = format!("SELECT {key} FROM {} WHERE murmur_hash3_32({key}) % {rows} = 0", layout.table);
+        let mut keys = self.select(&sql, |row| layout.read_key((*row.first()?)?)).await?;
+        keys.sort_unstable();
+        keys.dedup();
+        Ok(keys)
+    }
+
+    /// The sums of a range.
+    pub async fn sums(&mut self, layout: &Layout, range: &SinkRange) -> Result<Sums, SinkError> {
+        let [high, low] = [1, 17].map(|at| format!("SUM(CAST(CONV(SUBSTR(h,{at},15),16,10) AS LARGEINT))"));
+        let (row, table, range) = (layout.row_expression(), &layout.table, layout.in_range(range));
+        let sql = format!("SELECT COUNT(*), {high}, {low} FROM (SELECT MD5({row}) h FROM {table} WHERE {range}) x");
+        let read = |row: &[Option<&[u8]>]| match *row {
+            [rows, high, low] => Some(Sums([number(rows)?, number(high)?, number(low)?])),
+            _ => None,
+        };
+        self.select(&sql, read).await?.pop().ok_or_else(unreadable)
+    }
+
+    /// The first rows of a range, each with its hash.
+    pub async fn hashes(
+        &mut self,
+        layout: &Layout,
+        range: &SinkRange,
+        limit: usize,
+    ) -> Result<Vec<StoredRow<RowHash>>, SinkError> {
+        let which = format!("{} ORDER BY {} LIMIT {limit}", layout.in_range(range), layout.key_names());
+        self.stored(layout, &format!("MD5({})", layout.row_expression()), &which, RowHash::from_hex).await
+    }
+
+    /// The rows of one or more keys.
+    pub async fn rows(&mut self, layout: &Layout, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, SinkError> {
+        let which: Vec<String> = keys.iter().map(|key| format!("({})", layout.is_key(key))).collect();
+        self.stored(layout, &layout.row_expression(), &which.join(" OR "), |text| Some(RowText(text.to_vec()))).await
+    }
+
+    async fn stored<V>(
+        &mut self,
+        layout: &Layout,
+        value: &str,
+        which: &str,
+        read: fn(&[u8]) -> Option<V>,
+    ) -> Result<Vec<StoredRow<V>>, SinkError> {
+        let sql = format!(
+            "SELECT {}, `{SEQUENCE_COL}`, {value} FROM {} WHERE {which}",
+            layout.key_expression(),
+            layout.table
+        );
+        self.select(&sql, |row| {
+            let [Some(key), seq, Some(value)] = *row else { return None };
+            Some(StoredRow { key: layout.read_key(key)?, seq: seq.and_then(|_| number(seq)), value: read(value)? })
+        })
+        .await
+    }
+
+    /// Deletes a row beside the loads: safe only for a key that no load can have.
+    pub async fn delete(&mut self, layout: &Layout, key: &SinkKey) -> Result<(), SinkError> {
+        self.select(&format!("DELETE FROM {} WHERE {}", layout.table, layout.is_key(key)), |_| Some(())).await.map(drop)
+    }
+
+    /// The rows of an append target from one sequence number to another. `columns` are hashed as a line of CSV, each as a value of
+    /// the type that it was sent as.
+    pub async fn loaded(
+        &mut self,
+        target: &TargetTable,
+        columns: &[(String, DorisType)],
+        (first, last): (i64, i64),
+    ) -> Result<LoadedRows, SinkError> {
+        let field = |(name, ty): &(String, DorisType)| {
+            let name = quote_name(name);
+            // The column may be wider than that type.
+            let is_text = matches!(ty, DorisType::Char(_) | DorisType::VarChar(_) | DorisType::String);
+            format!("IFNULL({},'\\\\N')", printed(&if is_text { name } else { format!("CAST({name} AS {ty})") }, *ty))
+        };
+        let fields = columns.iter().map(field).collect::<Vec<_>>().join(", ");
+        let hash =
+            if columns.is_empty() { "0".to_owned() } else { format!("murmur_hash3_32(CONCAT_WS('\x01', {fields}))") };
+        let (database, table, seq) = (quote_name(&target.database), quote_name(&target.table), quote_name(APPEND_SEQ));
+        let sql = format!(
+            "SELECT COUNT(*), SUM(CAST({hash} AS LARGEINT)), MIN({seq}), MAX({seq}) FROM {database}.{table} \
+             WHERE {seq} >= {first} AND {seq} <= {last}"
+        );
+        let read = |row: &[Option<&[u8]>]| {
+            let [rows, hashes, least, greatest] = *row else { return None };
+            let sums = LoadSums { rows: number(rows)?, hashes: number(hashes)? };
+            Some(LoadedRows { sums, seq: (number(least)?, number(greatest)?) })
+        };
+        self.select(&sql, read).await?.pop().ok_or_else(unreadable)
+    }
+}

@@ -1,0 +1,133 @@
+//! A value of the source as the text that its column in Doris prints (docs/types.md).
+
+use base64::Engine as _;
+use millstream_binlog::value::Decimal;
+use millstream_binlog::{Charset, ColumnType, ColumnValue, Date, DateTime};
+
+use super::Dialect;
+use crate::types::DorisType;
+
+const EPOCH: Date = Date { year: 1970, month: 1, day: 1 };
+/// The server's own limit of a value.
+const MAX_INFLATED: usize = 1 << 30;
+
+/// How the values of one column are printed.
+#[derive(Clone, Debug)]
+pub(super) struct Printer {
+    pub(super) source: ColumnType,
+    /// Its type in Doris, which may be wider than needed.
+    pub(super) stored: DorisType,
+    pub(super) base64: bool,
+    /// Dates that Doris lacks are 1970-01-01, not NULL.
+    pub(super) epoch: bool,
+}
+
+impl Printer {
+    /// Makes `out` the text. `None`: NULL, which also stands for a value that no load can carry.
+    pub(super) fn print(&self, value: ColumnValue<'_>, dialect: &Dialect, out: &mut Vec<u8>) -> Option<()> {
+        out.clear();
+        let mut push = |text: &str| out.extend_from_slice(text.as_bytes());
+        match value {
+            ColumnValue::Null | ColumnValue::JsonDiffs(_) => return None,
+            ColumnValue::Int(n) => push(itoa::Buffer::new().format(n)),
+            ColumnValue::UInt(n) | ColumnValue::Bit(n) => push(itoa::Buffer::new().format(n)),
+            ColumnValue::Year(n) => push(itoa::Buffer::new().format(n)),
+            // A DOUBLE has read the text that was sent.
+            ColumnValue::Float(n) if self.stored == DorisType::Double => {
+                push(&dialect.double(zmij::Buffer::new().format(n).parse().ok()?)?);
+            }
+            ColumnValue::Float(n) => push(&dialect.float(n)?),
+            ColumnValue::Double(n) => push(&dialect.double(n)?),
+            ColumnValue::Decimal { bytes, precision, scale } => Decimal::new(bytes, precision, scale)?.write_to(out),
+            ColumnValue::DecimalText(text) => out.extend_from_slice(text),
+            ColumnValue::Text { bytes, charset } if charset.is_utf8() => out.extend_from_slice(bytes),
+            ColumnValue::Text { bytes, charset } => charset.decode(bytes, out).ok()?,
+            ColumnValue::JsonText(text) => out.extend_from_slice(text),
+            ColumnValue::Json(document) => document.write_to(out).ok()?,
+            ColumnValue::Bytes(bytes) | ColumnValue::Geometry(bytes) => self.binary(bytes, out),
+            ColumnValue::Enum(0) => {}
+            ColumnValue::Enum(n) => push(self.labels().get(usize::from(n).checked_sub(1)?)?),
+            ColumnValue::Set(bits) => {
+                let chosen = self.labels().iter().zip(0..64).filter(|(_, bit)| bits >> bit & 1 == 1);
+                push(&chosen.map(|(label, _)| label.as_str()).collect::<Vec<_>>().join(","));
+            }
+            ColumnValue::Date(date) => self.moment(midnight(date), out)?,
+            ColumnValue::DateTime(at) => self.moment(at, out)?,
+            ColumnValue::Timestamp(at) if at.is_zero() => self.moment(midnight(Date { day: 0, ..EPOCH }), out)?,
+            ColumnValue::Timestamp(at) => self.moment(at.to_utc(), out)?,
+            ColumnValue::Time(time) => match self.source {
+                ColumnType::Time { fsp } | ColumnType::OldTime { fsp } => time.write_to(fsp, out),
+                _ => return None,
+            },
+            ColumnValue::Vector(bytes) => push(&vector(bytes)),
+            ColumnValue::Uuid(_) | ColumnValue::Inet4(_) | ColumnValue::Inet6(_) => push(&value.to_string()),
+            ColumnValue::Compressed { value, charset } => {
+                let mut bytes = Vec::new();
+                value.inflate(MAX_INFLATED, &mut bytes).ok()?;
+                if charset == Charset::Binary { self.binary(&bytes, out) } else { charset.decode(&bytes, out).ok()? }
+            }
+        }
+        if let DorisType::Decimal { scale, .. } = self.stored {
+            out.drain(..out.len().saturating_sub(plain_decimal(out).len()));
+            pad_fraction(out, scale.into());
+        }
+        Some(())
+    }
+
+    fn labels(&self) -> &[String] {
+        match &self.source {
+            ColumnType::Enum { labels, .. } | ColumnType::Set { labels, .. } => labels,
+            _ => &[],
+        }
+    }
+
+    fn binary(&self, bytes: &[u8], out: &mut Vec<u8>) {
+        let length =
+            if let ColumnType::Binary { bytes } = self.source { bytes.try_into().unwrap_or(0) } else { 0_usize };
+        let padded = bytes.iter().copied().chain(core::iter::repeat_n(0, length.saturating_sub(bytes.len())));
+        if self.base64 {
+            *out = base64::engine::general_purpose::STANDARD.encode(padded.collect::<Vec<u8>>()).into_bytes();
+        } else {
+            let digit = |n: u8| n.wrapping_add(if n < 10 { b'0' } else { b'a' - 10 });
+            out.extend(padded.flat_map(|b| [digit(b >> 4), digit(b & 15)]));
+        }
+    }
+
+    fn moment(&self, at: DateTime, out: &mut Vec<u8>) -> Option<()> {
+        let at = if exists(at.date) { at } else { self.epoch.then_some(midnight(EPOCH))? };
+        match self.stored {
+            DorisType::DateTime { fsp } => at.write_to(fsp, out),
+            _ => at.date.write_to(out),
+        }
+        Some(())
+    }
+}
+
+const fn midnight(date: Date) -> DateTime {
+    DateTime { date, hour: 0, minute: 0, second: 0, micros: 0 }
+}
+
+fn exists(Date { year, month, day }: Date) -> bool {
+    let is_leap = year > 0 && year.is_multiple_of(if year.is_multiple_of(100) { 400 } else { 4 });
+    let days = [0, 31, if is_leap { 29 } else { 28 }, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+    days.get(usize::from(month)).is_some_and(|last| (1..=*last).contains(&day))
+}
+
+/// A DECIMAL as Doris keeps it: old servers may have a zero with a sign.
+#[must_use]
+pub fn plain_decimal(text: &[u8]) -> &[u8] {
+    text.strip_prefix(b"-").filter(|digits| digits.iter().all(|b| matches!(b, b'0' | b'.'))).unwrap_or(text)
+}
+
+fn pad_fraction(number: &mut Vec<u8>, scale: usize) {
+    let digits = number.iter().rev().position(|b| *b == b'.').unwrap_or_else(|| {
+        number.extend((scale > 0).then_some(b'.'));
+        0
+    });
+    number.extend(core::iter::repeat_n(b'0', scale.saturating_sub(digits)));
+}
+
+fn vector(bytes: &[u8]) -> String {
+    let print = |float: &[u8; 4]| zmij::Buffer::new().format(f32::from_le_bytes(*float)).replace('+', "");
+    format!("[{}]", bytes.as_chunks::<4>().0.iter().map(print).collect::<Vec<_>>().join(","))
+}
