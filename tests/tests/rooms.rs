@@ -11,6 +11,7 @@ use millstream_tests::paths::repo_root;
 const ROOMS: &[&str] = &[
     "cli",
     "pipeline",
+    "verify",
     "dispatch",
     "preflight",
     "source",

@@ -29,6 +29,8 @@ pub mod snapshot;
 pub mod source;
 pub(crate) mod status;
 pub(crate) mod text;
+#[doc(hidden)]
+pub mod verify;
 
 // As earlier releases called them.
 #[doc(hidden)]

@@ -6,6 +6,7 @@ mod generate;
 mod log;
 mod run;
 mod status;
+mod verify;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -46,7 +47,13 @@ pub struct Program {
 #[derive(Debug, Subcommand)]
 enum Commands {
     /// Replicate: existing rows first, then changes as they happen
-    Run(RunArgs),
+    Run {
+        #[command(flatten)]
+        args: RunArgs,
+        /// With --until current: prove that the copy is equal before ending, with the output and exit codes of `verify`
+        #[arg(long, requires = "until")]
+        verify: bool,
+    },
     /// Look at source, tables and sink without changing anything, and print what a run will do
     Check(CheckArgs),
     /// Say how a pipeline is doing: servers, lag and tables, or why it stopped
@@ -65,6 +72,8 @@ enum Commands {
     Set(SetArgs),
     /// Read tables again: beside the stream of the engine that runs, or when the next one starts
     Resync(ResyncArgs),
+    /// Prove that the tables in Doris equal their source, while both go on changing
+    Verify(verify::VerifyArgs),
     /// Show, filter or count the events of binlog files or of a server's log
     Binlog(Box<BinlogArgs>),
     /// Say what a code such as E0103 at the end of a message means, and what to do
@@ -81,7 +90,8 @@ impl Program {
     /// What to print and what to exit with.
     pub fn execute(self) -> Result<(), Failure> {
         let command = match self.command {
-            Commands::Run(args) => Command::Run(args),
+            Commands::Run { args, verify } => return run::run(&args, verify),
+            Commands::Verify(args) => return verify::verify(&args),
             Commands::Check(args) => Command::Check(args),
             Commands::Set(args) => Command::Set(args),
             Commands::Resync(args) => Command::Resync(args),
@@ -291,7 +301,7 @@ impl Failure {
 /// What to print and what to exit with.
 pub fn execute(cli: &Cli) -> Result<(), Failure> {
     match &cli.command {
-        Command::Run(args) => run::run(args),
+        Command::Run(args) => run::run(args, false),
         Command::Check(args) => check(args),
         Command::Status(args) => status::show(args, false),
         Command::Set(args) => print_reply(control::set(&load(&args.config)?, &args.settings)),

@@ -5,7 +5,9 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use crate::checkpoint::{FileBackend, NotFollowed};
-use crate::cli::{FAILED, Failure, LogFormat, NEEDS_A_PERSON, REFUSED, RunArgs, ignore_closed, load, log, runtime};
+use crate::cli::{
+    FAILED, Failure, LogFormat, NEEDS_A_PERSON, REFUSED, RunArgs, ignore_closed, load, log, runtime, verify,
+};
 use crate::config::{Config, Sink};
 use crate::pipeline::signals::Signals;
 use crate::pipeline::{self, Report, RunError, RunErrorKind, RunOptions};
@@ -33,9 +35,10 @@ fn skipped(config: &Config) -> Vec<Skipped> {
     FileBackend::not_followed(&config.state_dir).into_iter().map(skipped).collect()
 }
 
-pub(super) fn run(args: &RunArgs) -> Result<(), Failure> {
+pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
     log::to_stderr(args.log_format);
-    let config = load(&args.config)?;
+    let mut config = load(&args.config)?;
+    let sweep = verifies.then(|| verify::end_run_with_sweep(&mut config, args.until.as_ref())).transpose()?;
     let options = RunOptions { until: args.until.clone(), ..RunOptions::default() };
     let stdout_is_sink = matches!(&config.sink, Sink::Jsonl(jsonl) if jsonl.path.is_none());
     let shares_terminal = stdout_is_sink && io::stdout().is_terminal();
@@ -48,6 +51,8 @@ pub(super) fn run(args: &RunArgs) -> Result<(), Failure> {
     // A name that is being looked up is not waited for.
     runtime.shutdown_timeout(Duration::from_millis(100));
     let report = ended.map_err(|e| failure(&e))?;
+    let output = verify::Output { file: &args.config, dir: &config.state_dir, json: args.json, show_values: false };
+    let verified = sweep.map_or(Ok(()), |id| output.finish(id, None));
     let text = if args.json {
         let ended = Ended { report: &report, not_followed: skipped(&config) };
         serde_json::to_string(&ended).map_err(|e| Failure::new(FAILED, &e))?
@@ -63,6 +68,7 @@ pub(super) fn run(args: &RunArgs) -> Result<(), Failure> {
         writeln!(io::stderr().lock(), "{text}")
     };
     ignore_closed(written).map_err(|e| Failure::new(FAILED, &e))?;
+    verified?;
     if report.quarantined.is_empty() {
         return Ok(());
     }

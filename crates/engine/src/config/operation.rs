@@ -17,6 +17,8 @@ pub struct Operation {
     pub log_values: bool,
     /// Where metrics, health and the status page are served; `None`: nowhere.
     pub listen: Option<SocketAddr>,
+    /// `run --verify`: the id of the sweep that the run ends with.
+    pub(crate) last_sweep: Option<u64>,
 }
 
 impl Default for Operation {
@@ -26,6 +28,7 @@ impl Default for Operation {
             connect_timeout: Duration::from_secs(30),
             log_values: false,
             listen: None,
+            last_sweep: None,
         }
     }
 }
@@ -51,5 +54,6 @@ pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
         connect_timeout: connect_timeout.unwrap_or(default.connect_timeout),
         log_values: log_values.unwrap_or(default.log_values),
         listen,
+        last_sweep: None,
     }
 }

@@ -11,6 +11,10 @@ pub(crate) enum Command {
     Overview,
     Pause(Paused),
     Resume(Paused),
+    /// As `verify::protocol` has it.
+    Verify {
+        request: serde_json::Value,
+    },
 }
 
 /// Its reply. An engine that does not know the request answers with an error.
@@ -19,5 +23,6 @@ pub(crate) enum Command {
 pub(crate) enum Answer {
     Done(String),
     Overview(Box<Overview>),
+    Verify(serde_json::Value),
     Error(String),
 }

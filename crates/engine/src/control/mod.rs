@@ -50,6 +50,7 @@ pub(crate) enum Asked {
     Request(Request, oneshot::Sender<Reply>),
     /// To read the board, and to write its tables there.
     Refresh(oneshot::Sender<()>),
+    Verify(serde_json::Value, oneshot::Sender<serde_json::Value>),
 }
 
 /// The socket of a running engine. It is gone when this is.
@@ -184,6 +185,9 @@ async fn converse(mut stream: UnixStream, observer: Observer) -> io::Result<()> 
 async fn carry_out(command: Command, observer: &Observer) -> Answer {
     match command {
         Command::Overview => Answer::Overview(Box::new(observer.overview().await)),
+        Command::Verify { request } => {
+            ask_loop(observer, |reply| Asked::Verify(request, reply)).await.map_or_else(Answer::Error, Answer::Verify)
+        }
         Command::Pause(what) => Answer::Done(observer.pause(what, true).await),
         Command::Resume(what) => Answer::Done(observer.pause(what, false).await),
     }

@@ -11,6 +11,7 @@ mod tables;
 mod tests;
 mod transaction;
 mod verbs;
+pub(crate) mod verify;
 mod xa;
 pub(crate) mod xa_buffer;
 
@@ -23,6 +24,7 @@ use millstream_binlog::{EventDecoder, Position, PositionTracker, SharedRow, Tabl
 use rustc_hash::FxHashMap;
 
 use activity::Activity;
+pub(crate) use epoch::selected;
 use statements::Statements;
 pub(crate) use statements::{Held, LeftOut};
 use transaction::{GtidText, Names};
@@ -47,7 +49,7 @@ use crate::source::{RawEvent, unwanted};
 const TABLE_MAPS: usize = 10_000;
 
 /// A row that waits: read by a chunk, or held from the stream.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum BufferedRow {
     /// From a chunk's SELECT.
     Select(millstream_wire::Row),
@@ -208,6 +210,8 @@ pub(crate) struct Dispatcher {
     misfits: Vec<(usize, String)>,
     /// What holds for single tables.
     rules: TableRules,
+    /// While a target is verified.
+    tap: Option<Box<verify::Tap>>,
 }
 
 /// An event that waits for weights.
@@ -276,6 +280,7 @@ impl Dispatcher {
             statements: Statements::default(),
             misfits: Vec::new(),
             rules: TableRules::default(),
+            tap: None,
         };
         core.refresh_groups();
         core
@@ -350,6 +355,9 @@ impl Dispatcher {
         self.weights.forget_wanted();
         self.statements.connection_lost();
         self.xa.connection_lost();
+        if let Some(tap) = &mut self.tap {
+            tap.was_lost = true;
+        }
         if self.transaction.as_ref().is_some_and(|t| t.known) {
             // Nothing of it is judged.
             self.transaction = None;

@@ -163,6 +163,11 @@ impl Dispatcher {
         else {
             return Ok(());
         };
+        if let Some(tap) = &mut self.tap
+            && let Some(load) = tap.load_of(table, &self.outputs)
+        {
+            tap.event(load, rows, schema, row_end);
+        }
         let at = self.at.position();
         let change = Change {
             data: rows.share(raw),
@@ -267,8 +272,9 @@ impl Dispatcher {
         before: Option<I>,
         after: Option<I>,
     ) -> Result<(), RunError> {
-        let Self { tables, merge, outputs, delivery, report, ordinals, again, transaction, at, key, weights, .. } =
-            self;
+        let Self {
+            tables, merge, outputs, delivery, report, ordinals, again, transaction, at, key, weights, tap, ..
+        } = self;
         let at = at.position();
         let (Some(captured), Some(ordinal), Some(open)) =
             (tables.get(table), ordinals.get_mut(table), transaction.as_ref())
@@ -282,6 +288,11 @@ impl Dispatcher {
         }
         report.changes_in = report.changes_in.saturating_add(1);
         let Some(image) = after.as_ref().or(before.as_ref()) else { return Ok(()) };
+        if let Some(tap) = tap
+            && let Some(load) = tap.load_of(table, outputs)
+        {
+            tap.change(load, schema, [&before, &after].map(|image| Some(image.as_ref()?.held(schema))));
+        }
         let mut seq = None;
         let mut dropped = None;
         for group in &captured.groups {

@@ -20,6 +20,7 @@ use crate::sink::sequence::Sequence;
 use crate::sink::spill::{MOST_ROWS, SpillFile, lost};
 use crate::sink::target::{Target, Upload, Writer};
 use crate::sink::targets::Targets;
+use crate::sink::verify::LoadCounter;
 
 /// Above this many loads in an epoch, small batches are spilled instead of loaded.
 const SMALL_LOADS: usize = 200;
@@ -101,6 +102,8 @@ pub(crate) struct Batcher {
     close_soon: bool,
     rows_sent: u64,
     rows_collapsed: u64,
+    /// While a target is verified.
+    pub(crate) counter: Option<LoadCounter>,
 }
 
 /// Rows of so many bytes are worth a look at their size before they are written.
@@ -148,6 +151,7 @@ impl Batcher {
             close_soon: false,
             rows_sent: 0,
             rows_collapsed: 0,
+            counter: None,
         }
     }
 
@@ -650,6 +654,9 @@ impl Batcher {
                 .into_iter()
                 .collect()
         };
+        if let Some(counter) = self.counter.as_mut().filter(|counter| counter.target == target) {
+            counter.sealed(delivery.filling());
+        }
         let last = bodies.len().saturating_sub(1);
         let end = LoadEnd { coordinate, done };
         let mut kept = 0_u64;

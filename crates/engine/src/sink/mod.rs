@@ -14,6 +14,7 @@ pub(crate) mod spill;
 pub(crate) mod target;
 mod targets;
 pub(crate) mod throttle;
+pub(crate) mod verify;
 
 use millstream_doris_sink::client::{LoadBody, NameSum};
 use rustc_hash::FxHashMap;
@@ -55,6 +56,11 @@ impl Sink {
         if let Self::Doris(doris) = self {
             doris.remember(target, id);
         }
+    }
+
+    /// The label of a target's last committed load.
+    pub(crate) fn last_label(&self, target: TargetNo) -> Option<millstream_doris_sink::Label> {
+        if let Self::Doris(doris) = self { doris.last_label(target) } else { None }
     }
 
     /// Whether transactions are being aborted.

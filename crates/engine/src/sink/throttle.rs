@@ -55,6 +55,13 @@ impl Throttle {
         close == Close::Flush || self.overdue
     }
 
+    /// Somebody waits for its rows: they are due now, unless it was loaded less than `gap` ago or has to rest. Whether they are.
+    pub(crate) fn hurry(&mut self, now: u64, gap: u64) -> bool {
+        let may = !self.behind && !self.is_held(now) && self.taken.is_none_or(|taken| now >= taken.saturating_add(gap));
+        self.overdue |= may;
+        may
+    }
+
     /// An epoch has taken its rows.
     pub(crate) const fn taken(&mut self, now: u64) {
         (self.deadline, self.overdue, self.taken) = (None, false, Some(now));

@@ -235,6 +235,11 @@ impl Workers {
         self.connect.clone().large_packets(self.large.clone())
     }
 
+    /// How their chunks are fenced.
+    pub(crate) const fn fence(&self) -> WatermarkReader {
+        self.fence
+    }
+
     /// A reader without a job.
     pub(crate) fn idle(&self) -> Option<usize> {
         self.slots.iter().position(|slot| !slot.busy && slot.jobs.is_some())

@@ -77,6 +77,13 @@ impl TableSql {
         Self { filter: filter.map(str::to_owned), ..self }
     }
 
+    /// The same for all rows. Where some were left out, one value more is 1 for those that were not.
+    pub(crate) fn marked(&self) -> Self {
+        let mark = self.filter.as_deref().map(|filter| format!("{} IS TRUE", condition(filter)));
+        let columns = self.columns.iter().cloned().chain(mark).collect();
+        Self { columns, filter: None, stride: Arc::default(), ..self.clone() }
+    }
+
     /// The same without the values of the columns with these ordinals: they are NULL in every row.
     #[must_use]
     pub fn without(mut self, ordinals: &[usize]) -> Self {

@@ -15,6 +15,12 @@ impl<B: Backend> Driver<'_, B> {
     pub(crate) fn on_request(&mut self, asked: Asked) -> Result<(), RunError> {
         let (request, reply) = match asked {
             Asked::Request(request, reply) => (request, reply),
+            Asked::Verify(request, reply) => {
+                if !reply.is_closed() {
+                    reply.send(self.on_verify_request(request)).ok();
+                }
+                return Ok(());
+            }
             Asked::Refresh(done) => {
                 self.report_tables(Instant::now())?;
                 done.send(()).ok();

@@ -79,6 +79,7 @@ impl<B: Backend> Driver<'_, B> {
             _ if self.ending || self.pausing => Close::Flush,
             _ if self.core.outputs().wants_close() => Close::Regular,
             Some(close) => close,
+            None if self.hurry_for_verifier(clock) => Close::Overflow,
             None => return Ok(()),
         };
         self.sink.flush_lines(self.core.outputs_mut().lines_mut())?;
@@ -124,6 +125,7 @@ impl<B: Backend> Driver<'_, B> {
             }
             let Some(target) = self.core.target(upload.target) else { continue };
             self.commits.schedule.loaded(&target.database, target.no, self.clock(Instant::now()));
+            self.verifier.sealed(target, &upload);
             self.sink.upload(target, upload);
         }
     }
@@ -155,6 +157,7 @@ impl<B: Backend> Driver<'_, B> {
                     self.sink.remember(target, id);
                 }
                 self.session.board.committed();
+                self.verifier.committed(id, self.core.delivery().label(id));
                 self.commits.committing.remove(&id);
                 self.core.delivery_mut().committed(id);
                 self.core.count(|report| &mut report.loads);
@@ -163,10 +166,11 @@ impl<B: Backend> Driver<'_, B> {
                 Moved::Visible(_) => {
                     self.sink.moved(&group);
                     self.session.board.committed();
-                    let Self { core, commits, .. } = self;
+                    let Self { core, commits, verifier, .. } = self;
                     commits.committing.retain(|id| {
                         let moved = id.epoch == group.epoch && core.delivery().is_staged(*id);
                         if moved {
+                            verifier.committed(*id, None);
                             core.delivery_mut().committed(*id);
                             core.count(|report| &mut report.loads);
                         }
@@ -201,6 +205,7 @@ impl<B: Backend> Driver<'_, B> {
                         self.core.numbered(no).map(|t| (t.database.clone(), t.table.clone()))
                     })?;
                     let here = Subject::Record { epoch: record.epoch };
+                    self.verifier.recording(&record, &self.core).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
                     let permit = self.store.write_record(self.era, &record)?;
                     self.core.delivery_mut().recorded(permit);

@@ -13,6 +13,7 @@ mod source;
 mod statements;
 mod stop;
 mod tables;
+mod verify;
 mod xa;
 
 use std::sync::Arc;
@@ -39,6 +40,7 @@ use crate::snapshot::pool::{Failure, Workers};
 use crate::snapshot::weights::{Answers, WeightFetcher};
 use crate::snapshot::xa_recover::XaPoller;
 use crate::status::Phase;
+use crate::verify::Verifier;
 use chunks::ChunkScheduler;
 use deliver::CommitState;
 use report::Reporter;
@@ -145,6 +147,7 @@ pub(crate) struct Driver<'r, B> {
     goal: StopCondition,
     stop: watch::Receiver<bool>,
     reporter: Reporter,
+    verifier: Verifier,
     hooks: Hooks,
     session: &'r mut RunContext,
     preparer: Arc<TablePreparer>,
@@ -183,6 +186,7 @@ impl<'r, B: Backend> Driver<'r, B> {
         });
         let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
         Ok(Self {
+            verifier: verify::verifier(&parts.preparer, &workers, era),
             reporter: Reporter::new(core.closed_at().passed.clone(), now),
             core,
             sink,
@@ -250,6 +254,7 @@ impl<B: Backend> Driver<'_, B> {
             let now = Instant::now();
             self.quarantine_failed()?;
             self.renew_misfits()?;
+            self.serve_verifier()?;
             if !self.core.is_inside() {
                 self.at(Point::Boundary).await?;
                 self.boundary(now).await?;
@@ -293,6 +298,7 @@ impl<B: Backend> Driver<'_, B> {
             }
             answer = self.lister.next(), if self.lister.is_busy() => self.xa_listed(answer)?,
             answer = self.questions.next(), if self.questions.is_busy() => self.answered(answer)?,
+            () = self.verifier.next(), if self.verifier.is_busy() => {}
             _ = tick.tick() => self.on_tick()?,
             () = core::future::ready(()), if may_read && has_backlog && !self.core.is_waiting() => self.events()?,
             batch = source::next_batch(&mut self.stream.source), if wants_batch => self.batch(batch).await?,
@@ -497,7 +503,7 @@ impl<B: Backend> Driver<'_, B> {
         }
         self.quarantine_failed()?;
         if !self.ending {
-            if self.goal_reached() {
+            if self.goal_reached() && self.is_last_sweep_over() {
                 self.ending = true;
             } else if !pausing && !self.reporter.paused().is_any() {
                 self.ask_for_xa(now);

@@ -1,0 +1,66 @@
+//! The results of a sweep as lines of JSON: one for each target, followed by one for each of its differences.
+
+use serde_json::{Value, json};
+
+use crate::verify::report::{Finding, Point, Stage, TargetReport};
+use crate::verify::state::Sweep;
+
+pub(super) fn lines(sweep: &Sweep, show_values: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    for report in &sweep.targets {
+        lines.push(target(sweep, report).to_string());
+        lines.extend(report.outcome.findings.iter().map(|found| difference(report, found, show_values).to_string()));
+    }
+    lines
+}
+
+fn target(sweep: &Sweep, TargetReport { table, target, mode, outcome }: &TargetReport) -> Value {
+    let (result, reason) = match &outcome.stage {
+        Stage::Done => ("equal", None),
+        Stage::Open => ("unfinished", None),
+        Stage::Unfinished(reason) => ("unfinished", Some(reason)),
+        Stage::Refused(reason) => ("refused", Some(reason)),
+    };
+    let point = |point: &Point| json!({"position": point.position, "time": point.utc()});
+    let left_out = outcome.columns_left_out.iter().map(|(column, reason)| json!({"column": column, "reason": reason}));
+    json!({
+        "table": table,
+        "target": target,
+        "mode": mode,
+        "result": if outcome.findings.is_empty() { result } else { "different" },
+        "reason": reason,
+        "sample_percent": sweep.options.sample.map(|share| f64::from(share) / 10_000.0),
+        "rows": outcome.rows(),
+        "cells": outcome.cells,
+        "equal": outcome.tally.equal,
+        "differ": outcome.findings.len(),
+        "repaired": outcome.findings.iter().filter(|found| found.repaired).count(),
+        "not_repaired": outcome.not_repaired,
+        "recounted": outcome.tally.recounted,
+        "omitted": outcome.tally.omitted,
+        "kept": outcome.tally.kept,
+        "only_counted": outcome.only_counted,
+        "not_compared": outcome.not_compared,
+        "from": outcome.from.as_ref().map(point),
+        "to": outcome.to.as_ref().map(point),
+        "columns_left_out": Value::from_iter(left_out),
+    })
+}
+
+fn difference(report: &TargetReport, found: &Finding, show_values: bool) -> Value {
+    json!({
+        "table": report.table,
+        "target": report.target,
+        "key": Value::from_iter(found.key.iter().cloned()),
+        "kind": found.kind,
+        "rows_expected": found.rows_expected,
+        "rows_found": found.rows_found,
+        "columns": Value::from_iter(found.values.iter().map(|values| values.column.as_str())),
+        "values": show_values.then_some(&found.values),
+        // As text: it has more digits than many readers of JSON keep.
+        "sequence": found.sequence.map(|seq| seq.to_string()),
+        "foreign": found.foreign,
+        "position": found.position,
+        "repaired": found.repaired,
+    })
+}

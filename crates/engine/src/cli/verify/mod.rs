@@ -1,0 +1,209 @@
+//! `millstream verify`: asks the running engine for a sweep, and follows it.
+
+mod json;
+mod progress;
+mod text;
+
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::cli::{FAILED, Failure, NEEDS_A_PERSON, ignore_closed, load, print_reply, runtime};
+use crate::config::{Config, Sink, Until};
+use crate::control::command::{Answer, Command};
+use crate::control::exchange;
+use crate::verify::NEEDS_DORIS;
+use crate::verify::protocol::{Reply, Request};
+use crate::verify::report::{Options, Stage};
+use crate::verify::state::{State, Sweep};
+use progress::Meter;
+
+/// The pace of `--continuous`, unless one is given.
+const CONTINUOUS: (u64, Duration) = (5000, Duration::from_secs(60));
+const POLL: Duration = Duration::from_millis(100);
+/// How long an engine may be about to begin again.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+/// `millstream verify`.
+#[derive(Debug, Args)]
+#[command(after_help = "Exit codes: 0 equal, 1 not finished, 2 refused, 3 different (also when all was repaired).")]
+pub(super) struct VerifyArgs {
+    /// Configuration file (TOML)
+    #[arg(short, long, value_name = "FILE")]
+    config: PathBuf,
+    /// Source tables, or single targets; without any, all
+    #[arg(value_name = "DB.TABLE")]
+    tables: Vec<String>,
+    /// Compare a random share of each table, such as 5%
+    #[arg(long, value_name = "PERCENT", value_parser = millionths)]
+    sample: Option<u32>,
+    /// Write keys that differ to Doris again; the source is never written to
+    #[arg(long)]
+    repair: bool,
+    /// Read at most so many rows in a second (0: no limit) [default: no limit; with --continuous 5000]
+    #[arg(long, value_name = "N")]
+    rows_per_second: Option<u64>,
+    /// Print one JSON object for each target, and one for each key that differs
+    #[arg(long)]
+    json: bool,
+    /// Print the values that differ
+    #[arg(long)]
+    show_values: bool,
+    /// Return at once, and leave the verification running
+    #[arg(long)]
+    detach: bool,
+    /// Have the engine verify again and again, also after restarts; `status` has the results
+    #[arg(long)]
+    continuous: bool,
+    /// Begin a sweep at most so often, such as 7d [default: 1m]
+    #[arg(long, value_name = "TIME", requires = "continuous", value_parser = humantime::parse_duration)]
+    every: Option<Duration>,
+    /// End every verification, the continuous one too
+    #[arg(long, conflicts_with_all = ["tables", "sample", "repair", "rows_per_second", "detach", "continuous"])]
+    stop: bool,
+}
+
+fn millionths(text: &str) -> Result<u32, &'static str> {
+    let percent = text.trim_end_matches('%').parse::<f64>().ok().filter(|percent| *percent > 0.0 && *percent <= 100.0);
+    let share = percent.and_then(|percent| u32::try_from(crate::text::rounded(percent * 10_000.0)).ok());
+    share.ok_or("must be a percentage above 0 and up to 100, such as 5%")
+}
+
+impl VerifyArgs {
+    fn options(&self) -> Options {
+        let mut tables = self.tables.clone();
+        tables.sort_unstable();
+        tables.dedup();
+        Options {
+            tables,
+            sample: self.sample.filter(|share| *share < 1_000_000),
+            repair: self.repair,
+            rows_per_second: self.rows_per_second.unwrap_or(if self.continuous { CONTINUOUS.0 } else { 0 }),
+            every: self.continuous.then(|| self.every.unwrap_or(CONTINUOUS.1)),
+        }
+    }
+
+    fn say(&self, state: &str, text: &str) -> Result<(), Failure> {
+        print_reply(Ok(if self.json { serde_json::json!({"state": state}).to_string() } else { text.to_owned() }))
+    }
+}
+
+/// `None`: no engine runs.
+fn ask(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
+    let command = Command::Verify { request: serde_json::to_value(request).map_err(|e| e.to_string())? };
+    match exchange(dir, &command)? {
+        None => Ok(None),
+        Some(Answer::Verify(reply)) => serde_json::from_value(reply).map_err(|e| e.to_string()),
+        Some(Answer::Error(problem)) => Err(problem),
+        Some(_) => Err("the engine has answered another question".to_owned()),
+    }
+}
+
+/// Whether the pipeline has targets that can be verified.
+fn check_sink(config: &Config) -> Result<(), Failure> {
+    if matches!(config.sink, Sink::Doris(_)) { Ok(()) } else { Err(Failure::refused(NEEDS_DORIS.to_owned())) }
+}
+
+/// `run --verify`. Gives the id that the sweep will have.
+pub(super) fn end_run_with_sweep(config: &mut Config, until: Option<&Until>) -> Result<u64, Failure> {
+    check_sink(config)?;
+    if !matches!(until, Some(Until::Current)) {
+        let why = "--verify needs --until current: the source can only be read as it is now, so the stream must go on to there";
+        return Err(Failure::refused(why.to_owned()));
+    }
+    Ok(*config.routes.added.operation.last_sweep.insert(fastrand::u64(..)))
+}
+
+pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
+    let config = load(&args.config)?;
+    check_sink(&config)?;
+    let dir = &config.state_dir;
+    let request = if args.stop { Request::Stop(None) } else { Request::Start(args.options()) };
+    match ask(dir, &request).map_err(Failure::refused)? {
+        Some(Reply::Stopped(true)) => args.say("stopped", "verification stopped"),
+        Some(Reply::Stopped(false)) => args.say("stopped", "no verification was running"),
+        Some(Reply::Started { .. }) if args.continuous => args.say(
+            "continuous",
+            "verifying continuously: `millstream status` has the results, `millstream verify --stop` ends it",
+        ),
+        Some(Reply::Started { .. }) if args.detach => args.say(
+            "running",
+            "verifying: the same command without --detach follows it, `millstream status` has the results",
+        ),
+        Some(Reply::Started { id, joined }) => {
+            let cut_off = runtime()?.block_on(follow(dir, id, joined)).err();
+            let output = Output { file: &args.config, dir, json: args.json, show_values: args.show_values };
+            output.finish(id, cut_off.as_deref())
+        }
+        Some(Reply::Refused(reason)) => Err(Failure::refused(reason)),
+        _ => Err(Failure::refused(format!(
+            "no engine runs on {}: start it, or copy, catch up and verify in one go with `millstream run --until current --verify -c {}`",
+            dir.display(),
+            args.config.display()
+        ))),
+    }
+}
+
+/// Shows a sweep's progress until it is over. The error says why it cannot be followed to its end.
+async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
+    let listen = |kind| signal(kind).map_err(|e| format!("signals cannot be handled: {e}"));
+    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let (mut meter, mut answered) = (Meter::new(joined), Instant::now());
+    loop {
+        match ask(dir, &Request::Progress(id)) {
+            Ok(Some(Reply::Running(running))) => {
+                answered = Instant::now();
+                meter.running(&running);
+            }
+            Ok(Some(Reply::Refused(reason))) => return Err(reason),
+            Ok(Some(_)) => return Ok(()),
+            Ok(None) => return Err("the engine has ended; it goes on verifying when it starts again".to_owned()),
+            Err(problem) if answered.elapsed() > PATIENCE => return Err(problem),
+            Err(problem) => meter.show(&problem),
+        }
+        tokio::select! {
+            () = tokio::time::sleep(POLL) => continue,
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+        return ask(dir, &Request::Stop(Some(id))).map(drop);
+    }
+}
+
+/// How results are printed.
+pub(super) struct Output<'o> {
+    /// The configuration, for commands that are advised.
+    pub(super) file: &'o Path,
+    pub(super) dir: &'o Path,
+    pub(super) json: bool,
+    pub(super) show_values: bool,
+}
+
+impl Output<'_> {
+    /// Prints what the sweep has found, and gives the exit code. `cut_off`: why targets that are still open are so.
+    pub(super) fn finish(&self, id: u64, cut_off: Option<&str>) -> Result<(), Failure> {
+        let failure = |code, message: &str| Failure { code, message: message.to_owned(), causes: Vec::new() };
+        let state = State::read(self.dir).map_err(|e| failure(FAILED, &format!("the results cannot be read: {e}")))?;
+        let sweep = state.once.filter(|sweep| sweep.id == id);
+        let gone = "there are no results: the verification has not begun, or another one has replaced it";
+        let mut sweep: Sweep = sweep.ok_or_else(|| failure(FAILED, gone))?;
+        for report in sweep.targets.iter_mut().filter(|report| report.outcome.stage == Stage::Open) {
+            report.outcome.stage = Stage::Unfinished(cut_off.unwrap_or("it was stopped").to_owned());
+        }
+        let lines = if self.json { json::lines(&sweep, self.show_values) } else { text::lines(&sweep, self) };
+        ignore_closed(writeln!(io::stdout().lock(), "{}", lines.join("\n"))).map_err(|e| Failure::new(FAILED, &e))?;
+        let outcomes = || sweep.targets.iter().map(|report| &report.outcome);
+        if outcomes().any(|outcome| outcome.unrepaired() > 0) {
+            Err(failure(NEEDS_A_PERSON, "the copy differs"))
+        } else if outcomes().any(|outcome| !outcome.findings.is_empty()) {
+            Err(failure(NEEDS_A_PERSON, "the copy differed, and was repaired"))
+        } else if outcomes().any(|outcome| outcome.stage != Stage::Done) {
+            Err(failure(FAILED, "not everything was verified"))
+        } else {
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! How far a sweep is, on standard error: a line that is redrawn on a terminal, else one now and then.
+
+use std::io::{self, Write as _};
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+use crate::text::{count, one_line, rounded, span};
+use crate::verify::protocol::Running;
+
+/// Without a terminal: the time before the first line, which doubles up to the second.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// A shorter wait is not worth a word.
+const STALL: Duration = Duration::from_secs(2);
+
+pub(super) struct Meter {
+    bar: ProgressBar,
+    printed: Instant,
+    pause: Duration,
+    /// The target under way; when it was first seen and when it last moved, each with its rows then.
+    target: Option<usize>,
+    first: (Instant, u64),
+    moved: (Instant, u64),
+}
+
+impl Meter {
+    pub(super) fn new(joined: bool) -> Self {
+        if joined {
+            writeln!(io::stderr(), "going on with the verification that was begun before").ok();
+        }
+        let style = ProgressStyle::with_template("{wide_msg}").unwrap_or_else(|_| ProgressStyle::default_spinner());
+        let (bar, now) =
+            (ProgressBar::no_length().with_style(style).with_finish(ProgressFinish::AndClear), Instant::now());
+        Self { bar, printed: now, pause: PAUSES.0, target: None, first: (now, 0), moved: (now, 0) }
+    }
+
+    pub(super) fn running(&mut self, Running { name, done, targets, read, expected, differ, waiting }: &Running) {
+        let here = (Instant::now(), *read);
+        if self.target.replace(*done) != Some(*done) || *read < self.moved.1 || self.first.1 == 0 && *read > 0 {
+            (self.first, self.moved) = (here, here);
+        } else if *read > self.moved.1 {
+            self.moved = here;
+        }
+        let rate =
+            read.saturating_sub(self.first.1) as f64 / self.moved.0.duration_since(self.first.0).as_secs_f64().max(0.1);
+        let pace = match waiting.as_ref().filter(|_| self.moved.0.elapsed() > STALL) {
+            Some(reason) => format!("waiting: {reason}"),
+            None if rate > 0.0 => {
+                format!("{} rows/s   {} left", count(rounded(rate)), span(expected.saturating_sub(*read) as f64 / rate))
+            }
+            None => "beginning".to_owned(),
+        };
+        let percent = read.saturating_mul(100).checked_div(*expected).unwrap_or(0).min(99);
+        let which =
+            if *targets > 1 { format!("   (target {} of {targets})", done.saturating_add(1)) } else { String::new() };
+        self.show(&format!("{name}   {} rows   {percent} %   {pace}   {differ} differ{which}", count(*read)));
+    }
+
+    pub(super) fn show(&mut self, line: &str) {
+        if !self.bar.is_hidden() {
+            self.bar.set_message(one_line(line).into_owned());
+        } else if self.printed.elapsed() >= self.pause {
+            (self.printed, self.pause) = (Instant::now(), self.pause.saturating_mul(2).min(PAUSES.1));
+            writeln!(io::stderr(), "{}", one_line(line)).ok();
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The results of a sweep, for a person.
+
+use crate::cli::verify::Output;
+use crate::delivery::TableMode;
+use crate::text::{count, one_line};
+use crate::verify::files;
+use crate::verify::report::{self, Finding, Kind, MOST_FINDINGS, Outcome, Stage, TargetReport};
+use crate::verify::state::Sweep;
+
+/// Differences of one target that are printed.
+const LISTED: usize = 100;
+
+pub(super) fn lines(sweep: &Sweep, output: &Output<'_>) -> Vec<String> {
+    let width = sweep.targets.iter().map(|report| report.name().chars().count()).max().unwrap_or(0);
+    let mut lines = Vec::new();
+    for report in &sweep.targets {
+        lines.push(format!("{:width$}   {}", report.name(), verdict(report)));
+        let findings =
+            report.outcome.findings.iter().take(LISTED).map(|found| difference(report.mode, found, output.show_values));
+        let sample = sweep
+            .options
+            .sample
+            .map(|share| format!("a sample of {} %: nothing is proved of the other rows", f64::from(share) / 10_000.0));
+        let more =
+            findings.chain(notes(&report.outcome)).chain(sample).chain(advice(report, sweep.options.repair, output));
+        lines.extend(more.map(|line| format!("  {line}")));
+    }
+    lines.iter().map(|line| one_line(line).into_owned()).collect()
+}
+
+fn rows(n: u64) -> String {
+    format!("{} {}", count(n), if n == 1 { "row" } else { "rows" })
+}
+
+fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
+    let all = rows(outcome.rows());
+    let differ = report::count(outcome.findings.len());
+    let what = if *mode == TableMode::Upsert { "key" } else { "range" };
+    let found = match (differ, outcome.from.as_ref().zip(outcome.to.as_ref())) {
+        (0, _) if outcome.rows() == 0 && outcome.not_compared > 0 => "nothing proved".to_owned(),
+        (0, None) => "nothing proved".to_owned(),
+        (0, Some((from, to))) => {
+            format!("equal: {all}, each proved at or after {} ({} to {})", from.position, from.utc(), to.utc())
+        }
+        (1, _) => format!("1 {what} differs, of {all}"),
+        _ => format!("{} {what}s differ, of {all}", count(differ)),
+    };
+    match &outcome.stage {
+        Stage::Refused(reason) => format!("not verified: {reason}"),
+        Stage::Unfinished(reason) => {
+            format!("not finished: {reason}; until then {}", found.trim_start_matches("equal: "))
+        }
+        Stage::Open | Stage::Done => found,
+    }
+}
+
+/// Quoted where it could be mistaken.
+fn value(text: Option<&str>) -> String {
+    let is_plain =
+        |text: &str| !["", "NULL"].contains(&text) && text.chars().all(|c| c.is_alphanumeric() || "-_.:@".contains(c));
+    text.map_or_else(|| "NULL".to_owned(), |text| if is_plain(text) { text.to_owned() } else { format!("{text:?}") })
+}
+
+fn changed(found: &Finding, show_values: bool) -> String {
+    if show_values {
+        let both = |v: &report::Values| {
+            format!("{} differs: source {}, Doris {}", v.column, value(v.source.as_deref()), value(v.doris.as_deref()))
+        };
+        return found.values.iter().map(both).collect::<Vec<_>>().join("; ");
+    }
+    let columns: Vec<&str> = found.values.iter().map(|values| values.column.as_str()).collect();
+    format!("{} {} (--show-values)", columns.join(", "), if columns.len() == 1 { "differs" } else { "differ" })
+}
+
+fn difference(mode: TableMode, found: &Finding, show_values: bool) -> String {
+    let key: Vec<String> =
+        found.key.iter().map(|(column, text)| format!("{column}={}", value(text.as_deref()))).collect();
+    let how = match (mode, found.kind) {
+        (TableMode::Append, Kind::Changed) => format!("values differ from the {} loaded", rows(found.rows_expected)),
+        (TableMode::Append, _) => {
+            format!("{} loaded, Doris has {}", rows(found.rows_expected), count(found.rows_found))
+        }
+        (_, Kind::Missing) => "Doris has no such row".to_owned(),
+        (_, Kind::Extra) => "only Doris has this row".to_owned(),
+        (_, Kind::Doubled) => format!("Doris has this key {} times", found.rows_found),
+        (_, Kind::Changed) => changed(found, show_values),
+    };
+    let by = if found.foreign { "written by somebody else with " } else { "" };
+    let sequence = found.sequence.map(|seq| format!(", {by}sequence {seq}")).unwrap_or_default();
+    let repaired = if found.repaired { "; repaired" } else { "" };
+    format!("{:12}  {how:36}  proved at {}{sequence}{repaired}", key.join(", "), found.position)
+}
+
+/// What is no difference, and not proved equal either.
+fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
+    let unlisted = report::count(outcome.findings.len().saturating_sub(LISTED));
+    let counts = [
+        (outcome.tally.omitted, "missing in Doris by a setting (where, snapshot.mode): no difference"),
+        (outcome.tally.kept, "kept in Doris by a setting (drops, on_existing): no difference"),
+        (outcome.only_counted, "only counted: columns were changed after the load, or this Doris cannot hash them"),
+        (outcome.not_compared, "not compared: loaded without sums, as by an earlier release"),
+    ];
+    let counts = counts.into_iter().filter(|(n, _)| *n > 0).map(|(n, why)| format!("{} {why}", rows(n)));
+    let columns =
+        outcome.columns_left_out.iter().map(|(column, why)| format!("column {column} is not compared: {why}"));
+    (unlisted > 0)
+        .then(|| format!("and {} more (--json lists them)", count(unlisted)))
+        .into_iter()
+        .chain(counts)
+        .chain(columns)
+}
+
+fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: bool, output: &Output<'_>) -> Vec<String> {
+    let (file, left) = (output.file.display(), outcome.unrepaired());
+    let repaired = report::count(outcome.findings.len()).saturating_sub(left);
+    let kept = files::path(output.dir, files::REPAIRS);
+    let mut lines = Vec::from_iter(
+        (repaired > 0).then(|| format!("{} repaired; old and new rows are in {}", count(repaired), kept.display())),
+    );
+    let why_not = match &outcome.not_repaired {
+        _ if left == 0 => return lines,
+        Some(reason) => Some(reason.as_str()),
+        _ if *mode == TableMode::Append => Some("a history cannot be written again"),
+        _ if outcome.findings.len() > MOST_FINDINGS => Some("too many keys differ"),
+        _ if outcome.findings.iter().all(|found| found.repaired || found.foreign) => {
+            Some("no load wins over a greater sequence number")
+        }
+        _ => (repairs && outcome.stage == Stage::Done).then_some("writing the keys again has not helped"),
+    };
+    lines.push(match why_not {
+        Some(why) => format!("no repair, as {why}: `millstream resync -c {file} --truncate {table}` empties the table's targets and copies it anew"),
+        None => format!("`millstream verify -c {file} {table} --repair` writes them again; the source is never written to"),
+    });
+    lines
+}

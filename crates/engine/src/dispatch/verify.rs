@@ -1,0 +1,221 @@
+//! The tap: copies of the changes of the one table that is being verified, and the way in for its repairs.
+
+use core::ops::Range;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use millstream_binlog::event::RowsEvent;
+use millstream_binlog::{ColumnValue, Row, RowChange, TableSchema};
+use millstream_doris_sink::{Op, RowMeta};
+
+use crate::dispatch::{BufferedRow, Dispatcher};
+use crate::error::RunError;
+use crate::schema::default::ColumnDefault;
+use crate::schema::versioned;
+use crate::sink::batcher::Batcher;
+use crate::sink::projection::shown;
+use crate::sink::target::{Target, Writer};
+use crate::sink::verify::LoadCounter;
+use crate::snapshot::pool::TableReader;
+
+#[derive(Debug)]
+enum Image {
+    /// A whole image, in [`Tapped::images`].
+    Logged(Range<usize>),
+    Held(Box<BufferedRow>),
+}
+
+/// Changes that one load carries, each with its row before and after.
+#[derive(Debug)]
+struct Run {
+    load: u64,
+    schema: Arc<TableSchema>,
+    changes: Vec<[Option<Image>; 2]>,
+}
+
+/// Changes in the order of the stream.
+#[derive(Debug, Default)]
+pub(crate) struct Tapped {
+    runs: Vec<Run>,
+    images: Vec<u8>,
+    bytes: usize,
+}
+
+/// A row of a change.
+#[derive(Clone, Copy)]
+pub(crate) enum TappedRow<'t> {
+    Logged(&'t [u8], &'t Arc<TableSchema>),
+    Held(&'t BufferedRow, &'t TableSchema),
+}
+
+impl<'t> TappedRow<'t> {
+    pub(crate) fn values(self, defaults: &'t [ColumnDefault]) -> Vec<(usize, ColumnValue<'t>)> {
+        match self {
+            Self::Logged(image, schema) => Row::of_image(image, schema).values().collect(),
+            Self::Held(row, schema) => row.values(schema, defaults),
+        }
+    }
+
+    pub(crate) fn value(self, ordinal: usize, defaults: &'t [ColumnDefault]) -> Option<ColumnValue<'t>> {
+        match self {
+            Self::Logged(image, schema) => Row::of_image(image, schema).value(ordinal),
+            Self::Held(..) => self.values(defaults).into_iter().find(|(at, _)| *at == ordinal).map(|(_, value)| value),
+        }
+    }
+
+    pub(crate) fn buffered(self) -> BufferedRow {
+        match self {
+            Self::Logged(image, schema) => {
+                BufferedRow::Stream(Row::of_image(image, schema).share(&Bytes::new(), schema))
+            }
+            Self::Held(row, _) => row.clone(),
+        }
+    }
+}
+
+impl Tapped {
+    /// Each with the load that carries it, and its row before and after.
+    pub(crate) fn changes(&self) -> impl Iterator<Item = (u64, [Option<TappedRow<'_>>; 2])> {
+        self.runs.iter().flat_map(move |run| {
+            run.changes.iter().map(move |rows| (run.load, rows.each_ref().map(|copy| self.row(run, copy.as_ref()?))))
+        })
+    }
+
+    fn row<'t>(&'t self, run: &'t Run, copy: &'t Image) -> Option<TappedRow<'t>> {
+        Some(match copy {
+            Image::Logged(range) => TappedRow::Logged(self.images.get(range.clone())?, &run.schema),
+            Image::Held(row) => TappedRow::Held(row, &run.schema),
+        })
+    }
+
+    fn push(&mut self, load: u64, schema: &Arc<TableSchema>, rows: [Option<Image>; 2]) {
+        let size = |copy: &Image| match copy {
+            Image::Logged(range) => range.len(),
+            Image::Held(row) => row.len().saturating_add(size_of::<BufferedRow>()),
+        };
+        self.bytes =
+            rows.iter().flatten().map(size).chain([size_of_val(&rows)]).fold(self.bytes, usize::saturating_add);
+        match self.runs.last_mut().filter(|run| run.load == load && Arc::ptr_eq(&run.schema, schema)) {
+            Some(run) => run.changes.push(rows),
+            None => self.runs.push(Run { load, schema: Arc::clone(schema), changes: vec![rows] }),
+        }
+    }
+
+    fn copy(&mut self, row: &Row<'_, '_>) -> Image {
+        let start = self.images.len();
+        self.images.extend_from_slice(row.as_bytes());
+        Image::Logged(start..self.images.len())
+    }
+}
+
+/// Why a tap does not have every change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TapBroken {
+    /// More came than it has room for. The stream never waits for it.
+    Overflow,
+    /// The table was altered, emptied, left out or is read again.
+    TableChanged,
+}
+
+pub(crate) struct Tap {
+    target: usize,
+    table: usize,
+    access: Arc<TableReader>,
+    /// The tap goes when this does.
+    owner: Weak<()>,
+    /// Bytes that may wait; `None`: only loads are counted.
+    room: Option<usize>,
+    pub(crate) tapped: Tapped,
+    pub(crate) broken: Option<TapBroken>,
+    /// The stream's connection was lost since this was last looked at.
+    pub(crate) was_lost: bool,
+}
+
+impl Tap {
+    /// The load that will carry the next change of a table, if that is to be copied.
+    pub(super) fn load_of(&mut self, table: usize, outputs: &Batcher) -> Option<u64> {
+        let room = self.room.filter(|_| self.table == table && self.broken.is_none())?;
+        if self.tapped.bytes > room {
+            (self.tapped, self.broken) = (Tapped::default(), Some(TapBroken::Overflow));
+            return None;
+        }
+        Some(outputs.counter.as_ref()?.cut.saturating_add(1))
+    }
+
+    /// Rows that were read without an error.
+    pub(super) fn event(&mut self, load: u64, rows: &RowsEvent<'_>, schema: &Arc<TableSchema>, row_end: Option<usize>) {
+        for change in rows.rows(schema).map_while(Result::ok).filter_map(|change| versioned::current(change, row_end)) {
+            let rows = match &change {
+                RowChange::Insert(row) => [None, Some(row)],
+                RowChange::Delete(row) => [Some(row), None],
+                RowChange::Update { before, after } => [Some(before), Some(after)],
+            };
+            let copies = rows.map(|row| Some(self.tapped.copy(row?)));
+            self.tapped.push(load, schema, copies);
+        }
+    }
+
+    pub(super) fn change(&mut self, load: u64, schema: &Arc<TableSchema>, rows: [Option<BufferedRow>; 2]) {
+        self.tapped.push(load, schema, rows.map(|row| Some(Image::Held(Box::new(row?)))));
+    }
+
+    /// Whether what waits should be taken before the transaction ends.
+    pub(crate) fn is_filling(&self) -> bool {
+        self.room.is_some_and(|room| self.tapped.bytes > room / 16)
+    }
+}
+
+impl Dispatcher {
+    /// Whether a target has all rows of its table, and gets every change.
+    pub(crate) fn is_steady(&self, target: &Target) -> bool {
+        !target.out && !target.altering && self.merge.is_plain(target.group)
+    }
+
+    /// Taps a target whose table is read by `access`, for as long as `owner` lives. Between transactions.
+    pub(crate) fn open_tap(&mut self, target: usize, access: Arc<TableReader>, owner: Weak<()>, room: Option<usize>) {
+        let Some(table) = self.target(target).map(|t| t.source) else { return };
+        let tapped = Tapped::default();
+        self.tap = Some(Box::new(Tap { target, table, access, owner, room, tapped, broken: None, was_lost: false }));
+        self.outputs.counter = Some(LoadCounter::new(target, self.delivery.filling()));
+        self.check_tap();
+    }
+
+    pub(crate) fn tap(&mut self) -> Option<&mut Tap> {
+        self.tap.as_deref_mut()
+    }
+
+    /// At every turn of the loop, before tables are changed.
+    pub(crate) fn check_tap(&mut self) {
+        let Some(mut tap) = self.tap.take() else { return };
+        if tap.owner.strong_count() == 0 {
+            self.outputs.counter = None;
+            return;
+        }
+        let is_same = self.table(tap.table).is_some_and(|table| Arc::ptr_eq(&table.access, &tap.access));
+        let is_named = self.held_tables().iter().any(|left| left.table == tap.table);
+        if is_named || !is_same || !self.target(tap.target).is_some_and(|target| self.is_steady(target)) {
+            (tap.tapped, tap.broken) = (Tapped::default(), Some(TapBroken::TableChanged));
+        }
+        self.tap = Some(tap);
+    }
+
+    /// Writes a row to one target, or deletes it there, between transactions. One that no load can carry is passed over: a repair
+    /// never quarantines its target.
+    pub(crate) fn emit_repair(
+        &mut self,
+        target: usize,
+        op: Op,
+        row: &[(usize, ColumnValue<'_>)],
+    ) -> Result<(), RunError> {
+        let (seq, at) = (self.outputs.next_seq()?, self.at.position());
+        let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
+        let Some(Target { writer: Writer::Doris { encoder, .. }, shown: columns, .. }) = self.outputs.target(target)
+        else {
+            return Ok(());
+        };
+        if encoder.clone().encode(shown(columns, row.iter().copied()), &meta, &mut Vec::new()).is_err() {
+            return Ok(());
+        }
+        self.outputs.emit(target, &meta, || None, || Some(row.iter().copied()))
+    }
+}

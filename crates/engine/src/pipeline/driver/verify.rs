@@ -1,0 +1,68 @@
+//! What the loop does for verifications.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::checkpoint::Backend;
+use crate::error::RunError;
+use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::driver::Driver;
+use crate::pipeline::targets::encode_options;
+use crate::snapshot::pool::Workers;
+use crate::verify::Verifier;
+use crate::verify::link::{Setup, Stream};
+use crate::verify::protocol::Reply;
+use crate::verify::report::Summary;
+
+/// A target that a verification waits for is loaded early, but not more often: in milliseconds.
+const EARLY: u64 = 1000;
+
+pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, era: u32) -> Verifier {
+    let TablePreparer { config, client, connect, server_uuid, case, .. } = preparer;
+    let setup = client.clone().map(|client| Setup {
+        config: config.clone(),
+        client,
+        encoding: encode_options(config),
+        connect: connect.clone(),
+        server_uuid: server_uuid.clone(),
+        fence: workers.fence(),
+        case: *case,
+        era,
+    });
+    Verifier::new(&config.state_dir, setup)
+}
+
+impl<B: Backend> Driver<'_, B> {
+    pub(super) fn serve_verifier(&mut self) -> Result<(), RunError> {
+        let at_boundary = !(self.core.is_inside() || self.core.is_held() || self.pausing || self.ending);
+        let Self { core, sink, collations, store, verifier, .. } = self;
+        verifier.serve(&mut Stream { core, sink, collations, pending: &|| store.pending_changes(), at_boundary })
+    }
+
+    pub(super) fn on_verify_request(&mut self, request: Value) -> Value {
+        let reply = match serde_json::from_value(request) {
+            Ok(request) => self.verifier.answer(request, &self.core),
+            Err(e) => Reply::Refused(format!("the engine does not know this request: {e}")),
+        };
+        serde_json::to_value(reply).unwrap_or_default()
+    }
+
+    /// Whether an epoch is to be closed out of turn, for the target that a verification waits for.
+    pub(super) fn hurry_for_verifier(&mut self, clock: u64) -> bool {
+        let Some(index) = self.verifier.awaited() else { return false };
+        let has_rows = self.core.outputs().batch_bytes(index) > 0;
+        let target = self.core.target_mut(index).filter(|t| (has_rows || t.loads > 0) && !t.altering);
+        target.is_some_and(|t| t.pace.hurry(clock, self.commits.schedule.gap(&t.database, t.no).max(EARLY)))
+    }
+
+    /// A run has reached its goal: whether it has no sweep to wait for.
+    pub(super) fn is_last_sweep_over(&mut self) -> bool {
+        self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.core))
+    }
+
+    /// What is proved, by source table.
+    pub(super) fn verified(&self) -> BTreeMap<String, Summary> {
+        self.verifier.summaries()
+    }
+}

@@ -1,0 +1,32 @@
+//! The loads of the target that is being verified, numbered as they are cut.
+
+use std::collections::VecDeque;
+
+/// Number 1 stands for all loads before the counting began.
+#[derive(Debug)]
+pub(crate) struct LoadCounter {
+    pub(crate) target: usize,
+    pub(crate) cut: u64,
+    committed: u64,
+    /// The epoch of each load that is not known to be committed.
+    open: VecDeque<u64>,
+}
+
+impl LoadCounter {
+    pub(crate) fn new(target: usize, filling: u64) -> Self {
+        Self { target, cut: 1, committed: 0, open: [filling].into() }
+    }
+
+    pub(crate) fn sealed(&mut self, epoch: u64) {
+        self.cut = self.cut.saturating_add(1);
+        self.open.push_back(epoch);
+    }
+
+    /// The last load that is committed with all before it, given the epoch of the target's first one that is not.
+    pub(crate) fn committed(&mut self, first_uncommitted: Option<u64>) -> u64 {
+        while self.open.pop_front_if(|epoch| first_uncommitted.is_none_or(|first| *epoch < first)).is_some() {
+            self.committed = self.committed.saturating_add(1);
+        }
+        self.committed
+    }
+}

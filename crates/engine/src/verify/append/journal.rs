@@ -1,0 +1,189 @@
+//! The journal of what was loaded into append targets: a file of JSON lines, and what they come to.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::checkpoint::era_of;
+use crate::verify::files;
+
+/// Neighbouring loads become one, up to so many rows, when the file has grown.
+const MERGED_ROWS: u64 = 1_000_000;
+
+/// A target with the columns that are hashed, each with the type that it is sent as.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Shape {
+    pub(super) target: String,
+    pub(super) columns: Vec<(String, String)>,
+}
+
+/// One load, or neighbouring ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Load {
+    pub(super) seq: (i64, i64),
+    pub(super) rows: u64,
+    /// `None`: its bytes could not be read.
+    pub(super) hashes: Option<i64>,
+    pub(super) shape: u64,
+    /// Else a kill may have come before its commit.
+    pub(super) committed: bool,
+    /// Columns were renamed, dropped or the like since: its values may be elsewhere.
+    pub(super) altered: bool,
+    /// How often the table's snapshot had begun. Before each time but the first the target may have been emptied.
+    pub(super) fill: u32,
+}
+
+impl Load {
+    /// Both as one, where nothing tells them apart.
+    pub(super) fn joined(self, next: Self, most_rows: u64) -> Option<Self> {
+        let kind = |load: Self| (load.shape, load.committed, load.altered, load.fill, era_of(load.seq.0));
+        let rows = self.rows.saturating_add(next.rows);
+        let hashes = Some(self.hashes?.wrapping_add(next.hashes?));
+        (self.committed && kind(self) == kind(next) && rows <= most_rows).then_some(Self {
+            seq: (self.seq.0, next.seq.1),
+            rows,
+            hashes,
+            ..self
+        })
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct History {
+    pub(super) loads: Vec<Load>,
+    pub(super) fill: u32,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Journal {
+    /// Eras of which it has every load.
+    pub(super) eras: BTreeSet<u32>,
+    pub(super) shapes: BTreeMap<u64, Shape>,
+    pub(super) targets: BTreeMap<String, History>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Line {
+    /// What all earlier lines came to.
+    All(Journal),
+    Era(u32),
+    Shape(u64, Shape),
+    /// Shape, sequence numbers, rows, and the sum of their hashes. Durable before the load can be committed.
+    Load(u64, (i64, i64), u64, Option<i64>),
+    /// Shape, and the first sequence number.
+    Committed(u64, i64),
+    Altered(String),
+    Fill(String),
+}
+
+impl Journal {
+    fn history(&mut self, shape: u64) -> Option<&mut History> {
+        self.targets.get_mut(&self.shapes.get(&shape)?.target)
+    }
+
+    fn apply(&mut self, line: Line) -> Option<()> {
+        match line {
+            Line::All(all) => *self = all,
+            Line::Era(era) => drop(self.eras.insert(era)),
+            Line::Shape(id, shape) => {
+                self.targets.entry(shape.target.clone()).or_default();
+                self.shapes.insert(id, shape);
+            }
+            Line::Load(shape, seq, rows, hashes) => {
+                let History { loads, fill } = self.history(shape)?;
+                loads.push(Load { seq, rows, hashes, shape, committed: false, altered: false, fill: *fill });
+            }
+            Line::Committed(shape, first) => {
+                self.history(shape)?.loads.iter_mut().rfind(|load| load.seq.0 == first)?.committed = true;
+            }
+            Line::Altered(target) => {
+                self.targets.get_mut(&target)?.loads.iter_mut().for_each(|load| load.altered = true)
+            }
+            Line::Fill(target) => {
+                let history = self.targets.entry(target).or_default();
+                history.fill = history.fill.saturating_add(1);
+            }
+        }
+        Some(())
+    }
+
+    pub(super) fn compact(&mut self) {
+        for History { loads, .. } in self.targets.values_mut() {
+            loads.sort_by_key(|load| load.seq);
+            loads.dedup_by(|next, load| load.joined(*next, MERGED_ROWS).map(|both| *load = both).is_some());
+        }
+    }
+}
+
+/// Reads the file while it grows.
+#[derive(Default)]
+pub(crate) struct JournalReader {
+    pub(super) journal: Journal,
+    file: Option<(u64, BufReader<File>)>,
+    /// What there is of the last line.
+    line: Vec<u8>,
+}
+
+impl JournalReader {
+    pub(super) fn catch_up(&mut self, dir: &Path) -> io::Result<()> {
+        let file = match File::open(files::path(dir, files::LOAD_SUMS)) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => {
+                *self = Self::default();
+                return Ok(());
+            }
+            file => file?,
+        };
+        let inode = file.metadata()?.ino();
+        if self.file.as_ref().is_some_and(|(known, _)| *known != inode) {
+            *self = Self::default();
+        }
+        let (_, file) = self.file.get_or_insert_with(|| (inode, BufReader::new(file)));
+        while file.read_until(b'\n', &mut self.line)? > 0 && self.line.ends_with(b"\n") {
+            match serde_json::from_slice(self.line.trim_ascii_end()) {
+                Ok(line) => drop(self.journal.apply(line)),
+                // A kill has cut it off, so nothing was committed on its word.
+                Err(e) if e.is_eof() => {}
+                // It may have been a load.
+                Err(_) => self.journal.eras.clear(),
+            }
+            self.line.clear();
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compaction_joins_only_loads_that_are_alike_and_a_reader_follows_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let lines = r#"{"era":1}
+{"shape":[7,{"target":"d.t","columns":[]}]}
+{"load":[7,[1,2],2,10]}
+{"load":[7,[5,6],2,-3]}
+{"committed":[7,1]}
+{"committed":[7,5]}
+{"load":[7,[8,8],1,4]}
+{"load":[7,[9,"#;
+        files::append(dir.path(), files::LOAD_SUMS, lines).unwrap();
+        let (mut early, mut late) = (JournalReader::default(), JournalReader::default());
+        early.catch_up(dir.path()).unwrap();
+        files::append(dir.path(), files::LOAD_SUMS, "{\"fill\":\"d.t\"}\n{\"load\":[7,[20,20],1,1]}\n").unwrap();
+        late.catch_up(dir.path()).unwrap();
+        late.journal.compact();
+        let all = serde_json::to_string(&Line::All(late.journal)).unwrap() + "\n";
+        files::replace(dir.path(), files::LOAD_SUMS, all.as_bytes()).unwrap();
+        early.catch_up(dir.path()).unwrap();
+        let loads: Vec<_> =
+            early.journal.targets["d.t"].loads.iter().map(|l| (l.seq, l.rows, l.hashes, l.fill)).collect();
+        assert_eq!(loads, [((1, 6), 4, Some(7), 0), ((8, 8), 1, Some(4), 0), ((20, 20), 1, Some(1), 1)]);
+        assert_eq!(early.journal.eras, [1].into());
+    }
+}

@@ -1,0 +1,240 @@
+//! The sweep of an append target: Doris must hold each load as it was sent, and nothing between them.
+
+mod journal;
+mod sum;
+mod writer;
+
+use std::collections::BTreeSet;
+
+use millstream_doris_sink::DorisType;
+use millstream_doris_sink::table::APPEND_SEQ;
+use millstream_doris_sink::verify::LoadedRows;
+
+pub(crate) use journal::JournalReader;
+use journal::{History, Load};
+pub(crate) use writer::JournalWriter;
+
+use crate::checkpoint::{era_of, first_number};
+use crate::verify::context::{Context, Described};
+use crate::verify::kept;
+use crate::verify::link::Halt;
+use crate::verify::report::{Finding, Kind, MOST_FINDINGS, Outcome};
+use crate::verify::watch::Watch;
+
+const CELL_ROWS: u64 = 100_000;
+
+/// Neighbouring loads, with the numbers between them and the loads before.
+struct Cell {
+    first: i64,
+    all: Load,
+    loads: Vec<Load>,
+}
+
+fn cells(loads: &[Load], most_rows: u64) -> Vec<Cell> {
+    let mut cells: Vec<Cell> = Vec::new();
+    for load in loads {
+        let first = cells.last().map_or(-i64::MAX, |cell| cell.all.seq.1.saturating_add(1));
+        match cells.last_mut().and_then(|cell| Some((cell.all.joined(*load, most_rows)?, cell))) {
+            Some((all, cell)) => {
+                cell.all = all;
+                cell.loads.push(*load);
+            }
+            None => cells.push(Cell { first, all: *load, loads: vec![*load] }),
+        }
+    }
+    cells
+}
+
+struct AppendSweep<'s> {
+    context: &'s mut Context,
+    described: Described,
+    reader: &'s mut JournalReader,
+    watch: Watch,
+    kept_up_to: Option<i64>,
+    /// Of the cell under way.
+    found: Outcome,
+}
+
+/// Goes on with a target until all of it is settled.
+pub(crate) async fn sweep(context: &mut Context, described: Described, reader: &mut JournalReader) -> Result<(), Halt> {
+    let watch = context.watch(&described.subject, None).await?;
+    let kept_up_to = kept::up_to(&context.link.setup.config, &described.subject.name, false);
+    let mut sweep = AppendSweep { context, described, reader, watch, kept_up_to, found: Outcome::default() };
+    sweep.watch.wait_for_loads(|mark| mark.complete).await?;
+    let loads = sweep.loads().await?;
+    let most_rows = if sweep.context.options.sample.is_some() { CELL_ROWS / 100 } else { CELL_ROWS };
+    let mut cells = cells(&loads, sweep.context.at_once(most_rows));
+    let settled = sweep.context.progress.with(|_, cursor| cursor.seq);
+    cells.retain(|cell| Some(cell.all.seq.1) > settled);
+    let cells = sweep.context.options.choose(cells);
+    sweep.begin(&cells);
+    for cell in cells {
+        sweep.cell(&cell, settled).await?;
+        sweep.settle(cell.all.seq.1, cell.all.rows).await?;
+    }
+    sweep.tail(loads.last().map_or(-i64::MAX, |load| load.seq.1.saturating_add(1))).await
+}
+
+impl AppendSweep<'_> {
+    fn begin(&self, cells: &[Cell]) {
+        let unhashed = self.described.subject.plan.columns.iter().filter(|column| !sum::is_hashed(column.doris_type));
+        self.context.progress.with(|outcome, cursor| {
+            cursor.form = Some(self.described.form);
+            cursor.expected = cells.iter().fold(cursor.read, |rows, cell| rows.saturating_add(cell.all.rows));
+            outcome.columns_left_out =
+                unhashed.map(|c| (c.name.clone(), format!("the sums of loads leave {} out", c.doris_type))).collect();
+        });
+    }
+
+    fn history(&mut self) -> Result<History, Halt> {
+        let read = self.reader.catch_up(&self.context.progress.shared.dir);
+        read.map_err(|e| Halt::Final(format!("the sums of loads cannot be read: {e}")))?;
+        Ok(self.reader.journal.targets.get(&self.described.subject.name).cloned().unwrap_or_default())
+    }
+
+    /// The loads that the target should show, by their numbers.
+    async fn loads(&mut self) -> Result<Vec<Load>, Halt> {
+        let History { mut loads, fill } = self.history()?;
+        self.watch.wait_for_loads(|mark| mark.cut).await?;
+        loads.sort_by_key(|load| load.seq);
+        let era = self.context.link.setup.era;
+        loads.iter_mut().for_each(|load| load.committed |= load.fill == fill && era_of(load.seq.0) == era);
+        let mut shown = BTreeSet::from([fill]);
+        for run in loads.chunk_by(|a, b| a.fill == b.fill) {
+            let (Some(first), Some(last)) = (run.first(), run.last()) else { continue };
+            if !shown.contains(&first.fill) && self.ask(&[], (first.seq.0, last.seq.1)).await?.sums.rows > 0 {
+                shown.insert(first.fill);
+            }
+        }
+        // Where nothing is left of an earlier snapshot and its changes, the target was emptied for the next one.
+        loads.retain(|load| shown.contains(&load.fill));
+        Ok(loads)
+    }
+
+    async fn ask(&mut self, columns: &[(String, DorisType)], seq: (i64, i64)) -> Result<LoadedRows, Halt> {
+        Ok(self.context.doris.loaded(&self.described.subject.plan, columns, seq).await?)
+    }
+
+    /// The columns of a load's hashes, if Doris can compute them.
+    fn columns(&self, load: &Load) -> Option<Vec<(String, DorisType)>> {
+        let Described { found, dialect, .. } = &self.described;
+        let column = |(name, ty): &(String, String)| {
+            let there = found.columns.iter().find(|there| there.name.eq_ignore_ascii_case(name))?;
+            let ty = DorisType::parse(ty).filter(|ty| dialect.prints(*ty) && ty.fits_described(&there.type_text))?;
+            Some((name.clone(), ty))
+        };
+        let shape =
+            self.reader.journal.shapes.get(&load.shape).filter(|_| dialect.hashes_lines() && load.hashes.is_some());
+        shape?.columns.iter().map(column).collect()
+    }
+
+    /// `settled`: loads up to this number were compared before a restart.
+    async fn cell(&mut self, cell: &Cell, settled: Option<i64>) -> Result<(), Halt> {
+        let columns = self.columns(&cell.all).unwrap_or_default();
+        let mut next = cell.first.max(settled.map_or(i64::MIN, |seq| seq.saturating_add(1)));
+        let found = self.ask(&columns, (next, cell.all.seq.1)).await?;
+        if found.seq == cell.all.seq && self.count(&cell.all, found, !columns.is_empty()) {
+            return Ok(());
+        }
+        for load in cell.loads.iter().filter(|load| Some(load.seq.1) > settled) {
+            self.gap(next, load.seq.0.saturating_sub(1)).await?;
+            let found = self.ask(&columns, load.seq).await?;
+            if !self.count(load, found, !columns.is_empty()) {
+                self.differs(load.seq, load.rows, found.sums.rows);
+            }
+            next = load.seq.1.saturating_add(1);
+        }
+        Ok(())
+    }
+
+    /// Counts the rows of a load, unless they differ.
+    fn count(&mut self, load: &Load, found: LoadedRows, hashed: bool) -> bool {
+        let counter = match found.sums {
+            sums if sums.rows != load.rows => return sums.rows == 0 && !load.committed,
+            sums if hashed && Some(sums.hashes) == load.hashes => &mut self.found.tally.equal,
+            _ if !hashed || load.altered => &mut self.found.only_counted,
+            _ => return false,
+        };
+        *counter = counter.saturating_add(load.rows);
+        true
+    }
+
+    /// Numbers that no load has: rows there were kept, were loaded without sums, or are too many.
+    async fn gap(&mut self, mut first: i64, last: i64) -> Result<(), Halt> {
+        while first <= last {
+            let any = self.ask(&[], (first, last)).await?;
+            if any.sums.rows == 0 {
+                break;
+            }
+            let (era, current) = (era_of(any.seq.0), self.context.link.setup.era);
+            let kept = self.kept_up_to.filter(|kept| any.seq.0 <= *kept);
+            let end = if era > current { last } else { first_number(era.saturating_add(1)).saturating_sub(1) };
+            let end = kept.unwrap_or(end).min(last);
+            let LoadedRows { sums, seq } = if any.seq.1 <= end { any } else { self.ask(&[], (first, end)).await? };
+            if kept.is_some() {
+                self.found.tally.kept = self.found.tally.kept.saturating_add(sums.rows);
+            } else if (1..=current).contains(&era) && !self.reader.journal.eras.contains(&era) {
+                self.found.not_compared = self.found.not_compared.saturating_add(sums.rows);
+            } else {
+                self.differs(seq, 0, sums.rows);
+            }
+            let Some(next) = end.checked_add(1) else { break };
+            first = next;
+        }
+        Ok(())
+    }
+
+    /// Behind the last load. What has become visible since was in the journal before.
+    async fn tail(&mut self, first: i64) -> Result<(), Halt> {
+        self.gap(first, i64::MAX).await?;
+        let History { loads, fill } = self.history()?;
+        if loads.iter().any(|load| load.fill == fill && load.seq.1 >= first) {
+            self.found = Outcome::default();
+            let era = self.context.link.setup.era;
+            self.gap(first, first_number(era).saturating_sub(1)).await?;
+            self.gap(first_number(era.saturating_add(1)), i64::MAX).await?;
+        }
+        self.settle(first.saturating_sub(1), 0).await
+    }
+
+    fn differs(&mut self, (first, last): (i64, i64), rows_expected: u64, rows_found: u64) {
+        let kind = match rows_found.cmp(&rows_expected) {
+            core::cmp::Ordering::Less => Kind::Missing,
+            core::cmp::Ordering::Equal => Kind::Changed,
+            core::cmp::Ordering::Greater => Kind::Extra,
+        };
+        self.found.findings.push(Finding {
+            bytes: Vec::new(),
+            key: vec![(APPEND_SEQ.to_owned(), Some(format!("{first}..{last}")))],
+            kind,
+            rows_expected,
+            rows_found,
+            values: Vec::new(),
+            sequence: None,
+            foreign: false,
+            position: self.watch.point().position,
+            repaired: false,
+        });
+    }
+
+    /// What was found counts if the table has stayed what it was.
+    async fn settle(&mut self, up_to: i64, rows: u64) -> Result<(), Halt> {
+        self.watch.next(None).await?;
+        let found = core::mem::take(&mut self.found);
+        let findings = self.context.progress.with(|outcome, cursor| {
+            (cursor.seq, cursor.read) = (Some(up_to), cursor.read.saturating_add(rows));
+            outcome.tally.add(found.tally);
+            outcome.only_counted = outcome.only_counted.saturating_add(found.only_counted);
+            outcome.not_compared = outcome.not_compared.saturating_add(found.not_compared);
+            outcome.to = Some(self.watch.point());
+            outcome.cells = outcome.cells.saturating_add(u64::from(rows > 0));
+            outcome.findings.extend(found.findings);
+            outcome.findings.len()
+        });
+        if rows > 0 {
+            self.context.progress.shared.save_if_cheap();
+            self.context.pace(rows).await;
+        }
+        if findings > MOST_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }
+    }
+}

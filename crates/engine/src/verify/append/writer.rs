@@ -1,0 +1,159 @@
+//! Writes the journal as loads go by. It is the one part of verifying that runs always: a load's bytes are gone after its commit.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use millstream_doris_sink::table::quote_name;
+use millstream_doris_sink::verify::LoadSums;
+use millstream_doris_sink::{DorisType, TargetTable};
+use tokio::task::JoinHandle;
+
+use crate::delivery::{EpochRecord, LoadId, TableMode, TargetNo};
+use crate::dispatch::Dispatcher;
+use crate::sink::target::{Target, Upload, Writer};
+use crate::verify::append::journal::{JournalReader, Line, Shape};
+use crate::verify::append::sum;
+use crate::verify::files;
+use crate::verify::report::count;
+
+/// By so many bytes the file grows at least before it is compacted.
+const GROWTH: u64 = 4 << 20;
+
+pub(crate) struct JournalWriter {
+    dir: PathBuf,
+    /// Opened when there is something to say of an append target.
+    file: Option<File>,
+    era: u32,
+    compact_at: u64,
+    /// Lines that are not written yet.
+    lines: Vec<u8>,
+    shapes: BTreeSet<u64>,
+    /// Loads that no record has yet, each with its shape.
+    summing: BTreeMap<LoadId, (u64, JoinHandle<io::Result<LoadSums>>)>,
+    /// Those that are not committed, each with its shape and its first sequence number.
+    recorded: BTreeMap<LoadId, (u64, i64)>,
+    /// Targets of which no range is Done, as the journal knows.
+    filling: BTreeSet<TargetNo>,
+}
+
+fn name(target: &Target) -> String {
+    format!("{}.{}", target.database, target.table)
+}
+
+/// The columns of a table in the order of a load's header.
+fn columns(plan: &TargetTable, header: &str) -> Arc<[(String, DorisType)]> {
+    let by_name: BTreeMap<String, _> = plan.columns.iter().map(|column| (quote_name(&column.name), column)).collect();
+    let mut quoted = false;
+    let names = header.split(|c| {
+        quoted ^= c == '`';
+        c == ',' && !quoted
+    });
+    names.filter_map(|name| by_name.get(name.trim())).map(|column| (column.name.clone(), column.doris_type)).collect()
+}
+
+impl JournalWriter {
+    pub(crate) fn new(dir: PathBuf, era: u32) -> Self {
+        let (lines, shapes, summing, recorded, filling) = Default::default();
+        Self { dir, file: None, era, compact_at: GROWTH, lines, shapes, summing, recorded, filling }
+    }
+
+    fn push(&mut self, line: &Line) {
+        // Neither the memory nor these types can fail.
+        serde_json::to_writer(&mut self.lines, line).unwrap_or_default();
+        self.lines.push(b'\n');
+    }
+
+    /// A load was cut: it is summed beside its upload.
+    pub(crate) fn sealed(&mut self, target: &Target, upload: &Upload) {
+        let (TableMode::Append, Writer::Doris { plan, .. }) = (target.mode, &target.writer) else { return };
+        let columns = columns(plan, &target.columns);
+        let id = files::fingerprint(&(name(target), &columns));
+        if self.shapes.insert(id) {
+            let hashed = columns.iter().filter(|(_, ty)| sum::is_hashed(*ty));
+            let columns = hashed.map(|(name, ty)| (name.clone(), ty.to_string())).collect();
+            self.push(&Line::Shape(id, Shape { target: name(target), columns }));
+        }
+        let body = upload.body.clone();
+        self.summing.insert(upload.id, (id, tokio::task::spawn_blocking(move || sum::sums(&body, &columns))));
+    }
+
+    /// Before a record is written: makes the sums of its loads durable.
+    pub(crate) async fn record(&mut self, record: &EpochRecord, core: &Dispatcher) -> io::Result<()> {
+        for change in &record.targets {
+            if change.previous.done.is_empty() && self.filling.insert(change.target) {
+                let target = core.find_target(change.target).and_then(|index| core.target(index));
+                target
+                    .filter(|t| t.mode == TableMode::Append)
+                    .into_iter()
+                    .for_each(|t| self.push(&Line::Fill(name(t))));
+            }
+            if !change.next.done.is_empty() {
+                self.filling.remove(&change.target);
+            }
+        }
+        for load in &record.loads {
+            let Some((shape, summing)) = self.summing.remove(&load.id) else { continue };
+            let sums = summing.await.ok().and_then(Result::ok).filter(|sums| sums.rows == load.rows);
+            self.push(&Line::Load(shape, load.seq, load.rows, sums.map(|sums| sums.hashes)));
+            self.recorded.insert(load.id, (shape, load.seq.0));
+        }
+        // Of targets that were left out.
+        self.summing.retain(|id, _| core.delivery().has(*id));
+        self.recorded.retain(|id, _| core.delivery().has(*id));
+        self.write(true)
+    }
+
+    pub(crate) fn committed(&mut self, id: LoadId) -> io::Result<()> {
+        let Some((shape, first)) = self.recorded.remove(&id) else { return Ok(()) };
+        self.push(&Line::Committed(shape, first));
+        self.write(false)
+    }
+
+    /// Before a target's columns are changed.
+    pub(crate) fn altered(&mut self, target: &Target) -> io::Result<()> {
+        self.push(&Line::Altered(name(target)));
+        self.write(true)
+    }
+
+    fn write(&mut self, durably: bool) -> io::Result<()> {
+        if self.lines.is_empty() {
+            return Ok(());
+        }
+        let mut file = match self.file.take() {
+            Some(file) => file,
+            None => {
+                self.push(&Line::Era(self.era));
+                files::open_lines(&self.dir, files::LOAD_SUMS)?
+            }
+        };
+        file.write_all(&core::mem::take(&mut self.lines))?;
+        if durably {
+            file.sync_data()?;
+            if file.metadata()?.len() > self.compact_at {
+                self.compact()?;
+                file = files::open_lines(&self.dir, files::LOAD_SUMS)?;
+            }
+        }
+        self.file = Some(file);
+        Ok(())
+    }
+
+    fn compact(&mut self) -> io::Result<()> {
+        let mut reader = JournalReader::default();
+        reader.catch_up(&self.dir)?;
+        reader.journal.compact();
+        self.push(&Line::All(reader.journal));
+        self.compact_at = count(self.lines.len()).saturating_mul(2).saturating_add(GROWTH);
+        files::replace(&self.dir, files::LOAD_SUMS, &core::mem::take(&mut self.lines))
+    }
+
+    /// After an error. A journal with a gap would call rows too many, so there is none; the pipeline goes on.
+    pub(crate) fn give_up(self, reason: &io::Error) {
+        let file = files::path(&self.dir, files::LOAD_SUMS);
+        std::fs::remove_file(&file).ok();
+        tracing::warn!(file = %file.display(), %reason, "sums of loads cannot be kept; rows that append targets get before the next start cannot be verified");
+    }
+}

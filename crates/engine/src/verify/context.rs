@@ -1,0 +1,78 @@
+//! What the sweeps of all targets share: connections, and the pace.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_doris_sink::table::ExistingTable;
+use millstream_doris_sink::verify::{Dialect, Session};
+use tokio::time::Instant;
+
+use crate::verify::files::fingerprint;
+use crate::verify::link::{Halt, Link};
+use crate::verify::report::Options;
+use crate::verify::source::Source;
+use crate::verify::state::Progress;
+use crate::verify::subject::Subject;
+use crate::verify::watch::Watch;
+
+pub(crate) struct Context {
+    pub(crate) link: Link,
+    pub(crate) progress: Progress,
+    pub(crate) options: Options,
+    pub(crate) source: Source,
+    pub(crate) doris: Session,
+    /// When the rows that were read so far are paid for.
+    paid_at: Instant,
+}
+
+/// A target, and what Doris says of it.
+pub(crate) struct Described {
+    pub(crate) subject: Arc<Subject>,
+    pub(crate) found: ExistingTable,
+    pub(crate) dialect: Dialect,
+    /// Another one, another sweep.
+    pub(crate) form: u64,
+}
+
+impl Context {
+    pub(crate) fn new(link: Link, progress: Progress, options: Options) -> Self {
+        let (source, doris) = (Source::new(Arc::clone(&link.setup)), Session::new(Arc::clone(&link.setup.client)));
+        Self { link, progress, options, source, doris, paid_at: Instant::now() }
+    }
+
+    /// What was settled of the target is forgotten if its table is another one now.
+    pub(crate) async fn describe(&mut self, target: String) -> Result<Described, Halt> {
+        let found = self.link.call(move |stream, _| Ok(stream.at_boundary.then(|| Subject::find(stream, &target))));
+        let subject = Arc::new(found.await?);
+        let found = self.link.setup.client.describe_table(&subject.plan.database, &subject.plan.table).await?;
+        let found = found.ok_or_else(|| Halt::Failed("the table is gone from Doris".to_owned()))?;
+        let form = fingerprint(&(subject.no, &subject.table.schema, &subject.plan, &found.columns));
+        if self.progress.with(|_, cursor| cursor.form) != Some(form) {
+            self.progress.reset();
+        }
+        Ok(Described { subject, found, dialect: self.doris.dialect().await?, form })
+    }
+
+    /// Follows a target from where the source's log ends now.
+    pub(crate) async fn watch(&mut self, subject: &Arc<Subject>, room: Option<usize>) -> Result<Watch, Halt> {
+        let end = self.source.end_of_log().await?;
+        let watch = Watch::open(&self.link, subject, &self.progress, end, room).await;
+        self.progress.with(|outcome, _| {
+            outcome.from.get_or_insert_with(|| watch.point());
+        });
+        Ok(watch)
+    }
+
+    /// So many of `rows` may be read at once.
+    pub(crate) fn at_once(&self, rows: u64) -> u64 {
+        if self.options.rows_per_second == 0 { rows } else { rows.min(self.options.rows_per_second / 2) }.max(1)
+    }
+
+    /// Waits until so many more rows may have been read. A pause earns no more than their own time.
+    pub(crate) async fn pace(&mut self, rows: u64) {
+        let Some(micros) = rows.saturating_mul(1_000_000).checked_div(self.options.rows_per_second) else { return };
+        let now = Instant::now();
+        self.paid_at = self.paid_at.checked_add(Duration::from_micros(micros)).unwrap_or(now).max(now);
+        tokio::time::sleep_until(self.paid_at).await;
+    }
+}

@@ -1,0 +1,140 @@
+//! How the task that verifies reaches the loop: by calls that the loop tries at each turn until they have their answer.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use millstream_doris_sink::{DorisClient, EncodeOptions, Label, SinkError};
+use millstream_wire::ConnectOptions;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::checkpoint::{PendingChanges, StoreError};
+use crate::config::{Config, NameCase};
+use crate::delivery::TargetNo;
+use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::TapBroken;
+use crate::error::RunError;
+use crate::key::Collations;
+use crate::sink::Sink;
+use crate::snapshot::ReadError;
+use crate::snapshot::pool::Failure;
+use crate::snapshot::watermark::WatermarkReader;
+
+/// What stays the same during one attempt of a run.
+pub(crate) struct Setup {
+    pub(crate) config: Config,
+    pub(crate) client: Arc<DorisClient>,
+    pub(crate) encoding: EncodeOptions,
+    pub(crate) connect: ConnectOptions,
+    pub(crate) server_uuid: String,
+    pub(crate) fence: WatermarkReader,
+    pub(crate) case: NameCase,
+    pub(crate) era: u32,
+}
+
+impl Setup {
+    /// Bytes for the tap, and as many for a ledger: together what snapshots may hold of changes.
+    pub(crate) fn room(&self) -> usize {
+        usize::try_from(self.config.memory / 8).unwrap_or(usize::MAX)
+    }
+}
+
+/// The loop's state, for the time of a call.
+pub(crate) struct Stream<'s> {
+    pub(crate) core: &'s mut Dispatcher,
+    pub(crate) sink: &'s Sink,
+    pub(crate) collations: &'s Collations,
+    pub(crate) pending: &'s dyn Fn() -> Result<PendingChanges, StoreError>,
+    /// No transaction is open, no table is about to change, and the run goes on.
+    pub(crate) at_boundary: bool,
+}
+
+/// What the loop keeps for calls.
+#[derive(Default)]
+pub(crate) struct Loads {
+    /// The last ones that were committed.
+    pub(crate) committed: VecDeque<(TargetNo, Label)>,
+    /// Somebody waits for rows of this target that are in no load yet.
+    pub(crate) awaited: Option<usize>,
+}
+
+/// `true`: it is answered.
+pub(crate) type Call = Box<dyn FnMut(&mut Stream<'_>, &mut Loads) -> Result<bool, RunError> + Send + Sync>;
+
+#[derive(Clone)]
+pub(crate) struct Link {
+    pub(crate) setup: Arc<Setup>,
+    pub(crate) calls: mpsc::UnboundedSender<Call>,
+}
+
+impl Link {
+    /// Has the loop try `call` until it gives something. An error of it ends the attempt, and this task with it.
+    pub(crate) async fn call<T: Send + 'static>(
+        &self,
+        mut call: impl FnMut(&mut Stream<'_>, &mut Loads) -> Result<Option<T>, RunError> + Send + Sync + 'static,
+    ) -> T {
+        let (reply, answer) = oneshot::channel();
+        let mut reply = Some(reply);
+        let call: Call = Box::new(move |stream, loads| {
+            let Some(answer) = call(stream, loads)? else { return Ok(false) };
+            drop(reply.take().map(|reply| reply.send(answer)));
+            Ok(true)
+        });
+        drop(self.calls.send(call));
+        match answer.await {
+            Ok(answer) => answer,
+            Err(_) => core::future::pending().await,
+        }
+    }
+}
+
+/// Why the sweep of a target does not go on. A server's words may repeat keys, so these texts reach no log.
+#[derive(Debug)]
+pub(crate) enum Halt {
+    /// It may pass; what is settled stays.
+    Away(String),
+    /// The table is not what it was: its sweep begins again.
+    Changed(String),
+    /// A server refuses, which it also does for a moment when a table is altered.
+    Failed(String),
+    /// Another try is of no use.
+    Final(String),
+}
+
+impl Halt {
+    pub(crate) fn too_many() -> Self {
+        Self::Final("more than 10,000 differences".to_owned())
+    }
+}
+
+impl From<SinkError> for Halt {
+    fn from(e: SinkError) -> Self {
+        if e.is_retryable() { Self::Away(format!("Doris is away: {e}")) } else { Self::Failed(format!("Doris: {e}")) }
+    }
+}
+
+impl From<Failure> for Halt {
+    fn from(e: Failure) -> Self {
+        if e.is_transient() || matches!(e, Failure::OtherServer(_)) {
+            Self::Away(format!("the source cannot be read now: {e}"))
+        } else {
+            Self::Failed(format!("the source: {e}"))
+        }
+    }
+}
+
+impl From<ReadError> for Halt {
+    fn from(e: ReadError) -> Self {
+        if e.is_locked() { Failure::Locked(e) } else { Failure::Read(e) }.into()
+    }
+}
+
+impl From<TapBroken> for Halt {
+    fn from(broken: TapBroken) -> Self {
+        match broken {
+            TapBroken::Overflow => {
+                Self::Away("the table changes faster than it can be followed (raise memory)".to_owned())
+            }
+            TapBroken::TableChanged => Self::Changed("the table was altered, or is read again".to_owned()),
+        }
+    }
+}

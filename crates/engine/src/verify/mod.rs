@@ -1,0 +1,172 @@
+//! `millstream verify`: proves that targets equal their source while the pipeline runs (docs/verify.md).
+//!
+//! The work is done by a task of its own, which the stream never waits for. [`proof`] decides, and is pure; `upsert` gives it the real
+//! servers; `append` compares the sums of loads. The loop holds a `Verifier`, which answers that task's calls between its turns.
+
+mod append;
+mod context;
+pub(crate) mod files;
+pub(crate) mod kept;
+pub(crate) mod link;
+pub mod proof;
+pub(crate) mod protocol;
+pub(crate) mod report;
+mod requests;
+mod source;
+pub(crate) mod state;
+mod statements;
+mod subject;
+mod task;
+mod upsert;
+mod watch;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+
+use crate::config::{Delivery, Sink};
+use crate::delivery::{EpochRecord, LoadId, SourceOffset};
+use crate::dispatch::Dispatcher;
+use crate::error::RunError;
+use crate::sink::target::{Target, Upload};
+use append::JournalWriter;
+use link::{Call, Link, Loads, Setup, Stream};
+use report::Summary;
+use state::Shared;
+
+pub(crate) const NEEDS_DORIS: &str = "only tables in Doris can be verified, and this pipeline writes lines of JSON";
+/// Committed loads whose labels are remembered: Doris may publish those of a table with partitions out of order.
+const RECENT_LOADS: usize = 1024;
+
+struct Task {
+    handle: JoinHandle<()>,
+    calls: mpsc::UnboundedReceiver<Call>,
+    /// The one that waits for its answer.
+    call: Option<Call>,
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.handle.abort();
+    }
+}
+
+/// The loop's side of verifications.
+pub(crate) struct Verifier {
+    /// `None` without Doris.
+    setup: Option<Arc<Setup>>,
+    shared: Arc<Shared>,
+    task: Option<Task>,
+    loads: Loads,
+    journal: Option<JournalWriter>,
+    /// Where the stream stood before the last statement that was noted.
+    noted: Option<SourceOffset>,
+}
+
+impl Drop for Verifier {
+    fn drop(&mut self) {
+        if self.task.take().is_some() {
+            self.shared.close();
+        }
+    }
+}
+
+impl Verifier {
+    /// Goes on with the sweeps that an earlier run has left.
+    pub(crate) fn new(dir: &Path, setup: Option<Setup>) -> Self {
+        let is_exact = |setup: &&Setup| matches!(&setup.config.sink, Sink::Doris(doris) if doris.delivery != Delivery::AtLeastOnce);
+        let journal = setup.as_ref().filter(is_exact).map(|setup| JournalWriter::new(dir.to_owned(), setup.era));
+        let shared = Arc::new(Shared::open(dir));
+        let mut verifier =
+            Self { setup: setup.map(Arc::new), shared, task: None, loads: Loads::default(), journal, noted: None };
+        verifier.restart();
+        verifier
+    }
+
+    /// Replaces the task by one for the sweeps that there are now.
+    fn restart(&mut self) {
+        let mut state = self.shared.lock();
+        state.task = state.task.wrapping_add(1);
+        self.loads.awaited = None;
+        self.task =
+            self.setup.clone().filter(|_| state.running().is_some() || state.continuous.is_some()).map(|setup| {
+                let (sender, calls) = mpsc::unbounded_channel();
+                let work = task::run(Link { setup, calls: sender }, Arc::clone(&self.shared), state.task);
+                Task { handle: tokio::spawn(work), calls, call: None }
+            });
+    }
+
+    pub(crate) const fn is_busy(&self) -> bool {
+        self.task.is_some()
+    }
+
+    /// Waits until the task calls, or ends. Cancel-safe.
+    pub(crate) async fn next(&mut self) {
+        let Some(task) = &mut self.task else { return core::future::pending().await };
+        task.call = task.calls.recv().await;
+        if task.call.is_none() {
+            // A sweep may have been asked for while it ended.
+            self.restart();
+        }
+    }
+
+    /// At every turn of the loop, before tables are changed.
+    pub(crate) fn serve(&mut self, stream: &mut Stream<'_>) -> Result<(), RunError> {
+        stream.core.check_tap();
+        if stream.core.is_held() {
+            self.note_statement(stream.core)?;
+        }
+        if let Some(task) = &mut self.task
+            && let Some(call) = &mut task.call
+            && call(stream, &mut self.loads)?
+        {
+            task.call = None;
+        }
+        Ok(())
+    }
+
+    /// The target whose next load somebody waits for.
+    pub(crate) const fn awaited(&self) -> Option<usize> {
+        self.loads.awaited
+    }
+
+    /// By source table.
+    pub(crate) fn summaries(&self) -> BTreeMap<String, Summary> {
+        self.shared.lock().summaries()
+    }
+
+    /// A load is about to be uploaded.
+    pub(crate) fn sealed(&mut self, target: &Target, upload: &Upload) {
+        if let Some(journal) = &mut self.journal {
+            journal.sealed(target, upload);
+        }
+    }
+
+    /// A record is about to be written.
+    pub(crate) async fn recording(&mut self, record: &EpochRecord, core: &Dispatcher) {
+        let Some(journal) = &mut self.journal else { return };
+        let written = journal.record(record, core).await;
+        self.journal(|_| written);
+    }
+
+    /// A load is committed; staged rows are under no label of their own.
+    pub(crate) fn committed(&mut self, id: LoadId, label: Option<&str>) {
+        if self.loads.committed.len() >= RECENT_LOADS {
+            self.loads.committed.pop_front();
+        }
+        self.loads.committed.extend(label.and_then(|label| Some((id.target, label.parse().ok()?))));
+        self.journal(|journal| journal.committed(id));
+    }
+
+    fn journal(&mut self, write: impl FnOnce(&mut JournalWriter) -> io::Result<()>) {
+        if let Some(Err(e)) = self.journal.as_mut().map(write)
+            && let Some(journal) = self.journal.take()
+        {
+            journal.give_up(&e);
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! What a verification is asked for, and what it has found.
+
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+
+use crate::delivery::TableMode;
+use crate::verify::proof::Tally;
+
+/// Differences of one target after which its sweep ends, and that are repaired at most.
+pub(crate) const MOST_FINDINGS: usize = 10_000;
+
+/// Seconds since 1970.
+pub(crate) fn now() -> u64 {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}
+
+pub(crate) fn count(n: usize) -> u64 {
+    u64::try_from(n).unwrap_or(u64::MAX)
+}
+
+/// What is asked for.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Options {
+    /// Tables of the source, or targets; none: all.
+    pub(crate) tables: Vec<String>,
+    /// The share of cells, in millionths.
+    pub(crate) sample: Option<u32>,
+    pub(crate) repair: bool,
+    /// 0: no limit.
+    pub(crate) rows_per_second: u64,
+    /// Sweeps go on for ever, and begin so often at most.
+    pub(crate) every: Option<Duration>,
+}
+
+impl Options {
+    /// Whether they differ in their pace at most.
+    pub(crate) fn is_same_work(&self, other: &Self) -> bool {
+        (&self.tables, self.sample, self.repair) == (&other.tables, other.sample, other.repair)
+    }
+
+    /// The sample of some parts of a table, in their order: one at least.
+    pub(crate) fn choose<T>(&self, parts: Vec<T>) -> Vec<T> {
+        let Some(share) = self.sample else { return parts };
+        let wanted = count(parts.len()).saturating_mul(share.into()).div_ceil(1_000_000).max(1);
+        let wanted = usize::try_from(wanted).unwrap_or(usize::MAX).min(parts.len());
+        let mut chosen = fastrand::choose_multiple(parts.into_iter().enumerate(), wanted);
+        chosen.sort_unstable_by_key(|(at, _)| *at);
+        chosen.into_iter().map(|(_, part)| part).collect()
+    }
+}
+
+/// A place in the source's log, and when the stream was there.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Point {
+    pub(crate) position: String,
+    pub(crate) time: u64,
+}
+
+impl Point {
+    /// Its time by RFC 3339.
+    pub(crate) fn utc(&self) -> String {
+        // No later year can be printed.
+        let time = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(self.time.min(253_402_300_799)));
+        humantime::format_rfc3339_seconds(time.unwrap_or(SystemTime::UNIX_EPOCH)).to_string()
+    }
+}
+
+/// How a key, or a load of an append target, differs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Kind {
+    Missing,
+    Extra,
+    Doubled,
+    Changed,
+}
+
+/// A column whose values differ, with the beginning of each.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Values {
+    pub(crate) column: String,
+    pub(crate) source: Option<String>,
+    pub(crate) doris: Option<String>,
+}
+
+/// A key that differs; of an append target a range of sequence numbers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Finding {
+    /// The key as it is compared.
+    pub(crate) bytes: Vec<u8>,
+    /// Its columns by name.
+    pub(crate) key: Vec<(String, Option<String>)>,
+    pub(crate) kind: Kind,
+    pub(crate) rows_expected: u64,
+    pub(crate) rows_found: u64,
+    pub(crate) values: Vec<Values>,
+    /// The greatest sequence number among Doris' rows.
+    pub(crate) sequence: Option<i64>,
+    /// That number is above all of this engine: no load wins over it.
+    pub(crate) foreign: bool,
+    pub(crate) position: String,
+    pub(crate) repaired: bool,
+}
+
+/// How far the sweep of a target is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Stage {
+    #[default]
+    Open,
+    /// All that was asked for is compared.
+    Done,
+    /// It ended before that, and why.
+    Unfinished(String),
+    /// It cannot be verified, and why.
+    Refused(String),
+}
+
+/// What a sweep has found of one target.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Outcome {
+    pub(crate) stage: Stage,
+    pub(crate) tally: Tally,
+    pub(crate) cells: u64,
+    /// Append: rows that are there as often as they should be, and whose values cannot be compared.
+    pub(crate) only_counted: u64,
+    /// Append: rows that were loaded without sums.
+    pub(crate) not_compared: u64,
+    pub(crate) from: Option<Point>,
+    pub(crate) to: Option<Point>,
+    /// Each with the reason.
+    pub(crate) columns_left_out: Vec<(String, String)>,
+    pub(crate) findings: Vec<Finding>,
+    /// Why a repair that was asked for was not tried.
+    pub(crate) not_repaired: Option<String>,
+}
+
+impl Outcome {
+    pub(crate) fn unrepaired(&self) -> u64 {
+        count(self.findings.iter().filter(|finding| !finding.repaired).count())
+    }
+
+    /// Rows that Doris should have, and that were compared.
+    pub(crate) fn rows(&self) -> u64 {
+        self.findings.iter().fold(self.tally.equal, |rows, finding| rows.saturating_add(finding.rows_expected))
+    }
+}
+
+/// One target in a sweep.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct TargetReport {
+    /// `database.table` at the source, and in Doris.
+    pub(crate) table: String,
+    pub(crate) target: String,
+    pub(crate) mode: TableMode,
+    pub(crate) outcome: Outcome,
+}
+
+impl TargetReport {
+    /// The table, with the target if that has another name.
+    pub(crate) fn name(&self) -> String {
+        if self.table == self.target { self.table.clone() } else { format!("{} -> {}", self.table, self.target) }
+    }
+}
+
+/// What `status` and the metrics say of a table, over all of its targets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    /// Every row was compared at or after this time, in seconds since 1970.
+    pub(crate) proved_since: Option<u64>,
+    /// Rows of that sweep.
+    pub(crate) rows: u64,
+    /// Keys that differ and are not repaired.
+    pub(crate) differing: u64,
+    /// Keys that were ever repaired.
+    pub(crate) repairs: u64,
+}

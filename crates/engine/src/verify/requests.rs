@@ -1,0 +1,124 @@
+//! Sweeps are begun, asked about and stopped.
+
+use crate::dispatch::Dispatcher;
+use crate::verify::protocol::{Reply, Request, Running};
+use crate::verify::report::{Options, Stage, TargetReport};
+use crate::verify::state::{Slot, Sweep};
+use crate::verify::{NEEDS_DORIS, Verifier, subject};
+
+impl Verifier {
+    pub(crate) fn answer(&mut self, request: Request, core: &Dispatcher) -> Reply {
+        match request {
+            Request::Start(options) => self.start(options, core).unwrap_or_else(Reply::Refused),
+            Request::Progress(id) => self.progress(id),
+            Request::Stop(id) => Reply::Stopped(self.stop(id)),
+        }
+    }
+
+    /// The targets of a new sweep.
+    fn targets(&self, options: &Options, core: &Dispatcher) -> Result<Vec<TargetReport>, String> {
+        let setup = self.setup.as_ref().ok_or(NEEDS_DORIS)?;
+        let (targets, unknown) = subject::list(core, setup, &options.tables);
+        if !unknown.is_empty() {
+            let some: Vec<String> =
+                (0..core.tables().len()).map(|i| core.table_name(i)).filter(|name| name != ".").take(20).collect();
+            return Err(format!("not captured: {}; captured are: {}", unknown.join(", "), some.join(", ")));
+        }
+        let refusal = |report: &TargetReport| match &report.outcome.stage {
+            Stage::Refused(reason) => Some(format!("{} cannot be verified: {reason}", report.name())),
+            _ => None,
+        };
+        let refused: Vec<String> = targets.iter().filter_map(refusal).collect();
+        match refused.len() {
+            // Sweeps that go on for ever come to these later.
+            _ if options.every.is_some() => Ok(targets),
+            _ if targets.is_empty() => Err("no table is captured".to_owned()),
+            some if some == 0 || options.tables.is_empty() && some < targets.len() => Ok(targets),
+            _ => Err(refused.into_iter().take(20).collect::<Vec<_>>().join("\n")),
+        }
+    }
+
+    fn start(&mut self, options: Options, core: &Dispatcher) -> Result<Reply, String> {
+        let targets = self.targets(&options, core)?;
+        let slot = if options.every.is_some() { Slot::Continuous } else { Slot::Once };
+        let mut state = self.shared.lock();
+        let is_first = slot == Slot::Once || state.running().is_none();
+        let (id, joined, is_news) = match state.slot(slot).as_mut().filter(|sweep| sweep.current().is_some()) {
+            Some(sweep) if sweep.options.is_same_work(&options) => {
+                (sweep.id, true, core::mem::replace(&mut sweep.options, options) != sweep.options)
+            }
+            Some(_) if slot == Slot::Once => {
+                return Err(
+                    "another verification is running: the same command follows it, `millstream verify --stop` ends it"
+                        .to_owned(),
+                );
+            }
+            _ => (state.slot(slot).insert(Sweep::new(options, targets)).id, false, true),
+        };
+        let restarts = is_news && is_first;
+        state.task = state.task.wrapping_add(restarts.into());
+        drop(state);
+        self.shared.save();
+        let unsaved = self.shared.lock().unsaved.clone();
+        if unsaved.is_some() && !joined {
+            *self.shared.lock().slot(slot) = None;
+        }
+        if restarts {
+            self.restart();
+        }
+        unsaved.map_or(Ok(Reply::Started { id, joined }), Err)
+    }
+
+    fn progress(&self, id: u64) -> Reply {
+        let running = self.shared.lock().running().filter(|sweep| sweep.id == id).and_then(|sweep| {
+            let report = sweep.current()?;
+            Some(Running {
+                name: report.name(),
+                done: sweep.at,
+                targets: sweep.targets.len(),
+                read: sweep.cursor.read,
+                expected: sweep.cursor.expected,
+                differ: report.outcome.findings.len(),
+                waiting: sweep.waiting.clone(),
+            })
+        });
+        if let Some(running) = running {
+            return Reply::Running(running);
+        }
+        self.shared.save();
+        self.shared.lock().unsaved.clone().map_or(Reply::Over, Reply::Refused)
+    }
+
+    fn stop(&mut self, id: Option<u64>) -> bool {
+        let mut state = self.shared.lock();
+        let mut any = (id.is_none() || id == state.running().map(|sweep| sweep.id)) && state.stop(Slot::Once);
+        if id.is_none() {
+            state.stop(Slot::Continuous);
+            any |= state.continuous.take().is_some();
+        }
+        drop(state);
+        if any {
+            self.restart();
+            self.shared.save();
+        }
+        any
+    }
+
+    /// For a run that ends with a sweep of all tables: begins it under this id, or takes up the same one of an earlier run. Whether
+    /// it is over.
+    pub(crate) fn last_sweep(&mut self, id: u64, core: &Dispatcher) -> bool {
+        let mut state = self.shared.lock();
+        let Some(setup) = self.setup.as_ref().filter(|_| state.once.as_ref().is_none_or(|sweep| sweep.id != id)) else {
+            return state.running().is_none();
+        };
+        tracing::info!("caught up; verifying every table");
+        let options = Options::default();
+        let begun = state.running().filter(|sweep| sweep.options.is_same_work(&options)).cloned();
+        let sweep = begun.unwrap_or_else(|| Sweep::new(options.clone(), subject::list(core, setup, &[]).0));
+        (state.once, state.task) = (Some(Sweep { id, options, ..sweep }), state.task.wrapping_add(1));
+        drop(state);
+        self.shared.save();
+        self.restart();
+        false
+    }
+}

@@ -1,0 +1,140 @@
+//! The connection over which a verification reads the source, each time between the watermarks of a snapshot.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use millstream_wire::{Connection, Row};
+use tokio::sync::mpsc;
+
+use crate::key::KeyRange;
+use crate::snapshot::pool::{Failure, TableReader};
+use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
+use crate::snapshot::{ReadError, table_lock};
+use crate::verify::link::{Halt, Setup};
+use crate::verify::watch::{HighWatermark, Judged};
+
+/// Rows of a table that is read in one piece; the last ones come with the watermark.
+pub(crate) type Piece = Result<(Vec<Row>, Option<HighWatermark>), Halt>;
+
+pub(crate) struct Source {
+    setup: Arc<Setup>,
+    connection: Option<Connection>,
+}
+
+fn wire(e: millstream_wire::Error) -> ReadError {
+    ReadError::wire("reading rows to compare", e)
+}
+
+impl Source {
+    pub(crate) const fn new(setup: Arc<Setup>) -> Self {
+        Self { setup, connection: None }
+    }
+
+    /// It is put back only after a statement that has ended well.
+    async fn connection(&mut self) -> Result<Connection, Halt> {
+        if let Some(connection) = self.connection.take() {
+            return Ok(connection);
+        }
+        let mut connection = Box::pin(Connection::connect(&self.setup.connect)).await.map_err(Failure::Wire)?;
+        reader::session_setup(&mut connection, self.setup.fence.dialect).await?;
+        let uuid = reader::server_identity(&mut connection).await?;
+        if uuid == self.setup.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid).into()) }
+    }
+
+    /// A connection whose next SELECT sees all of `judged`.
+    async fn low(&mut self, judged: &Judged) -> Result<Connection, Halt> {
+        let mut connection = self.connection().await?;
+        self.setup.fence.low(&mut connection, &judged.offset, &judged.decided).await?;
+        Ok(connection)
+    }
+
+    /// The end of the log, also where a snapshot has a position of its own: that says nothing of statements that drop rows.
+    async fn high(&mut self, mut connection: Connection) -> Result<HighWatermark, Halt> {
+        self.setup.fence.leave(&mut connection).await?;
+        let unlogged = self.setup.fence.unlogged(&mut connection).await?;
+        let position = reader::high_watermark(&mut connection).await?;
+        self.connection = Some(connection);
+        Ok(HighWatermark { position, unlogged })
+    }
+
+    pub(crate) async fn end_of_log(&mut self) -> Result<HighWatermark, Halt> {
+        let connection = self.connection().await?;
+        Ok(HighWatermark { unlogged: BTreeSet::new(), ..self.high(connection).await? })
+    }
+
+    fn chunk_bytes(&self) -> usize {
+        self.setup.room() / 4
+    }
+
+    /// The first rows of a range.
+    pub(crate) async fn chunk(
+        &mut self,
+        TableReader { schema, codec, sql }: &TableReader,
+        KeyRange { lo, hi }: &KeyRange,
+        rows: u64,
+        judged: &Judged,
+    ) -> Result<(ChunkRows, HighWatermark), Halt> {
+        let mut connection = self.low(judged).await?;
+        let table = ChunkTable { schema, codec, sql, dialect: self.setup.fence.dialect };
+        let read =
+            reader::read_chunk(&mut connection, table, lo.as_ref(), hi.as_ref(), rows, self.chunk_bytes()).await?;
+        if read.abandon_connection {
+            drop(connection);
+            connection = self.connection().await?;
+        }
+        Ok((read, self.high(connection).await?))
+    }
+
+    /// The few rows that fulfil a condition.
+    pub(crate) async fn select(
+        &mut self,
+        table: &TableReader,
+        condition: &str,
+        judged: &Judged,
+    ) -> Result<(Vec<Row>, HighWatermark), Halt> {
+        let mut connection = self.low(judged).await?;
+        let lock = self.setup.fence.dialect.suffix(connection.version());
+        let statement =
+            connection.prepare(&format!("{} WHERE {condition}{lock}", table.sql.whole())).await.map_err(wire)?;
+        let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
+        let (rows, ..) = table_lock::next_rows(&mut result, &table.schema, u64::MAX, usize::MAX).await?;
+        drop(result);
+        connection.close_statement(statement).await.map_err(wire)?;
+        Ok((rows, self.high(connection).await?))
+    }
+
+    /// Reads a table that no key leads through by one SELECT, without locks, for as long as somebody takes its rows.
+    pub(crate) fn full_scan(&mut self, table: Arc<TableReader>, rows: u64, judged: Judged) -> mpsc::Receiver<Piece> {
+        let (pieces, receiver) = mpsc::channel(1);
+        let mut source = Self { setup: Arc::clone(&self.setup), connection: self.connection.take() };
+        tokio::spawn(async move {
+            tokio::select! {
+                last = Box::pin(source.send_pieces(&table, rows, &judged, &pieces)) => drop(pieces.send(last).await),
+                () = pieces.closed() => {}
+            }
+        });
+        receiver
+    }
+
+    /// Sends all but the last one.
+    async fn send_pieces(
+        &mut self,
+        table: &TableReader,
+        most: u64,
+        judged: &Judged,
+        to: &mpsc::Sender<Piece>,
+    ) -> Piece {
+        let mut connection = self.low(judged).await?;
+        let statement = connection.prepare(&table.sql.whole()).await.map_err(wire)?;
+        let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
+        loop {
+            let (rows, _, last) =
+                table_lock::next_rows(&mut result, &table.schema, most, self.chunk_bytes() / 2).await?;
+            if last {
+                drop(result);
+                return Ok((rows, Some(self.high(connection).await?)));
+            }
+            drop(to.send(Ok((rows, None))).await);
+        }
+    }
+}

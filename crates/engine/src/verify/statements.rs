@@ -1,0 +1,52 @@
+//! What later sweeps must know of a statement that changes a table. It is noted before the statement is followed.
+
+use millstream_binlog::TableSchema;
+
+use crate::config::Drops;
+use crate::delivery::TableMode;
+use crate::dispatch::Dispatcher;
+use crate::error::RunError;
+use crate::schema::ddl::Follow;
+use crate::verify::{Verifier, kept};
+
+/// Whether values of an append target may be under other names afterwards, or gone.
+fn moves_columns(follow: &Follow, before: &TableSchema) -> bool {
+    let Follow::Evolve(evolution) = follow else { return true };
+    let columns = evolution.schema.columns.iter().zip(&evolution.was);
+    let same = columns.filter(|(now, was)| {
+        was.and_then(|at| before.columns.get(at)).is_some_and(|was| was.name == now.name && was.ty == now.ty)
+    });
+    same.count() < before.columns.len()
+}
+
+const fn drops_rows(follow: &Follow) -> bool {
+    matches!(follow, Follow::LosesRows)
+}
+
+impl Verifier {
+    /// Once for each statement that waits.
+    pub(super) fn note_statement(&mut self, core: &mut Dispatcher) -> Result<(), RunError> {
+        let Some(setup) = self.setup.clone().filter(|_| self.noted.as_ref() != Some(core.merge().judged())) else {
+            return Ok(());
+        };
+        self.noted = Some(core.merge().judged().clone());
+        let seq = core.outputs_mut().next_seq()?;
+        for left in core.held_tables() {
+            let Some(schema) = core.table(left.table).map(|table| &table.schema) else { continue };
+            let keeps =
+                setup.config.table_rules.schema(&schema.database, &schema.table, setup.case).drops == Drops::Keep;
+            for target in core.outputs().of_table(left.table).into_iter().filter_map(|index| core.target(index)) {
+                match target.mode {
+                    TableMode::Append if moves_columns(&left.follow, schema) => {
+                        self.journal(|journal| journal.altered(target))
+                    }
+                    TableMode::Upsert if keeps && drops_rows(&left.follow) => {
+                        kept::write(&setup.config, (&target.database, &target.table), Some(seq))?;
+                    }
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,116 @@
+//! The task that verifies: sweeps, one target after the other, and what follows when one cannot go on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_doris_sink::retry::Backoff;
+use tokio::time::Instant;
+
+use crate::delivery::TableMode;
+use crate::verify::append::{self, JournalReader};
+use crate::verify::context::Context;
+use crate::verify::link::{Halt, Link};
+use crate::verify::report::{Stage, now};
+use crate::verify::state::{Progress, Shared, Slot, Sweep};
+use crate::verify::{subject, upsert};
+
+/// How long a target is tried again without a cell being settled.
+const PATIENCE: Duration = Duration::from_secs(600);
+/// How often a refusal is tried again.
+const REFUSALS: u32 = 5;
+
+/// Finishes the sweep that somebody waits for; then sweeps for ever, if that is asked for.
+pub(crate) async fn run(link: Link, shared: Arc<Shared>, task: u64) {
+    let progress = |slot| Progress { shared: Arc::clone(&shared), task, slot };
+    sweep(&link, &progress(Slot::Once)).await;
+    let progress = progress(Slot::Continuous);
+    while let Some((options, began)) =
+        progress.state(|state| state.continuous.as_ref().map(|s| (s.options.clone(), s.began)))
+    {
+        sweep(&link, &progress).await;
+        let rest = options.every.unwrap_or_default().saturating_sub(Duration::from_secs(now().saturating_sub(began)));
+        tokio::time::sleep(rest.max(Duration::from_secs(1))).await;
+        let (setup, names) = (Arc::clone(&link.setup), options.tables.clone());
+        let targets = link.call(move |stream, _| Ok(Some(subject::list(stream.core, &setup, &names).0))).await;
+        progress.state(|state| state.continuous.replace(Sweep::new(options, targets)));
+    }
+}
+
+async fn sweep(link: &Link, progress: &Progress) {
+    let current = || {
+        progress.state(|state| {
+            let sweep = state.slot(progress.slot).as_ref()?;
+            let report = sweep.current()?;
+            Some((sweep.options.clone(), report.target.clone(), report.mode, report.outcome.stage.clone()))
+        })
+    };
+    let Some((options, ..)) = current() else { return };
+    let mut context = Context::new(link.clone(), progress.clone(), options);
+    let mut journal = JournalReader::default();
+    while let Some((_, target, mode, mut stage)) = current() {
+        if stage == Stage::Open {
+            stage = Box::pin(persist(&mut context, &mut journal, &target, mode)).await;
+            log(progress, &target, &stage);
+        }
+        progress.state(|state| {
+            state.finish(progress.slot, stage);
+            Some(())
+        });
+        progress.shared.save_if_cheap();
+    }
+    progress.shared.save();
+    // Also wakes the loop, whose run may end with this sweep.
+    link.call(|_, loads| Ok(Some(loads.awaited.take()))).await;
+}
+
+fn log(progress: &Progress, table: &str, stage: &Stage) {
+    let (rows, differ) = progress.with(|outcome, _| (outcome.rows(), outcome.findings.len()));
+    match stage {
+        _ if differ > 0 => {
+            tracing::warn!(table, rows, differ, "verification found differences; `millstream verify` names them")
+        }
+        Stage::Done if progress.slot == Slot::Once => tracing::info!(table, rows, "verified: equal"),
+        Stage::Done => tracing::debug!(table, rows, "verified: equal"),
+        _ => tracing::warn!(table, rows, "verification not finished; `millstream verify` says why"),
+    }
+}
+
+/// Sweeps one target, over as many tries as are of use.
+async fn persist(context: &mut Context, journal: &mut JournalReader, target: &str, mode: TableMode) -> Stage {
+    let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+    let (mut stuck, mut refusals) = (None, 0_u32);
+    loop {
+        let Err(halt) = attempt(context, journal, target, mode).await else { return Stage::Done };
+        let cells = context.progress.with(|outcome, _| outcome.cells);
+        if stuck.take_if(|(settled, _)| *settled < cells).is_some() {
+            backoff.reset();
+            refusals = 0;
+        }
+        let (_, since) = *stuck.get_or_insert_with(|| (cells, Instant::now()));
+        match halt {
+            Halt::Away(_) => {}
+            Halt::Changed(_) => context.progress.reset(),
+            Halt::Failed(_) => refusals = refusals.saturating_add(1),
+            Halt::Final(_) => refusals = u32::MAX,
+        }
+        let (Halt::Away(reason) | Halt::Changed(reason) | Halt::Failed(reason) | Halt::Final(reason)) = halt;
+        if refusals > REFUSALS || since.elapsed() > PATIENCE {
+            return Stage::Unfinished(reason);
+        }
+        context.progress.waits(Some(&reason));
+        tokio::time::sleep(backoff.next(&mut fastrand::Rng::new())).await;
+    }
+}
+
+async fn attempt(
+    context: &mut Context,
+    journal: &mut JournalReader,
+    target: &str,
+    mode: TableMode,
+) -> Result<(), Halt> {
+    let described = context.describe(target.to_owned()).await?;
+    match mode {
+        TableMode::Upsert => Box::pin(upsert::sweep(context, described)).await,
+        TableMode::Append => Box::pin(append::sweep(context, described, journal)).await,
+    }
+}

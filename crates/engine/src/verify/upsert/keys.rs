@@ -1,0 +1,253 @@
+//! Keys of Doris as keys of the source.
+
+use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Date, Time};
+use millstream_doris_sink::verify::{Layout, SinkKey};
+use millstream_wire::Value;
+
+use crate::key::{Key, KeyValue, literal};
+use crate::snapshot::pool::TableReader;
+use crate::snapshot::sql::quoted;
+use crate::snapshot::values::convert;
+
+const EPOCH: Date = Date { year: 1970, month: 1, day: 1 };
+
+fn columns(table: &TableReader) -> impl Iterator<Item = &Column> {
+    table.schema.key.iter().filter_map(|ordinal| table.schema.columns.get(*ordinal))
+}
+
+/// Whether Doris sorts the keys as the source does. `epoch`: dates that it lacks become 1970-01-01.
+pub(super) fn is_ordered(table: &TableReader, epoch: bool) -> bool {
+    use ColumnType as T;
+    let is_alike = |column: &Column| match column.ty {
+        T::TinyInt { .. } | T::SmallInt { .. } | T::MediumInt { .. } | T::Int { .. } | T::BigInt { .. } => true,
+        T::Decimal { .. } | T::Bit { .. } | T::Year | T::Binary { .. } | T::VarBinary { .. } => true,
+        T::Date | T::DateTime { .. } | T::Timestamp { .. } => !epoch,
+        _ => false,
+    };
+    !table.is_whole() && columns(table).all(is_alike)
+}
+
+/// The key in Doris of a key's values.
+pub(super) fn of_values(table: &TableReader, layout: &mut Layout, values: &[KeyValue]) -> SinkKey {
+    layout.key(|ordinal| table.schema.key.iter().zip(values).find(|(at, _)| **at == ordinal).map(|(_, v)| v.as_value()))
+}
+
+/// The values that give this key; `None`: no row of the source can have it.
+pub(super) fn values(table: &TableReader, layout: &mut Layout, key: &SinkKey) -> Option<Vec<KeyValue>> {
+    let values: Vec<_> =
+        columns(table).zip(key.parts()).map(|(c, part)| parse(c, part.text()?)).collect::<Option<_>>()?;
+    (of_values(table, layout, &values) == *key).then_some(values)
+}
+
+/// The same as the bound of a chunk, for a key that [is ordered](is_ordered).
+pub(super) fn bound(table: &TableReader, layout: &mut Layout, key: &SinkKey) -> Option<Key> {
+    // Not every server has a TIMESTAMP beyond 2038.
+    let is_late = |value: &KeyValue| matches!(value, KeyValue::Timestamp(at) if i32::try_from(at.seconds).is_err());
+    let values = values(table, layout, key).filter(|values| !values.iter().any(is_late))?;
+    let mut order = Vec::new();
+    table.codec.encode_parts(values.iter().map(KeyValue::as_value), &mut order).ok()?;
+    let bound = Key::from(order);
+    (of_values(table, layout, &table.codec.decode(&bound).ok()?) == *key).then_some(bound)
+}
+
+/// A value that may print as `text`. Doris' column may be of a wider type, and anybody may have written to it.
+fn parse(column: &Column, text: &str) -> Option<KeyValue> {
+    use ColumnType as T;
+    let whole = text.split('.').next()?;
+    let label = |labels: &[String], wanted: &str| u16::try_from(labels.iter().position(|label| label == wanted)?).ok();
+    Some(match &column.ty {
+        T::TinyInt { unsigned }
+        | T::SmallInt { unsigned }
+        | T::MediumInt { unsigned }
+        | T::Int { unsigned }
+        | T::BigInt { unsigned } => {
+            if *unsigned {
+                KeyValue::UInt(whole.parse().ok()?)
+            } else {
+                KeyValue::Int(whole.parse().ok()?)
+            }
+        }
+        T::Decimal { scale, .. } => {
+            let length = whole.len().saturating_add(usize::from(*scale)).saturating_add(usize::from(*scale > 0));
+            let digits =
+                text.get(..length).filter(|text| text.bytes().all(|b| b.is_ascii_digit() || b"-.".contains(&b)))?;
+            KeyValue::Decimal(digits.parse::<f64>().ok().map(|_| digits.to_owned())?)
+        }
+        T::Bit { bits } => KeyValue::Bit(whole.parse::<u64>().ok().filter(|n| n.unbounded_shr((*bits).into()) == 0)?),
+        // The server would take 70 for 1970.
+        T::Year => KeyValue::Year(whole.parse().ok().filter(|year| matches!(year, 0 | 1901..=2155))?),
+        T::Char { .. } | T::VarChar { .. } | T::Text { .. } => {
+            KeyValue::Text { bytes: text.into(), charset: Charset::Utf8mb4 }
+        }
+        T::Binary { bytes } => KeyValue::Bytes(unhex(text).filter(|value| value.len().try_into() == Ok(*bytes))?),
+        T::VarBinary { .. } | T::Blob { .. } => KeyValue::Bytes(unhex(text)?),
+        T::Enum { labels, .. } => KeyValue::Enum(label(labels, text).map_or(0, |at| at.saturating_add(1))),
+        T::Set { labels, .. } => {
+            let bits = text.split(',').filter_map(|part| 1_u64.checked_shl(label(labels, part)?.into()));
+            KeyValue::Set(bits.fold(0, |all, bit| all | bit))
+        }
+        T::Time { .. } | T::OldTime { .. } => KeyValue::Time(time(text)?),
+        T::Date => KeyValue::Date(date(text.get(..10)?)?),
+        T::DateTime { .. } | T::OldDateTime { .. } => converted(column, T::DateTime { fsp: 6 }, moment(text)?)?,
+        T::Timestamp { .. } | T::OldTimestamp { .. } => converted(column, T::Timestamp { fsp: 6 }, moment(text)?)?,
+        other => converted(column, other.clone(), Value::Bytes(text.as_bytes()))?,
+    })
+}
+
+fn converted(column: &Column, ty: ColumnType, value: Value<'_>) -> Option<KeyValue> {
+    Some(match convert(&Column { ty, ..column.clone() }, value)? {
+        ColumnValue::DateTime(at) => KeyValue::DateTime(at),
+        ColumnValue::Timestamp(at) => KeyValue::Timestamp(at),
+        ColumnValue::Uuid(uuid) => KeyValue::Uuid(uuid),
+        ColumnValue::Inet4(address) => KeyValue::Inet4(address),
+        ColumnValue::Inet6(address) => KeyValue::Inet6(address),
+        _ => return None,
+    })
+}
+
+fn unhex(text: &str) -> Option<Vec<u8>> {
+    text.as_bytes().chunks(2).map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect()
+}
+
+fn date(text: &str) -> Option<Date> {
+    let mut parts = text.split('-');
+    Some(Date {
+        year: parts.next()?.parse().ok()?,
+        month: parts.next()?.parse().ok()?,
+        day: parts.next()?.parse().ok()?,
+    })
+}
+
+fn time(text: &str) -> Option<Time> {
+    let mut parts = text.trim_start_matches('-').split([':', '.']);
+    Some(Time {
+        negative: text.starts_with('-'),
+        hours: parts.next()?.parse().ok().filter(|hours| *hours <= 838)?,
+        minutes: parts.next()?.parse().ok().filter(|minutes| *minutes < 60)?,
+        seconds: parts.next()?.parse().ok().filter(|seconds| *seconds < 60)?,
+        micros: format!("{:0<6.6}", parts.next().unwrap_or("")).parse().ok()?,
+    })
+}
+
+fn moment(text: &str) -> Option<Value<'static>> {
+    let (day, clock) = text.split_once(' ')?;
+    let (Date { year, month, day }, Time { hours, minutes, seconds, micros, .. }) = (date(day)?, time(clock)?);
+    Some(Value::DateTime { year, month, day, hour: hours.try_into().ok()?, minute: minutes, second: seconds, micros })
+}
+
+/// A condition for every row of the source that has one of these keys in Doris. Others may fulfil it too.
+pub(super) fn condition(table: &TableReader, layout: &mut Layout, keys: &[SinkKey], epoch: bool) -> String {
+    let of_key = |values: Vec<KeyValue>| {
+        let terms: Vec<String> =
+            columns(table).zip(&values).map(|(column, value)| term(column, value, epoch)).collect();
+        format!("({})", terms.join(" AND "))
+    };
+    let all: Vec<String> = keys.iter().filter_map(|key| values(table, layout, key)).map(of_key).collect();
+    if all.is_empty() { "FALSE".to_owned() } else { all.join(" OR ") }
+}
+
+fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
+    let (name, is) = (quoted(&column.name), literal(value));
+    let or_invalid =
+        || format!("({name} = {is} OR (DAYOFMONTH({name}) BETWEEN 1 AND DAYOFMONTH(LAST_DAY({name}))) IS NOT TRUE)");
+    match (value, &column.ty) {
+        (KeyValue::Text { bytes, .. }, _) if !converts(bytes, column.charset) => {
+            format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY) = {}", literal(&KeyValue::Bytes(bytes.clone())))
+        }
+        (KeyValue::Date(EPOCH), _) if epoch => or_invalid(),
+        (KeyValue::DateTime(at), _) if epoch && at.date == EPOCH => or_invalid(),
+        // An empty label prints as none does.
+        (KeyValue::Enum(_), ColumnType::Enum { labels, .. }) if labels.contains(&String::new()) => {
+            format!("{name} IN (0, {is})")
+        }
+        (KeyValue::Set(_), ColumnType::Set { labels, .. }) if labels.contains(&String::new()) => {
+            format!("{name} IN (0, {is})")
+        }
+        _ => format!("{name} = {is}"),
+    }
+}
+
+/// Whether a text has one form in a character set. Else the server refuses to compare it, or misses rows with another form.
+fn converts(text: &[u8], charset: Charset) -> bool {
+    let text = String::from_utf8_lossy(text);
+    if charset.max_char_bytes() == 1 {
+        let mut all = Vec::new();
+        (0..=u8::MAX).for_each(|byte| charset.decode(&[byte], &mut all).unwrap_or_default());
+        let all = String::from_utf8_lossy(&all);
+        return text.chars().all(|c| all.matches(c).count() == 1);
+    }
+    let is_unicode = charset.name().starts_with("utf") || charset.name() == "ucs2";
+    text.chars().all(|c| {
+        if is_unicode { c.len_utf8() < 4 || charset.max_char_bytes() == 4 } else { c.is_ascii() && !"\\~".contains(c) }
+    })
+}
+
+/// A row to delete: its key, and in the other columns anything that they take.
+pub(super) fn tombstone<'v>(table: &TableReader, key: &'v [KeyValue]) -> Vec<(usize, ColumnValue<'v>)> {
+    let value = |ordinal: usize, column| {
+        let part = table.schema.key.iter().zip(key).find(|(at, _)| **at == ordinal);
+        part.map_or_else(|| anything(column), |(_, value)| value.as_value())
+    };
+    table.schema.columns.iter().enumerate().map(|(ordinal, column)| (ordinal, value(ordinal, column))).collect()
+}
+
+fn anything(column: &Column) -> ColumnValue<'static> {
+    use {ColumnType as T, ColumnValue as V};
+    let second = millstream_binlog::Timestamp { seconds: 1, micros: 0 };
+    match column.ty {
+        _ if column.nullable => V::Null,
+        T::TinyInt { .. } | T::SmallInt { .. } | T::MediumInt { .. } | T::Int { .. } | T::BigInt { .. } => V::Int(0),
+        T::Float => V::Float(0.0),
+        T::Double => V::Double(0.0),
+        T::Decimal { .. } => V::DecimalText(b"0"),
+        T::Bit { .. } => V::Bit(0),
+        T::Year => V::Year(0),
+        T::Date => V::Date(EPOCH),
+        T::DateTime { .. } | T::OldDateTime { .. } => V::DateTime(second.to_utc()),
+        T::Timestamp { .. } | T::OldTimestamp { .. } => V::Timestamp(second),
+        T::Time { .. } | T::OldTime { .. } => {
+            V::Time(Time { negative: false, hours: 0, minutes: 0, seconds: 0, micros: 0 })
+        }
+        T::Binary { .. } | T::VarBinary { .. } | T::Blob { .. } => V::Bytes(&[]),
+        T::Compressed { .. } if column.charset == Charset::Binary => V::Bytes(&[]),
+        T::Char { .. } | T::VarChar { .. } | T::Text { .. } | T::Compressed { .. } => {
+            V::Text { bytes: &[], charset: Charset::Utf8mb4 }
+        }
+        T::Enum { .. } => V::Enum(0),
+        T::Set { .. } => V::Set(0),
+        T::Json => V::JsonText(b"0"),
+        T::Geometry => V::Geometry(&[]),
+        T::Vector | T::VarVector { .. } => V::Vector(&[]),
+        T::Uuid => V::Uuid([0; 16]),
+        T::Inet4 => V::Inet4([0; 4]),
+        T::Inet6 => V::Inet6([0; 16]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn whatever_doris_holds_becomes_one_literal_or_none(text in "[-0-9]{0,5}[-:.' ü]?[-0-9a:.]{0,6}[ ']?[0-9:.]{0,16}") {
+            use ColumnType as T;
+            for ty in [
+                T::BigInt { unsigned: true },
+                T::Decimal { precision: 9, scale: 2 },
+                T::Time { fsp: 3 },
+                T::Date,
+                T::Timestamp { fsp: 6 },
+                T::VarBinary { max_bytes: 9 },
+                T::VarChar { max_bytes: 9 },
+                T::Inet6,
+            ] {
+                let column = Column { name: "k".to_owned(), ty, nullable: false, charset: Charset::Binary, collation: 63 };
+                let sql = parse(&column, &text).map(|value| literal(&value)).unwrap_or_default();
+                prop_assert!(matches!(sql.matches('\'').count(), 0 | 2) && !sql.contains("--"), "{sql}");
+            }
+        }
+    }
+}

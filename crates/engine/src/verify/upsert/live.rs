@@ -1,0 +1,203 @@
+//! The real source, stream and Doris, as a proof asks them.
+
+use std::sync::Arc;
+
+use millstream_doris_sink::InvalidDate;
+use millstream_doris_sink::verify::{RowHash, RowText, SinkKey, SinkRange, StoredRow, Sums};
+use millstream_wire::Row;
+
+use crate::dispatch::BufferedRow;
+use crate::dispatch::verify::Tapped;
+use crate::verify::context::Context;
+use crate::verify::link::Halt;
+use crate::verify::proof::{
+    Change, Chunk, Difference, Ledger, LoadNo, Mark, Repair, Sides, SourceRow, Tally, Terms, subtract,
+};
+use crate::verify::report::MOST_FINDINGS;
+use crate::verify::subject::Subject;
+use crate::verify::upsert::order::SourceOrder;
+use crate::verify::upsert::rewrite::Rewrite;
+use crate::verify::upsert::rows::{Keyed, Rows};
+use crate::verify::upsert::scan::Scan;
+use crate::verify::upsert::{findings, keys};
+use crate::verify::watch::{HighWatermark, Watch};
+use crate::verify::{files, kept};
+
+/// What a row takes in a ledger of hashes, with its key.
+const HASH_BYTES: usize = 256;
+/// Keys in one statement.
+const MOST_KEYS: usize = 200;
+
+pub(super) struct Live<'c> {
+    context: &'c mut Context,
+    subject: Arc<Subject>,
+    rows: Rows,
+    watch: Watch,
+    ordered: bool,
+    /// Where the source has an order, and not that of Doris.
+    order: Option<SourceOrder>,
+    kept_up_to: Option<i64>,
+    scan: Scan,
+    /// Of the last read, until the stream has passed it.
+    hw: Option<HighWatermark>,
+    /// A report may rest on the last read.
+    decisive: bool,
+}
+
+impl<'c> Live<'c> {
+    pub(super) async fn open(
+        context: &'c mut Context,
+        subject: Arc<Subject>,
+        rows: Rows,
+        ordered: bool,
+    ) -> Result<Self, Halt> {
+        let setup = Arc::clone(&context.link.setup);
+        let watch = context.watch(&subject, Some(setup.room())).await?;
+        let order = (!ordered && !rows.table.is_whole()).then(|| SourceOrder::new(&setup, subject.collations.clone()));
+        let kept_up_to = kept::up_to(&setup.config, &subject.name, watch.keeps_dropped_rows);
+        Ok(Self {
+            context,
+            subject,
+            rows,
+            watch,
+            ordered,
+            order,
+            kept_up_to,
+            scan: Scan::default(),
+            hw: None,
+            decisive: false,
+        })
+    }
+
+    fn feed<L: Ledger>(&mut self, tapped: &Tapped, ledger: &mut L) {
+        self.rows.each_change(tapped, |rows, Keyed { load, key, before, after }| {
+            let order = match (&mut self.order, after.or(before)) {
+                (Some(order), Some(row)) if L::NEEDS_ORDER => order.of(rows, row),
+                _ => self.ordered.then_some(key.0.as_slice()),
+            };
+            if ledger.wants(&key, order) {
+                let [before, after] = [before, after].map(|row| Some(rows.text(row?)));
+                ledger.apply(Change { load, key: &key, order, before, after });
+            }
+        });
+    }
+
+    async fn select(&mut self, keys: &[SinkKey]) -> Result<(Vec<Row>, HighWatermark), Halt> {
+        let epoch = self.context.link.setup.encoding.invalid_date == InvalidDate::Epoch;
+        let condition = keys::condition(&self.rows.table, &mut self.rows.layout, keys, epoch);
+        self.context.source.select(&self.rows.table, &condition, &self.watch.judged).await
+    }
+}
+
+impl Sides for Live<'_> {
+    type Error = Halt;
+
+    fn terms(&self) -> Terms {
+        let (room, widest) = (self.context.link.setup.room(), self.context.progress.with(|_, cursor| cursor.widest));
+        Terms {
+            ordered: self.ordered,
+            kept_up_to: self.kept_up_to,
+            most_hashes: (room / HASH_BYTES).max(2),
+            most_rows: (room / 8).checked_div(widest).unwrap_or(MOST_KEYS).clamp(1, MOST_KEYS),
+        }
+    }
+
+    async fn follow<L: Ledger>(&mut self, ledger: &mut L) -> Result<Mark, Halt> {
+        let (hw, decisive) = (self.hw.take(), core::mem::take(&mut self.decisive));
+        loop {
+            let (tapped, mark) = self.watch.next(hw.clone()).await?;
+            // A server that has crashed may have shown what its log has lost.
+            if core::mem::take(&mut self.watch.was_lost) && decisive {
+                return Err(Halt::Away("the connection to the source was lost".to_owned()));
+            }
+            if let Some(order) = self.order.as_mut().filter(|_| L::NEEDS_ORDER) {
+                order.prepare(&self.rows, &tapped).await?;
+            }
+            self.feed(&tapped, ledger);
+            if let Some(mark) = mark {
+                return Ok(mark);
+            }
+        }
+    }
+
+    async fn visible(&mut self) -> Result<LoadNo, Halt> {
+        self.watch.visible().await
+    }
+
+    async fn idle(&mut self) {
+        self.watch.idle().await;
+    }
+
+    fn begin_scan(&mut self, range: &SinkRange, again: bool) {
+        self.scan.begin(&mut self.rows, range, self.ordered, again);
+    }
+
+    async fn scan(&mut self) -> Result<Chunk, Halt> {
+        // So that no labels pile up during a long scan. An error comes again where the answer is needed.
+        self.watch.visible().await.ok();
+        let (chunk, hw) = Box::pin(self.scan.next(self.context, &mut self.rows, &self.watch.judged)).await?;
+        self.hw = hw;
+        Ok(chunk)
+    }
+
+    async fn look_up(&mut self, keys: &[SinkKey]) -> Result<Vec<SourceRow<RowText>>, Halt> {
+        let (rows, hw) = self.select(keys).await?;
+        (self.hw, self.decisive) = (Some(hw), true);
+        Ok(self.rows.selected(&rows, RowText::clone))
+    }
+
+    async fn rewrite(&mut self, differences: &[Difference]) -> Result<(), Halt> {
+        let at = self.watch.point();
+        let line = |difference| findings::repair_line(&self.rows.layout, &self.subject.name, difference, &at);
+        let lines: String = differences.iter().map(line).collect();
+        files::append(&self.context.progress.shared.dir, files::REPAIRS, &lines)
+            .map_err(|e| Halt::Final(e.to_string()))?;
+        let keys: Vec<SinkKey> = differences.iter().map(|difference| difference.key.clone()).collect();
+        let (read, hw) = self.select(&keys).await?;
+        let repair = Repair::new(&keys, read.into_iter().map(|row| (self.rows.key(&row), BufferedRow::Select(row))));
+        let mut rewrite =
+            Rewrite { subject: Arc::clone(&self.subject), rows: self.rows.clone(), repair: Some(repair), hw };
+        self.context.link.call(move |stream, _| rewrite.enter(stream)).await;
+        for key in &keys {
+            // No load can name such a key, so none can race with this. Where Doris refuses, the key stays a difference.
+            if keys::values(&self.rows.table, &mut self.rows.layout, key).is_none() {
+                self.watch.check().await?;
+                self.context.doris.delete(&self.rows.layout, key).await.ok();
+            }
+        }
+        Ok(())
+    }
+
+    async fn sums(&mut self, range: &SinkRange) -> Result<Sums, Halt> {
+        Ok(self.context.doris.sums(&self.rows.layout, range).await?)
+    }
+
+    async fn hashes(&mut self, range: &SinkRange, limit: usize) -> Result<Vec<StoredRow<RowHash>>, Halt> {
+        Ok(self.context.doris.hashes(&self.rows.layout, range, limit).await?)
+    }
+
+    async fn rows(&mut self, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, Halt> {
+        Ok(self.context.doris.rows(&self.rows.layout, keys).await?)
+    }
+
+    fn report(&mut self, differences: Vec<Difference>) -> Result<(), Halt> {
+        let (at, era) = (self.watch.point(), self.context.link.setup.era);
+        let found = self.context.progress.with(|outcome, _| {
+            outcome.findings.extend(differences.iter().map(|d| findings::finding(&self.rows.layout, d, &at, era)));
+            outcome.findings.len()
+        });
+        if found > MOST_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }
+    }
+
+    fn settle(&mut self, ranges: &[SinkRange], tally: Tally) {
+        self.context.progress.with(|outcome, cursor| {
+            for range in ranges {
+                subtract(&mut cursor.left, range);
+                outcome.cells = outcome.cells.saturating_add(1);
+            }
+            outcome.tally.add(tally);
+            outcome.to = Some(self.watch.point());
+        });
+        self.context.progress.shared.save_if_cheap();
+    }
+}

@@ -1,0 +1,111 @@
+//! The sweep of an upsert target: its cells, their proof, and repairs.
+
+mod findings;
+mod keys;
+mod live;
+mod order;
+mod rewrite;
+mod rows;
+mod scan;
+
+use std::sync::Arc;
+
+use millstream_doris_sink::InvalidDate;
+use millstream_doris_sink::verify::{Layout, SinkKey, SinkRange};
+
+use crate::config::SnapshotMode;
+use crate::snapshot::pool::TableReader;
+use crate::verify::context::{Context, Described};
+use crate::verify::link::{Halt, Setup};
+use crate::verify::proof::{self, Sides as _};
+use crate::verify::report::count;
+use crate::verify::state::Progress;
+use live::Live;
+use rows::{Omitted, Rows};
+
+/// A table has about so many cells, if they are neither too small nor too large then.
+const CELLS: u64 = 100;
+const CELL_ROWS: (u64, u64) = (1000, 100_000);
+/// So many keys are repaired even where they are more than a hundredth of their table.
+const FEW_KEYS: u64 = 100;
+
+/// Goes on with a target until all of it is settled.
+pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result<(), Halt> {
+    let mut rows = rows(&context.link.setup, &described)?;
+    let ordered = keys::is_ordered(&rows.table, context.link.setup.encoding.invalid_date == InvalidDate::Epoch);
+    let total = context.doris.count(&rows.layout, &SinkRange::default()).await?;
+    let bounds = bounds(context, &mut rows, total, ordered).await?;
+    let (progress, repairs) = (context.progress.clone(), context.options.repair);
+    let cells = progress.with(|outcome, cursor| {
+        if cursor.form.replace(described.form).is_none() {
+            let all = [SinkRange::default()];
+            let sample = context.options.sample.map(|_| context.options.choose(proof::cut(&all, &bounds)));
+            let share = sample.as_ref().filter(|_| ordered).map(|cells| total.saturating_mul(count(cells.len())));
+            cursor.expected =
+                share.and_then(|rows| rows.checked_div(count(bounds.len()).saturating_add(1))).unwrap_or(total);
+            cursor.left = sample.unwrap_or_else(|| all.to_vec());
+        }
+        cursor.read = if ordered { outcome.rows() } else { 0 };
+        // What was found in cells under way is found again.
+        outcome.findings.retain(|found| proof::find(&cursor.left, &SinkKey(found.bytes.clone())).is_none());
+        outcome.columns_left_out =
+            rows.layout.left_out().iter().map(|c| (c.column.clone(), c.reason.clone())).collect();
+        proof::cut(&cursor.left, &bounds)
+    });
+    let mut live = Live::open(context, Arc::clone(&described.subject), rows, ordered).await?;
+    Box::pin(proof::compare(&mut live, &cells)).await?;
+    if repairs { Box::pin(repair(&mut live, &progress, &described.subject.name, total)).await } else { Ok(()) }
+}
+
+fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) -> Result<Rows, Halt> {
+    let TableReader { schema, codec, sql } = &*subject.table.access;
+    let layout = Layout::new(schema, &subject.plan, found, &setup.encoding, dialect)
+        .map_err(|e| Halt::Failed(format!("column `{}` cannot be compared: {}", e.column, e.reason)))?;
+    let omitted = match setup.config.snapshot.mode {
+        SnapshotMode::Never => Omitted::All,
+        _ if sql.is_filtered() => Omitted::Marked,
+        _ => Omitted::None,
+    };
+    let table = Arc::new(TableReader { schema: Arc::clone(schema), codec: codec.clone(), sql: sql.marked() });
+    Ok(Rows { table, defaults: Arc::clone(&subject.table.defaults), layout, omitted })
+}
+
+/// Where cells end. Any keys would do: these make them about equally large.
+async fn bounds(context: &mut Context, rows: &mut Rows, total: u64, ordered: bool) -> Result<Vec<SinkKey>, Halt> {
+    let (cells, least) = match context.options.sample {
+        Some(_) => (CELLS * 10, CELL_ROWS.0 / 100),
+        None => (CELLS, context.at_once(context.link.setup.config.snapshot.chunk_rows.min(CELL_ROWS.0))),
+    };
+    let size = total.div_ceil(cells).clamp(least, CELL_ROWS.1);
+    let mut bounds = if total > size { context.doris.bounds(&rows.layout, size).await? } else { Vec::new() };
+    bounds.retain(|key| !ordered || keys::bound(&rows.table, &mut rows.layout, key).is_some());
+    Ok(bounds)
+}
+
+async fn repair(live: &mut Live<'_>, progress: &Progress, target: &str, total: u64) -> Result<(), Halt> {
+    let keys: Vec<SinkKey> = progress.with(|outcome, _| {
+        if count(outcome.findings.len()) > (outcome.rows().max(total) / 100).max(FEW_KEYS) {
+            outcome.not_repaired = Some("more than 1 % of the rows differ".to_owned());
+            return Vec::new();
+        }
+        let open = outcome.findings.iter().filter(|found| !found.repaired && !found.foreign);
+        open.map(|found| SinkKey(found.bytes.clone())).collect()
+    });
+    for keys in keys.chunks(live.terms().most_rows) {
+        // A difference must not vanish with a kill.
+        progress.shared.save();
+        let left = proof::repair(live, keys).await?;
+        let healed: Vec<&Vec<u8>> =
+            keys.iter().filter(|key| left.iter().all(|d| d.key != **key)).map(|key| &key.0).collect();
+        progress.with(|outcome, _| {
+            outcome.findings.iter_mut().for_each(|found| found.repaired |= healed.contains(&&found.bytes))
+        });
+        tracing::warn!(
+            table = target,
+            repaired = healed.len(),
+            not_repaired = left.len(),
+            "differing keys written again"
+        );
+    }
+    Ok(())
+}

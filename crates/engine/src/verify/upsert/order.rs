@@ -1,0 +1,53 @@
+//! Where the key of a change stands in the source's order, if Doris has another one.
+
+use std::time::Duration;
+
+use millstream_binlog::ColumnValue;
+
+use crate::dispatch::verify::{Tapped, TappedRow};
+use crate::failpoint::Hooks;
+use crate::key::Collations;
+use crate::key::weight_cache::Weights;
+use crate::snapshot::weights::WeightFetcher;
+use crate::verify::link::{Halt, Setup};
+use crate::verify::upsert::rows::Rows;
+
+const PATIENCE: Duration = Duration::from_secs(30);
+
+pub(super) struct SourceOrder {
+    weights: Weights,
+    fetcher: WeightFetcher,
+    order: Vec<u8>,
+}
+
+impl SourceOrder {
+    pub(super) fn new(setup: &Setup, collations: Collations) -> Self {
+        let (connect, uuid) = (setup.connect.clone(), setup.server_uuid.clone());
+        let fetcher = WeightFetcher::start(connect, uuid, collations, Hooks::default(), Some(PATIENCE));
+        Self { weights: Weights::new(setup.room() / 8), fetcher, order: Vec::new() }
+    }
+
+    /// Asks for the weights that these changes need. The stream does not wait for that.
+    pub(super) async fn prepare(&mut self, rows: &Rows, tapped: &Tapped) -> Result<(), Halt> {
+        self.weights.begin();
+        for part in rows.table.codec.weighed() {
+            for row in tapped.changes().flat_map(|(_, rows)| rows).flatten() {
+                if let Some(ColumnValue::Text { bytes, .. }) = row.value(part.ordinal, &rows.defaults) {
+                    self.weights.want(part, bytes);
+                }
+            }
+        }
+        if self.weights.is_waiting() {
+            self.fetcher.ask(|| self.weights.questions());
+            self.weights.answered(self.fetcher.next().await?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn of(&mut self, rows: &Rows, row: TappedRow<'_>) -> Option<&[u8]> {
+        self.order.clear();
+        let value = |ordinal| row.value(ordinal, &rows.defaults);
+        rows.table.codec.encode(value, |part, text| self.weights.get(part, text), &mut self.order).ok()?;
+        Some(&self.order)
+    }
+}

@@ -1,0 +1,105 @@
+//! A range of the source, chunk by chunk.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_doris_sink::verify::{RowText, SinkKey, SinkRange};
+use millstream_wire::Row;
+use tokio::sync::mpsc;
+
+use crate::key::KeyRange;
+use crate::merge::Covered;
+use crate::verify::context::Context;
+use crate::verify::link::Halt;
+use crate::verify::proof::{Chunk, Reach};
+use crate::verify::report::count;
+use crate::verify::source::Piece;
+use crate::verify::upsert::keys;
+use crate::verify::upsert::rows::Rows;
+use crate::verify::watch::{HighWatermark, Judged};
+
+/// A chunk is tried so often, each time smaller, before the cells under way are given up.
+const TRIES: u32 = 5;
+
+#[derive(Default)]
+pub(super) struct Scan {
+    /// What is left to read.
+    range: KeyRange,
+    /// How far the table is read then.
+    end: Reach,
+    ordered: bool,
+    again: bool,
+    /// Of a table that no key leads through.
+    pieces: Option<mpsc::Receiver<Piece>>,
+    /// Bytes of a row in the last chunk.
+    row_bytes: usize,
+}
+
+/// Rows, and where they end unless they are the last ones.
+type Read = (Vec<Row>, Option<Reach>, Option<HighWatermark>);
+
+impl Scan {
+    /// A bound that the source's types cannot hold is none: more is read, and the ledger passes it over.
+    pub(super) fn begin(&mut self, rows: &mut Rows, range: &SinkRange, ordered: bool, again: bool) {
+        let mut bound = |key: &Option<SinkKey>| keys::bound(&rows.table, &mut rows.layout, key.as_ref()?);
+        let end = range.hi.clone().map_or(Reach::End, |hi| Reach::UpTo(hi.0));
+        let range = KeyRange { lo: bound(&range.lo), hi: bound(&range.hi) };
+        *self = Self { range, end, ordered, again, pieces: None, row_bytes: self.row_bytes };
+    }
+
+    pub(super) async fn next(
+        &mut self,
+        context: &mut Context,
+        rows: &mut Rows,
+        judged: &Judged,
+    ) -> Result<(Chunk, Option<HighWatermark>), Halt> {
+        let setup = &context.link.setup;
+        let fitting = (setup.room() / 5).checked_div(self.row_bytes).map_or(u64::MAX, count);
+        let most = context.at_once(setup.config.snapshot.chunk_rows.min(fitting));
+        let (read, reach, hw) = if rows.table.is_whole() {
+            let begin = || context.source.full_scan(Arc::clone(&rows.table), most, judged.clone());
+            let piece = self.pieces.get_or_insert_with(begin).recv().await;
+            let (read, hw) = piece.ok_or_else(|| Halt::Away("the read of the table has ended".to_owned()))??;
+            (read, hw.is_none().then_some(Reach::Start), hw)
+        } else {
+            self.chunk(context, rows, most, judged).await?
+        };
+        let (number, widest) = (count(read.len()), read.iter().map(|row| row.packet().len()).max());
+        context.progress.with(|_, cursor| {
+            cursor.read = cursor.read.saturating_add(number);
+            cursor.expected = cursor.expected.saturating_add(if self.again { number } else { 0 });
+            cursor.widest = cursor.widest.max(widest.unwrap_or(0));
+        });
+        let (rows, last) = (rows.selected(&read, RowText::hash), reach.is_none());
+        drop(read);
+        context.pace(number).await;
+        Ok((Chunk { rows, reach: reach.unwrap_or_else(|| self.end.clone()), last }, hw))
+    }
+
+    async fn chunk(
+        &mut self,
+        context: &mut Context,
+        rows: &mut Rows,
+        most: u64,
+        judged: &Judged,
+    ) -> Result<Read, Halt> {
+        let mut tries = 0;
+        let (read, hw) = loop {
+            match context.source.chunk(&rows.table, &self.range, (most >> tries).max(1), judged).await {
+                Err(Halt::Away(_)) if tries < TRIES => tokio::time::sleep(Duration::from_millis(50 << tries)).await,
+                read => break read?,
+            }
+            tries = tries.saturating_add(1);
+        };
+        self.row_bytes = read.bytes.checked_div(read.rows.len()).unwrap_or(self.row_bytes);
+        let reach = match (read.covered, read.rows.last()) {
+            (Covered::UpTo(bound), Some((_, last))) => {
+                let order = if self.ordered { rows.key(last).0 } else { bound.order().to_vec() };
+                self.range.lo = Some(bound);
+                Some(Reach::UpTo(order))
+            }
+            _ => None,
+        };
+        Ok((read.rows.into_iter().map(|(_, row)| row).collect(), reach, Some(hw)))
+    }
+}

@@ -1,0 +1,225 @@
+//! One target's part of the stream, as the task that verifies sees it: its changes, its loads, and which of them are visible.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_binlog::Position;
+use millstream_doris_sink::Label;
+use millstream_doris_sink::txn::TxnStatus;
+use tokio::time::Instant;
+
+use crate::delivery::SourceOffset;
+use crate::dispatch::verify::{TapBroken, Tapped};
+use crate::error::RunError;
+use crate::merge::Xid;
+use crate::verify::link::{Halt, Link, Loads, Stream};
+use crate::verify::proof::{LoadNo, Mark};
+use crate::verify::report::{Point, now};
+use crate::verify::state::{Progress, Slot};
+use crate::verify::subject::Subject;
+
+/// Of the loads that were committed before a watch began, so many are asked about.
+const EARLIER_LOADS: usize = 32;
+const PUBLISH_PATIENCE: Duration = Duration::from_secs(600);
+const BEHIND: &str = "the stream is behind the source, or paused";
+const POLL: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+
+/// All that a read of the source can have seen.
+#[derive(Clone, Debug)]
+pub(crate) struct HighWatermark {
+    pub(crate) position: Position,
+    /// XA transactions whose commit may be logged behind it.
+    pub(crate) unlogged: BTreeSet<Xid>,
+}
+
+impl HighWatermark {
+    pub(crate) fn is_passed(&self, stream: &Stream<'_>, subject: &Subject) -> bool {
+        stream.at_boundary
+            && stream.core.merge().position().is_some_and(|at| *at >= self.position)
+            && stream.core.prepared_for(subject.group, self.unlogged.iter()).is_none()
+    }
+}
+
+/// D: what the next read of the source must see.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Judged {
+    pub(crate) offset: SourceOffset,
+    pub(crate) decided: Arc<BTreeSet<Xid>>,
+}
+
+/// What the loop knows at a transaction boundary.
+struct Boundary {
+    mark: Mark,
+    judged: Judged,
+    committed: LoadNo,
+    /// Of the last loads that were committed.
+    labels: Vec<Label>,
+}
+
+impl Boundary {
+    fn of(stream: &mut Stream<'_>, loads: &Loads, subject: &Subject) -> Result<Option<Self>, RunError> {
+        let core = &mut *stream.core;
+        core.drain_encoders()?;
+        let judged = Judged { offset: core.merge().judged().clone(), decided: core.recent_xa_decisions() };
+        let waiting = u64::from(core.outputs().batch_bytes(subject.index) > 0);
+        let first_uncommitted = core.delivery().first_uncommitted().remove(&subject.no);
+        let Some(counter) = &mut core.outputs_mut().counter else { return Ok(None) };
+        let own = loads.committed.iter().filter(|(no, _)| *no == subject.no).map(|(_, label)| *label);
+        let labels = own.chain(stream.sink.last_label(subject.no)).collect();
+        let mark = Mark { cut: counter.cut, complete: counter.cut.saturating_add(waiting) };
+        Ok(Some(Self { mark, judged, committed: counter.committed(first_uncommitted), labels }))
+    }
+}
+
+pub(crate) struct Watch {
+    link: Link,
+    subject: Arc<Subject>,
+    progress: Progress,
+    /// The tap is open while this lives.
+    _owner: Arc<()>,
+    /// The target holds rows of partitions that the source has dropped.
+    pub(crate) keeps_dropped_rows: bool,
+    /// At the last mark.
+    pub(crate) judged: Judged,
+    /// The stream's connection was lost since this was last cleared.
+    pub(crate) was_lost: bool,
+    /// Loads that are committed, each with the labels that are not known to be visible.
+    publishing: VecDeque<(LoadNo, Vec<Label>)>,
+    /// Since when the first of them is waited for.
+    unpublished: Option<Instant>,
+    last_label: Option<Label>,
+    visible: LoadNo,
+    /// While it waits for a load: the next pause.
+    idle: Option<Duration>,
+}
+
+impl Watch {
+    /// Begins once the stream has passed `end`. `room`: bytes of changes that may wait; `None`: they are not wanted.
+    pub(crate) async fn open(
+        link: &Link,
+        subject: &Arc<Subject>,
+        progress: &Progress,
+        end: HighWatermark,
+        room: Option<usize>,
+    ) -> Self {
+        let owner = Arc::new(());
+        let (weak, of) = (Arc::downgrade(&owner), Arc::clone(subject));
+        progress.waits(Some(BEHIND));
+        let opened = link.call(move |stream, _| {
+            if !end.is_passed(stream, &of) {
+                return Ok(None);
+            }
+            stream.core.open_tap(of.index, Arc::clone(&of.table.access), weak.clone(), room);
+            let judged =
+                Judged { offset: stream.core.merge().judged().clone(), decided: stream.core.recent_xa_decisions() };
+            Ok(Some((judged, of.keeps_dropped_rows(stream)?)))
+        });
+        let (judged, keeps_dropped_rows) = opened.await;
+        progress.waits(None);
+        Self {
+            link: link.clone(),
+            subject: Arc::clone(subject),
+            progress: progress.clone(),
+            _owner: owner,
+            keeps_dropped_rows,
+            judged,
+            was_lost: false,
+            publishing: VecDeque::new(),
+            unpublished: None,
+            last_label: None,
+            visible: 0,
+            idle: None,
+        }
+    }
+
+    pub(crate) fn point(&self) -> Point {
+        Point { position: self.judged.offset.to_string(), time: now() }
+    }
+
+    /// The next changes. With a mark they reach up to a boundary at or beyond `hw`; without one there are more.
+    pub(crate) async fn next(&mut self, hw: Option<HighWatermark>) -> Result<(Tapped, Option<Mark>), Halt> {
+        let subject = Arc::clone(&self.subject);
+        let hurries = self.idle.is_some() && self.progress.slot == Slot::Once;
+        let reason = if hw.is_some() { BEHIND } else { "a load is not visible yet" };
+        self.progress.waits(Some(reason));
+        let taken = self.link.call(move |stream, loads| {
+            loads.awaited = hurries.then_some(subject.index);
+            let is_there = hw.as_ref().map_or(stream.at_boundary, |hw| hw.is_passed(stream, &subject));
+            let boundary = if is_there { Boundary::of(stream, loads, &subject)? } else { None };
+            let Some(tap) = stream.core.tap() else { return Ok(Some(Err(TapBroken::TableChanged))) };
+            Ok(match tap.broken {
+                Some(broken) => Some(Err(broken)),
+                None if boundary.is_none() && !tap.is_filling() => None,
+                None => Some(Ok((core::mem::take(&mut tap.tapped), core::mem::take(&mut tap.was_lost), boundary))),
+            })
+        });
+        let (tapped, was_lost, boundary) = taken.await?;
+        if self.idle.is_none() {
+            self.progress.waits(None);
+        }
+        self.was_lost |= was_lost;
+        Ok((tapped, boundary.map(|boundary| self.reached(boundary))))
+    }
+
+    fn reached(&mut self, Boundary { mark, judged, committed, mut labels }: Boundary) -> Mark {
+        labels.dedup();
+        let known = match self.last_label {
+            Some(last) => labels.iter().rposition(|label| *label == last).map_or(0, |at| at.saturating_add(1)),
+            None => labels.len().saturating_sub(EARLIER_LOADS),
+        };
+        self.last_label = labels.last().copied().or(self.last_label);
+        labels.drain(..known);
+        if !labels.is_empty() || committed > self.publishing.back().map_or(self.visible, |(load, _)| *load) {
+            self.publishing.push_back((committed, labels));
+        }
+        self.judged = judged;
+        mark
+    }
+
+    /// The last load that is visible with all before it. A label that Doris has forgotten was.
+    pub(crate) async fn visible(&mut self) -> Result<LoadNo, Halt> {
+        while let Some((load, labels)) = self.publishing.front_mut() {
+            while let Some(label) = labels.last() {
+                let status = self.link.setup.client.label_status(&self.subject.plan.database, *label).await?;
+                if !matches!(status, TxnStatus::Visible | TxnStatus::Unknown) {
+                    if self.unpublished.get_or_insert_with(Instant::now).elapsed() > PUBLISH_PATIENCE {
+                        return Err(Halt::Final(format!("Doris has not made load {label} visible within ten minutes")));
+                    }
+                    return Ok(self.visible);
+                }
+                labels.pop();
+                self.unpublished = None;
+            }
+            (self.visible, self.idle) = (*load, None);
+            self.publishing.pop_front();
+        }
+        Ok(self.visible)
+    }
+
+    /// Whether the table is still what it was.
+    pub(crate) async fn check(&self) -> Result<(), Halt> {
+        let broken = self.link.call(|stream, _| Ok(Some(stream.core.tap().and_then(|tap| tap.broken))));
+        broken.await.map_or(Ok(()), |broken| Err(broken.into()))
+    }
+
+    /// Waits until a load of the next mark is visible. For a watch without changes.
+    pub(crate) async fn wait_for_loads(&mut self, which: fn(Mark) -> LoadNo) -> Result<(), Halt> {
+        let mut wanted = None;
+        loop {
+            wanted = wanted.or(self.next(None).await?.1.map(which));
+            let visible = self.visible().await?;
+            if wanted.is_some_and(|wanted| wanted <= visible) {
+                return Ok(());
+            }
+            self.idle().await;
+        }
+    }
+
+    /// Nothing can be done before another load is visible.
+    pub(crate) async fn idle(&mut self) {
+        let pause = self.idle.unwrap_or(POLL.0);
+        self.idle = Some(pause.saturating_mul(2).min(POLL.1));
+        tokio::time::sleep(pause).await;
+    }
+}
