@@ -1,0 +1,210 @@
+//! A source whose commits happen in stages, a stream, loads that become visible late, and a Doris that is damaged now and then.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fastrand::Rng;
+
+pub(crate) const KEYS: u8 = 8;
+
+/// Two columns, so that an update can leave one out.
+pub(crate) type Row = [u32; 2];
+pub(crate) type Table = BTreeMap<u8, Row>;
+/// Every copy of each key.
+pub(crate) type Stored = BTreeMap<u8, Vec<Row>>;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Logged {
+    pub(crate) key: u8,
+    pub(crate) before: Option<Row>,
+    pub(crate) after: Option<Row>,
+    /// The log has this column alone.
+    pub(crate) only: Option<usize>,
+}
+
+pub(crate) struct World {
+    pub(crate) rng: Rng,
+    weights: [u32; 7],
+    partial_images: bool,
+    was_damaged: bool,
+    pub(crate) writing: bool,
+    /// The engine drops some changes before loads and ledgers see them.
+    pub(crate) loses: bool,
+    log: Vec<Logged>,
+    /// The source after each number of changes.
+    pub(crate) states: Vec<Table>,
+    /// Where transactions end.
+    ends: Vec<usize>,
+    /// Changes that a SELECT sees, and that the stream has judged.
+    pub(crate) readable: usize,
+    pub(crate) judged: usize,
+    /// Changes that the verifier has not taken, each with its load.
+    pub(crate) tap: Vec<(usize, Logged)>,
+    pub(crate) batch: BTreeMap<u8, Option<Row>>,
+    /// Each with the changes that are judged at its end.
+    pub(crate) loads: Vec<(usize, BTreeMap<u8, Option<Row>>)>,
+    /// The last visible load, and the last one that is known to be.
+    pub(crate) shown: usize,
+    pub(crate) known: usize,
+    pub(crate) doris: Stored,
+    /// Before the last load.
+    pub(crate) stale: Stored,
+    pub(crate) faults: u32,
+    /// Keys that were damaged, and not written since.
+    pub(crate) damaged: BTreeSet<u8>,
+}
+
+impl World {
+    pub(crate) fn new(seed: u64) -> Self {
+        let mut rng = Rng::with_seed(seed);
+        let first: Table = (0..KEYS).filter(|_| rng.u8(..10) < 7).map(|key| (key, [0, 0])).collect();
+        let doris: Stored = first.iter().map(|(key, row)| (*key, vec![*row])).collect();
+        Self {
+            weights: [5, 6, 10, 4, 5, 5, 1].map(|weight| weight * [1, 3, 3, 8][rng.usize(..4)]),
+            partial_images: rng.u8(..4) == 0,
+            was_damaged: false,
+            writing: true,
+            loses: false,
+            log: Vec::new(),
+            states: vec![first],
+            ends: vec![0],
+            readable: 0,
+            judged: 0,
+            tap: Vec::new(),
+            batch: BTreeMap::new(),
+            loads: vec![(0, BTreeMap::new())],
+            shown: 0,
+            known: 0,
+            stale: doris.clone(),
+            doris,
+            faults: rng.u32(..12),
+            damaged: BTreeSet::new(),
+            rng,
+        }
+    }
+
+    pub(crate) const fn end_of_log(&self) -> usize {
+        self.log.len()
+    }
+
+    /// Whether nothing has happened that sums cannot follow.
+    pub(crate) const fn is_plain(&self) -> bool {
+        !self.partial_images && !self.was_damaged
+    }
+
+    pub(crate) fn has_passed(&self, place: usize) -> bool {
+        self.judged >= place && self.ends.binary_search(&self.judged).is_ok()
+    }
+
+    /// What Doris must show of a key while this load is the last visible one.
+    pub(crate) fn truth(&self, load: usize, key: u8) -> Vec<Row> {
+        self.states[self.loads[load].0].get(&key).copied().into_iter().collect()
+    }
+
+    /// Some time goes by, or none.
+    pub(crate) fn pass(&mut self) {
+        for _ in 0..[0, 0, 1, 4, 20][self.rng.usize(..5)] {
+            self.step();
+        }
+    }
+
+    pub(crate) fn until(&mut self, reached: impl Fn(&Self) -> bool) {
+        while !reached(self) {
+            self.step();
+        }
+    }
+
+    /// Nobody writes or damages any more, and everything becomes visible.
+    pub(crate) fn drain(&mut self) {
+        (self.writing, self.loses, self.faults) = (false, false, 0);
+        self.until(|w| {
+            w.judged == w.log.len() && w.readable == w.judged && w.batch.is_empty() && w.known + 1 == w.loads.len()
+        });
+        self.loads[self.known].0 = self.judged;
+    }
+
+    pub(crate) fn step(&mut self) {
+        let mut lot = self.rng.u32(..self.weights.iter().sum::<u32>());
+        match self.weights.iter().position(|weight| lot.checked_sub(*weight).map(|rest| lot = rest).is_none()) {
+            Some(0) if self.writing && self.log.len() < self.judged + 12 => self.write(),
+            Some(1) => {
+                self.readable = self.ends.iter().copied().find(|end| *end > self.readable).unwrap_or(self.readable)
+            }
+            Some(2) => self.judge(),
+            Some(3) if !self.batch.is_empty() && self.loads.len() < self.shown + 5 => {
+                self.loads.push((self.judged, std::mem::take(&mut self.batch)));
+            }
+            Some(4) => self.publish(),
+            Some(5) => self.known = self.shown,
+            Some(6) if self.faults > 0 => {
+                self.faults -= 1;
+                self.damage();
+            }
+            _ => {}
+        }
+    }
+
+    fn write(&mut self) {
+        let locked: Vec<u8> = self.log[self.readable..].iter().map(|change| change.key).collect();
+        for _ in 0..self.rng.u8(1..4) {
+            let (key, column) = (self.rng.u8(..KEYS), self.rng.usize(..2));
+            if locked.contains(&key) {
+                continue;
+            }
+            let mut state = self.states[self.log.len()].clone();
+            let before = state.remove(&key);
+            let mut row = before.unwrap_or_default();
+            // Now and then an old value comes back.
+            row[column] = if self.rng.u8(..10) == 0 { 0 } else { self.log.len() as u32 + 1 };
+            let after = (before.is_none() || self.rng.u8(..3) > 0).then_some(row);
+            state.extend(after.map(|row| (key, row)));
+            self.log.push(Logged {
+                key,
+                before,
+                after,
+                only: (self.partial_images && before.is_some()).then_some(column),
+            });
+            self.states.push(state);
+        }
+        self.ends.push(self.log.len());
+    }
+
+    fn judge(&mut self) {
+        let Some(&change) = self.log.get(self.judged) else { return };
+        self.judged += 1;
+        if !self.loses || self.rng.u8(..7) > 0 {
+            self.batch.insert(change.key, change.after);
+            self.tap.push((self.loads.len(), change));
+        }
+    }
+
+    /// A load replaces one copy of a doubled key.
+    fn publish(&mut self) {
+        let Some((_, load)) = self.loads.get(self.shown + 1) else { return };
+        (self.shown, self.stale) = (self.shown + 1, self.doris.clone());
+        for (key, row) in load {
+            let copies = self.doris.entry(*key).or_default();
+            if copies.len() > 1 {
+                copies.pop();
+            } else {
+                *copies = row.iter().copied().collect();
+                self.damaged.remove(key);
+            }
+        }
+    }
+
+    pub(crate) fn damage(&mut self) {
+        let key = self.rng.u8(..KEYS);
+        let earlier = self.shown.saturating_sub(self.rng.usize(1..4));
+        let old = self.truth(earlier, key);
+        let copies = self.doris.entry(key).or_default();
+        match (copies.len(), self.rng.u8(..4)) {
+            (_, 0) => *copies = old,
+            (0, _) => copies.push([u32::MAX, 0]),
+            (1 | 2, 1) => copies.push(copies[0]),
+            (_, 2) => copies.clear(),
+            _ => copies[0][1] = u32::MAX,
+        }
+        self.damaged.insert(key);
+        self.was_damaged = true;
+    }
+}

@@ -1,0 +1,87 @@
+//! Rows that are missing or kept by a setting, and every way of delivery.
+
+use millstream_tests::doris::Damage;
+use millstream_tests::rig::PATIENCE;
+
+use crate::bed::{Bed, assert_has};
+use crate::command::rig;
+
+#[test]
+fn rows_outside_of_where_are_no_difference_and_those_inside_are() {
+    let Some((server, rig)) = rig("filtered", 1000) else { return };
+    server.sql("ALTER TABLE filtered.t ADD hidden INT DEFAULT 1");
+    let bed =
+        Bed::start(rig, "[[table]]\nmatch = \"filtered.t\"\nwhere = \"id % 2 = 0 -- even\"\nexclude = [\"hidden\"]\n");
+    server.sql("UPDATE filtered.t SET v = 'came later' WHERE id = 1");
+    assert_has(
+        &bed.says("verify --repair", 0),
+        &["equal: 501 rows", "499 rows missing in Doris by a setting", "column hidden"],
+    );
+    bed.damage("up_filtered.t", "id = 1", &Damage::alter("v", "x"));
+    bed.damage("up_filtered.t", "id = 2", &Damage::Lose);
+    assert_eq!(bed.verify("--repair", 3).ids(), ["1 changed", "2 missing"]);
+    assert_eq!(bed.rig.row_count("up_filtered", "t"), 501);
+}
+
+#[test]
+fn rows_from_before_the_pipeline_stay_and_a_lost_delete_does_not() {
+    let Some((server, mut rig)) = rig("earlier", 100) else { return };
+    rig.run_well();
+    std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+    server.sql("DELETE FROM earlier.t WHERE id > 90");
+    rig.sink = "on_existing = \"keep\"".to_owned();
+    let bed = Bed::start(rig, "");
+    server.sql("DELETE FROM earlier.t WHERE id = 4");
+    let results = bed.verify("", 0);
+    assert_eq!(["up_earlier.t", "log_earlier.t"].map(|name| results.target(name)["kept"].clone()), [10, 100]);
+    bed.damage("up_earlier.t", "id = 4", &Damage::Age);
+    assert_eq!(bed.verify("--repair", 3).ids(), ["4 extra"]);
+    assert_eq!(bed.rig.row_count("up_earlier", "t"), 99);
+}
+
+#[test]
+fn what_the_source_has_dropped_stays() {
+    let Some((server, rig)) = rig("dropped", 100) else { return };
+    server.sql(
+        "ALTER TABLE dropped.t ADD old INT DEFAULT 1 PARTITION BY RANGE (id) \
+         (PARTITION a VALUES LESS THAN (31), PARTITION b VALUES LESS THAN MAXVALUE)",
+    );
+    let bed = Bed::start(rig, "");
+    server.sql("ALTER TABLE dropped.t DROP PARTITION a; ALTER TABLE dropped.t DROP old; INSERT INTO dropped.t VALUES (101, '')");
+    assert_has(
+        &bed.says("verify --repair", 0),
+        &["equal: 71 rows", "30 rows kept in Doris", "column old is not compared"],
+    );
+    bed.damage("up_dropped.t", "id = 101", &Damage::add("id", "102"));
+    assert_eq!(bed.verify("--repair", 3).ids(), ["102 extra"]);
+    assert_eq!(bed.rig.row_count("up_dropped", "t"), 101);
+}
+
+#[test]
+fn a_table_that_is_being_read_is_refused_by_name() {
+    let Some((_, mut rig)) = rig("unread", 1000) else { return };
+    rig.snapshot = "rows_per_second = 1".to_owned();
+    let mut engine = rig.spawn();
+    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running era"));
+    let output = rig.home.finish(Some(&rig.config()), &["verify"], PATIENCE);
+    assert_eq!(output.exit.code, 2);
+    assert_has(&output.stderr, &["unread.t", "still being read"]);
+}
+
+#[test]
+fn every_delivery_is_verified_without_waiting_for_its_interval() {
+    for (database, sink, names) in [
+        ("by_label", "delivery = \"label\"", ""),
+        ("at_least", "delivery = \"at-least-once\"\nallow_duplicates = true", "up_at_least.t"),
+        ("together", "", ""),
+    ] {
+        let Some((server, mut rig)) = rig(database, 100) else { return };
+        (rig.sink, rig.flush) = (sink.to_owned(), "{ interval = \"5m\" }".to_owned());
+        let bed =
+            Bed::start(rig, if sink.is_empty() { "[[database]]\nname = \"up_together\"\natomic = true\n" } else { "" });
+        server.sql(&format!("UPDATE {database}.t SET v = 'new' WHERE id < 9"));
+        bed.damage(&format!("up_{database}.t"), "id = 50", &Damage::Lose);
+        assert_eq!(bed.verify(&format!("--repair {names}"), 3).ids(), ["50 missing"], "{database}");
+        bed.verify(names, 0);
+    }
+}
