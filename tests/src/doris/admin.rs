@@ -18,6 +18,7 @@ use super::knob::{Fault, Knob};
 use super::{Shared, lock};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -101,13 +102,20 @@ fn run(shared: &Arc<Shared>, method: &str, what: &str, body: &[u8]) -> Result<Va
 }
 
 /// What the stand-in understands that takes a back end's place beside real front ends: the same questions can then be put to
-/// the simulator. `GET /standin/rows` on a back end's port, and `/standin/publish_delay?MILLISECONDS`.
+/// the simulator. `GET /standin/rows` on a back end's port, `/standin/publish_delay?MILLISECONDS`, and
+/// `/standin/create_delay?MILLISECONDS` for the new tablets of a TRUNCATE.
 pub(crate) fn stand_in(shared: &Shared, what: &str, query: &str) -> String {
-    if what == "publish_delay" {
+    let ms = query.parse().unwrap_or(0);
+    let delay = match what {
+        "publish_delay" => Some(Fault::PublishDelay { ms: Some(ms) }),
+        "create_delay" => Some(Fault::TruncateLate { ms }),
+        _ => None,
+    };
+    if let Some(delay) = delay {
         let mut knobs = lock(&shared.knobs);
-        knobs.remove(|fault| matches!(fault, Fault::PublishDelay { .. }));
-        if let Some(ms) = query.parse().ok().filter(|ms| *ms > 0) {
-            knobs.add(Knob::always(Fault::PublishDelay { ms: Some(ms) }), shared.clock.now_ms());
+        knobs.remove(|fault| discriminant(fault) == discriminant(&delay));
+        if ms > 0 {
+            knobs.add(Knob::always(delay), shared.clock.now_ms());
         }
     }
     let world = shared.world();

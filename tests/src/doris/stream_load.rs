@@ -43,6 +43,14 @@ struct Begun {
     who: Identity,
 }
 
+/// The planner of 4.0 does not find a table with `$` in its name, though the load's transaction has begun for it.
+fn found_by_planner(release: Release, db: &str, table: &str) -> Result<(), Refusal> {
+    if release >= Release::V4_0 && table.contains('$') {
+        return Err(Refusal::front_end(format!("Table [{table}] does not exist in database [{db}].")));
+    }
+    Ok(())
+}
+
 /// Serves a load.
 pub(crate) async fn serve(
     conn: &mut Conn,
@@ -134,6 +142,7 @@ impl Stream<'_> {
         let group_refused = || refused_group(self.shared, self.head, &begun.who, &conn.peer()).map_or(Ok(()), Err);
         let planned = Asked::read(self.head, begun.format, release)
             .and_then(|asked| group_refused().and_then(|()| plan(&asked, &begun.schema, release)))
+            .and_then(|plan| found_by_planner(release, self.db, self.table).map(|()| plan))
             .and_then(|plan| if self.refused_in_cloud(&begun.schema) { Err(cloud_refusal()) } else { Ok(plan) });
         let plan = match planned {
             Ok(plan) => plan,

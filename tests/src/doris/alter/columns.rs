@@ -205,6 +205,10 @@ impl Draft<'_> {
         let at = self.at(&name).ok_or_else(|| format!("Column[{name}] does not exists"))?;
         let old = self.new.columns[at].clone();
         new.name.clone_from(&old.name);
+        // To 3.0 a column of CREATE TABLE is the same one when MODIFY repeats it.
+        if release == Release::V3_0 {
+            new.origin.altered = old.origin.altered;
+        }
         let changes = !same(&old, &new);
         let mut light = false;
         if changes {

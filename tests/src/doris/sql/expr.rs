@@ -17,7 +17,7 @@ pub(crate) enum Expr {
     /// Its name, what stands before it, and the place of the name among the tokens.
     Column {
         name: String,
-        of: Option<String>,
+        of: Vec<String>,
         at: usize,
     },
     /// `*`
@@ -182,12 +182,12 @@ fn unary(p: &mut Parser) -> Result<Expr, String> {
 /// `column`, `table.column` or `database.table.column`.
 fn column(p: &mut Parser) -> Result<Expr, String> {
     let at = p.at;
-    let (mut name, mut of) = (p.name()?, None);
+    let (mut name, mut of) = (p.name()?, Vec::new());
     while p.symbol(".") {
         if p.symbol("*") {
             return Ok(Expr::Star);
         }
-        of = Some(std::mem::replace(&mut name, p.name()?));
+        of.push(std::mem::replace(&mut name, p.name()?));
     }
     Ok(Expr::Column { name, of, at })
 }

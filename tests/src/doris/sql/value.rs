@@ -115,8 +115,9 @@ impl Scope<'_> {
         }
     }
 
-    fn column(&self, name: &str, of: Option<&str>, at: usize) -> Result<Bound, Fail> {
-        if of.is_none_or(|of| of.eq_ignore_ascii_case(self.called) || of.eq_ignore_ascii_case(&self.schema.name)) {
+    fn column(&self, name: &str, of: &[String], at: usize) -> Result<Bound, Fail> {
+        if of.last().is_none_or(|of| of.eq_ignore_ascii_case(self.called) || of.eq_ignore_ascii_case(&self.schema.name))
+        {
             if let Some(i) = self.schema.column(name) {
                 return Ok(Bound { node: Node::Column(i), ty: self.schema.columns[i].ty });
             }
@@ -124,7 +125,13 @@ impl Scope<'_> {
                 return Ok(Bound { node: Node::Version, ty: ColType::BigInt });
             }
         }
-        let text = format!("Unknown column '{name}' in '{}'", of.unwrap_or("table list"));
+        let of = match of {
+            [] => "table list".to_owned(),
+            // The old planner leaves the catalog out.
+            [_, db, table] if self.release() < Release::V3_0 => format!("{db}.{table}"),
+            parts => parts.join("."),
+        };
+        let text = format!("Unknown column '{name}' in '{of}'");
         Err(if self.release() < Release::V3_0 {
             told(self.release(), Planner::Tables, 1054, text)
         } else {
@@ -144,7 +151,7 @@ impl Scope<'_> {
                 let (ty, value) = variables::variable(self.shared, self.session, name)?;
                 Ok(constant(&value, ty))
             }
-            Expr::Column { name, of, at } => self.column(name, of.as_deref(), *at),
+            Expr::Column { name, of, at } => self.column(name, of, *at),
             Expr::Star => self.refused("the simulator does not know `*` here".into()),
             Expr::Cast(inner, ty) => {
                 let types = Types { release: self.release(), decimal256: false };
