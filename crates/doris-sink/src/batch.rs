@@ -1,5 +1,7 @@
 //! Rows of one load, collapsed to the last change per key.
 
+#[cfg(test)]
+mod formats;
 mod lines;
 mod list;
 
@@ -10,8 +12,8 @@ use hashbrown::HashTable;
 use millstream_binlog::ColumnValue;
 use rustc_hash::FxBuildHasher;
 
-use crate::encode::{EncodeError, Extent, Op, RowEncoder, RowMeta};
-use crate::fields::merged;
+use crate::encode::{EncodeError, Extent, Format, Op, RowEncoder, RowMeta, ToJson, auto};
+use crate::fields;
 use crate::table::Mode;
 pub use lines::Lines;
 use list::LineList;
@@ -105,6 +107,8 @@ pub struct Batch {
     shapes: Vec<Box<[usize]>>,
     /// Rows that were not there before may be among those pushed.
     creates: bool,
+    /// Set once a row with placeholders has come.
+    to_json: Option<ToJson>,
     dead: usize,
     dead_bytes: usize,
 }
@@ -139,6 +143,18 @@ fn hash(key: &[u8]) -> u32 {
     number(usize::try_from(hasher.finish() >> 32).unwrap_or(0))
 }
 
+/// Whole lines as they are sent.
+fn sent(mut lines: Vec<u8>, to_json: Option<&ToJson>) -> Bytes {
+    if let Some(to_json) = to_json {
+        to_json.convert(&core::mem::take(&mut lines), &mut lines);
+    }
+    // The room that is spare would be held until the load is through.
+    if lines.capacity().saturating_sub(lines.len()) > ROOM {
+        lines.shrink_to_fit();
+    }
+    lines.into()
+}
+
 impl Batch {
     /// An empty batch for a target of this mode.
     #[must_use]
@@ -152,6 +168,7 @@ impl Batch {
             by_key: HashTable::new(),
             shapes: Vec::new(),
             creates: false,
+            to_json: None,
             dead: 0,
             dead_bytes: 0,
         }
@@ -171,7 +188,8 @@ impl Batch {
         let values = values.into_iter();
         let mut buf = self.open(ROOM);
         let start = buf.len();
-        let encoded = encoder.encode_present(values.clone(), meta, &mut buf);
+        let encoded =
+            encoder.waiting(&mut self.to_json, |encoder| encoder.encode_present(values.clone(), meta, &mut buf));
         let end = buf.len();
         let page = self.close(buf);
         let (key, extent) = encoded?;
@@ -276,6 +294,7 @@ impl Batch {
     /// batch's.
     pub fn append(&mut self, rows: Lines) {
         self.creates |= rows.creates;
+        self.to_json = self.to_json.take().or(rows.to_json);
         if rows.buf.len() >= SMALL {
             let mut buf = rows.buf;
             if buf.capacity() > buf.len().saturating_add(buf.len() / 4) {
@@ -318,6 +337,7 @@ impl Batch {
     /// Replaces the last line that was written, `new`, by `old` with the columns of `new`.
     fn put_onto(&mut self, old: Line, new: Line) -> Line {
         let mut line = Vec::new();
+        let merged = if Format::of(self.text(&old)) == Format::Csv { auto::merged } else { fields::merged };
         let key_at = merged(self.text(&old), old.key_start.saturating_sub(old.start), self.text(&new), &mut line);
         let shape = match (self.columns_of(old.shape), self.columns_of(new.shape)) {
             (Some(old), Some(new)) => {
@@ -415,6 +435,14 @@ impl Batch {
         Some((self.lines.get(0)?.seq, self.lines.last()?.seq))
     }
 
+    /// The converter that the lines of [`live`](Self::live) must go through, if CSV cannot carry one of them
+    /// ([`RowEncoder::auto`]). [`seal`](Self::seal) and [`bodies`](Self::bodies) convert by themselves.
+    #[must_use]
+    pub fn needs_json(&self) -> Option<&ToJson> {
+        let needs = |line: &Line| line.live && line.shape == 0 && auto::has_placeholders(self.text(line));
+        self.to_json.as_ref().filter(|_| self.lines.iter().any(needs))
+    }
+
     /// The rows that would be sent, in order; `None` if one of them has some of its columns.
     pub fn live(&self) -> Option<impl Iterator<Item = BatchRow<'_>>> {
         let live = self.lines.iter().filter(|line| line.live);
@@ -435,7 +463,12 @@ impl Batch {
                 bytes.extend_from_slice(self.text(line));
             }
             if let Some((rows, seq_range)) = self.extent(shape) {
-                bodies.push(Body { parts: vec![Bytes::from(bytes)], rows, seq_range, columns: Some(columns) });
+                bodies.push(Body {
+                    parts: vec![sent(bytes, self.to_json.as_ref())],
+                    rows,
+                    seq_range,
+                    columns: Some(columns),
+                });
             }
         }
         let first = self.seal();
@@ -453,6 +486,7 @@ impl Batch {
     #[must_use]
     pub fn seal(mut self) -> Option<Body> {
         let (rows, seq_range) = self.extent(0)?;
+        let to_json = self.needs_json().cloned();
         if rows != u64::try_from(self.lines.len()).unwrap_or(u64::MAX) {
             let mut ends = vec![0_usize; self.pages.len()];
             for line in self.lines.iter().filter(|line| line.live && line.shape == 0) {
@@ -465,13 +499,8 @@ impl Batch {
             }
             self.pages.iter_mut().zip(ends).for_each(|(page, end)| page.truncate(end));
         }
-        for page in &mut self.pages {
-            // The room that is spare would be held until the load is through.
-            if page.capacity().saturating_sub(page.len()) > ROOM {
-                page.shrink_to_fit();
-            }
-        }
-        let parts = self.pages.into_iter().filter(|page| !page.is_empty()).map(Bytes::from).collect();
+        let parts =
+            self.pages.into_iter().filter(|page| !page.is_empty()).map(|page| sent(page, to_json.as_ref())).collect();
         Some(Body { parts, rows, seq_range, columns: None })
     }
 }

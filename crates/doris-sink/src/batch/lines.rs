@@ -1,7 +1,7 @@
 use millstream_binlog::ColumnValue;
 
 use super::{Line, hash};
-use crate::encode::{EncodeError, Op, RowEncoder, RowMeta};
+use crate::encode::{EncodeError, Op, RowEncoder, RowMeta, ToJson};
 
 /// Whole rows of one target that are encoded apart from its batch, by another thread for example: [`Batch::append`] takes them.
 ///
@@ -11,6 +11,7 @@ pub struct Lines {
     pub(super) buf: Vec<u8>,
     pub(super) lines: Vec<Line>,
     pub(super) creates: bool,
+    pub(super) to_json: Option<ToJson>,
 }
 
 impl Lines {
@@ -31,7 +32,7 @@ impl Lines {
         meta: &RowMeta<'_>,
     ) -> Result<(), EncodeError> {
         let start = self.buf.len();
-        let key = encoder.encode(values, meta, &mut self.buf)?;
+        let key = encoder.waiting(&mut self.to_json, |encoder| encoder.encode(values, meta, &mut self.buf))?;
         self.creates |= matches!(meta.op, Op::Create | Op::Read);
         self.lines.push(Line {
             start,

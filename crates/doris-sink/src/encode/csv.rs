@@ -1,4 +1,4 @@
-//! Fields of CSV, made of the JSON values that every value has.
+//! Fields of CSV.
 //!
 //! Doris splits before it reads anything else, so what holds a separator cannot be carried. Three of its habits are kept
 //! away by the order of fields: the first one is a letter or digit of ours (a byte order mark at the start of a load is
@@ -11,110 +11,54 @@ use super::Fault;
 pub(crate) const COLUMN: u8 = 1;
 /// Behind rows.
 pub(crate) const LINE: u8 = 2;
+/// The field of a NULL.
+pub(crate) const NULL: &[u8] = b"\\N";
 
-/// Turns the JSON value at `out[start..]` into a field of CSV.
-pub(crate) fn from_json(out: &mut Vec<u8>, start: usize) -> Result<(), Fault> {
-    let Some(value) = out.get_mut(start..) else { return Ok(()) };
-    let length = match value {
-        [b'"', text @ .., b'"'] => {
-            let length = unescape(text);
-            value.copy_within(1..length.saturating_add(1), 0);
-            check(value.get(..length).unwrap_or_default())?;
-            length
-        }
-        [b'n', b'u', b'l', b'l'] => {
-            out.truncate(start);
-            out.extend_from_slice(b"\\N");
-            return Ok(());
-        }
-        number => number.len(),
-    };
-    out.truncate(start.saturating_add(length));
-    Ok(())
+/// The least of `key` over all bytes. Without a branch per byte, so that sixteen take a few instructions.
+#[inline]
+fn least(text: &[u8], key: impl Fn(u8) -> u8) -> u8 {
+    let Some(last) = text.last_chunk::<16>() else { return text.iter().fold(u8::MAX, |least, b| least.min(key(*b))) };
+    let mut lanes = last.map(&key);
+    for chunk in text.as_chunks::<16>().0 {
+        lanes.iter_mut().zip(chunk).for_each(|(lane, b)| *lane = (*lane).min(key(*b)));
+    }
+    lanes.into_iter().fold(u8::MAX, u8::min)
+}
+
+/// Whether a text is ASCII and surely a field as it is, as most values are.
+#[inline]
+pub(crate) fn is_plain(text: &[u8]) -> bool {
+    // With the first bit turned, what is not ASCII lies below the separators.
+    least(text, |b| b ^ 0x80) > (LINE ^ 0x80) && text != NULL
 }
 
 /// Whether CSV can carry a text.
 pub(crate) fn check(text: &[u8]) -> Result<(), Fault> {
-    // Without a branch per byte.
-    let separates = text.iter().fold(false, |any, b| any | matches!(*b, COLUMN | LINE));
-    if separates || text == b"\\N" { Err(Fault::NotCsv) } else { Ok(()) }
-}
-
-/// Takes the escapes out of the inside of a JSON string, in place; what is left is so long.
-fn unescape(text: &mut [u8]) -> usize {
-    // Most texts have none.
-    if !text.contains(&b'\\') {
-        return text.len();
-    }
-    let first = text.iter().take_while(|b| **b != b'\\').count();
-    let (mut from, mut to) = (first, first);
-    while let Some(&b) = text.get(from) {
-        let (plain, taken) = match (b, text.get(from.saturating_add(1))) {
-            (b'\\', Some(b'n')) => (b'\n', 2),
-            (b'\\', Some(b'r')) => (b'\r', 2),
-            (b'\\', Some(b't')) => (b'\t', 2),
-            // Of control characters alone: two digits count.
-            (b'\\', Some(b'u')) => {
-                let digit = |at: usize| {
-                    text.get(from.saturating_add(at)).map_or(0, |d| char::from(*d).to_digit(16).unwrap_or(0))
-                };
-                let code = digit(4).saturating_mul(16).saturating_add(digit(5));
-                (u8::try_from(code).unwrap_or(b'?'), 6)
-            }
-            (b'\\', Some(other)) => (*other, 2),
-            (b, _) => (b, 1),
-        };
-        if let Some(slot) = text.get_mut(to) {
-            *slot = plain;
-        }
-        (from, to) = (from.saturating_add(taken), to.saturating_add(1));
-    }
-    to
+    let separates = least(text, |b| b.wrapping_sub(COLUMN)) <= LINE - COLUMN;
+    if separates || text == NULL { Err(Fault::NotCsv) } else { Ok(()) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::encode::push_json_string;
-    use proptest::prelude::*;
 
-    fn field(json: &str) -> Result<String, Fault> {
-        let mut out = b"before".to_vec();
-        out.extend_from_slice(json.as_bytes());
-        from_json(&mut out, 6)?;
-        Ok(String::from_utf8(out).unwrap().split_off(6))
+    #[test]
+    fn every_byte_is_judged_at_every_place() {
+        for (length, byte) in (1..50).flat_map(|length| [0, 1, 2, 3, 0x7f, 0x80, 0x82, 0xf4].map(|byte| (length, byte)))
+        {
+            for at in 0..length {
+                let mut text = vec![b'x'; length];
+                text[at] = byte;
+                assert_eq!(check(&text).is_err(), matches!(byte, COLUMN | LINE), "{text:?}");
+                assert_eq!(is_plain(&text), matches!(byte, 3..0x80), "{text:?}");
+            }
+        }
     }
 
     #[test]
-    fn fields() {
-        for (json, csv) in [
-            ("null", "\\N"),
-            ("-12.5e3", "-12.5e3"),
-            ("\"\"", ""),
-            ("\"null\"", "null"),
-            (r#""a\"b\\c\n\r\t\u0000\u001f""#, "a\"b\\c\n\r\t\0\u{1f}"),
-            (r#""\\Nx""#, "\\Nx"),
-            ("\"\u{1f388}\"", "\u{1f388}"),
-        ] {
-            assert_eq!(field(json), Ok(csv.to_owned()), "{json}");
-        }
-        for json in [r#""\\N""#, r#""a\u0001""#, r#""\u0002""#] {
-            assert_eq!(field(json), Err(Fault::NotCsv), "{json}");
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn every_other_text_is_itself(text in any::<String>()) {
-            let mut json = Vec::new();
-            push_json_string(&mut json, &text);
-            match field(&String::from_utf8(json).unwrap()) {
-                Ok(found) => prop_assert_eq!(found, text),
-                Err(_) => {
-                    let cannot = text == "\\N" || text.contains(['\u{1}', '\u{2}']);
-                    prop_assert!(cannot);
-                }
-            }
+    fn a_text_may_not_look_like_null() {
+        for (text, carried) in [("\\N", false), ("\\Nx", true), (" \\N", true), ("null", true), ("", true)] {
+            assert_eq!((is_plain(text.as_bytes()), check(text.as_bytes()).is_ok()), (carried, carried), "{text}");
         }
     }
 }

@@ -6,9 +6,11 @@ use std::sync::Arc;
 use millstream_binlog::value::push_short;
 use millstream_binlog::{ColumnValue, TableSchema};
 
+use super::auto::{ABSENT, ToJson, put_placeholders};
 use super::csv;
 use super::label::Label;
 use super::temporal::push_utc;
+use super::value::{push_null, push_text};
 use super::{EncodeError, EncodeOptions, Fault, Format, Op, Quoting, RowMeta, ValuePlan, push_json_string};
 use crate::table::{Meta, Mode, Source, TargetTable, quote_name};
 
@@ -59,14 +61,47 @@ struct ColumnPlan {
 #[derive(Debug)]
 pub struct RowEncoder {
     plan: Arc<RowPlan>,
-    scratch: Vec<u8>,
+    scratch: Scratch,
     /// Append: where the last row came from.
     origin: Origin,
 }
 
+/// What an encoder changes while it writes a row.
+#[derive(Debug, Default)]
+struct Scratch {
+    /// For texts that are converted.
+    text: Vec<u8>,
+    /// Whether the row has placeholders; `None` where it may have none.
+    placeholders: Option<bool>,
+}
+
+impl Scratch {
+    /// Keeps the buffer for the next row, unless a large value has blown it up: there may be thousands of encoders.
+    fn rest(&mut self) {
+        if self.text.capacity() > SCRATCH {
+            self.text = Vec::new();
+        }
+    }
+
+    /// Notes that the row needs placeholders; `fault` if it may have none.
+    fn need_placeholders(&mut self, fault: Fault) -> Result<(), Fault> {
+        self.placeholders.as_mut().map(|has| *has = true).ok_or(fault)
+    }
+
+    /// Keeps a field whose only fault is that CSV cannot carry it, if the row may have placeholders.
+    #[cold]
+    fn carry(&mut self, fault: Fault, out: &mut [u8], start: usize) -> Result<(), Fault> {
+        if fault != Fault::NotCsv {
+            return Err(fault);
+        }
+        put_placeholders(out.get_mut(start..).unwrap_or_default());
+        self.need_placeholders(fault)
+    }
+}
+
 impl Clone for RowEncoder {
     fn clone(&self) -> Self {
-        Self { plan: Arc::clone(&self.plan), scratch: Vec::new(), origin: Origin::default() }
+        Self { plan: Arc::clone(&self.plan), scratch: Scratch::default(), origin: Origin::default() }
     }
 }
 
@@ -90,6 +125,8 @@ struct RowPlan {
     change_labels: Vec<(Meta, Label)>,
     origin_labels: Vec<(Meta, Label)>,
     csv: bool,
+    /// Set where the format is automatic.
+    to_json: Option<ToJson>,
     /// Bytes of a line beside those of its values.
     frame: usize,
 }
@@ -103,42 +140,20 @@ impl RowEncoder {
     /// An encoder for rows of `schema` into `target`, which [`TargetTable::plan`] made from the same schema.
     #[must_use]
     pub fn new(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions) -> Self {
-        let upsert = target.mode == Mode::Upsert;
-        let key_is_prefix = schema.key.iter().copied().eq(0..schema.key.len());
-        let key_prefix = (upsert && key_is_prefix).then_some(schema.key.len());
-        let columns = schema.columns.iter().enumerate().map(|(ordinal, column)| {
-            let planned = target.columns.iter().find(|target| target.source == Source::Column(ordinal));
-            let doris_type = planned.map(|target| target.doris_type);
-            let nullable = planned.is_none_or(|target| target.nullable);
-            let apart = upsert && key_prefix.is_none();
-            ColumnPlan {
-                label: Label::new(&column.name),
-                value: ValuePlan::new(column, doris_type, nullable, Quoting::Wide, options),
-                key_part: if apart { schema.key.iter().position(|key| *key == ordinal) } else { None },
-            }
-        });
-        let meta = target.columns.iter().filter_map(|column| match column.source {
-            Source::Meta(meta) => Some((meta, Label::new(&column.name))),
-            Source::Column(_) => None,
-        });
-        let (origin_labels, change_labels) = meta.partition(|(meta, _)| is_origin(*meta));
-        let [delete_label, sequence_label] = target.hidden_names().map(Label::new);
-        let plan = RowPlan {
-            table: format!("{}.{}", schema.database, schema.table),
-            names: schema.columns.iter().map(|column| column.name.clone()).collect(),
-            key: schema.key.clone(),
-            columns: columns.collect(),
-            mode: target.mode,
-            key_prefix,
-            delete_label,
-            sequence_label,
-            change_labels,
-            origin_labels,
-            csv: options.format == Format::Csv,
-            frame: 0,
-        };
-        let plan = RowPlan { frame: plan.frame(), ..plan };
-        Self { plan: Arc::new(plan), scratch: Vec::new(), origin: Origin::default() }
+        Self::of(RowPlan::new(schema, target, options))
+    }
+
+    /// The same with the automatic format, whatever `options.format` says: a [`Batch`](crate::Batch) of its rows gives CSV, and JSON
+    /// for a load with a row that CSV cannot carry. [`Format::of`] tells them apart, and both have the same `columns` header.
+    /// Outside of a batch it writes as an encoder of CSV does.
+    #[must_use]
+    pub fn auto(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions) -> Self {
+        let plan = RowPlan::new(schema, target, &EncodeOptions { format: Format::Csv, ..*options });
+        Self::of(RowPlan { to_json: Some(ToJson::new(plan.csv_fields(target))), ..plan })
+    }
+
+    fn of(plan: RowPlan) -> Self {
+        Self { plan: Arc::new(plan), scratch: Scratch::default(), origin: Origin::default() }
     }
 
     /// Bytes that so many rows will take, whose images have so many: about, and rather too many.
@@ -146,9 +161,15 @@ impl RowEncoder {
         rows.saturating_mul(self.plan.frame).saturating_add(bytes)
     }
 
-    /// Keeps the buffer for the next row, unless a large value has blown it up: there may be thousands of encoders.
-    fn rest(&mut self, scratch: Vec<u8>) {
-        self.scratch = if scratch.capacity() > SCRATCH { Vec::new() } else { scratch };
+    /// Lets `encode` write a row that waits in a batch. If it has placeholders, `to_json` is set to what resolves them.
+    #[inline]
+    pub(crate) fn waiting<T>(&mut self, to_json: &mut Option<ToJson>, encode: impl FnOnce(&mut Self) -> T) -> T {
+        self.scratch.placeholders = self.plan.to_json.as_ref().map(|_| false);
+        let encoded = encode(self);
+        if self.scratch.placeholders.take() == Some(true) && to_json.is_none() {
+            to_json.clone_from(&self.plan.to_json);
+        }
+        encoded
     }
 
     /// Why a row that is changed in part cannot be.
@@ -173,15 +194,14 @@ impl RowEncoder {
     ) -> Result<KeySpan, EncodeError> {
         let values = values.into_iter();
         let start = out.len();
-        let mut scratch = core::mem::take(&mut self.scratch);
         let written = match self.plan.mode {
-            Mode::Upsert => self.plan.upsert(&values, meta, out, &mut scratch),
+            Mode::Upsert => self.plan.upsert(&values, meta, out, &mut self.scratch),
             Mode::Append => {
-                let origin = self.origin.of(&self.plan, meta);
-                origin.and_then(|origin| self.plan.append(&values, meta, origin, out, &mut scratch))
+                let origin = self.origin.of(&self.plan, meta, &mut self.scratch);
+                origin.and_then(|origin| self.plan.append(&values, meta, origin, out, &mut self.scratch))
             }
         };
-        self.rest(scratch);
+        self.scratch.rest();
         written.map_err(|(ordinal, fault)| {
             out.truncate(start);
             self.plan.error(ordinal, values, fault)
@@ -205,17 +225,17 @@ impl RowEncoder {
             return self.encode(values, meta, out).map(|span| (span, Extent::Whole));
         }
         let start = out.len();
-        let mut scratch = core::mem::take(&mut self.scratch);
-        let written = match self.plan.upsert(&values, meta, out, &mut scratch) {
+        let written = match self.plan.upsert(&values, meta, out, &mut self.scratch) {
             // CSV has a place for every column.
-            Err((_, Fault::Absent)) if !self.plan.csv => {
+            Err((_, Fault::Absent)) if !self.plan.csv || self.scratch.placeholders.is_some() => {
                 out.truncate(start);
                 let present: Vec<(usize, ColumnValue<'a>)> = values.clone().collect();
-                self.plan.some(&present, meta, out, &mut scratch)
+                let write = if self.plan.csv { RowPlan::some_csv } else { RowPlan::some };
+                write(&self.plan, &present, meta, out, &mut self.scratch)
             }
             written => written.map(|span| (span, Extent::Whole)),
         };
-        self.rest(scratch);
+        self.scratch.rest();
         written.map_err(|(ordinal, fault)| {
             out.truncate(start);
             self.plan.error(ordinal, values, fault)
@@ -231,6 +251,45 @@ impl RowEncoder {
 }
 
 impl RowPlan {
+    fn new(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions) -> Self {
+        let upsert = target.mode == Mode::Upsert;
+        let key_is_prefix = schema.key.iter().copied().eq(0..schema.key.len());
+        let key_prefix = (upsert && key_is_prefix).then_some(schema.key.len());
+        let columns = schema.columns.iter().enumerate().map(|(ordinal, column)| {
+            let planned = target.columns.iter().find(|target| target.source == Source::Column(ordinal));
+            let doris_type = planned.map(|target| target.doris_type);
+            let nullable = planned.is_none_or(|target| target.nullable);
+            let apart = upsert && key_prefix.is_none();
+            ColumnPlan {
+                label: Label::new(&column.name),
+                value: ValuePlan::new(column, doris_type, nullable, Quoting::Wide, options),
+                key_part: if apart { schema.key.iter().position(|key| *key == ordinal) } else { None },
+            }
+        });
+        let meta = target.columns.iter().filter_map(|column| match column.source {
+            Source::Meta(meta) => Some((meta, Label::new(&column.name))),
+            Source::Column(_) => None,
+        });
+        let (origin_labels, change_labels) = meta.partition(|(meta, _)| is_origin(*meta));
+        let [delete_label, sequence_label] = target.hidden_names().map(Label::new);
+        let plan = Self {
+            table: format!("{}.{}", schema.database, schema.table),
+            names: schema.columns.iter().map(|column| column.name.clone()).collect(),
+            key: schema.key.clone(),
+            columns: columns.collect(),
+            mode: target.mode,
+            key_prefix,
+            delete_label,
+            sequence_label,
+            change_labels,
+            origin_labels,
+            csv: options.format == Format::Csv,
+            to_json: None,
+            frame: 0,
+        };
+        Self { frame: plan.frame(), ..plan }
+    }
+
     fn frame(&self) -> usize {
         let own = self.change_labels.iter().chain(&self.origin_labels).map(|(_, label)| label.len());
         let labels = self.columns.iter().map(|column| column.label.len()).chain(own);
@@ -261,7 +320,7 @@ impl RowPlan {
         present: &[(usize, ColumnValue<'_>)],
         meta: &RowMeta<'_>,
         out: &mut Vec<u8>,
-        scratch: &mut Vec<u8>,
+        scratch: &mut Scratch,
     ) -> Result<(KeySpan, Extent), (usize, Fault)> {
         let delete = meta.op == Op::Delete;
         let value_of = |ordinal: usize| present.iter().find(|(i, _)| *i == ordinal).map(|(_, value)| *value);
@@ -272,7 +331,7 @@ impl RowPlan {
                 return Err((ordinal, Fault::Absent));
             };
             plan.label.push_behind(out, part > 0);
-            plan.value.write(out, scratch, value).map_err(|fault| (ordinal, fault))?;
+            plan.value.write(out, &mut scratch.text, value).map_err(|fault| (ordinal, fault))?;
         }
         let span = KeySpan { start, end: out.len() };
         let mut columns = Vec::new();
@@ -284,12 +343,53 @@ impl RowPlan {
             columns.push(ordinal);
             plan.label.push(out);
             match value {
-                Some(value) => plan.value.write(out, scratch, value).map_err(|fault| (ordinal, fault))?,
-                None => plan.value.write_anything(out),
+                Some(value) => plan.value.write(out, &mut scratch.text, value).map_err(|fault| (ordinal, fault))?,
+                None => plan.value.write_anything::<false>(out),
             }
         }
         self.hidden(meta, out);
         Ok((span, if delete { Extent::Whole } else { Extent::Some(columns.into()) }))
+    }
+
+    /// The fields of a whole row, with a placeholder for each that is not there.
+    fn some_csv(
+        &self,
+        present: &[(usize, ColumnValue<'_>)],
+        meta: &RowMeta<'_>,
+        out: &mut Vec<u8>,
+        scratch: &mut Scratch,
+    ) -> Result<(KeySpan, Extent), (usize, Fault)> {
+        let delete = meta.op == Op::Delete;
+        out.push(if delete { b'1' } else { b'0' });
+        let (mut span, mut columns) = (KeySpan { start: 0, end: 0 }, Vec::new());
+        for (ordinal, plan) in self.csv_order().filter_map(|ordinal| Some((ordinal, self.columns.get(ordinal)?))) {
+            let is_key = self.key.contains(&ordinal);
+            if self.key.first() == Some(&ordinal) {
+                span.start = out.len();
+            }
+            match present.iter().find(|(i, _)| *i == ordinal) {
+                Some((_, value)) => {
+                    self.field(plan, out, scratch, *value, true).map_err(|fault| (ordinal, fault))?;
+                    if is_key {
+                        span.end = out.len();
+                    } else {
+                        columns.push(ordinal);
+                    }
+                }
+                None if is_key => return Err((ordinal, Fault::Absent)),
+                None if delete => {
+                    out.push(csv::COLUMN);
+                    plan.value.write_anything::<true>(out);
+                }
+                None => out.extend_from_slice(&[csv::COLUMN, ABSENT]),
+            }
+        }
+        end_csv(meta, out);
+        if delete {
+            return Ok((span, Extent::Whole));
+        }
+        scratch.need_placeholders(Fault::Absent).map_err(|fault| (0, fault))?;
+        Ok((span, Extent::Some(columns.into())))
     }
 
     /// Delete sign, sequence number and the end of the line.
@@ -307,7 +407,7 @@ impl RowPlan {
         values: &(impl Iterator<Item = (usize, ColumnValue<'a>)> + Clone),
         meta: &RowMeta<'_>,
         out: &mut Vec<u8>,
-        scratch: &mut Vec<u8>,
+        scratch: &mut Scratch,
     ) -> Result<KeySpan, (usize, Fault)> {
         let delete = if meta.op == Op::Delete { b'1' } else { b'0' };
         out.push(if self.csv { delete } else { b'{' });
@@ -339,9 +439,7 @@ impl RowPlan {
             span.end = out.len();
         }
         if self.csv {
-            out.push(csv::COLUMN);
-            push_short(out, itoa::Buffer::new().format(meta.seq).as_bytes());
-            out.push(csv::LINE);
+            end_csv(meta, out);
         } else {
             self.hidden(meta, out);
         }
@@ -354,7 +452,7 @@ impl RowPlan {
         meta: &RowMeta<'_>,
         origin: &[u8],
         out: &mut Vec<u8>,
-        scratch: &mut Vec<u8>,
+        scratch: &mut Scratch,
     ) -> Result<KeySpan, (usize, Fault)> {
         if self.csv {
             // The letter comes first and the sequence number last.
@@ -373,10 +471,10 @@ impl RowPlan {
         }
         self.each(values, |_, plan, value| self.field(plan, out, scratch, value, true))?;
         if self.csv {
-            out.push(csv::COLUMN);
-            push_short(out, itoa::Buffer::new().format(meta.seq).as_bytes());
+            end_csv(meta, out);
+        } else {
+            out.extend_from_slice(b"}\n");
         }
-        self.end(out);
         Ok(KeySpan { start: out.len(), end: out.len() })
     }
 
@@ -417,32 +515,43 @@ impl RowPlan {
         &self,
         plan: &ColumnPlan,
         out: &mut Vec<u8>,
-        scratch: &mut Vec<u8>,
+        scratch: &mut Scratch,
         value: ColumnValue<'_>,
         behind_another: bool,
     ) -> Result<(), Fault> {
         if self.csv {
             out.push(csv::COLUMN);
-            return plan.value.write_csv(out, scratch, value);
+            let start = out.len();
+            return plan
+                .value
+                .write_csv(out, &mut scratch.text, value)
+                .or_else(|fault| scratch.carry(fault, out, start));
         }
         plan.label.push_behind(out, behind_another);
-        plan.value.write(out, scratch, value)
+        plan.value.write(out, &mut scratch.text, value)
     }
 
     fn columns_header(&self, target: &TargetTable) -> String {
         if !self.csv {
             return target.columns_header();
         }
-        let apart =
-            |ordinal: &usize| self.mode == Mode::Upsert && self.key_prefix.is_none() && self.key.contains(ordinal);
-        let mut ordinals: Vec<usize> = (0..self.names.len()).filter(|ordinal| !apart(ordinal)).collect();
-        ordinals.extend(self.key.iter().copied().filter(|ordinal| apart(ordinal)));
-        let columns = ordinals.into_iter().filter_map(|ordinal| self.names.get(ordinal).map(String::as_str));
+        self.csv_fields(target).into_iter().map(quote_name).collect::<Vec<_>>().join(",")
+    }
+
+    /// The source's columns in the order of a row of CSV.
+    fn csv_order(&self) -> impl Iterator<Item = usize> {
+        let apart = |ordinal: &usize| self.columns.get(*ordinal).is_some_and(|plan| plan.key_part.is_some());
+        (0..self.names.len()).filter(move |ordinal| !apart(ordinal)).chain(self.key.iter().copied().filter(apart))
+    }
+
+    /// The names of all fields of a row of CSV.
+    fn csv_fields<'t>(&'t self, target: &'t TargetTable) -> Vec<&'t str> {
+        let columns = self.csv_order().filter_map(|ordinal| self.names.get(ordinal).map(String::as_str));
         let of_meta = |wanted: fn(Meta) -> bool| {
             let found = target.columns.iter().filter(move |c| matches!(c.source, Source::Meta(meta) if wanted(meta)));
             found.map(|c| c.name.as_str())
         };
-        let all: Vec<&str> = match self.mode {
+        match self.mode {
             Mode::Upsert => {
                 let [delete, sequence] = target.hidden_names();
                 [delete].into_iter().chain(columns).chain([sequence]).collect()
@@ -455,15 +564,6 @@ impl RowPlan {
                 );
                 op.chain(of_meta(is_origin)).chain(row).chain(columns).chain(seq).collect()
             }
-        };
-        all.into_iter().map(quote_name).collect::<Vec<_>>().join(",")
-    }
-
-    fn end(&self, out: &mut Vec<u8>) {
-        if self.csv {
-            out.push(csv::LINE);
-        } else {
-            out.extend_from_slice(b"}\n");
         }
     }
 
@@ -472,6 +572,13 @@ impl RowPlan {
     fn key_text<'a>(&self, values: impl Iterator<Item = (usize, ColumnValue<'a>)>) -> String {
         key_text(&self.key, &self.names, |ordinal| self.columns.get(ordinal).map(|plan| &plan.value), values)
     }
+}
+
+/// The sequence number and the end of a row of CSV.
+fn end_csv(meta: &RowMeta<'_>, out: &mut Vec<u8>) {
+    out.push(csv::COLUMN);
+    push_short(out, itoa::Buffer::new().format(meta.seq).as_bytes());
+    out.push(csv::LINE);
 }
 
 /// `name=value, …` of the key columns, as far as they can be written.
@@ -503,6 +610,7 @@ const fn is_origin(meta: Meta) -> bool {
 #[derive(Debug, Default)]
 struct Origin {
     text: Vec<u8>,
+    placeholders: bool,
     gtid: Option<String>,
     file: String,
     pos: u64,
@@ -511,21 +619,21 @@ struct Origin {
 
 impl Origin {
     /// The fields of a row that `meta` tells of, each behind its separator.
-    fn of(&mut self, plan: &RowPlan, meta: &RowMeta<'_>) -> Result<&[u8], (usize, Fault)> {
+    fn of(&mut self, plan: &RowPlan, meta: &RowMeta<'_>, scratch: &mut Scratch) -> Result<&[u8], (usize, Fault)> {
         let same = self.pos == meta.pos
             && self.ts_micros == meta.ts_micros
             && self.gtid.as_deref() == meta.gtid
             && self.file == meta.file;
         if !same || self.text.is_empty() {
             self.text.clear();
+            self.placeholders = false;
             for (which, label) in &plan.origin_labels {
                 if plan.csv {
                     self.text.push(csv::COLUMN);
                     let at = self.text.len();
-                    write_meta(&mut self.text, *which, meta);
-                    if let Err(fault) = csv::from_json(&mut self.text, at) {
-                        self.text.clear();
-                        return Err((0, fault));
+                    if write_meta_csv(&mut self.text, *which, meta).is_err() {
+                        put_placeholders(self.text.get_mut(at..).unwrap_or_default());
+                        self.placeholders = true;
                     }
                 } else {
                     label.push(&mut self.text);
@@ -539,8 +647,30 @@ impl Origin {
             }
             (self.pos, self.ts_micros) = (meta.pos, meta.ts_micros);
         }
+        if self.placeholders {
+            scratch.need_placeholders(Fault::NotCsv).map_err(|fault| (0, fault))?;
+        }
         Ok(&self.text)
     }
+}
+
+/// `false`, and nothing is written, if it is not known.
+fn push_commit_time(out: &mut Vec<u8>, meta: &RowMeta<'_>) -> bool {
+    meta.ts_micros.is_some_and(|micros| {
+        push_utc(out, micros / 1_000_000, u32::try_from(micros % 1_000_000).unwrap_or_default(), 6)
+    })
+}
+
+/// One of the fields that [`Origin`] has.
+fn write_meta_csv(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) -> Result<(), Fault> {
+    match (which, meta.gtid) {
+        (Meta::File, _) => return push_text::<true>(out, meta.file.as_bytes()),
+        (Meta::Gtid, Some(gtid)) => return push_text::<true>(out, gtid.as_bytes()),
+        (Meta::Ts, _) if push_commit_time(out, meta) => {}
+        (Meta::Gtid | Meta::Ts, _) => push_null::<true>(out),
+        _ => write_meta(out, which, meta),
+    }
+    Ok(())
 }
 
 fn write_meta(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) {
@@ -558,11 +688,7 @@ fn write_meta(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) {
         Meta::Ts => {
             let start = out.len();
             out.push(b'"');
-            let written = meta.ts_micros.is_some_and(|micros| {
-                let fraction = u32::try_from(micros % 1_000_000).unwrap_or_default();
-                push_utc(out, micros / 1_000_000, fraction, 6)
-            });
-            if written {
+            if push_commit_time(out, meta) {
                 out.push(b'"');
             } else {
                 out.truncate(start);

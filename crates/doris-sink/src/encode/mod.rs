@@ -1,7 +1,8 @@
-//! Rows as the bytes of a load: JSON by line, written straight from borrowed values into the batch's buffer.
+//! Rows as the bytes of a load: CSV or JSON by line, written straight from borrowed values into the batch's buffer.
 //!
 //! The same writer serves rows of the binlog and rows of a `SELECT`: a value gives the same bytes on both ways.
 
+pub(crate) mod auto;
 mod csv;
 mod error;
 mod escape;
@@ -10,6 +11,7 @@ mod label;
 mod temporal;
 mod value;
 
+pub use auto::ToJson;
 pub use error::EncodeError;
 pub use json::{Extent, KeySpan, RowEncoder};
 
@@ -37,7 +39,7 @@ pub enum InvalidDate {
 
 /// How rows are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-#[allow(clippy::exhaustive_enums, reason = "the two values of sink.format")]
+#[allow(clippy::exhaustive_enums, reason = "the two formats of a load")]
 pub enum Format {
     /// One JSON object per line: every text can be carried.
     #[default]
@@ -45,6 +47,14 @@ pub enum Format {
     /// Fields between bytes 1, rows between bytes 2: smaller, and read faster by Doris. A text with one of these bytes, or
     /// one of `\N` alone, cannot be carried and is an error.
     Csv,
+}
+
+impl Format {
+    /// The format of rows that a [`Batch`](crate::Batch) gave, by their first byte: a row of CSV begins with a digit or a letter.
+    #[must_use]
+    pub fn of(rows: &[u8]) -> Self {
+        if rows.starts_with(b"{") { Self::Json } else { Self::Csv }
+    }
 }
 
 /// How bytes that are no text are written. Keys are hex in any case, so that they sort as the bytes do.

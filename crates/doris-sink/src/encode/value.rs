@@ -1,4 +1,4 @@
-//! One value as JSON. Shared by the Stream Load encoder and the change-event sink.
+//! One value as JSON or as a field of CSV. Shared by the Stream Load encoder and the change-event sink.
 
 use millstream_binlog::value::{Decimal, JsonBinary, is_plain_json, push_short, write_inet4, write_inet6, write_uuid};
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue};
@@ -7,7 +7,7 @@ use millstream_wire::codec::ParseError;
 
 use super::csv;
 use super::error::Fault;
-use super::escape::{LARGE, make_room, push_escaped, push_hex, push_json_string, push_json_text};
+use super::escape::{LARGE, make_room, push_escaped, push_hex, push_json_text};
 use super::temporal::{push_valid_date, push_valid_datetime, push_valid_time, push_valid_timestamp};
 use super::{Binary, EncodeOptions, InvalidDate};
 use crate::types::DorisType;
@@ -52,12 +52,11 @@ enum Kind {
     Binary {
         pad: usize,
     },
-    /// Labels, escaped for a JSON string, and their lengths before that.
     Enum {
-        labels: Box<[Box<[u8]>]>,
+        labels: Box<[Member]>,
     },
     Set {
-        labels: Box<[Box<[u8]>]>,
+        labels: Box<[Member]>,
     },
     Json,
     Geometry,
@@ -95,13 +94,29 @@ fn write_document<'a>(
     Ok(())
 }
 
-fn escaped_labels(labels: &[String]) -> Box<[Box<[u8]>]> {
-    let escape = |label: &String| {
-        let mut out = Vec::new();
-        push_escaped(&mut out, label.as_bytes());
-        out.into_boxed_slice()
-    };
-    labels.iter().map(escape).collect()
+/// A label of an ENUM or a SET.
+#[derive(Clone, Debug)]
+struct Member {
+    text: Box<[u8]>,
+    /// For the inside of a JSON string.
+    escaped: Box<[u8]>,
+}
+
+impl Member {
+    fn all(labels: &[String]) -> Box<[Self]> {
+        let member = |label: &String| {
+            let mut escaped = Vec::new();
+            push_escaped(&mut escaped, label.as_bytes());
+            Self { text: label.as_bytes().into(), escaped: escaped.into() }
+        };
+        labels.iter().map(member).collect()
+    }
+
+    /// Appends it. Whether it needs an escape in JSON, as all does that CSV cannot carry.
+    fn push<const CSV: bool>(&self, out: &mut Vec<u8>) -> bool {
+        push_short(out, if CSV { &self.text } else { &self.escaped });
+        self.text.len() != self.escaped.len()
+    }
 }
 
 impl ValuePlan {
@@ -132,8 +147,8 @@ impl ValuePlan {
             ColumnType::Char { .. } | ColumnType::VarChar { .. } | ColumnType::Text { .. } => Kind::Text,
             ColumnType::Binary { bytes } => Kind::Binary { pad: usize::try_from(*bytes).unwrap_or(usize::MAX) },
             ColumnType::VarBinary { .. } | ColumnType::Blob { .. } => Kind::Binary { pad: 0 },
-            ColumnType::Enum { labels, .. } => Kind::Enum { labels: escaped_labels(labels) },
-            ColumnType::Set { labels, .. } => Kind::Set { labels: escaped_labels(labels) },
+            ColumnType::Enum { labels, .. } => Kind::Enum { labels: Member::all(labels) },
+            ColumnType::Set { labels, .. } => Kind::Set { labels: Member::all(labels) },
             ColumnType::Json => Kind::Json,
             ColumnType::Geometry => Kind::Geometry,
             ColumnType::Vector | ColumnType::VarVector { .. } => Kind::Vector,
@@ -153,64 +168,68 @@ impl ValuePlan {
     /// Appends `value` as a JSON value, with `scratch` for texts that must be converted first. After an error, what was
     /// appended is to be thrown away.
     pub(crate) fn write(&self, out: &mut Vec<u8>, scratch: &mut Vec<u8>, value: ColumnValue<'_>) -> Result<(), Fault> {
+        self.write_as::<false>(out, scratch, value)
+    }
+
+    /// Appends `value` as a field of CSV. After [`Fault::NotCsv`] the whole text has been appended.
+    pub(crate) fn write_csv(
+        &self,
+        out: &mut Vec<u8>,
+        scratch: &mut Vec<u8>,
+        value: ColumnValue<'_>,
+    ) -> Result<(), Fault> {
+        self.write_as::<true>(out, scratch, value)
+    }
+
+    /// The formats differ in quotes, escapes and NULL alone.
+    #[inline]
+    fn write_as<const CSV: bool>(
+        &self,
+        out: &mut Vec<u8>,
+        scratch: &mut Vec<u8>,
+        value: ColumnValue<'_>,
+    ) -> Result<(), Fault> {
         match (&self.kind, value) {
-            (_, ColumnValue::Null) => self.write_null(out),
+            (_, ColumnValue::Null) => self.write_null::<CSV>(out),
             (Kind::Int { quoted }, ColumnValue::Int(n)) => {
-                push_number(out, itoa::Buffer::new().format(n), *quoted);
+                push_number::<CSV>(out, itoa::Buffer::new().format(n), *quoted);
                 Ok(())
             }
             (Kind::Int { quoted }, ColumnValue::UInt(n)) => {
-                push_number(out, itoa::Buffer::new().format(n), *quoted);
+                push_number::<CSV>(out, itoa::Buffer::new().format(n), *quoted);
                 Ok(())
             }
-            (Kind::Text, ColumnValue::Text { bytes, charset }) => {
-                if charset.has_ascii() && is_plain_json(bytes) {
-                    self.fits(bytes.len())?;
-                    make_room(out, bytes.len());
-                    quoted(out, |out| push_short(out, bytes));
-                } else {
-                    push_json_text(out, self.text(bytes, charset, scratch)?);
-                }
-                Ok(())
-            }
+            (Kind::Text, ColumnValue::Text { bytes, charset }) => self.write_text::<CSV>(out, scratch, bytes, charset),
             (Kind::Decimal, ColumnValue::DecimalText(text)) => {
                 if text.is_empty() || !text.iter().all(|b| b.is_ascii_digit() || matches!(b, b'-' | b'.')) {
                     return Err(Fault::Malformed);
                 }
-                out.push(b'"');
+                quote::<CSV>(out);
                 out.extend_from_slice(text);
-                out.push(b'"');
+                quote::<CSV>(out);
                 Ok(())
             }
             (Kind::Decimal, ColumnValue::Decimal { bytes, precision, scale }) => {
-                out.push(b'"');
+                quote::<CSV>(out);
                 if !Decimal::write_packed(bytes, precision, scale, out) {
                     return Err(Fault::Malformed);
                 }
-                out.push(b'"');
+                quote::<CSV>(out);
                 Ok(())
             }
             (Kind::DateTime { fsp }, ColumnValue::DateTime(at)) => {
-                self.write_dated(out, *fsp, |out| push_valid_datetime(out, &at, *fsp))
+                self.write_dated::<CSV>(out, *fsp, |out| push_valid_datetime(out, &at, *fsp))
             }
             (Kind::Timestamp { fsp }, ColumnValue::Timestamp(at)) => {
-                self.write_dated(out, *fsp, |out| push_valid_timestamp(out, at, *fsp))
+                self.write_dated::<CSV>(out, *fsp, |out| push_valid_timestamp(out, at, *fsp))
             }
-            (Kind::Date, ColumnValue::Date(date)) => {
-                out.push(b'"');
-                if push_valid_date(out, date) {
-                    out.push(b'"');
-                    return Ok(());
-                }
-                out.pop();
-                self.write_invalid_date(out, "1970-01-01", 0)
-            }
+            (Kind::Date, ColumnValue::Date(date)) => self.write_dated::<CSV>(out, 0, |out| push_valid_date(out, date)),
             (Kind::Time { fsp }, ColumnValue::Time(at)) => {
-                out.push(b'"');
+                quote::<CSV>(out);
                 if !push_valid_time(out, at, *fsp) {
                     return Err(Fault::Malformed);
                 }
-                out.push(b'"');
+                quote::<CSV>(out);
                 Ok(())
             }
             (Kind::Double, ColumnValue::Double(n)) if n.is_finite() => {
@@ -223,32 +242,33 @@ impl ValuePlan {
             }
             (Kind::Double, ColumnValue::Double(_)) | (Kind::Float, ColumnValue::Float(_)) => Err(Fault::NotANumber),
             (Kind::Bit { quoted }, ColumnValue::Bit(n)) => {
-                push_number(out, itoa::Buffer::new().format(n), *quoted);
+                push_number::<CSV>(out, itoa::Buffer::new().format(n), *quoted);
                 Ok(())
             }
             (Kind::Year, ColumnValue::Year(n)) => {
-                push_number(out, itoa::Buffer::new().format(n), false);
+                push_number::<CSV>(out, itoa::Buffer::new().format(n), false);
                 Ok(())
             }
-            (Kind::Binary { pad }, ColumnValue::Bytes(bytes)) => self.write_hex(out, bytes, *pad),
-            (Kind::Geometry, ColumnValue::Geometry(bytes)) => self.write_hex(out, bytes, 0),
-            (Kind::Enum { labels }, ColumnValue::Enum(n)) => write_enum(out, labels, n),
-            (Kind::Set { labels }, ColumnValue::Set(bits)) => write_set(out, labels, bits),
-            (Kind::Json, ColumnValue::JsonText(text)) => {
-                let text = str::from_utf8(text).map_err(|_| Fault::BadText)?;
-                self.fits(text.len())?;
-                push_json_string(out, text);
-                Ok(())
+            (Kind::Binary { pad }, ColumnValue::Bytes(bytes)) => self.write_hex::<CSV>(out, bytes, *pad),
+            (Kind::Geometry, ColumnValue::Geometry(bytes)) => self.write_hex::<CSV>(out, bytes, 0),
+            (Kind::Enum { labels }, ColumnValue::Enum(n)) => write_enum::<CSV>(out, labels, n),
+            (Kind::Set { labels }, ColumnValue::Set(bits)) => write_set::<CSV>(out, labels, bits),
+            (Kind::Json, ColumnValue::JsonText(text)) => self.write_text::<CSV>(out, scratch, text, Charset::Utf8mb4),
+            // Its text has control characters as escapes, so CSV carries it.
+            (Kind::Json, ColumnValue::Json(document)) if CSV => {
+                let start = out.len();
+                write_document(out, scratch, document, JsonBinary::write_to)?;
+                self.fits(out.len().saturating_sub(start))
             }
             (Kind::Json, ColumnValue::Json(document)) => {
-                out.push(b'"');
+                quote::<CSV>(out);
                 let start = out.len();
                 write_document(out, scratch, document, JsonBinary::write_nested_to)?;
                 self.fits_escaped(out.get(start..).unwrap_or_default())?;
-                out.push(b'"');
+                quote::<CSV>(out);
                 Ok(())
             }
-            (Kind::Vector, ColumnValue::Vector(bytes)) => self.write_vector(out, bytes),
+            (Kind::Vector, ColumnValue::Vector(bytes)) => self.write_vector::<CSV>(out, bytes),
             (_, ColumnValue::Compressed { value, charset }) => {
                 // It has a buffer of its own: `scratch` is for the conversion of what comes out.
                 let mut opened = Vec::new();
@@ -259,69 +279,60 @@ impl ValuePlan {
                     Charset::Binary => ColumnValue::Bytes(&opened),
                     charset => ColumnValue::Text { bytes: &opened, charset },
                 };
-                self.write(out, scratch, plain)
+                if CSV { self.write_csv(out, scratch, plain) } else { self.write(out, scratch, plain) }
             }
             (Kind::Address, ColumnValue::Uuid(uuid)) => {
-                quoted(out, |out| write_uuid(uuid, out));
+                quoted::<CSV>(out, |out| write_uuid(uuid, out));
                 Ok(())
             }
             (Kind::Address, ColumnValue::Inet4(address)) => {
-                quoted(out, |out| write_inet4(address, out));
+                quoted::<CSV>(out, |out| write_inet4(address, out));
                 Ok(())
             }
             (Kind::Address, ColumnValue::Inet6(address)) => {
-                quoted(out, |out| write_inet6(address, out));
+                quoted::<CSV>(out, |out| write_inet6(address, out));
                 Ok(())
             }
             _ => Err(Fault::Mismatch),
         }
     }
 
-    /// Appends `value` as a field of CSV.
-    pub(crate) fn write_csv(
+    /// A value that the column takes, whatever it is: of a row that is deleted.
+    pub(crate) fn write_anything<const CSV: bool>(&self, out: &mut Vec<u8>) {
+        let (text, is_quoted) = match &self.kind {
+            _ if self.nullable => return push_null::<CSV>(out),
+            Kind::Int { quoted } | Kind::Bit { quoted } => ("0", *quoted),
+            Kind::Year | Kind::Float | Kind::Double => ("0", false),
+            Kind::Decimal => ("0", true),
+            Kind::Date => ("1970-01-01", true),
+            Kind::DateTime { .. } | Kind::Timestamp { .. } => ("1970-01-01 00:00:00", true),
+            Kind::Time { .. } => ("00:00:00", true),
+            _ => ("", true),
+        };
+        push_number::<CSV>(out, text, is_quoted);
+    }
+
+    fn write_text<const CSV: bool>(
         &self,
         out: &mut Vec<u8>,
         scratch: &mut Vec<u8>,
-        value: ColumnValue<'_>,
+        bytes: &[u8],
+        charset: Charset,
     ) -> Result<(), Fault> {
-        let start = out.len();
-        match (&self.kind, value) {
-            // What would only be escaped to lose its escapes again.
-            (Kind::Text, ColumnValue::Text { bytes, charset }) => {
-                let text = self.text(bytes, charset, scratch)?;
-                make_room(out, text.len().saturating_add(1));
-                out.extend_from_slice(text);
-            }
-            (Kind::Json, ColumnValue::Json(document)) => {
-                write_document(out, scratch, document, JsonBinary::write_to)?;
-                self.fits(out.len().saturating_sub(start))?;
-            }
-            _ => {
-                self.write(out, scratch, value)?;
-                return csv::from_json(out, start);
-            }
+        if charset.has_ascii() && if CSV { csv::is_plain(bytes) } else { is_plain_json(bytes) } {
+            self.fits(bytes.len())?;
+            make_room(out, bytes.len());
+            quoted::<CSV>(out, |out| push_short(out, bytes));
+            return Ok(());
         }
-        csv::check(out.get(start..).unwrap_or_default())
+        push_text::<CSV>(out, self.text(bytes, charset, scratch)?)
     }
 
-    /// A value that the column takes, whatever it is: of a row that is deleted.
-    pub(crate) fn write_anything(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(match &self.kind {
-            _ if self.nullable => b"null".as_slice(),
-            Kind::Int { quoted: false } | Kind::Bit { quoted: false } | Kind::Year | Kind::Float | Kind::Double => b"0",
-            Kind::Int { .. } | Kind::Bit { .. } | Kind::Decimal => b"\"0\"",
-            Kind::Date => b"\"1970-01-01\"",
-            Kind::DateTime { .. } | Kind::Timestamp { .. } => b"\"1970-01-01 00:00:00\"",
-            Kind::Time { .. } => b"\"00:00:00\"",
-            _ => b"\"\"",
-        });
-    }
-
-    fn write_null(&self, out: &mut Vec<u8>) -> Result<(), Fault> {
+    fn write_null<const CSV: bool>(&self, out: &mut Vec<u8>) -> Result<(), Fault> {
         if !self.nullable {
             return Err(Fault::Null);
         }
-        out.extend_from_slice(b"null");
+        push_null::<CSV>(out);
         Ok(())
     }
 
@@ -352,7 +363,7 @@ impl ValuePlan {
         let text = if bytes.is_ascii() && charset.has_ascii() {
             bytes
         } else if charset.is_utf8() {
-            if charset == Charset::Ascii || str::from_utf8(bytes).is_err() {
+            if charset == Charset::Ascii || simdutf8::basic::from_utf8(bytes).is_err() {
                 return Err(Fault::BadText);
             }
             bytes
@@ -367,52 +378,63 @@ impl ValuePlan {
         Ok(text)
     }
 
-    fn write_dated(&self, out: &mut Vec<u8>, fsp: u8, push: impl FnOnce(&mut Vec<u8>) -> bool) -> Result<(), Fault> {
-        out.push(b'"');
+    fn write_dated<const CSV: bool>(
+        &self,
+        out: &mut Vec<u8>,
+        fsp: u8,
+        push: impl FnOnce(&mut Vec<u8>) -> bool,
+    ) -> Result<(), Fault> {
+        quote::<CSV>(out);
         if push(out) {
-            out.push(b'"');
+            quote::<CSV>(out);
             return Ok(());
         }
-        out.pop();
-        self.write_invalid_date(out, "1970-01-01 00:00:00", fsp)
+        if !CSV {
+            out.pop();
+        }
+        self.write_invalid_date::<CSV>(out, fsp)
     }
 
     #[cold]
-    fn write_invalid_date(&self, out: &mut Vec<u8>, epoch: &str, fsp: u8) -> Result<(), Fault> {
+    fn write_invalid_date<const CSV: bool>(&self, out: &mut Vec<u8>, fsp: u8) -> Result<(), Fault> {
         match self.invalid_date {
             InvalidDate::Fail => Err(Fault::InvalidDate),
-            InvalidDate::Null if self.nullable => self.write_null(out),
+            InvalidDate::Null if self.nullable => self.write_null::<CSV>(out),
             InvalidDate::Null => Err(Fault::InvalidDate),
             InvalidDate::Epoch => {
-                out.push(b'"');
-                out.extend_from_slice(epoch.as_bytes());
+                quote::<CSV>(out);
+                out.extend_from_slice(if matches!(self.kind, Kind::Date) {
+                    b"1970-01-01"
+                } else {
+                    b"1970-01-01 00:00:00"
+                });
                 if fsp > 0 {
                     out.push(b'.');
                     out.extend(core::iter::repeat_n(b'0', usize::from(fsp.min(6))));
                 }
-                out.push(b'"');
+                quote::<CSV>(out);
                 Ok(())
             }
         }
     }
 
-    fn write_hex(&self, out: &mut Vec<u8>, bytes: &[u8], pad: usize) -> Result<(), Fault> {
+    fn write_hex<const CSV: bool>(&self, out: &mut Vec<u8>, bytes: &[u8], pad: usize) -> Result<(), Fault> {
         let padding = pad.saturating_sub(bytes.len());
         if pad > 0 && bytes.len() > pad {
             return Err(Fault::Malformed);
         }
         if self.base64 {
-            return self.write_base64(out, bytes, padding);
+            return self.write_base64::<CSV>(out, bytes, padding);
         }
         self.fits(bytes.len().saturating_add(padding).saturating_mul(2))?;
-        out.push(b'"');
+        quote::<CSV>(out);
         push_hex(out, bytes);
         out.extend(core::iter::repeat_n(b'0', padding.saturating_mul(2)));
-        out.push(b'"');
+        quote::<CSV>(out);
         Ok(())
     }
 
-    fn write_base64(&self, out: &mut Vec<u8>, bytes: &[u8], padding: usize) -> Result<(), Fault> {
+    fn write_base64<const CSV: bool>(&self, out: &mut Vec<u8>, bytes: &[u8], padding: usize) -> Result<(), Fault> {
         use base64::Engine as _;
         let mut padded;
         let bytes = if padding == 0 {
@@ -424,17 +446,17 @@ impl ValuePlan {
         };
         let text = base64::engine::general_purpose::STANDARD.encode(bytes);
         self.fits(text.len())?;
-        push_json_string(out, &text);
-        Ok(())
+        push_text::<CSV>(out, text.as_bytes())
     }
 
-    fn write_vector(&self, out: &mut Vec<u8>, bytes: &[u8]) -> Result<(), Fault> {
+    fn write_vector<const CSV: bool>(&self, out: &mut Vec<u8>, bytes: &[u8]) -> Result<(), Fault> {
         let (floats, rest) = bytes.as_chunks::<4>();
         if !rest.is_empty() {
             return Err(Fault::Malformed);
         }
+        quote::<CSV>(out);
         let start = out.len();
-        out.extend_from_slice(b"\"[");
+        out.push(b'[');
         for (i, float) in floats.iter().enumerate() {
             let n = f32::from_le_bytes(*float);
             if !n.is_finite() {
@@ -445,20 +467,44 @@ impl ValuePlan {
             }
             push_float(out, zmij::Buffer::new().format_finite(n));
         }
-        out.extend_from_slice(b"]\"");
-        self.fits(out.len().saturating_sub(start).saturating_sub(2))
+        out.push(b']');
+        self.fits(out.len().saturating_sub(start))?;
+        quote::<CSV>(out);
+        Ok(())
     }
 }
 
-fn quoted(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
-    out.push(b'"');
-    write(out);
-    out.push(b'"');
+#[inline]
+fn quote<const CSV: bool>(out: &mut Vec<u8>) {
+    if !CSV {
+        out.push(b'"');
+    }
 }
 
-fn push_number(out: &mut Vec<u8>, digits: &str, is_quoted: bool) {
+pub(super) fn push_null<const CSV: bool>(out: &mut Vec<u8>) {
+    out.extend_from_slice(if CSV { csv::NULL } else { b"null" });
+}
+
+/// Appends any text that is UTF-8.
+pub(super) fn push_text<const CSV: bool>(out: &mut Vec<u8>, text: &[u8]) -> Result<(), Fault> {
+    if CSV {
+        make_room(out, text.len());
+        push_short(out, text);
+        return csv::check(text);
+    }
+    push_json_text(out, text);
+    Ok(())
+}
+
+fn quoted<const CSV: bool>(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    quote::<CSV>(out);
+    write(out);
+    quote::<CSV>(out);
+}
+
+fn push_number<const CSV: bool>(out: &mut Vec<u8>, digits: &str, is_quoted: bool) {
     if is_quoted {
-        quoted(out, |out| push_short(out, digits.as_bytes()));
+        quoted::<CSV>(out, |out| push_short(out, digits.as_bytes()));
     } else {
         push_short(out, digits.as_bytes());
     }
@@ -466,31 +512,27 @@ fn push_number(out: &mut Vec<u8>, digits: &str, is_quoted: bool) {
 
 /// Large numbers without the plus of their exponent.
 fn push_float(out: &mut Vec<u8>, text: &str) {
-    match text.split_once('+') {
-        None => push_short(out, text.as_bytes()),
-        Some((mantissa, exponent)) => {
-            out.extend_from_slice(mantissa.as_bytes());
-            out.extend_from_slice(exponent.as_bytes());
-        }
+    match text.as_bytes() {
+        [mantissa @ .., b'+', a, b] => out.extend(mantissa.iter().chain([a, b])),
+        [mantissa @ .., b'+', a, b, c] => out.extend(mantissa.iter().chain([a, b, c])),
+        plain => push_short(out, plain),
     }
 }
 
-fn write_enum(out: &mut Vec<u8>, labels: &[Box<[u8]>], n: u16) -> Result<(), Fault> {
-    let label = match n.checked_sub(1) {
-        // MySQL: number 0 is the empty string an invalid value was replaced with.
-        None => &[][..],
-        Some(i) => labels.get(usize::from(i)).ok_or_else(|| Fault::UnknownLabel(u64::from(n)))?,
-    };
-    out.push(b'"');
-    out.extend_from_slice(label);
-    out.push(b'"');
-    Ok(())
+fn write_enum<const CSV: bool>(out: &mut Vec<u8>, labels: &[Member], n: u16) -> Result<(), Fault> {
+    // MySQL: number 0 is the empty string an invalid value was replaced with.
+    let Some(i) = n.checked_sub(1) else { return push_text::<CSV>(out, b"") };
+    let label = labels.get(usize::from(i)).ok_or_else(|| Fault::UnknownLabel(u64::from(n)))?;
+    quote::<CSV>(out);
+    let special = label.push::<CSV>(out);
+    quote::<CSV>(out);
+    if CSV && special { csv::check(&label.text) } else { Ok(()) }
 }
 
-fn write_set(out: &mut Vec<u8>, labels: &[Box<[u8]>], bits: u64) -> Result<(), Fault> {
-    out.push(b'"');
+fn write_set<const CSV: bool>(out: &mut Vec<u8>, labels: &[Member], bits: u64) -> Result<(), Fault> {
+    quote::<CSV>(out);
     let mut rest = bits;
-    let mut first = true;
+    let (start, mut first, mut special) = (out.len(), true, false);
     while rest != 0 {
         let bit = rest.trailing_zeros();
         let label = usize::try_from(bit).ok().and_then(|i| labels.get(i)).ok_or(Fault::UnknownLabel(bits))?;
@@ -498,11 +540,11 @@ fn write_set(out: &mut Vec<u8>, labels: &[Box<[u8]>], bits: u64) -> Result<(), F
             out.push(b',');
         }
         first = false;
-        out.extend_from_slice(label);
+        special |= label.push::<CSV>(out);
         rest &= rest.wrapping_sub(1);
     }
-    out.push(b'"');
-    Ok(())
+    quote::<CSV>(out);
+    if CSV && special { csv::check(out.get(start..).unwrap_or_default()) } else { Ok(()) }
 }
 
 #[cfg(test)]

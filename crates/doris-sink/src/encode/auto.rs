@@ -1,0 +1,106 @@
+//! The automatic format: rows gather as CSV, and a load with a row that CSV cannot carry becomes JSON when it is sealed.
+//!
+//! Until then such a row has *placeholders*, bytes that UTF-8 never has, for what CSV cannot say. So all rows of a target have one
+//! form while they wait: a key is the same bytes in each of them, and no load is cut early.
+
+use std::sync::Arc;
+
+use super::csv::{COLUMN, LINE, NULL};
+use super::escape::push_escaped;
+use super::label::Label;
+
+/// The whole field of a column that the row lacks.
+pub(super) const ABSENT: u8 = 0xfc;
+const FOR_COLUMN: u8 = 0xfd;
+const FOR_LINE: u8 = 0xfe;
+/// Of the text `\N`.
+const FOR_BACKSLASH: u8 = 0xff;
+
+/// Puts placeholders into a text that CSV cannot carry.
+#[cold]
+pub(super) fn put_placeholders(text: &mut [u8]) {
+    if let [backslash @ b'\\', b'N'] = text {
+        *backslash = FOR_BACKSLASH;
+    }
+    for byte in text {
+        match *byte {
+            COLUMN => *byte = FOR_COLUMN,
+            LINE => *byte = FOR_LINE,
+            _ => {}
+        }
+    }
+}
+
+pub(crate) fn has_placeholders(line: &[u8]) -> bool {
+    line.iter().fold(0, |most, byte| (*byte).max(most)) >= ABSENT
+}
+
+/// Writes the line `new` with the fields of `old` for those that it lacks. Where the separator at `key_at` of `old` lies now.
+pub(crate) fn merged(old: &[u8], key_at: usize, new: &[u8], out: &mut Vec<u8>) -> usize {
+    let (mut at, mut key_now) = (0_usize, key_at);
+    for (old, new) in old.split(|b| *b == COLUMN).zip(new.split(|b| *b == COLUMN)) {
+        out.extend_from_slice(if new == [ABSENT] { old } else { new });
+        at = at.saturating_add(old.len());
+        if at == key_at {
+            key_now = out.len();
+        }
+        at = at.saturating_add(1);
+        out.push(COLUMN);
+    }
+    // The last field has brought the end of the line.
+    out.pop();
+    key_now
+}
+
+/// The converter of a target's waiting rows to lines of JSON. Every value becomes a string, which Doris casts as it does a field
+/// of CSV. The load's `columns` header stays the same.
+#[derive(Clone, Debug)]
+pub struct ToJson(Arc<[Label]>);
+
+impl ToJson {
+    pub(super) fn new<'n>(fields: impl IntoIterator<Item = &'n str>) -> Self {
+        Self(fields.into_iter().map(Label::new).collect())
+    }
+
+    /// Appends the whole lines of `rows` to `out`. Gives what is left of a line that has no end yet.
+    pub fn convert<'r>(&self, rows: &'r [u8], out: &mut Vec<u8>) -> &'r [u8] {
+        let mut lines = rows.split(|b| *b == LINE);
+        let rest = lines.next_back().unwrap_or_default();
+        lines.for_each(|line| self.line(line, out));
+        rest
+    }
+
+    /// Whether a line ends within these bytes.
+    #[must_use]
+    pub fn ends_a_line(bytes: &[u8]) -> bool {
+        bytes.contains(&LINE)
+    }
+
+    fn line(&self, line: &[u8], out: &mut Vec<u8>) {
+        out.push(b'{');
+        let present = self.0.iter().zip(line.split(|b| *b == COLUMN)).filter(|(_, field)| *field != [ABSENT]);
+        for (i, (label, field)) in present.enumerate() {
+            label.push_behind(out, i > 0);
+            push_value(field, out);
+        }
+        out.extend_from_slice(b"}\n");
+    }
+}
+
+fn push_value(field: &[u8], out: &mut Vec<u8>) {
+    if field == NULL {
+        return out.extend_from_slice(b"null");
+    }
+    out.push(b'"');
+    for run in field.split_inclusive(|b| *b > ABSENT) {
+        let (text, escape) = match run {
+            [text @ .., FOR_COLUMN] => (text, "\\u0001"),
+            [text @ .., FOR_LINE] => (text, "\\u0002"),
+            [text @ .., FOR_BACKSLASH] => (text, "\\\\"),
+            text => (text, ""),
+        };
+        push_escaped(out, text);
+        out.extend_from_slice(escape.as_bytes());
+    }
+    out.push(b'"');
+}
