@@ -42,7 +42,7 @@ const FILES: [&str; 22] = [
 
 /// Of a hundred answers, how many must be equal, and how many equal or declared as not simulated.
 const FLOORS: [(&str, Profile, f64, f64); 3] =
-    [("2.1", Profile::V2_1, 29.0, 39.0), ("3.0", Profile::V3_0, 29.0, 39.0), ("4.0", Profile::V4_0, 34.0, 41.0)];
+    [("2.1", Profile::V2_1, 84.0, 88.0), ("3.0", Profile::V3_0, 84.0, 88.0), ("4.0", Profile::V4_0, 78.0, 81.0)];
 
 /// How answers compare.
 #[derive(Clone, Copy, Debug, Default)]

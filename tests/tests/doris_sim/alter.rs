@@ -90,7 +90,7 @@ async fn every_clause_is_light_or_heavy_or_refused() {
                 ],
             ),
             ("MODIFY COLUMN c INT NULL", [HEAVY; 3]),
-            ("MODIFY COLUMN i INT NULL", [HEAVY; 3]),
+            ("MODIFY COLUMN i INT NULL", [HEAVY, "Nothing is changed. please check your alter stmt.", HEAVY]),
             ("MODIFY COLUMN i VARCHAR(20) NULL", [HEAVY; 3]),
             ("MODIFY COLUMN i TINYINT NULL", ["Can not change INT to TINYINT"; 3]),
             ("MODIFY COLUMN i INT NOT NULL", ["Can not change from nullable to non-nullable"; 3]),

@@ -90,3 +90,31 @@ async fn the_cloud_keeps_labels_by_time_alone_and_counts_aborts() {
     sim.advance(Duration::from_secs(86_400));
     assert!(label_state(&sim, "d", "old").await.ends_with("Label [old] has not found"));
 }
+
+#[tokio::test]
+async fn versions_differ_in_a_modify_without_a_change_and_in_qualified_names() {
+    for (profile, refused, table) in [
+        (Profile::V2_1, false, "'d.u'"),
+        (Profile::V3_0, true, "'internal.d.u'"),
+        (Profile::V4_0, false, "'internal.d.u'"),
+    ] {
+        let sim = start_with(SimOptions::profile(profile)).await;
+        tables(&sim);
+        let answer = sim.sql("ALTER TABLE d.u MODIFY COLUMN v VARCHAR(8) NULL");
+        assert_eq!(
+            answer.err().map(|text| text.contains("Nothing is changed")),
+            refused.then_some(true),
+            "{profile:?}"
+        );
+        let unknown = sim.sql("SELECT `internal`.d.u.gone FROM d.u").unwrap_err();
+        assert!(unknown.contains(table), "{unknown}");
+    }
+}
+
+#[tokio::test]
+async fn a_table_with_a_dollar_is_made_and_takes_no_load() {
+    let sim = start().await;
+    sim.sql("CREATE TABLE d.`x$y` (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES('replication_num'='1')").unwrap();
+    let message = load(&sim, "d.x%24y", &[], "{\"k\":1}").await.field("Message");
+    assert!(message.contains("Table [x$y] does not exist"), "{message}");
+}

@@ -192,8 +192,8 @@ impl Scope<'_> {
         if !(inner.ty.is_floating() && text) {
             return Bound { node: Node::Cast(Box::new(inner)), ty };
         }
-        // A statement without FROM is answered by the front end, whatever the session says.
-        let skips = !self.schema.columns.is_empty()
+        // The front end of 4.0 answers a statement without FROM itself, whatever the session says.
+        let skips = (self.release() < Release::V4_0 || !self.schema.columns.is_empty())
             && variables::is_on(self.release(), self.session, "debug_skip_fold_constant");
         let hand = Hand::of(self.release(), inner.is_constant() && !skips);
         Bound { node: Node::Written(hand, Box::new(inner)), ty }
