@@ -1,6 +1,6 @@
 use core::fmt;
 
-use super::text::push_short;
+use super::digits::{push_padded, push_unsigned};
 
 /// A DECIMAL in MySQL's packed form: 9 digits per 4 bytes, big endian, first bit flipped, negatives inverted.
 /// Values of one column order as their bytes do.
@@ -79,61 +79,46 @@ fn for_sizes(precision: u8, scale: u8, mut f: impl FnMut(u8) -> bool) -> bool {
     true
 }
 
-/// Passes every group's value and digits to `f` until it returns false.
-#[inline(always)]
-fn for_groups(bytes: &[u8], precision: u8, scale: u8, mut f: impl FnMut(u32, u8) -> bool) -> bool {
-    let invert = if bytes.first().is_some_and(|b| b & 0x80 != 0) { 0 } else { u32::MAX };
-    // The first bit of all is the sign.
-    let mut sign = 0x80u32;
-    let mut rest = bytes;
-    for_sizes(precision, scale, |digits| {
-        let Some((head, tail)) = rest.split_at_checked(group(digits).1) else { return false };
-        rest = tail;
-        let (value, unused) = match *head {
-            [a, b, c, d] => (u32::from_be_bytes([a, b, c, d]), 0),
-            [a, b, c] => (u32::from_be_bytes([0, a, b, c]), 8),
-            [a, b] => (u32::from_be_bytes([0, 0, a, b]), 16),
-            [a] => (u32::from(a), 24),
-            _ => return false,
+/// The digit groups of packed bytes that are not read yet.
+struct Groups<'a> {
+    rest: &'a [u8],
+    /// All ones for a negative number.
+    invert: u32,
+    /// The bits to turn in the next group: the first bit of all is the sign.
+    flip: u32,
+}
+
+impl<'a> Groups<'a> {
+    #[inline(always)]
+    fn of(bytes: &'a [u8]) -> Self {
+        let invert = if bytes.first().is_some_and(|b| b & 0x80 != 0) { 0 } else { u32::MAX };
+        Self { rest: bytes, invert, flip: invert ^ (1 << 31) }
+    }
+
+    /// The next group, of 1 to 9 digits; `None` if it is cut off or over its greatest value.
+    #[inline(always)]
+    fn next(&mut self, digits: u8) -> Option<u32> {
+        let flip = core::mem::replace(&mut self.flip, self.invert);
+        let value;
+        (value, self.rest) = match (digits, self.rest) {
+            (7.., [a, b, c, d, rest @ ..]) => (u32::from_be_bytes([*a, *b, *c, *d]) ^ flip, rest),
+            (5 | 6, [a, b, c, rest @ ..]) => (u32::from_be_bytes([0, *a, *b, *c]) ^ (flip >> 8), rest),
+            (3 | 4, [a, b, rest @ ..]) => (u32::from_be_bytes([0, 0, *a, *b]) ^ (flip >> 16), rest),
+            (..3, [a, rest @ ..]) => (u32::from(*a) ^ (flip >> 24), rest),
+            _ => return None,
         };
-        let flip = invert ^ (core::mem::take(&mut sign) << 24);
-        f(value ^ (flip >> unused), digits)
-    })
+        (value < group(digits).0).then_some(value)
+    }
 }
 
 /// Whether no digit group is over its greatest value.
 #[inline(always)]
 pub(crate) fn is_valid(bytes: &[u8], precision: u8, scale: u8) -> bool {
-    for_groups(bytes, precision, scale, |value, digits| value < group(digits).0)
-}
-
-/// A sign, a zero before the point, the point, and 65 digits with up to eight zeros behind them.
-const MAX_TEXT: usize = 76;
-
-/// The digits of a number below 10^8, all of them worked out at the same time: halves, quarters, eighths of a 64-bit number.
-#[inline(always)]
-const fn eight_digits(value: u32) -> [u8; 8] {
-    let (low, high) = (value % 10_000, value / 10_000);
-    let halves = (high as u64) | ((low as u64) << 32);
-    // Multiplied by 1/100 and by 1/10, as far as that is exact for numbers below 10^4 and 100.
-    let hundreds = (halves.wrapping_mul(10_486) >> 20) & 0x7f_0000_007f;
-    let quarters = hundreds | (halves.wrapping_sub(hundreds.wrapping_mul(100)) << 16);
-    let tens = (quarters.wrapping_mul(103) >> 10) & 0x000f_000f_000f_000f;
-    let eighths = tens | (quarters.wrapping_sub(tens.wrapping_mul(10)) << 8);
-    (eighths | 0x3030_3030_3030_3030).to_le_bytes()
-}
-
-/// The digits of a group, with zeros before them, at the beginning of `text`. Up to eight zeros come behind those of a small one.
-#[inline(always)]
-fn write_group(value: u32, digits: u8, text: &mut [u8]) {
-    let (value, text) = match text {
-        [first, rest @ ..] if digits == 9 => {
-            *first = b'0'.wrapping_add((value / 100_000_000).to_le_bytes()[0]);
-            (value % 100_000_000, rest)
-        }
-        text => (value.wrapping_mul(group(8_u8.wrapping_sub(digits)).0), text),
-    };
-    text.first_chunk_mut().into_iter().for_each(|eight| *eight = eight_digits(value));
+    let (mut groups, whole) = (Groups::of(bytes), precision.saturating_sub(scale));
+    let (first, full, last) = (whole % 9, (whole / 9).wrapping_add(scale / 9), scale % 9);
+    (first == 0 || groups.next(first).is_some())
+        && (0..full).all(|_| groups.next(9).is_some())
+        && (last == 0 || groups.next(last).is_some())
 }
 
 impl<'a> Decimal<'a> {
@@ -164,32 +149,48 @@ impl<'a> Decimal<'a> {
 
     /// Whether it is valid: else nothing is appended.
     fn write_valid(&self, out: &mut Vec<u8>) -> bool {
-        // Room for a sign and a zero, then all digits of the type with the point among them.
-        let mut text = [b'0'; MAX_TEXT];
-        let point = usize::from(self.precision.saturating_sub(self.scale)).wrapping_add(2);
-        let mut end = 2usize;
-        let mut nonzero = false;
-        let valid = for_groups(self.bytes, self.precision, self.scale, |value, digits| {
-            nonzero |= value != 0;
-            if end == point {
-                text.get_mut(end).into_iter().for_each(|b| *b = b'.');
-                end = end.wrapping_add(1);
-            }
-            write_group(value, digits, text.get_mut(end..).unwrap_or_default());
-            end = end.wrapping_add(usize::from(digits));
-            value < group(digits).0
-        });
-        if !valid {
+        let start = out.len();
+        let negative = self.bytes.first().is_some_and(|b| b & 0x80 == 0);
+        if negative {
+            out.push(b'-');
+        }
+        let Some(nonzero) = self.write_digits(out) else {
+            out.truncate(start);
             return false;
+        };
+        if negative && !nonzero {
+            out.remove(start);
         }
-        let zeros = text.iter().take(point.wrapping_sub(1)).take_while(|b| **b == b'0').count();
-        let mut start = zeros;
-        if nonzero && self.bytes.first().is_some_and(|b| b & 0x80 == 0) {
-            start = start.saturating_sub(1);
-            text.get_mut(start).into_iter().for_each(|b| *b = b'-');
-        }
-        push_short(out, text.get(start..end).unwrap_or_default());
         true
+    }
+
+    /// Appends the digits and the point. Whether one of them is not 0; `None` at a group that is not valid.
+    #[inline(always)]
+    fn write_digits(&self, out: &mut Vec<u8>) -> Option<bool> {
+        let (mut groups, whole) = (Groups::of(self.bytes), self.precision.saturating_sub(self.scale));
+        let (first, mut full, last) = (whole % 9, 0..whole / 9, self.scale % 9);
+        let mut any = if first > 0 { groups.next(first)? } else { 0 };
+        while any == 0 && full.next().is_some() {
+            any = groups.next(9)?;
+        }
+        push_unsigned(out, any.into());
+        for _ in full {
+            push_padded(out, groups.next(9)?, 9);
+        }
+        if self.scale > 0 {
+            out.push(b'.');
+        }
+        for _ in 0..self.scale / 9 {
+            let value = groups.next(9)?;
+            any |= value;
+            push_padded(out, value, 9);
+        }
+        if last > 0 {
+            let value = groups.next(last)?;
+            any |= value;
+            push_padded(out, value, last);
+        }
+        Some(any != 0)
     }
 
     /// Packs plain text (`-12.50`, `.5`, `+3`) as DECIMAL(precision, scale) at the end of `out`. Digits beyond the scale
@@ -272,14 +273,6 @@ mod tests {
         for wrong in [&[0x8a][..], &[0x80, 0]] {
             let mut out = b"before".to_vec();
             assert!(!Decimal::write_packed(wrong, 1, 0, &mut out) && out == b"before");
-        }
-    }
-
-    #[test]
-    fn eight_digits_are_those_of_the_number() {
-        let step = if cfg!(debug_assertions) { 997 } else { 1 };
-        for n in (0..100_000_000).step_by(step).chain([99_999_999]) {
-            assert_eq!(eight_digits(n), format!("{n:08}").as_bytes(), "{n}");
         }
     }
 

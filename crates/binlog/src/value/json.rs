@@ -182,6 +182,7 @@ fn write_value<const NESTED: bool>(
 }
 
 impl<'a> Value<'a> {
+    #[inline(always)]
     pub(super) fn new(ty: u8, data: &'a [u8]) -> Result<Self, ParseError> {
         match ty {
             ty::SMALL_OBJECT => Container::new(data, true, false).map(Value::Container),
@@ -248,6 +249,7 @@ impl<'a> Container<'a> {
         self.head().saturating_add(keys).saturating_add(i.saturating_mul(self.value_entry()))
     }
 
+    #[inline(always)]
     pub(super) fn value(&self, i: usize) -> Result<Value<'a>, ParseError> {
         let mut r = self.at(self.entry(i), "json value entry")?;
         let ty = r.u8("json value type")?;

@@ -3,6 +3,7 @@
 mod address;
 mod compressed;
 mod decimal;
+mod digits;
 mod display;
 mod json;
 mod json_diff;
@@ -17,6 +18,7 @@ mod text;
 pub use address::{write_inet4, write_inet6, write_uuid};
 pub use compressed::Compressed;
 pub use decimal::{Decimal, DecimalTextError};
+pub use digits::{push_signed, push_unsigned};
 pub use json::JsonBinary;
 pub(crate) use json::ty::PLAIN_DOUBLE;
 pub use json_diff::{JsonDiff, JsonDiffError, JsonDiffs, JsonOperation};

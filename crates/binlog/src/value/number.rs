@@ -28,8 +28,11 @@ pub fn write_float(value: f32, out: &mut Vec<u8>) {
 /// Lays out the digits anew where that is needed: without an exponent, and with up to 15 digits before the point, the text is the
 /// server's but for a last `.0`.
 fn write_shortest(text: &str, out: &mut Vec<u8>) {
-    let point = text.trim_start_matches('-').bytes().position(|b| b == b'.').unwrap_or(usize::MAX);
-    if i32::try_from(point).is_ok_and(|point| point <= PLAIN_DIGITS) && !text.bytes().any(|b| b == b'e') {
+    let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
+    let is_short = |digits: usize| i32::try_from(digits).is_ok_and(|digits| digits <= PLAIN_DIGITS);
+    // An exponent has a sign and three digits at most.
+    let has_exponent = digits.iter().rev().take(5).any(|b| *b == b'e');
+    if !has_exponent && (is_short(digits.len()) || digits.iter().position(|b| *b == b'.').is_some_and(is_short)) {
         push_short(out, text.strip_suffix(".0").unwrap_or(text).as_bytes());
         return;
     }

@@ -28,7 +28,10 @@ pub fn plain_json_len(bytes: &[u8]) -> usize {
 pub fn is_plain_json(text: &[u8]) -> bool {
     let any = |chunk: &[u8; 16]| chunk.iter().fold(false, |any, b| any | is_special(*b));
     let (chunks, tail) = text.as_chunks();
-    !chunks.iter().any(any) && text.last_chunk().map_or_else(|| !tail.iter().any(|b| is_special(*b)), |last| !any(last))
+    match text.last_chunk() {
+        Some(last) => !chunks.iter().any(any) && !any(last),
+        None => !tail.iter().any(|b| is_special(*b)),
+    }
 }
 
 /// Appends a text that is short most of the time. Up to sixteen bytes are copied as two halves that may overlap: the compiler knows
@@ -47,10 +50,13 @@ pub fn push_short(out: &mut Vec<u8>, text: &[u8]) {
         out.extend_from_slice(last);
         true
     }
-    if text.len() < 4 {
-        text.iter().for_each(|b| out.push(*b));
-    } else if !halves::<4>(out, text) && !halves::<8>(out, text) {
-        out.extend_from_slice(text);
+    match *text {
+        _ if text.len() > 16 => out.extend_from_slice(text),
+        _ if halves::<8>(out, text) || halves::<4>(out, text) => {}
+        [a, b, c] => out.extend_from_slice(&[a, b, c]),
+        [a, b] => out.extend_from_slice(&[a, b]),
+        [a] => out.push(a),
+        _ => {}
     }
 }
 

@@ -33,6 +33,7 @@ pub(crate) fn is_plain(text: &[u8]) -> bool {
 }
 
 /// Whether CSV can carry a text.
+#[inline]
 pub(crate) fn check(text: &[u8]) -> Result<(), Fault> {
     let separates = least(text, |b| b.wrapping_sub(COLUMN)) <= LINE - COLUMN;
     if separates || text == NULL { Err(Fault::NotCsv) } else { Ok(()) }

@@ -51,7 +51,7 @@ impl fmt::Display for Fault {
             Self::UnknownLabel(n) => write!(f, "no label is known for the ENUM or SET value {n}"),
             Self::NotANumber => f.write_str("the value is not a finite number"),
             Self::NotCsv => f.write_str(
-                "the text holds a byte 1 or 2, or is \\N alone, which CSV cannot carry; set sink.format = \"auto\" or \"json\"",
+                "the text holds a byte 1 or 2, or is \\N alone, which CSV cannot carry; set sink.format = \"json\" or \"auto\"",
             ),
             Self::Malformed => f.write_str("the packed value is malformed"),
             Self::Mismatch => {

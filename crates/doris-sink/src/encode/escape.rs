@@ -7,6 +7,17 @@ const fn nibble(n: u8) -> u8 {
     if low < 10 { b'0'.wrapping_add(low) } else { b'a'.wrapping_sub(10).wrapping_add(low) }
 }
 
+/// Each byte in hex.
+#[allow(clippy::indexing_slicing, reason = "the compiler would see a wrong one")]
+static HEX_PAIRS: [[u8; 2]; 256] = {
+    let (mut pairs, mut b) = ([*b"00"; 256], u8::MAX);
+    while b > 0 {
+        pairs[b as usize] = [nibble(b >> 4), nibble(b)];
+        b -= 1;
+    }
+    pairs
+};
+
 /// What a byte may become.
 const LONGEST: usize = 6;
 
@@ -71,11 +82,13 @@ pub(crate) fn push_json_text(out: &mut Vec<u8>, text: &[u8]) {
 /// Appends `bytes` as lower-case hex.
 pub(crate) fn push_hex(out: &mut Vec<u8>, bytes: &[u8]) {
     make_room(out, bytes.len().saturating_mul(2));
-    let start = out.len();
-    out.resize(start.saturating_add(bytes.len().saturating_mul(2)), 0);
-    let (pairs, _) = out.get_mut(start..).unwrap_or_default().as_chunks_mut::<2>();
-    for (pair, &b) in pairs.iter_mut().zip(bytes) {
-        *pair = [nibble(b >> 4), nibble(b)];
+    let pair = |b: u8| HEX_PAIRS.get(usize::from(b)).copied().unwrap_or_default();
+    let (chunks, tail) = bytes.as_chunks::<8>();
+    for chunk in chunks {
+        out.extend_from_slice(chunk.map(pair).as_flattened());
+    }
+    for b in tail {
+        out.extend_from_slice(&pair(*b));
     }
 }
 
@@ -114,6 +127,8 @@ mod tests {
         let mut out = Vec::new();
         push_hex(&mut out, &[0, 0x0f, 0xa9, 0xff]);
         assert_eq!(out, b"000fa9ff");
+        push_hex(&mut out, &[0x01, 0x23, 0x45, 0x67, 0x89, 0xab, 0xcd, 0xef, 0xf0]);
+        assert_eq!(out, b"000fa9ff0123456789abcdeff0");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use core::ops::Range;
 use std::sync::Arc;
 
-use millstream_binlog::value::push_short;
+use millstream_binlog::value::{push_signed, push_unsigned};
 use millstream_binlog::{ColumnValue, TableSchema};
 
 use super::auto::{ABSENT, ToJson, put_placeholders};
@@ -54,6 +54,8 @@ struct ColumnPlan {
     value: ValuePlan,
     /// Place in the key, if it is a key column written apart.
     key_part: Option<usize>,
+    /// It is the last column of a key that is written as it comes.
+    ends_key: bool,
 }
 
 /// Writes rows of one table as lines for one target. Allocates nothing per row but what `out` grows by. A clone shares all
@@ -263,6 +265,7 @@ impl RowPlan {
             ColumnPlan {
                 label: Label::new(&column.name),
                 value: ValuePlan::new(column, doris_type, nullable, Quoting::Wide, options),
+                ends_key: key_prefix == Some(ordinal.saturating_add(1)),
                 key_part: if apart { schema.key.iter().position(|key| *key == ordinal) } else { None },
             }
         });
@@ -397,7 +400,7 @@ impl RowPlan {
         self.delete_label.push(out);
         out.push(if meta.op == Op::Delete { b'1' } else { b'0' });
         self.sequence_label.push(out);
-        push_short(out, itoa::Buffer::new().format(meta.seq).as_bytes());
+        push_signed(out, meta.seq);
         out.extend_from_slice(b"}\n");
     }
 
@@ -413,26 +416,30 @@ impl RowPlan {
         out.push(if self.csv { delete } else { b'{' });
         let start = out.len();
         let mut span = KeySpan { start, end: start };
-        let mut apart = [ColumnValue::Null; MAX_KEY];
-        self.each(values, |ordinal, plan, value| {
-            if let Some(part) = plan.key_part {
-                if let Some(slot) = apart.get_mut(part) {
-                    *slot = value;
+        let mut apart = None;
+        self.each(
+            values,
+            #[cfg_attr(not(debug_assertions), inline(always))]
+            |plan, value| {
+                if let Some(part) = plan.key_part {
+                    if let Some(slot) = apart.get_or_insert([ColumnValue::Null; MAX_KEY]).get_mut(part) {
+                        *slot = value;
+                    }
+                } else {
+                    self.field(plan, out, scratch, value, out.len() > start)?;
                 }
-            } else {
-                self.field(plan, out, scratch, value, out.len() > start)?;
-            }
-            if self.key_prefix == Some(ordinal.wrapping_add(1)) {
-                span.end = out.len();
-            }
-            Ok(())
-        })?;
+                if plan.ends_key {
+                    span.end = out.len();
+                }
+                Ok(())
+            },
+        )?;
         if self.key_prefix.is_none() {
             if !self.csv && out.len() > start {
                 out.push(b',');
             }
             span.start = out.len();
-            for (part, (&ordinal, value)) in self.key.iter().zip(apart).enumerate() {
+            for (part, (&ordinal, &value)) in self.key.iter().zip(apart.iter().flatten()).enumerate() {
                 let Some(plan) = self.columns.get(ordinal) else { continue };
                 self.field(plan, out, scratch, value, part > 0).map_err(|fault| (ordinal, fault))?;
             }
@@ -460,7 +467,7 @@ impl RowPlan {
             out.extend_from_slice(meta.op.letter().encode_utf8(&mut letter).as_bytes());
             out.extend_from_slice(origin);
             out.push(csv::COLUMN);
-            write_meta(out, Meta::Row, meta);
+            push_unsigned(out, meta.row.into());
         } else {
             out.push(b'{');
             for (i, (which, label)) in self.change_labels.iter().enumerate() {
@@ -469,7 +476,11 @@ impl RowPlan {
             }
             out.extend_from_slice(origin);
         }
-        self.each(values, |_, plan, value| self.field(plan, out, scratch, value, true))?;
+        self.each(
+            values,
+            #[cfg_attr(not(debug_assertions), inline(always))]
+            |plan, value| self.field(plan, out, scratch, value, true),
+        )?;
         if self.csv {
             end_csv(meta, out);
         } else {
@@ -483,34 +494,31 @@ impl RowPlan {
     fn each<'a>(
         &self,
         values: &(impl Iterator<Item = (usize, ColumnValue<'a>)> + Clone),
-        mut write: impl FnMut(usize, &ColumnPlan, ColumnValue<'a>) -> Result<(), Fault>,
+        mut write: impl FnMut(&ColumnPlan, ColumnValue<'a>) -> Result<(), Fault>,
     ) -> Result<(), (usize, Fault)> {
-        let mut plans = self.columns.iter();
-        let mut next = 0_usize;
-        let mut failed = None;
-        // Not a loop: a row hands its values out in half the time this way.
-        values.clone().for_each(|(ordinal, value)| {
-            if failed.is_some() {
-                return;
-            }
-            let written = match plans.next() {
-                Some(plan) if ordinal == next => write(ordinal, plan, value),
-                _ => Err(Fault::Absent),
-            };
-            match written {
-                Ok(()) => next = next.wrapping_add(1),
-                Err(fault) => failed = Some((next, fault)),
-            }
-        });
-        match failed {
-            Some(failed) => Err(failed),
-            None if plans.next().is_some() => Err((next, Fault::Absent)),
-            None => Ok(()),
-        }
+        let (mut plans, mut failed) = (self.columns.iter(), None);
+        // Not a loop: a row hands its values out in half the time this way. Behind a fault no ordinal is the next one.
+        // Inlined, the closures save a third of what a number costs.
+        let count = values.clone().fold(
+            0_usize,
+            #[cfg_attr(not(debug_assertions), inline(always))]
+            |next, (ordinal, value)| {
+                let fault = match plans.next() {
+                    Some(plan) if ordinal == next => match write(plan, value) {
+                        Ok(()) => return next.wrapping_add(1),
+                        Err(fault) => fault,
+                    },
+                    _ => Fault::Absent,
+                };
+                failed.get_or_insert((next, fault));
+                usize::MAX
+            },
+        );
+        if count == self.columns.len() { Ok(()) } else { Err(failed.unwrap_or((count, Fault::Absent))) }
     }
 
     /// One column, with what separates it from the one before.
-    #[inline]
+    #[inline(always)]
     fn field(
         &self,
         plan: &ColumnPlan,
@@ -522,10 +530,8 @@ impl RowPlan {
         if self.csv {
             out.push(csv::COLUMN);
             let start = out.len();
-            return plan
-                .value
-                .write_csv(out, &mut scratch.text, value)
-                .or_else(|fault| scratch.carry(fault, out, start));
+            let Err(fault) = plan.value.write_csv(out, &mut scratch.text, value) else { return Ok(()) };
+            return scratch.carry(fault, out, start);
         }
         plan.label.push_behind(out, behind_another);
         plan.value.write(out, &mut scratch.text, value)
@@ -577,7 +583,7 @@ impl RowPlan {
 /// The sequence number and the end of a row of CSV.
 fn end_csv(meta: &RowMeta<'_>, out: &mut Vec<u8>) {
     out.push(csv::COLUMN);
-    push_short(out, itoa::Buffer::new().format(meta.seq).as_bytes());
+    push_signed(out, meta.seq);
     out.push(csv::LINE);
 }
 
@@ -675,7 +681,7 @@ fn write_meta_csv(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) -> Result<
 
 fn write_meta(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) {
     match which {
-        Meta::Seq => push_short(out, itoa::Buffer::new().format(meta.seq).as_bytes()),
+        Meta::Seq => push_signed(out, meta.seq),
         Meta::Op => push_json_string(out, meta.op.letter().encode_utf8(&mut [0; 4])),
         Meta::Delete => out.push(if meta.op == Op::Delete { b'1' } else { b'0' }),
         Meta::Gtid => match meta.gtid {
@@ -683,8 +689,8 @@ fn write_meta(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) {
             None => out.extend_from_slice(b"null"),
         },
         Meta::File => push_json_string(out, meta.file),
-        Meta::Pos => push_short(out, itoa::Buffer::new().format(meta.pos).as_bytes()),
-        Meta::Row => push_short(out, itoa::Buffer::new().format(meta.row).as_bytes()),
+        Meta::Pos => push_unsigned(out, meta.pos),
+        Meta::Row => push_unsigned(out, meta.row.into()),
         Meta::Ts => {
             let start = out.len();
             out.push(b'"');

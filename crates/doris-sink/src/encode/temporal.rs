@@ -12,8 +12,21 @@ const fn digit(n: u32) -> u8 {
     b'0'.wrapping_add(n)
 }
 
-const fn two(n: u32) -> [u8; 2] {
-    [digit(n / 10), digit(n)]
+/// The last two digits of each value of a byte.
+#[allow(clippy::indexing_slicing, reason = "the compiler would see a wrong one")]
+static PAIRS: [[u8; 2]; 256] = {
+    let (mut pairs, mut n) = ([[0; 2]; 256], 0);
+    while n < 256 {
+        pairs[n as usize] = [digit(n / 10), digit(n)];
+        n += 1;
+    }
+    pairs
+};
+
+/// The digits of a number below 100.
+#[inline(always)]
+fn two(n: u32) -> [u8; 2] {
+    PAIRS.get(usize::from(n.to_le_bytes()[0])).copied().unwrap_or_default()
 }
 
 /// Up to six digits of a fraction of a second; nothing for 0 digits.
@@ -22,7 +35,8 @@ fn push_fraction(out: &mut Vec<u8>, micros: u32, fsp: u8) {
         return;
     }
     let ([a, b], [c, d], [e, f]) = (two(micros / 10_000), two(micros / 100 % 100), two(micros % 100));
-    out.extend_from_slice([b'.', a, b, c, d, e, f].get(..=usize::from(fsp)).unwrap_or(&[b'.', a, b, c, d, e, f]));
+    out.extend_from_slice(&[b'.', a, b, c, d, e, f]);
+    out.truncate(out.len().saturating_sub(usize::from(6_u8.saturating_sub(fsp))));
 }
 
 fn date_text(date: Date) -> [u8; 10] {
@@ -40,11 +54,10 @@ fn clock_text(hour: u32, minute: u32, second: u32) -> [u8; 8] {
 /// Whether Doris has this day. (Year 0 counts as no leap year, as with MySQL.)
 pub(crate) const fn is_valid_date(date: Date) -> bool {
     let year = date.year;
-    let leap = year != 0 && year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
     let days = match date.month {
         1 | 3 | 5 | 7 | 8 | 10 | 12 => 31,
         4 | 6 | 9 | 11 => 30,
-        2 if leap => 29,
+        2 if year != 0 && year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400)) => 29,
         2 => 28,
         _ => return false,
     };
@@ -64,9 +77,10 @@ pub(crate) fn push_valid_date(out: &mut Vec<u8>, date: Date) -> bool {
 pub(crate) fn push_valid_datetime(out: &mut Vec<u8>, at: &DateTime, fsp: u8) -> bool {
     let valid = is_valid_date(at.date) && at.hour <= 23 && at.minute <= 59 && at.second <= 59 && at.micros <= 999_999;
     if valid {
-        out.extend_from_slice(&date_text(at.date));
-        out.push(b' ');
-        out.extend_from_slice(&clock_text(u32::from(at.hour), u32::from(at.minute), u32::from(at.second)));
+        let mut text = [b' '; 19];
+        text[..10].copy_from_slice(&date_text(at.date));
+        text[11..].copy_from_slice(&clock_text(u32::from(at.hour), u32::from(at.minute), u32::from(at.second)));
+        out.extend_from_slice(&text);
         push_fraction(out, at.micros, fsp);
     }
     valid

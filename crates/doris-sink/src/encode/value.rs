@@ -1,6 +1,8 @@
 //! One value as JSON or as a field of CSV. Shared by the Stream Load encoder and the change-event sink.
 
-use millstream_binlog::value::{Decimal, JsonBinary, is_plain_json, push_short, write_inet4, write_inet6, write_uuid};
+use millstream_binlog::value::{
+    Decimal, JsonBinary, is_plain_json, push_short, push_signed, push_unsigned, write_inet4, write_inet6, write_uuid,
+};
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue};
 
 use millstream_wire::codec::ParseError;
@@ -172,17 +174,34 @@ impl ValuePlan {
     }
 
     /// Appends `value` as a field of CSV. After [`Fault::NotCsv`] the whole text has been appended.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(crate) fn write_csv(
         &self,
         out: &mut Vec<u8>,
         scratch: &mut Vec<u8>,
         value: ColumnValue<'_>,
     ) -> Result<(), Fault> {
-        self.write_as::<true>(out, scratch, value)
+        // The most common values are written where they are decoded, which knows their type already.
+        match (value, &self.kind) {
+            (ColumnValue::Int(n), Kind::Int { .. }) => push_signed(out, n),
+            (ColumnValue::UInt(n), Kind::Int { .. }) => push_unsigned(out, n),
+            (ColumnValue::Text { bytes, charset }, Kind::Text) => {
+                return self.write_text::<true>(out, scratch, bytes, charset);
+            }
+            (ColumnValue::Bytes(bytes), Kind::Binary { pad }) => return self.write_hex::<true>(out, bytes, *pad),
+            // These append nothing when they fail.
+            (ColumnValue::Decimal { bytes, precision, scale }, Kind::Decimal)
+                if Decimal::write_packed(bytes, precision, scale, out) => {}
+            (ColumnValue::Date(date), Kind::Date) if push_valid_date(out, date) => {}
+            (ColumnValue::DateTime(at), Kind::DateTime { fsp }) if push_valid_datetime(out, &at, *fsp) => {}
+            (ColumnValue::Timestamp(at), Kind::Timestamp { fsp }) if push_valid_timestamp(out, at, *fsp) => {}
+            (value, _) => return self.write_as::<true>(out, scratch, value),
+        }
+        Ok(())
     }
 
     /// The formats differ in quotes, escapes and NULL alone.
-    #[inline]
+    #[inline(never)]
     fn write_as<const CSV: bool>(
         &self,
         out: &mut Vec<u8>,
@@ -192,11 +211,11 @@ impl ValuePlan {
         match (&self.kind, value) {
             (_, ColumnValue::Null) => self.write_null::<CSV>(out),
             (Kind::Int { quoted }, ColumnValue::Int(n)) => {
-                push_number::<CSV>(out, itoa::Buffer::new().format(n), *quoted);
+                quoted_if::<CSV>(*quoted, out, |out| push_signed(out, n));
                 Ok(())
             }
             (Kind::Int { quoted }, ColumnValue::UInt(n)) => {
-                push_number::<CSV>(out, itoa::Buffer::new().format(n), *quoted);
+                quoted_if::<CSV>(*quoted, out, |out| push_unsigned(out, n));
                 Ok(())
             }
             (Kind::Text, ColumnValue::Text { bytes, charset }) => self.write_text::<CSV>(out, scratch, bytes, charset),
@@ -242,11 +261,11 @@ impl ValuePlan {
             }
             (Kind::Double, ColumnValue::Double(_)) | (Kind::Float, ColumnValue::Float(_)) => Err(Fault::NotANumber),
             (Kind::Bit { quoted }, ColumnValue::Bit(n)) => {
-                push_number::<CSV>(out, itoa::Buffer::new().format(n), *quoted);
+                quoted_if::<CSV>(*quoted, out, |out| push_unsigned(out, n));
                 Ok(())
             }
             (Kind::Year, ColumnValue::Year(n)) => {
-                push_number::<CSV>(out, itoa::Buffer::new().format(n), false);
+                push_unsigned(out, n.into());
                 Ok(())
             }
             (Kind::Binary { pad }, ColumnValue::Bytes(bytes)) => self.write_hex::<CSV>(out, bytes, *pad),
@@ -279,7 +298,7 @@ impl ValuePlan {
                     Charset::Binary => ColumnValue::Bytes(&opened),
                     charset => ColumnValue::Text { bytes: &opened, charset },
                 };
-                if CSV { self.write_csv(out, scratch, plain) } else { self.write(out, scratch, plain) }
+                self.write_as::<CSV>(out, scratch, plain)
             }
             (Kind::Address, ColumnValue::Uuid(uuid)) => {
                 quoted::<CSV>(out, |out| write_uuid(uuid, out));
@@ -309,7 +328,7 @@ impl ValuePlan {
             Kind::Time { .. } => ("00:00:00", true),
             _ => ("", true),
         };
-        push_number::<CSV>(out, text, is_quoted);
+        quoted_if::<CSV>(is_quoted, out, |out| out.extend_from_slice(text.as_bytes()));
     }
 
     fn write_text<const CSV: bool>(
@@ -360,13 +379,8 @@ impl ValuePlan {
 
     /// A text as UTF-8 that the target column takes; converted in `scratch` if need be.
     fn text<'t>(&self, bytes: &'t [u8], charset: Charset, scratch: &'t mut Vec<u8>) -> Result<&'t [u8], Fault> {
-        let text = if bytes.is_ascii() && charset.has_ascii() {
-            bytes
-        } else if charset.is_utf8() {
-            if charset == Charset::Ascii || simdutf8::basic::from_utf8(bytes).is_err() {
-                return Err(Fault::BadText);
-            }
-            bytes
+        let text = if charset.is_utf8() && charset != Charset::Ascii {
+            simdutf8::basic::from_utf8(bytes).map_err(|_| Fault::BadText)?.as_bytes()
         } else {
             scratch.clear();
             charset
@@ -429,11 +443,14 @@ impl ValuePlan {
         self.fits(bytes.len().saturating_add(padding).saturating_mul(2))?;
         quote::<CSV>(out);
         push_hex(out, bytes);
-        out.extend(core::iter::repeat_n(b'0', padding.saturating_mul(2)));
+        for _ in 0..padding {
+            out.extend_from_slice(b"00");
+        }
         quote::<CSV>(out);
         Ok(())
     }
 
+    #[inline(never)]
     fn write_base64<const CSV: bool>(&self, out: &mut Vec<u8>, bytes: &[u8], padding: usize) -> Result<(), Fault> {
         use base64::Engine as _;
         let mut padded;
@@ -502,12 +519,9 @@ fn quoted<const CSV: bool>(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) 
     quote::<CSV>(out);
 }
 
-fn push_number<const CSV: bool>(out: &mut Vec<u8>, digits: &str, is_quoted: bool) {
-    if is_quoted {
-        quoted::<CSV>(out, |out| push_short(out, digits.as_bytes()));
-    } else {
-        push_short(out, digits.as_bytes());
-    }
+#[inline]
+fn quoted_if<const CSV: bool>(is_quoted: bool, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+    if is_quoted && !CSV { quoted::<CSV>(out, write) } else { write(out) }
 }
 
 /// Large numbers without the plus of their exponent.
