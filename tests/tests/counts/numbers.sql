@@ -1,0 +1,13 @@
+-- What MySQL 8.0.33 wrote numbers.bin for, with binlog_row_metadata = FULL: 18 numbers, decimals and dates a row.
+CREATE DATABASE lab_n;
+CREATE TABLE lab_n.numbers (
+  id BIGINT UNSIGNED PRIMARY KEY, t TINYINT, s SMALLINT UNSIGNED, m MEDIUMINT, i INT, b BIGINT, d1 DECIMAL(10,2), d2 DECIMAL(20,6),
+  d3 DECIMAL(38,10), f FLOAT, g DOUBLE, dt DATE, dtm DATETIME, dtm6 DATETIME(6), ts TIMESTAMP(3) NULL, y YEAR, fl TINYINT(1), n1 INT);
+FLUSH BINARY LOGS;
+INSERT INTO lab_n.numbers
+WITH RECURSIVE n (id) AS (SELECT 10000 UNION ALL SELECT id + 1 FROM n WHERE id < 10069), r AS (SELECT id, CRC32(id) DIV 2 AS x FROM n)
+SELECT id, x % 128, x % 65536, x % 8000000, -x, x * x, x / 100, -x * 1.234567, x * 1234567.0123456789, x / 700, x / 1000,
+  DATE(FROM_UNIXTIME(x)), FROM_UNIXTIME(x), FROM_UNIXTIME(x * 0.987654), FROM_UNIXTIME(x * 0.987), 1990 + x % 60, x % 2,
+  IF(x % 5, x DIV 20, NULL)
+FROM r;
+FLUSH BINARY LOGS;
