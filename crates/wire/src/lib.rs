@@ -59,7 +59,8 @@ pub use version::{Flavor, ServerVersion};
 
 #[cfg(feature = "client")]
 pub use io::{
-    BinlogStream, ByteStream, Connection, Cursor, Dial, Dialer, Dialing, LargePackets, ResultSet, Rows, Statement,
+    BinlogStream, ByteStream, ClientCertificate, Connection, Cursor, Dial, Dialer, Dialing, LargePackets, ResultSet,
+    Rows, Statement,
 };
 #[cfg(feature = "client")]
 pub use options::{ConnectOptions, SslMode};

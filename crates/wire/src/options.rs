@@ -3,7 +3,7 @@ use std::path::PathBuf;
 
 use crate::compress::Compression;
 use crate::connect::{Login, TlsUse};
-use crate::io::{Dialer, LargePackets};
+use crate::io::{ClientCertificate, Dialer, LargePackets};
 use crate::packet::MAX_PACKET;
 use crate::password::Password;
 
@@ -45,6 +45,7 @@ pub struct ConnectOptions {
     pub(crate) database: Option<String>,
     pub(crate) ssl_mode: SslMode,
     pub(crate) ssl_ca: Option<PathBuf>,
+    pub(crate) client_certificate: Option<ClientCertificate>,
     pub(crate) allow_public_key_retrieval: bool,
     pub(crate) server_public_key: Option<PathBuf>,
     pub(crate) allow_cleartext_password: bool,
@@ -68,6 +69,7 @@ impl ConnectOptions {
             database: None,
             ssl_mode: SslMode::default(),
             ssl_ca: None,
+            client_certificate: None,
             allow_public_key_retrieval: false,
             server_public_key: None,
             allow_cleartext_password: false,
@@ -138,6 +140,13 @@ impl ConnectOptions {
     #[must_use]
     pub fn ssl_ca(mut self, path: impl Into<PathBuf>) -> Self {
         self.ssl_ca = Some(path.into());
+        self
+    }
+
+    /// The certificate that is shown to the server, for accounts with `REQUIRE X509`; none by default.
+    #[must_use]
+    pub fn client_certificate(mut self, certificate: Option<ClientCertificate>) -> Self {
+        self.client_certificate = certificate;
         self
     }
 

@@ -210,8 +210,8 @@ impl Exchange {
     fn clear_if_allowed(&mut self, context: &Context<'_>) -> Result<Step, Error> {
         if !context.allow_cleartext {
             return Err(self.fail(
-                "the server asks for the password as it is (for PAM or LDAP), which is given only where a program allows it \
-                 (ConnectOptions::allow_cleartext_password): give the account another plugin, such as caching_sha2_password",
+                "the server asks for the password as it is (for PAM or LDAP), which is not allowed: set allow_cleartext_password, \
+                 with TLS that verifies the server, or give the account another plugin, such as caching_sha2_password",
             ));
         }
         if !context.secure {

@@ -7,7 +7,10 @@ const KNOWN: [(&str, &str); 9] = [
         "the password is stored as before MySQL 4.1, which is broken: give the account a new one (ALTER USER, or SET \
          PASSWORD with old_passwords = 0)",
     ),
-    ("dialog", "PAM by dialog is not supported: set pam_use_cleartext_plugin on the server, and allow it here"),
+    (
+        "dialog",
+        "PAM by dialog is not supported: set pam_use_cleartext_plugin on the server, and allow_cleartext_password here",
+    ),
     ("auth_gssapi_client", "Kerberos is not supported: give the account a password (client_ed25519, parsec)"),
     ("authentication_kerberos_client", "Kerberos is not supported: give the account a password"),
     ("authentication_ldap_sasl_client", "LDAP by SASL is not supported: use LDAP by cleartext, or a password"),

@@ -198,16 +198,19 @@ impl Channel {
     /// than "broken pipe".
     async fn farewell(&mut self, during: &'static str, source: io::Error) -> Error {
         const PATIENCE: Duration = Duration::from_secs(1);
-        if let Ok(Ok(Some(packet))) = timeout(PATIENCE, self.try_receive()).await
-            && packet.first() == Some(&0xff)
-            && let Ok(error) = crate::response::parse_err(&packet)
-        {
-            return Error::server(during, error);
+        match timeout(PATIENCE, self.try_receive(during)).await {
+            Ok(Ok(Some(packet))) if packet.first() == Some(&0xff) => {
+                if let Ok(error) = crate::response::parse_err(&packet) {
+                    return Error::server(during, error);
+                }
+            }
+            Ok(Err(alert)) if alert.is_transport() => return alert,
+            _ => {}
         }
         Error::new(Kind::Transport { during, target: None, source })
     }
 
-    async fn try_receive(&mut self) -> Result<Option<Bytes>, Error> {
+    async fn try_receive(&mut self, during: &'static str) -> Result<Option<Bytes>, Error> {
         // The command was cut short, so the answer's sequence id is not the one that is due.
         self.codec.skip_order_check();
         if let Some(compressed) = &mut self.compressed {
@@ -218,8 +221,13 @@ impl Channel {
                 return Ok(Some(packet));
             }
             let input = self.compressed.as_mut().map_or(&mut self.input, |c| &mut c.input);
-            if matches!(self.stream.read_buf(input).await, Ok(0) | Err(_)) {
-                return Ok(None);
+            match self.stream.read_buf(input).await {
+                // An alert of TLS.
+                Err(source) if source.kind() == io::ErrorKind::InvalidData => {
+                    return Err(Error::new(Kind::Transport { during, target: None, source }));
+                }
+                Ok(0) | Err(_) => return Ok(None),
+                Ok(_) => {}
             }
         }
     }

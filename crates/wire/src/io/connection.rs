@@ -5,7 +5,7 @@ use tokio::net::UnixStream;
 use super::channel::Channel;
 use super::result_set::ResultSet;
 use super::rows::Rows;
-use super::tls::Tls;
+use super::tls::{Tls, late_refusal};
 use crate::auth::CLIENT_NONCE_LEN;
 use crate::command;
 use crate::compress::Compression;
@@ -117,11 +117,11 @@ impl Connection {
         let mut action = Action::Wait;
         let session = loop {
             action = match action {
-                Action::Wait => connect.handle(&channel.receive(crate::error::LOGIN).await?)?,
+                Action::Wait => connect.handle(&channel.receive(crate::error::LOGIN).await.map_err(late_refusal)?)?,
                 Action::Send(payload) => {
                     let sent = channel.send(&payload).await;
                     channel.wipe();
-                    sent?;
+                    sent.map_err(late_refusal)?;
                     Action::Wait
                 }
                 Action::StartTls(payload) => {

@@ -1,6 +1,7 @@
 //! The driver: sockets, TLS and time around the pure core. It holds no decision of the protocol.
 
 mod binlog_stream;
+mod certificate;
 mod channel;
 mod connection;
 mod cursor;
@@ -12,6 +13,7 @@ mod statement;
 mod tls;
 
 pub use binlog_stream::BinlogStream;
+pub use certificate::ClientCertificate;
 pub use connection::Connection;
 pub use cursor::Cursor;
 pub use dial::{ByteStream, Dial, Dialer, Dialing};

@@ -6,10 +6,12 @@ use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_t
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use sha2::{Digest, Sha256};
 use tokio_rustls::TlsConnector;
 
+use super::certificate::read_pem;
 use super::dial::ByteStream;
 use crate::connect::Certificate;
 use crate::error::{Error, Kind};
@@ -52,8 +54,11 @@ impl Tls {
             .with_safe_default_protocol_versions()
             .map_err(|e| failed("no protocol version", e))?
             .dangerous()
-            .with_custom_certificate_verifier(verifier)
-            .with_no_client_auth();
+            .with_custom_certificate_verifier(verifier);
+        let config = match &options.client_certificate {
+            Some(own) => config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.load()?))),
+            None => config.with_no_client_auth(),
+        };
         // Where it is not compared, the name only goes into the hello: what is no DNS name goes without one.
         let name = name.unwrap_or_else(|| ServerName::IpAddress(core::net::Ipv4Addr::LOCALHOST.into()));
         Ok(Self { connector: TlsConnector::from(Arc::new(config)), name, mode, has_ca })
@@ -88,6 +93,36 @@ impl Tls {
     }
 }
 
+const CERTIFICATE_REFUSED: &str =
+    "the server wants a client certificate that has not expired and comes from an authority that it knows";
+
+const fn is_about_certificate(alert: rustls::AlertDescription) -> bool {
+    use rustls::AlertDescription as A;
+    matches!(
+        alert,
+        A::BadCertificate
+            | A::CertificateExpired
+            | A::CertificateRequired
+            | A::CertificateRevoked
+            | A::CertificateUnknown
+            | A::DecryptError
+            | A::UnknownCA
+            | A::UnsupportedCertificate
+    )
+}
+
+/// With TLS 1.3 the server judges the client's certificate after the client's handshake is over, so its refusal looks like a
+/// failed read. It is no fault of the network: trying again does not help.
+pub(super) fn late_refusal(error: Error) -> Error {
+    let io = core::error::Error::source(&error).and_then(|e| e.downcast_ref::<std::io::Error>());
+    match io.and_then(|e| e.get_ref()?.downcast_ref::<rustls::Error>()) {
+        Some(tls @ rustls::Error::AlertReceived(alert)) if is_about_certificate(*alert) => {
+            failed(CERTIFICATE_REFUSED, tls.clone())
+        }
+        _ => error,
+    }
+}
+
 /// What a failed handshake means to somebody who runs a MySQL or MariaDB.
 fn why(error: &rustls::Error) -> &'static str {
     use rustls::{AlertDescription as A, CertificateError as C, PeerIncompatible as P};
@@ -114,6 +149,7 @@ fn why(error: &rustls::Error) -> &'static str {
             "the server and this client have no TLS version in common: it needs 1.2 or later, and MySQL 5.6 and some 5.7 \
              end at 1.1; use ssl_mode disabled over a network that is safe by other means"
         }
+        rustls::Error::AlertReceived(alert) if is_about_certificate(*alert) => CERTIFICATE_REFUSED,
         _ => "the handshake failed",
     }
 }
@@ -126,13 +162,13 @@ pub(super) fn server_public_key(path: &std::path::Path) -> Result<Vec<u8>, Error
             source: Some(format!("{}: {why}", path.display()).into()),
         })
     };
-    let pem = std::fs::read(path).map_err(|e| unreadable(e.to_string()))?;
+    let pem = read_pem(path).map_err(|e| unreadable(e.to_string()))?;
     SubjectPublicKeyInfoDer::from_pem_slice(&pem).map_err(|e| unreadable(e.to_string()))?;
     Ok(pem)
 }
 
 fn roots(path: &std::path::Path) -> Result<RootCertStore, Error> {
-    let pem = std::fs::read(path).map_err(|source| {
+    let pem = read_pem(path).map_err(|source| {
         Error::new(Kind::Tls {
             what: "cannot read ssl_ca",
             source: Some(format!("{}: {source}", path.display()).into()),

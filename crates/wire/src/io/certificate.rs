@@ -1,0 +1,83 @@
+//! The certificate by which a client proves who it is.
+
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustls::client::ResolvesClientCert;
+use rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use rustls::{InconsistentKeys, SignatureScheme};
+use zeroize::Zeroizing;
+
+use crate::error::{Error, Kind};
+
+/// Bytes of a PEM file at most; all public authorities together take a quarter of a MiB.
+const PEM_LIMIT: u64 = 16 << 20;
+
+/// A client certificate and its key, as PEM files. They are read for each connection, so renewed ones need no restart.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientCertificate {
+    chain: PathBuf,
+    key: PathBuf,
+}
+
+impl ClientCertificate {
+    /// `chain` holds the certificate, then intermediate ones; `key` its key without a passphrase. They may be one file.
+    #[must_use]
+    pub fn new(chain: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        Self { chain: chain.into(), key: key.into() }
+    }
+
+    /// Reads both files.
+    ///
+    /// # Errors
+    /// `is_tls`: a file cannot be used, or the key is not the certificate's.
+    pub fn check(&self) -> Result<(), Error> {
+        self.load().map(drop)
+    }
+
+    pub(super) fn load(&self) -> Result<CertifiedKey, Error> {
+        let read = |path| read_pem(path).map(Zeroizing::new).map_err(|e| unusable(path, &e.to_string()));
+        let chain = CertificateDer::pem_slice_iter(&read(&self.chain)?).collect::<Result<Vec<_>, _>>();
+        let chain = chain.ok().filter(|chain| !chain.is_empty());
+        let chain = chain.ok_or_else(|| unusable(&self.chain, "it holds no certificate in PEM form"))?;
+        // The parser's errors may quote the key.
+        let key = PrivateKeyDer::from_pem_slice(&read(&self.key)?).map_err(|_| {
+            unusable(&self.key, "it holds no key in PEM form without a passphrase (`openssl pkey` takes one off)")
+        })?;
+        let key = any_supported_type(&key)
+            .map_err(|_| unusable(&self.key, "the key must be RSA of at least 2048 bits, ECDSA or Ed25519"))?;
+        let pair = CertifiedKey::new(chain, key);
+        // Certificates of X.509 version 1 cannot be compared, and servers take them.
+        if pair.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
+            return Err(unusable(&self.key, &format!("it is not the key of {}", self.chain.display())));
+        }
+        Ok(pair)
+    }
+}
+
+impl ResolvesClientCert for ClientCertificate {
+    fn resolve(&self, _authorities: &[&[u8]], _schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.load().inspect_err(|e| tracing::warn!(reason = %e, "no client certificate is sent")).ok().map(Arc::new)
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
+}
+
+fn unusable(path: &Path, why: &str) -> Error {
+    let source = Some(format!("{}: {why}", path.display()).into());
+    Error::new(Kind::Tls { what: "the client certificate cannot be used", source })
+}
+
+/// A file's bytes, up to a limit: the path may name a device without an end.
+pub(super) fn read_pem(path: &Path) -> std::io::Result<Vec<u8>> {
+    // Room for any key, so that growing leaves no copy of one behind.
+    let mut pem = Vec::with_capacity(32 << 10);
+    std::fs::File::open(path)?.take(PEM_LIMIT).read_to_end(&mut pem)?;
+    Ok(pem)
+}
