@@ -59,6 +59,8 @@ pub enum FatalCause {
     WholeRowsOnly,
     /// Storage and compute are apart, and no compute group is named.
     NoComputeGroup,
+    /// A redirect cannot or may not be followed.
+    Redirect,
 }
 
 /// What became of a load.
@@ -190,6 +192,7 @@ impl fmt::Display for FatalCause {
             Self::Disobeyed => {
                 "the server did not load as asked (group commit, or one phase for two); is a proxy dropping headers?"
             }
+            Self::Redirect => "the redirect was not followed",
             Self::BadRequest => "Doris does not understand the request; is it 2.1 or later?",
             Self::LabelFinished => {
                 "the label is already committed; two engines may be running on copies of one state directory"

@@ -1,31 +1,21 @@
 //! What is there: tables, servers, settings.
 
-use http::Method;
 use millstream_wire::ResultSet;
 
 use super::DorisClient;
-use super::endpoint::Endpoint;
 use super::sql::{described, literal, read_create_table};
-use crate::classify::FatalCause;
 use crate::cluster::{Cluster, needs_unicode};
 use crate::error::{Kind, SinkError};
-use crate::request::BACKENDS_PATH;
-use crate::response::{Backend, NoReply, backends, parse_frontend};
 use crate::table::{APPEND_SEQ, ExistingTable, FoundTable, Mode, SEQUENCE_COL, TargetTable, quote_name};
-
-/// What a first look at the cluster found.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Probe {
-    /// The BEs the FE takes for alive.
-    pub backends: Vec<Backend>,
-    /// Version text of the SQL port, when it tells.
-    pub version: Option<String>,
-    /// What may go wrong later, one sentence each.
-    pub warnings: Vec<String>,
-}
 
 pub(super) fn name(database: &str, table: &str) -> String {
     format!("{}.{}", quote_name(database), quote_name(table))
+}
+
+/// Whether a statement failed before the FE could answer it: by TLS, or by the way of logging in.
+fn has_no_session(error: &SinkError) -> bool {
+    let cause = core::error::Error::source(error).and_then(|cause| cause.downcast_ref::<millstream_wire::Error>());
+    cause.is_some_and(|cause| cause.is_tls() || cause.is_auth())
 }
 
 impl DorisClient {
@@ -38,13 +28,13 @@ impl DorisClient {
     }
 
     /// What the SQL port says of its version. (Selecting it would need a live BE.)
-    async fn version(&self) -> Result<Option<String>, SinkError> {
+    pub(super) async fn version(&self) -> Result<Option<String>, SinkError> {
         if let Some(known) = self.sql.version() {
             return Ok(known);
         }
         let found = match self.sql.query("saying hello", "SHOW VARIABLES LIKE 'version_comment'").await {
             Ok(result) => result.text(0, "Value").map(str::to_owned),
-            Err(error) if error.is_retryable() || error.is_auth() => return Err(error),
+            Err(error) if error.is_retryable() || error.is_auth() || has_no_session(&error) => return Err(error),
             Err(_) => None,
         };
         self.sql.learn(found.clone());
@@ -186,107 +176,5 @@ impl DorisClient {
             }
         }
         Ok(out)
-    }
-
-    /// The BEs the FE takes for alive.
-    ///
-    /// # Errors
-    /// When no FE answers, or the account is refused.
-    pub async fn backends(&self) -> Result<Vec<Backend>, SinkError> {
-        let frontend = self.frontend()?;
-        let found = self.backends_of(frontend).await;
-        if found.is_err() {
-            self.next_frontend();
-        }
-        found
-    }
-
-    async fn backends_of(&self, frontend: &Endpoint) -> Result<Vec<Backend>, SinkError> {
-        let headers = self.credentials.headers();
-        let asked = self.transport.request(frontend, Method::GET, BACKENDS_PATH, headers, self.options.reply_timeout);
-        let what = || format!("asking the FE {frontend} for its BEs");
-        let reply = asked.await.map_err(|error| match error.is_other_protocol() {
-            true => {
-                SinkError::config(format!("{frontend} does not speak HTTP; sink.fe needs the FE's http_port (8030)"))
-            }
-            false => error.into_sink_error(),
-        })?;
-        match parse_frontend(reply.status.as_u16(), &reply.body) {
-            Ok(data) => Ok(backends(&data)),
-            Err(NoReply::Frontend { code: Some(401 | 403), message }) => {
-                Err(SinkError::new(Kind::Refused { what: what(), cause: FatalCause::Auth, text: message.to_string() }))
-            }
-            Err(NoReply::Http { status: status @ (401 | 403), .. }) => {
-                let text = format!("HTTP {status}");
-                Err(SinkError::new(Kind::Refused { what: what(), cause: FatalCause::Auth, text }))
-            }
-            Err(other) => Err(SinkError::new(Kind::Unexpected { what: what(), text: format!("{other:?}") })),
-        }
-    }
-
-    /// A first look: every FE, the BEs that loads will go to, the SQL port, and the limits that recovery relies on.
-    ///
-    /// # Errors
-    /// When no FE, no BE or not the SQL port can be used.
-    pub async fn probe(&self) -> Result<Probe, SinkError> {
-        let mut warnings = Vec::new();
-        let mut listed = None;
-        let mut last_error = None;
-        for frontend in &self.frontends {
-            match self.backends_of(frontend).await {
-                Ok(found) => listed = listed.or(Some(found)),
-                Err(error) if error.is_retryable() => {
-                    warnings.push(format!("{error}"));
-                    last_error = Some(error);
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        let Some(listed) = listed else {
-            return Err(last_error.unwrap_or_else(|| SinkError::config("sink.fe: at least one FE is needed")));
-        };
-        let alive = listed.iter().filter(|backend| backend.alive);
-        let named = alive.map(|backend| Endpoint { tls: false, host: backend.host.clone(), port: backend.http_port });
-        let targets: Vec<Endpoint> = if self.backends.is_empty() { named.collect() } else { self.backends.clone() };
-        if let (false, Some(plain)) = (self.options.allow_plain_be, self.backends.iter().find(|backend| !backend.tls))
-            && self.frontends.iter().any(|frontend| frontend.tls)
-        {
-            warnings.push(format!(
-                "sink.be names {plain}: user and password cross the network readable, although sink.fe has TLS; write https://, or set \
-                 sink.allow_plain_be = true to say that this is meant"
-            ));
-        }
-        let mut reached = false;
-        for backend in &targets {
-            let headers = http::HeaderMap::new();
-            let asked =
-                self.transport.request(backend, Method::GET, "/api/health", headers, self.options.reply_timeout);
-            match asked.await {
-                Ok(reply) if reply.status.as_u16() < 500 => reached = true,
-                Ok(reply) => warnings.push(format!("the BE {backend} answers HTTP {}", reply.status.as_u16())),
-                Err(error) if error.is_other_protocol() => {
-                    return Err(SinkError::config(format!(
-                        "{backend} does not speak HTTP; sink.be needs the BE's webserver_port (8040)"
-                    )));
-                }
-                Err(error) => {
-                    warnings.push(format!("the BE {error}; is its address reachable from here? sink.be names others"))
-                }
-            }
-        }
-        if !reached {
-            let text =
-                if warnings.is_empty() { "the FE knows none that is alive".to_owned() } else { warnings.join("; ") };
-            return Err(SinkError::new(Kind::GaveUp { what: "reaching any BE".to_owned(), text }));
-        }
-        let version = self.version().await?;
-        let kept = self.frontend_config(&["label_num_threshold", "streaming_label_keep_max_second"]).await?;
-        for (name, value) in kept {
-            let least = if name == "label_num_threshold" { 2000 } else { 3600 };
-            if value.parse::<i64>().is_ok_and(|value| (0..least).contains(&value)) {
-                warnings.push(format!("the FE's {name} is {value}: finished loads are forgotten soon, so recovery will look at the data itself"));
-            }
-        }
-        Ok(Probe { backends: listed, version, warnings })
     }
 }

@@ -3,13 +3,14 @@
 use core::fmt;
 use core::time::Duration;
 use std::borrow::Cow;
+use std::io::Read as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::{EXPECT, HOST, HeaderValue, LOCATION};
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
-use millstream_wire::{ByteStream, Dialer};
+use millstream_wire::{ByteStream, ClientCertificate, Dialer};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 
@@ -106,6 +107,13 @@ pub(crate) struct Connected {
     endpoint: Endpoint,
 }
 
+/// A PEM file of authorities, up to a limit: the path may name a device without an end.
+pub(crate) fn read_authorities(path: &std::path::Path) -> std::io::Result<Vec<u8>> {
+    let mut pem = Vec::new();
+    std::fs::File::open(path)?.take(16 << 20).read_to_end(&mut pem)?;
+    Ok(pem)
+}
+
 impl Transport {
     /// Believes the public CAs, or only those of `ca_pem`.
     pub(crate) fn new(dialer: Dialer, connect_timeout: Duration, ca_pem: Option<&[u8]>) -> Result<Self, SinkError> {
@@ -131,6 +139,11 @@ impl Transport {
             .with_root_certificates(roots)
             .with_no_client_auth();
         Ok(Self { dialer, pool: Pool::default(), connect_timeout, tls: Arc::new(config) })
+    }
+
+    /// Shows a certificate to servers that ask for one.
+    pub(crate) fn show(&mut self, certificate: ClientCertificate) {
+        Arc::make_mut(&mut self.tls).client_auth_cert_resolver = Arc::new(certificate);
     }
 
     /// A connection that was kept, or a new one, TLS included.

@@ -82,7 +82,7 @@ enum Route {
 }
 
 fn refused(text: String) -> LoadOutcome {
-    LoadOutcome::Fatal { cause: FatalCause::BadRequest, message: Message { code: None, text }, error_url: None }
+    LoadOutcome::Fatal { cause: FatalCause::Redirect, message: Message { code: None, text }, error_url: None }
 }
 
 impl Route {
@@ -403,7 +403,7 @@ impl DorisClient {
     ) -> Result<Result<Reply, SendError>, SinkError> {
         let refused = |text: String| {
             let what = format!("{operation:?} of {txn:?} in {database}");
-            SinkError::new(Kind::Refused { what, cause: FatalCause::BadRequest, text })
+            SinkError::new(Kind::Refused { what, cause: FatalCause::Redirect, text })
         };
         let headers = self.in_group(txn_headers(&self.credentials, operation, txn));
         let mut endpoint = self.configured_backend().map_or_else(|| self.frontend(), Ok)?.clone();

@@ -7,9 +7,11 @@ mod endpoint;
 mod http;
 mod load;
 mod marks;
+mod mistake;
 mod names;
 mod options;
 mod pool;
+mod probe;
 mod proof;
 mod replace;
 mod sql;
@@ -23,16 +25,17 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 pub use crate::cluster::Cluster;
 pub use alter::{Altered, ColumnChange, SchemaStep};
 pub use body::{LoadBody, Parts, Stored};
-pub use catalog::Probe;
 pub use endpoint::Endpoint;
 pub use load::{Load, LoadStyle, Loaded};
 pub use marks::{Numbers, mark_columns};
 pub use names::NameSum;
 pub use options::ClientOptions;
+pub use probe::Probe;
 pub use proof::Right;
 pub use transaction::{Begun, POSITIONS, PositionRow, SqlCommit, SqlTransaction, StagedRows};
 
 use ::http::{HeaderMap, HeaderName, HeaderValue};
+use millstream_wire::ClientCertificate;
 
 use crate::error::SinkError;
 use crate::label::Label;
@@ -96,7 +99,7 @@ impl DorisClient {
         let backends = endpoints(&options.be, BE_PORT, "be")?;
         let ca = match &options.ca_file {
             Some(path) => Some(
-                std::fs::read(path)
+                http::read_authorities(path)
                     .map_err(|e| SinkError::config(format!("sink.tls_ca: {} cannot be read: {e}", path.display())))?,
             ),
             None => None,
@@ -139,6 +142,24 @@ impl DorisClient {
     #[must_use]
     pub fn quoting_rows(self, quotes_rows: bool) -> Self {
         Self { quotes_rows, ..self }
+    }
+
+    /// The same client, which shows a certificate over https and on the SQL port.
+    ///
+    /// # Errors
+    /// When its files cannot be used.
+    pub fn with_client_certificate(mut self, certificate: &ClientCertificate) -> Result<Self, SinkError> {
+        certificate.check().map_err(|e| SinkError::config(format!("sink.tls_cert, sink.tls_key: {e}")))?;
+        self.transport.show(certificate.clone());
+        self.sql.configure(|options| options.client_certificate(Some(certificate.clone())));
+        Ok(self)
+    }
+
+    /// The same client, which gives the SQL port the password as it is where the account needs that (LDAP), inside TLS alone.
+    #[must_use]
+    pub fn allow_cleartext_password(mut self, allow: bool) -> Self {
+        self.sql.configure(|options| options.allow_cleartext_password(allow));
+        self
     }
 
     /// `headers` with the compute group. (It had another name before.)

@@ -101,6 +101,13 @@ impl SqlPort {
         })
     }
 
+    /// Changes how every FE is connected to.
+    pub(crate) fn configure(&mut self, change: impl Fn(ConnectOptions) -> ConnectOptions) {
+        for (_, options) in core::iter::once(&mut self.first).chain(&mut self.others) {
+            *options = change(options.clone());
+        }
+    }
+
     fn server(&self) -> &(String, ConnectOptions) {
         let all = self.others.len().saturating_add(1);
         let at = self.current.load(Ordering::Relaxed).checked_rem(all).unwrap_or(0);

@@ -1,0 +1,132 @@
+//! Addresses with the wrong port or scheme. Both sides of such a connection may wait for each other, which looks like an outage; so
+//! the same address is asked in the other ways, without credentials.
+
+use core::time::Duration;
+
+use http::{HeaderMap, Method};
+use rustls::{AlertDescription, CertificateError};
+use tokio::time::{sleep, timeout};
+
+use super::endpoint::Endpoint;
+use super::http::{Reply, SendError};
+use super::{DorisClient, SQL_PORT};
+use crate::error::SinkError;
+
+/// A server that has been silent for so long is asked in another way, too.
+const SUSPICIOUS: Duration = Duration::from_millis(700);
+/// How long the answer to that may take.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// What a server of Doris is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Frontend,
+    Backend,
+}
+
+/// The result of `work`, or the mistake that makes it fail or hang.
+pub(super) async fn unless<T>(
+    work: impl Future<Output = Result<T, SinkError>>,
+    mistake: impl Future<Output = Option<String>>,
+) -> Result<T, SinkError> {
+    let (mut work, mut mistake) = (Box::pin(work), Box::pin(mistake));
+    let result = tokio::select! {
+        result = &mut work => result,
+        found = async { sleep(SUSPICIOUS).await; (&mut mistake).await } => match found {
+            Some(text) => return Err(SinkError::config(text)),
+            None => return work.await,
+        },
+    };
+    match result {
+        Err(error) if !error.is_auth() => Err(mistake.await.map_or(error, SinkError::config)),
+        result => result,
+    }
+}
+
+impl DorisClient {
+    pub(super) async fn health(&self, server: &Endpoint) -> Result<Reply, SendError> {
+        self.transport.request(server, Method::GET, "/api/health", HeaderMap::new(), self.options.reply_timeout).await
+    }
+
+    async fn answer(&self, server: &Endpoint) -> Option<Reply> {
+        timeout(PATIENCE, self.health(server)).await.ok()?.ok()
+    }
+
+    async fn speaks_tls(&self, server: &Endpoint) -> bool {
+        let server = Endpoint { tls: true, ..server.clone() };
+        match timeout(PATIENCE, self.transport.connect(&server)).await {
+            Ok(Ok(_)) => true,
+            Ok(Err(e)) => matches!(tls_error(&e.into_sink_error()), Some(rustls::Error::InvalidCertificate(_))),
+            Err(_) => false,
+        }
+    }
+
+    /// What is wrong with an entry of `sink.fe` or `sink.be`.
+    pub(super) async fn mistake_in(&self, server: &Endpoint, wanted: Role) -> Option<String> {
+        let key = if wanted == Role::Frontend { "sink.fe" } else { "sink.be" };
+        let plain = Endpoint { tls: false, ..server.clone() };
+        match self.answer(&plain).await.as_ref().and_then(role) {
+            Some(Role::Backend) if wanted == Role::Frontend => {
+                Some(format!("{key}: {server}: this is a BE; name the http_port of an FE (8030 by default)"))
+            }
+            // A proxy may take both on one port.
+            Some(_) if server.tls && !self.speaks_tls(server).await => {
+                Some(format!("{key}: {server} speaks plain HTTP, not TLS: write {plain}, or name a port that has TLS"))
+            }
+            None if !server.tls && self.speaks_tls(server).await => {
+                Some(format!("{key}: {server} speaks TLS: write https://{}", server.authority()))
+            }
+            _ => None,
+        }
+    }
+
+    /// What is wrong with `sink.sql`, if all of its entries are: one SQL port among them is enough.
+    pub(super) async fn mistake_in_sql(&self) -> Option<String> {
+        let mut found = Vec::new();
+        for entry in self.options.sql.split(',') {
+            let server = Endpoint::parse(entry.trim(), SQL_PORT)?;
+            let what = match self.answer(&server).await.as_ref().map(role) {
+                Some(Some(Role::Frontend)) => "the HTTP port of an FE",
+                Some(Some(Role::Backend)) => "the HTTP port of a BE",
+                Some(None) => "an HTTP port",
+                None if self.speaks_tls(&server).await => "an HTTPS port",
+                None => return None,
+            };
+            found.push(format!("{} is {what}", server.authority()));
+        }
+        Some(format!("sink.sql: {}; name the FE's SQL port (query_port, 9030 by default)", found.join(", ")))
+    }
+}
+
+/// Who gave this answer to `/api/health`.
+fn role(reply: &Reply) -> Option<Role> {
+    let body: serde_json::Value = serde_json::from_slice(&reply.body).ok()?;
+    body.get("msg")?;
+    body.get("code").map(|_| Role::Frontend).or_else(|| body.get("status").map(|_| Role::Backend))
+}
+
+fn tls_error(error: &SinkError) -> Option<&rustls::Error> {
+    let mut causes = core::iter::successors(core::error::Error::source(error), |cause| cause.source());
+    causes.find_map(|cause| cause.downcast_ref::<std::io::Error>()?.get_ref()?.downcast_ref())
+}
+
+/// A failure of TLS as a wrong setting, with the way out; any other error as it is.
+pub(super) fn of_tls(error: SinkError) -> SinkError {
+    let Some(tls) = tls_error(&error) else { return error };
+    let way_out = match tls {
+        rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
+            "set sink.tls_ca to the PEM file of the authority that its certificate comes from"
+        }
+        rustls::Error::InvalidCertificate(_) => "use a name that its certificate has, or give it a new certificate",
+        rustls::Error::InvalidMessage(_) => "this port does not speak TLS: check port and scheme",
+        rustls::Error::AlertReceived(AlertDescription::InternalError) => return error,
+        rustls::Error::AlertReceived(AlertDescription::ProtocolVersion) | rustls::Error::PeerIncompatible(_) => {
+            "it must offer TLS 1.2 or later"
+        }
+        rustls::Error::AlertReceived(_) => {
+            "if it wants a client certificate, set sink.tls_cert and sink.tls_key to one of an authority that it knows"
+        }
+        _ => return error,
+    };
+    SinkError::config(format!("{error}: {tls}; {way_out}"))
+}

@@ -1,0 +1,169 @@
+//! A first look at a cluster: whether its servers can be used as they are configured.
+
+use http::Method;
+
+use super::DorisClient;
+use super::endpoint::Endpoint;
+use super::mistake::{self, Role};
+use crate::classify::FatalCause;
+use crate::error::{Kind, SinkError};
+use crate::request::BACKENDS_PATH;
+use crate::response::{Backend, NoReply, backends, parse_frontend};
+
+/// What a first look at the cluster found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Probe {
+    /// The BEs the FE takes for alive.
+    pub backends: Vec<Backend>,
+    /// Version text of the SQL port, when it tells.
+    pub version: Option<String>,
+    /// What may go wrong later, one sentence each.
+    pub warnings: Vec<String>,
+}
+
+impl DorisClient {
+    /// The BEs the FE takes for alive.
+    ///
+    /// # Errors
+    /// When no FE answers, or the account is refused.
+    pub async fn backends(&self) -> Result<Vec<Backend>, SinkError> {
+        let frontend = self.frontend()?;
+        let found = self.backends_of(frontend).await;
+        if found.is_err() {
+            self.next_frontend();
+        }
+        found
+    }
+
+    async fn backends_of(&self, frontend: &Endpoint) -> Result<Vec<Backend>, SinkError> {
+        let headers = self.credentials.headers();
+        let asked = self.transport.request(frontend, Method::GET, BACKENDS_PATH, headers, self.options.reply_timeout);
+        let what = || format!("asking the FE {frontend} for its BEs");
+        let reply = asked.await.map_err(|error| match error.is_other_protocol() {
+            true => {
+                SinkError::config(format!("{frontend} does not speak HTTP; sink.fe needs the FE's http_port (8030)"))
+            }
+            false => error.into_sink_error(),
+        })?;
+        match parse_frontend(reply.status.as_u16(), &reply.body) {
+            Ok(data) => Ok(backends(&data)),
+            Err(NoReply::Frontend { code: Some(401 | 403), message }) => {
+                Err(SinkError::new(Kind::Refused { what: what(), cause: FatalCause::Auth, text: message.to_string() }))
+            }
+            Err(NoReply::Http { status: status @ (401 | 403), .. }) => {
+                let text = format!("HTTP {status}");
+                Err(SinkError::new(Kind::Refused { what: what(), cause: FatalCause::Auth, text }))
+            }
+            Err(NoReply::Http { status: status @ (429 | 500..), .. }) => {
+                Err(SinkError::new(Kind::GaveUp { what: what(), text: format!("HTTP {status}") }))
+            }
+            Err(NoReply::Frontend { message, .. }) => {
+                Err(SinkError::new(Kind::Unexpected { what: what(), text: message.to_string() }))
+            }
+            Err(_) => Err(SinkError::config(format!(
+                "{frontend} answers HTTP {}, and not as an FE does; sink.fe needs the FE's http_port (8030)",
+                reply.status.as_u16()
+            ))),
+        }
+    }
+
+    /// A first look: every FE, the BEs that loads will go to, the SQL port, and the limits that recovery relies on.
+    ///
+    /// # Errors
+    /// When no FE, no BE or not the SQL port can be used; `is_retryable` if waiting may mend it.
+    pub async fn probe(&self) -> Result<Probe, SinkError> {
+        let mut warnings = Vec::new();
+        let listed = self.probe_frontends(&mut warnings).await?;
+        self.probe_backends(&listed, &mut warnings).await?;
+        warnings.extend(self.plain_backend());
+        warnings.extend(self.unlisted_backend(&listed));
+        let version = mistake::unless(self.version(), self.mistake_in_sql()).await?;
+        let kept = self.frontend_config(&["label_num_threshold", "streaming_label_keep_max_second"]).await?;
+        for (name, value) in kept {
+            let least = if name == "label_num_threshold" { 2000 } else { 3600 };
+            if value.parse::<i64>().is_ok_and(|value| (0..least).contains(&value)) {
+                warnings.push(format!("the FE's {name} is {value}: finished loads are forgotten soon, so recovery will look at the data itself"));
+            }
+        }
+        Ok(Probe { backends: listed, version, warnings })
+    }
+
+    /// The BEs that the first FE lists which answers.
+    async fn probe_frontends(&self, warnings: &mut Vec<String>) -> Result<Vec<Backend>, SinkError> {
+        let (mut listed, mut errors) = (None, Vec::new());
+        for frontend in &self.frontends {
+            match mistake::unless(self.backends_of(frontend), self.mistake_in(frontend, Role::Frontend)).await {
+                Ok(found) => listed = listed.or(Some(found)),
+                Err(error) if error.is_retryable() => errors.push(mistake::of_tls(error)),
+                Err(error) => return Err(error),
+            }
+        }
+        warnings.extend(errors.iter().map(ToString::to_string));
+        // One that may come back is worth waiting for.
+        let error = errors.into_iter().max_by_key(SinkError::is_retryable);
+        listed.ok_or_else(|| error.unwrap_or_else(|| SinkError::config("sink.fe: at least one FE is needed")))
+    }
+
+    async fn probe_backends(&self, listed: &[Backend], warnings: &mut Vec<String>) -> Result<(), SinkError> {
+        let alive = listed.iter().filter(|backend| backend.alive);
+        let named = alive.map(|backend| Endpoint { tls: false, host: backend.host.clone(), port: backend.http_port });
+        let targets: Vec<Endpoint> = if self.backends.is_empty() { named.collect() } else { self.backends.clone() };
+        let mut errors = Vec::new();
+        for backend in &targets {
+            match mistake::unless(self.probe_backend(backend), self.mistake_in(backend, Role::Backend)).await {
+                Ok(()) => {}
+                Err(error) if error.is_retryable() => errors.push(mistake::of_tls(error)),
+                Err(error) => return Err(error),
+            }
+        }
+        let told = errors.iter().map(|error| match core::error::Error::source(error) {
+            Some(cause) => {
+                format!("the BE: {error}: {cause}; is its address reachable from here? sink.be names others")
+            }
+            None => error.to_string(),
+        });
+        if errors.len() < targets.len() {
+            warnings.extend(told);
+            return Ok(());
+        }
+        let text = told.collect::<Vec<_>>().join("; ");
+        let away = |text| SinkError::new(Kind::GaveUp { what: "reaching any BE".to_owned(), text });
+        Err(match errors.iter().map(SinkError::is_retryable).max() {
+            None => away("the FE knows none that is alive".to_owned()),
+            Some(true) => away(text),
+            Some(false) => SinkError::config(text),
+        })
+    }
+
+    async fn probe_backend(&self, backend: &Endpoint) -> Result<(), SinkError> {
+        match self.health(backend).await {
+            Ok(reply) if reply.status.as_u16() < 500 => Ok(()),
+            Ok(reply) => {
+                let text = format!("it answers HTTP {}", reply.status.as_u16());
+                Err(SinkError::new(Kind::GaveUp { what: format!("the BE {backend}"), text }))
+            }
+            Err(error) if error.is_other_protocol() => Err(SinkError::config(format!(
+                "{backend} does not speak HTTP; sink.be needs the BE's webserver_port (8040)"
+            ))),
+            Err(error) => Err(error.into_sink_error()),
+        }
+    }
+
+    fn plain_backend(&self) -> Option<String> {
+        let plain = self.backends.iter().find(|backend| !backend.tls)?;
+        (!self.options.allow_plain_be && self.frontends.iter().any(|frontend| frontend.tls)).then(|| {
+            format!(
+                "sink.be names {plain}: user and password cross the network readable, although sink.fe has TLS; write https://, or set \
+                 sink.allow_plain_be = true to say that this is meant"
+            )
+        })
+    }
+
+    /// A BE that `allow_hosts` lacks. Where it has none of them, redirects may name them in another way.
+    fn unlisted_backend(&self, listed: &[Backend]) -> Option<String> {
+        let is_allowed = |backend: &Backend| self.options.allow_hosts.contains(&backend.host);
+        let host = &listed.iter().find(|backend| !is_allowed(backend))?.host;
+        (self.backends.is_empty() && listed.iter().any(is_allowed))
+            .then(|| format!("sink.allow_hosts lacks the BE {host}: a load that is redirected there stops the run"))
+    }
+}
