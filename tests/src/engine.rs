@@ -120,6 +120,11 @@ impl Home {
         command.args(first);
         if let Some(config) = config {
             fs::write(self.path().join("millstream.toml"), config)?;
+            // It holds passwords.
+            fs::set_permissions(
+                self.path().join("millstream.toml"),
+                std::os::unix::fs::PermissionsExt::from_mode(0o600),
+            )?;
             command.args(["-c", "millstream.toml"]);
         }
         command.args(rest);

@@ -57,10 +57,28 @@ const MYSQL_FORM: &str = "mysql://user:password@host:3306";
 pub(crate) fn has_escapes(text: &str, expanded: &str) -> bool {
     // A variable that is the whole URL was typed elsewhere.
     let typed = if text.starts_with("${") && !text.contains("://") { expanded } else { text };
-    let login = typed.rsplit_once('@').map_or("", |(login, _)| login);
-    let password = login.split_once("://").and_then(|(_, login)| login.split_once(':')).map_or("", |(_, p)| p);
+    let password = typed_password(typed);
     let is_escape = |after: &str| after.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
     password.split('%').skip(1).any(is_escape)
+}
+
+/// The password of a URL as it stands there; empty for none.
+pub(crate) fn typed_password(url: &str) -> &str {
+    let login = url.rsplit_once('@').and_then(|(login, _)| login.split_once("://")).map_or("", |(_, login)| login);
+    // The user may come from a file: that colon is not the password's.
+    let login = login.strip_prefix("${").and_then(|rest| rest.split_once('}')).map_or(login, |(_, rest)| rest);
+    login.split_once(':').map_or("", |(_, password)| password)
+}
+
+/// An entry of `sink.sql`. Errors never quote it: a URL may hold a password.
+pub(crate) fn sql_port(text: &str) -> Result<HostPort, String> {
+    let schemes = ["jdbc:mysql://", "mysql://", "http://", "https://"];
+    let without = match schemes.into_iter().find(|scheme| text.starts_with(scheme)) {
+        Some(scheme) => scheme,
+        None if text.contains(['/', '@']) => "a scheme, a user or a database",
+        None => return host_port(text, Some(9030)),
+    };
+    Err(format!("must be host:port, without {without}: the SQL port of an FE, such as \"127.0.0.1:9030\""))
 }
 
 /// Errors never quote the URL: it may hold a password.

@@ -39,6 +39,8 @@ impl Source {
             .password(self.password.reveal())
             .ssl_mode(ssl_mode(self.ssl_mode))
             .allow_public_key_retrieval(self.allow_public_key_retrieval)
+            .client_certificate(self.password.login().certificate.clone())
+            .allow_cleartext_password(self.password.login().allow_cleartext)
             .dialer(self.dialer.clone())
             .compression(self.compression)
             .attribute("program_name", "millstream");
@@ -60,7 +62,11 @@ impl Config {
     /// When a setting cannot be used.
     pub fn doris_client(&self) -> Result<Option<DorisClient>, SinkError> {
         let Sink::Doris(doris) = &self.sink else { return Ok(None) };
-        let client = DorisClient::new(doris.client_options())?;
+        let login = doris.password.login();
+        let mut client = DorisClient::new(doris.client_options())?.allow_cleartext_password(login.allow_cleartext);
+        if let Some(certificate) = &login.certificate {
+            client = client.with_client_certificate(certificate)?;
+        }
         let client = client.quoting_rows(self.operation().log_values);
         match self.routes.compute_group() {
             Some(group) => client.in_compute_group(group).map(Some),

@@ -1,4 +1,5 @@
 use core::fmt;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// What is wrong with a configuration: every problem at once, each with its file, its key and the way out.
@@ -60,23 +61,44 @@ impl core::error::Error for ConfigError {
 
 /// Collects problems while a file is read, so that all are reported at once.
 #[derive(Debug, Default)]
-pub(crate) struct Problems(Vec<Problem>);
+pub(crate) struct Problems {
+    list: Vec<Problem>,
+    /// Keys that are there, and whose values are not known.
+    unread: BTreeSet<String>,
+}
 
 impl Problems {
+    /// Notes a problem, unless it is about a value that is not known: that it "is missing" would lead astray.
     pub(crate) fn push(&mut self, key: impl Into<String>, message: impl Into<String>) {
-        self.0.push(Problem { key: key.into(), message: message.into() });
+        let (key, message) = (key.into(), message.into());
+        let is_unread = |word: &str| word.contains('.') && self.unread.contains(word);
+        if !self.unread.contains(&key) && !message.split([' ', ',', ':']).any(is_unread) {
+            self.list.push(Problem { key, message });
+        }
+    }
+
+    /// Notes why a value, or an entry of an array, cannot be read.
+    pub(crate) fn push_unread(&mut self, key: &str, message: String) {
+        let array = key.strip_suffix(']').and_then(|entry| entry.rsplit_once('['));
+        self.unread.insert(array.map_or(key, |(array, _)| array).to_owned());
+        self.list.push(Problem { key: key.to_owned(), message });
+    }
+
+    /// Notes a key that millstream does not have.
+    pub(crate) fn push_unknown(&mut self, key: String, hint: &str) {
+        self.list.push(Problem { key, message: format!("unknown key; {hint}") });
     }
 
     /// Whether something under `key` was noted already.
     pub(crate) fn mentions(&self, key: &str) -> bool {
-        self.0.iter().any(|p| p.key.starts_with(key))
+        self.list.iter().any(|p| p.key.starts_with(key))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.list.is_empty()
     }
 
     pub(crate) fn into_vec(self) -> Vec<Problem> {
-        self.0
+        self.list
     }
 }

@@ -1,6 +1,8 @@
-//! `${NAME}` in string values.
+//! `${NAME}` and `${file:PATH}` in string values.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::config::text_file;
 
 /// Everything but RFC 3986's unreserved characters.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -28,12 +30,7 @@ pub(crate) fn expand(text: &str, context: Context, env: &dyn Fn(&str) -> Option<
         let Some((name, tail)) = after.split_once('}') else {
             return Err("\"${\" without \"}\"; write \"$${\" for a literal \"${\"".to_owned());
         };
-        if !is_name(name) {
-            return Err(format!("\"${{{name}}}\" is not a variable's name (letters, digits, _)"));
-        }
-        let Some(value) = env(name) else {
-            return Err(format!("the environment variable {name} is not set"));
-        };
+        let value = value_of(name, env)?;
         let whole = out.is_empty() && tail.is_empty() && before.is_empty();
         if context == Context::Url && !whole {
             out.extend(utf8_percent_encode(&value, RESERVED));
@@ -44,6 +41,22 @@ pub(crate) fn expand(text: &str, context: Context, env: &dyn Fn(&str) -> Option<
     }
     out.push_str(rest);
     Ok(out)
+}
+
+fn value_of(name: &str, env: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+    match name.strip_prefix("file:") {
+        Some(path) => text_file::secret(path),
+        None if is_name(name) => env(name).ok_or_else(|| format!("the environment variable {name} is not set")),
+        // It may be a part of a password, so it is not quoted.
+        None => Err("what stands in \"${…}\" is not a variable's name (letters, digits, _), nor file:PATH; write \"$${\" for a \
+                     literal \"${\""
+            .to_owned()),
+    }
+}
+
+/// Whether some of a text comes from a variable or a file.
+pub(super) fn is_indirect(text: &str) -> bool {
+    text.replace("$${", "").contains("${")
 }
 
 fn is_name(name: &str) -> bool {

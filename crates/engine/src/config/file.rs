@@ -9,6 +9,7 @@ use toml::Table;
 use crate::config::address::{self, HostPort, HttpEndpoint, MysqlUrl};
 use crate::config::expand::Context;
 use crate::config::pacing::{self, Pacing};
+use crate::config::password::Login;
 use crate::config::position::Start;
 use crate::config::route::{Route, TableMode};
 use crate::config::schema::{SchemaRules, SomePolicy};
@@ -16,7 +17,7 @@ use crate::config::section::{Reading, Section};
 use crate::config::table::TableRule;
 use crate::config::{
     Added, Backfill, Changes, Delivery, Drops, OnExisting, OnInvalidDate, OnPoison, Password, Pattern, Reread,
-    SnapshotMode, SslMode, TablePatterns, operation,
+    SnapshotMode, SslMode, TablePatterns, login, operation,
 };
 
 /// Budgets below this cannot hold a few packets and buffers.
@@ -49,6 +50,7 @@ pub(crate) struct Source {
     pub(crate) socket: Option<String>,
     pub(crate) user: Option<String>,
     pub(crate) password: Option<Password>,
+    pub(crate) login: Login,
     pub(crate) ssl_mode: Option<SslMode>,
     pub(crate) ssl_ca: Option<String>,
     pub(crate) server_id: Option<u32>,
@@ -90,6 +92,7 @@ pub(crate) struct Doris {
     pub(crate) allow_hosts: Option<Vec<String>>,
     pub(crate) user: Option<String>,
     pub(crate) password: Option<Password>,
+    pub(crate) login: Login,
     pub(crate) mode: Option<TableMode>,
     pub(crate) delivery: Option<Delivery>,
     pub(crate) group_commit: Option<GroupCommit>,
@@ -111,7 +114,7 @@ pub(crate) struct Flush {
     pub(crate) bytes: Option<u64>,
 }
 
-const DORIS_KEYS: [&str; 23] = [
+const DORIS_KEYS: [&str; 27] = [
     "fe",
     "be",
     "sql",
@@ -121,6 +124,10 @@ const DORIS_KEYS: [&str; 23] = [
     "allow_hosts",
     "user",
     "password",
+    "password_file",
+    "tls_cert",
+    "tls_key",
+    "allow_cleartext_password",
     "mode",
     "delivery",
     "group_commit",
@@ -168,7 +175,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut state = top.section(r, "state");
     let state_dir = state.string(r, "dir");
     state.finish(r);
-    let added = Added { operation: operation::read(r, &mut top), pacing };
+    let added = Added { operation: operation::read(r, &mut top), pacing, warnings: Vec::new() };
     top.finish(r);
     RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }
 }
@@ -212,7 +219,8 @@ fn source(mut s: Section, r: &mut Reading<'_>) -> Source {
     });
     let socket = s.string(r, "socket");
     let user = s.string(r, "user");
-    let password = s.string(r, "password").map(Password::new);
+    let password = login::password(r, &mut s);
+    let login = login::read(r, &mut s, ["ssl_cert", "ssl_key"]);
     let tables = s.strings(r, "tables", Context::Plain).and_then(|list| match TablePatterns::parse(&list) {
         Ok(patterns) => Some(patterns),
         Err(errors) => {
@@ -240,6 +248,7 @@ fn source(mut s: Section, r: &mut Reading<'_>) -> Source {
         socket,
         user,
         password,
+        login,
         ssl_mode,
         ssl_ca,
         server_id,
@@ -294,7 +303,7 @@ fn doris(r: &mut Reading<'_>, s: &mut Section) -> Doris {
     let fe = endpoints(r, s, "fe", 8030);
     let be = endpoints(r, s, "be", 8040);
     let sql = s.one_or_more(r, "sql").map(|texts| {
-        let all = texts.iter().filter_map(|text| noted(r, s.key("sql"), address::host_port(text, Some(9030))));
+        let all = texts.iter().filter_map(|text| noted(r, s.key("sql"), address::sql_port(text)));
         all.collect()
     });
     let delivery = s.choice(
@@ -320,7 +329,8 @@ fn doris(r: &mut Reading<'_>, s: &mut Section) -> Doris {
         allow_plain_be: s.boolean(r, "allow_plain_be"),
         allow_hosts: s.strings(r, "allow_hosts", Context::Plain),
         user: s.string(r, "user"),
-        password: s.string(r, "password").map(Password::new),
+        password: login::password(r, s),
+        login: login::read(r, s, ["tls_cert", "tls_key"]),
         mode: s.choice(r, "mode", &MODES),
         delivery,
         group_commit: s.choice(

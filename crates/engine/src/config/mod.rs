@@ -6,17 +6,22 @@ mod connect;
 mod error;
 mod expand;
 mod file;
+mod foreign;
+mod login;
 mod operation;
 mod pacing;
 mod password;
 mod pattern;
 mod position;
+mod regex;
 mod resolve;
 mod route;
 mod schema;
 mod section;
 mod source_url;
+pub(crate) mod state_dir;
 mod table;
+mod text_file;
 mod units;
 
 use core::time::Duration;
@@ -56,7 +61,7 @@ pub struct Config {
     pub routes: Routes,
     /// What holds for single tables.
     pub table_rules: TableRules,
-    /// The state directory.
+    /// The state directory: `state.dir`, or the engine's own folder in it where that is open to others.
     pub state_dir: PathBuf,
 }
 
@@ -66,6 +71,8 @@ pub struct Config {
 pub(crate) struct Added {
     pub(crate) operation: Operation,
     pacing: pacing::Pacing,
+    /// What is allowed, and hardly meant.
+    pub(crate) warnings: Vec<String>,
 }
 
 /// `[source]`.
@@ -350,6 +357,11 @@ impl Config {
         &self.routes.added.operation
     }
 
+    /// What the file allows and hardly means, one sentence each.
+    pub(crate) fn warnings(&self) -> &[String] {
+        &self.routes.added.warnings
+    }
+
     /// What the targets can rely on: `exactly-once`, or `at-least-once`.
     #[must_use]
     pub fn guarantee(&self) -> &'static str {
@@ -379,11 +391,7 @@ impl Config {
     /// # Errors
     /// The file cannot be read, or every problem found in it.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
-        let text = std::fs::read_to_string(file).map_err(|e| {
-            let is_other = e.kind() == std::io::ErrorKind::InvalidData;
-            let other = "it is not UTF-8, which TOML is written in: save it so (some editors and shells write UTF-16)";
-            ConfigError::unreadable(file, if is_other { std::io::Error::new(e.kind(), other) } else { e })
-        })?;
+        let text = text_file::read(file, text_file::CONFIG_LIMIT).map_err(|e| ConfigError::unreadable(file, e))?;
         Self::parse(file, &text, &|name| std::env::var(name).ok())
     }
 
@@ -397,7 +405,9 @@ impl Config {
             Err(e) => return Err(ConfigError::new(path, vec![syntax_problem(text, &e)])),
         };
         let mut reading = section::Reading { env, problems: error::Problems::default() };
-        let typed = file::read(&mut reading, table);
+        let exposed = login::exposed(path, &table);
+        let mut typed = file::read(&mut reading, table);
+        typed.added.warnings.extend(exposed);
         resolve::resolve(path, typed, reading.problems)
     }
 }
@@ -407,5 +417,6 @@ fn syntax_problem(text: &str, e: &toml::de::Error) -> Problem {
     let before = e.span().and_then(|span| text.get(..span.start)).unwrap_or("");
     let line = before.matches('\n').count().saturating_add(1);
     let column = before.rsplit('\n').next().unwrap_or("").chars().count().saturating_add(1);
-    Problem { key: String::new(), message: format!("line {line}, column {column}: not TOML: {}", e.message()) }
+    let hint = foreign::in_other_format(text).unwrap_or_default();
+    Problem { key: String::new(), message: format!("line {line}, column {column}: not TOML: {}{hint}", e.message()) }
 }

@@ -1,5 +1,6 @@
 use core::fmt;
 
+use millstream_wire::ClientCertificate;
 use zeroize::Zeroizing;
 
 /// A secret: wiped when dropped, never printed. Only [`Password::reveal`] gives the text.
@@ -8,13 +9,31 @@ pub struct Password {
     text: Zeroizing<String>,
     /// It stood in a URL, with characters that are written there in another way.
     escaped: bool,
+    /// Here, as `Source` and `Doris` cannot grow, and whoever logs in has this.
+    login: Login,
+}
+
+/// What a login may take beside the password.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Login {
+    pub(crate) certificate: Option<ClientCertificate>,
+    /// Whether a server may be given the password as it is.
+    pub(crate) allow_cleartext: bool,
 }
 
 impl Password {
     /// Takes the secret over.
     #[must_use]
     pub fn new(text: impl Into<String>) -> Self {
-        Self { text: Zeroizing::new(text.into()), escaped: false }
+        Self { text: Zeroizing::new(text.into()), ..Self::default() }
+    }
+
+    pub(crate) fn with_login(self, login: Login) -> Self {
+        Self { login, ..self }
+    }
+
+    pub(crate) const fn login(&self) -> &Login {
+        &self.login
     }
 
     /// The same, out of a URL in which `%` and two digits stand for another character.

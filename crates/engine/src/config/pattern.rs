@@ -2,6 +2,8 @@
 
 use core::fmt;
 
+use crate::config::regex;
+
 /// How the server compares names (`lower_case_table_names`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the server knows exactly these two ways")]
@@ -46,6 +48,7 @@ impl Pattern {
             Some((database, table)) if !database.is_empty() && !table.is_empty() => {
                 Ok(Self { database: database.to_owned(), table: table.to_owned() })
             }
+            _ if text.starts_with(".*") => Err(no_regex(text)),
             _ => Err(format!("\"{text}\" is not db.table (\"shop.orders\", \"shop.*\", \"shop_?.tmp_*\")")),
         }
     }
@@ -87,9 +90,14 @@ impl Pattern {
         }
         let has = |signs: &[char]| parts.iter().any(|part| part.contains(signs));
         if has(&['\\', '^', '[', ']', '(', ')', '|', '+']) || parts.iter().any(|part| part.contains(".*")) {
-            return Some("patterns know * and ?, as file names do, and no regular expressions".to_owned());
+            return Some(no_regex(&self.to_string()));
         }
-        has(&['%']).then(|| "patterns know * and ?, not % and _".to_owned())
+        if has(&[',']) {
+            let list = regex::as_patterns(&self.to_string())?;
+            return Some(format!("each pattern is a string of its own: write {list:?}"));
+        }
+        has(&['%'])
+            .then(|| format!("patterns know * and ?, not % and _: write {:?}", self.to_string().replace('%', "*")))
     }
 
     /// Whether it may mean some table of `database`.
@@ -175,6 +183,15 @@ impl TablePatterns {
     pub fn may_capture_in(&self, database: &str, case: NameCase) -> bool {
         !is_system(database) && self.include.iter().any(|p| p.matches_database(database, case))
     }
+}
+
+fn no_regex(text: &str) -> String {
+    let instead = match regex::as_patterns(text).as_deref() {
+        Some([one]) => format!("try {one:?}"),
+        Some(list) => format!("try {list:?}"),
+        None => "write a list such as [\"shop.order_*\", \"!shop.order_old\"]".to_owned(),
+    };
+    format!("patterns know * and ?, as file names do, and no regular expressions: {instead}")
 }
 
 fn is_system(database: &str) -> bool {

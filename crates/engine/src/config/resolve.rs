@@ -15,14 +15,14 @@ use crate::config::route::{Routes, TableMode};
 use crate::config::table::TableRules;
 use crate::config::{
     Address, Backfill, Config, ConfigError, Delivery, Doris, Flush, Jsonl, OnExisting, OnInvalidDate, OnPoison, Sink,
-    Snapshot, SnapshotMode, Source, SslMode, TablePatterns,
+    Snapshot, SnapshotMode, Source, SslMode, TablePatterns, login, state_dir,
 };
 
 const DEFAULT_MEMORY: u64 = 128 << 20;
 const DEFAULT_FLUSH_BYTES: u64 = 64 << 20;
 const DEFAULT_FLUSH_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(crate) fn resolve(path: &Path, typed: RawConfig, mut problems: Problems) -> Result<Config, ConfigError> {
+pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems) -> Result<Config, ConfigError> {
     let p = &mut problems;
     let memory = typed.memory.unwrap_or(DEFAULT_MEMORY);
     let name = name(p, typed.name);
@@ -34,7 +34,7 @@ pub(crate) fn resolve(path: &Path, typed: RawConfig, mut problems: Problems) -> 
         backfill: typed.snapshot.backfill.unwrap_or(Backfill::Exact),
         allow_duplicates: typed.snapshot.allow_duplicates.unwrap_or(false),
     };
-    let source = source(p, typed.source, &name, snapshot.mode);
+    let source = source(p, typed.source, &name, snapshot.mode).inspect(|source| login::check_source(p, source));
     if matches!(typed.sink, file::Sink::Jsonl(_)) && typed.any_route {
         p.push("route", "routes belong to sink.type = \"doris\"; the jsonl sink writes every change once");
     }
@@ -56,6 +56,7 @@ pub(crate) fn resolve(path: &Path, typed: RawConfig, mut problems: Problems) -> 
     let (mut sink, default_mode) = sink(p, typed.sink, memory);
     if let Some(Sink::Doris(doris)) = &mut sink {
         doris.atomic = atomic;
+        typed.added.warnings.extend(login::check_doris(p, doris));
     }
     if snapshot.backfill == Backfill::Skip && snapshot.mode != SnapshotMode::Never && !snapshot.allow_duplicates {
         let append = |mode: Option<TableMode>| mode == Some(TableMode::Append);
@@ -92,7 +93,7 @@ pub(crate) fn resolve(path: &Path, typed: RawConfig, mut problems: Problems) -> 
             p.push("state.dir", "must not be empty: a directory, such as \"./state\"");
             PathBuf::new()
         }
-        Some(dir) => PathBuf::from(dir),
+        Some(dir) => state_dir::working_folder(Path::new(&dir)),
         None => {
             p.push("state.dir", "is missing: the directory that keeps what a restart needs, such as \"./state\"");
             PathBuf::new()
@@ -209,7 +210,7 @@ fn source(p: &mut Problems, typed: file::Source, name: &str, mode: SnapshotMode)
         address: address?,
         others,
         user,
-        password: password.unwrap_or_default(),
+        password: password.unwrap_or_default().with_login(typed.login),
         ssl_mode,
         ssl_ca: typed.ssl_ca.map(PathBuf::from),
         server_id: typed.server_id.unwrap_or_else(|| default_server_id(name)),
@@ -285,7 +286,7 @@ fn resolve_doris(p: &mut Problems, typed: file::Doris, memory: u64) -> Doris {
         allow_hosts: typed.allow_hosts.unwrap_or_default(),
         dialer: Dialer::default(),
         user: typed.user.unwrap_or_default(),
-        password: typed.password.unwrap_or_default(),
+        password: typed.password.unwrap_or_default().with_login(typed.login),
         delivery,
         group_commit,
         on_existing: typed.on_existing.unwrap_or(OnExisting::Fail),

@@ -6,7 +6,7 @@ use toml::{Table, Value};
 
 use crate::config::error::Problems;
 use crate::config::expand::{self, Context};
-use crate::config::units;
+use crate::config::{foreign, units};
 
 /// The environment and the problems found so far.
 pub(crate) struct Reading<'e> {
@@ -191,6 +191,7 @@ impl Section {
         let items = match self.take(key) {
             None => return Vec::new(),
             Some(Value::Array(items)) => items,
+            Some(other) if self.note_foreign(r, key, &other) => return Vec::new(),
             Some(other) => {
                 r.problems.push(name, format!("must be an array of tables ([[{key}]]), not {}", kind(&other)));
                 return Vec::new();
@@ -218,25 +219,42 @@ impl Section {
 
     /// Ends the section: keys nobody asked for are unknown.
     pub(crate) fn finish(self, r: &mut Reading<'_>) {
-        for key in self.table.keys() {
+        for (key, value) in &self.table {
+            if self.note_foreign(r, key, value) {
+                continue;
+            }
             let hint = match suggest(key, self.known.iter().copied()) {
                 Some(s) => format!("did you mean \"{s}\"?"),
                 None => format!("known here: {}", self.known.join(", ")),
             };
-            r.problems.push(self.key(key), format!("unknown key; {hint}"));
+            r.problems.push_unknown(self.key(key), &hint);
         }
+    }
+
+    /// Notes what to write instead of other tools' keys, and says whether there were any. TOML reads their dots as tables.
+    fn note_foreign(&self, r: &mut Reading<'_>, key: &str, value: &Value) -> bool {
+        if let Value::Table(table) = value {
+            return table
+                .iter()
+                .filter(|(inner, value)| self.note_foreign(r, &format!("{key}.{inner}"), value))
+                .count()
+                > 0;
+        }
+        let Some(advice) = foreign::advice(&self.path, key) else { return false };
+        r.problems.push_unknown(self.key(key), &advice);
+        true
     }
 }
 
 fn string_of(r: &mut Reading<'_>, key: &str, value: Value, context: Context) -> Option<String> {
     let Value::String(text) = value else {
-        r.problems.push(key, format!("must be a string, not {}", kind(&value)));
+        r.problems.push_unread(key, format!("must be a string, not {}", kind(&value)));
         return None;
     };
     match expand::expand(&text, context, r.env) {
         Ok(text) => Some(text),
         Err(message) => {
-            r.problems.push(key, message);
+            r.problems.push_unread(key, message);
             None
         }
     }

@@ -2,8 +2,8 @@
 
 use millstream_wire::ConnectOptions;
 
-use crate::config::address::{HostPort, mysql_url};
-use crate::config::expand::{Context, expand};
+use crate::config::address::{HostPort, mysql_url, typed_password};
+use crate::config::expand::{Context, expand, is_indirect};
 use crate::config::password::Password;
 
 /// What `mysql://user:${PASSWORD}@host:port` says, variables put in.
@@ -56,9 +56,8 @@ impl SourceUrl {
 }
 
 fn has_plain_password(text: &str) -> bool {
-    let login = text.strip_prefix("mysql://").and_then(|rest| rest.rsplit_once('@'));
-    let password = login.and_then(|(login, _)| login.split_once(':'));
-    password.is_some_and(|(_, password)| !password.is_empty() && !password.contains("${"))
+    let password = typed_password(text);
+    !password.is_empty() && !is_indirect(password)
 }
 
 #[cfg(test)]

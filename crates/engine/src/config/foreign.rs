@@ -1,0 +1,86 @@
+//! Keys of other tools, and what to write instead. The tables of the manual's page are the only list of them.
+
+use std::sync::LazyLock;
+
+/// A link to docs/migrating.md.
+const PAGE: &str = include_str!("migrating.md");
+
+/// One key of a row.
+struct Entry {
+    /// The heading of its table.
+    tool: &'static str,
+    /// Normalized; a `*` at its end stands for any rest.
+    key: String,
+    instead: &'static str,
+}
+
+static ENTRIES: LazyLock<Vec<Entry>> =
+    LazyLock::new(|| PAGE.split("\n## Keys of ").skip(1).flat_map(entries).collect());
+
+fn entries(section: &'static str) -> impl Iterator<Item = Entry> {
+    let tool = section.lines().next().unwrap_or_default();
+    let rows = section.lines().filter_map(|line| line.strip_prefix("| `")?.strip_suffix(" |")?.split_once("` | "));
+    rows.flat_map(move |(keys, instead)| {
+        keys.split("`, `").map(move |key| Entry { tool, key: normalized(key), instead })
+    })
+}
+
+/// People adapt the separators to TOML's habits.
+fn normalized(key: &str) -> String {
+    key.to_ascii_lowercase().replace(['-', '_'], ".")
+}
+
+/// What to write instead of `key` in `section`, if another tool has that key.
+pub(super) fn advice(section: &str, key: &str) -> Option<String> {
+    let bare = key.strip_prefix("debezium.source.").or_else(|| key.strip_prefix("debezium.")).unwrap_or(key);
+    let names = [normalized(bare), normalized(&format!("{section}.{key}"))];
+    let fits = |entry: &&Entry| match entry.key.strip_suffix('*') {
+        Some(start) => names.iter().any(|name| name.starts_with(start)),
+        None => names.contains(&entry.key),
+    };
+    // Sources and sinks have some keys in common.
+    let entry = ENTRIES.iter().filter(fits).min_by_key(|entry| entry.tool.ends_with("sink") != (section == "sink"))?;
+    Some(format!("it is one of {}. In millstream: {}", entry.tool, entry.instead))
+}
+
+/// For another tool's file in YAML, JSON or Java's properties: the end of a message.
+pub(super) fn in_other_format(text: &str) -> Option<String> {
+    let keys = text.lines().take(200).filter_map(|line| Some(line.split_once([':', '='])?.0.trim_matches([' ', '"'])));
+    let mut telling =
+        keys.filter(|key| ["hostname", "fenodes", "connector.class"].iter().any(|end| key.ends_with(end)));
+    telling.next().map(|_| "; this looks like a file of Debezium or Flink CDC: migrating.md of the manual has each of their keys beside millstream's".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_row_of_the_page_is_found() {
+        let tables = PAGE.split_once("\n## Keys of ").unwrap().1;
+        let rows: Vec<&str> = tables.lines().filter(|line| line.starts_with("| `")).collect();
+        assert!(rows.len() > 50);
+        for row in rows {
+            let instead = row.split_once(" | ").unwrap().1.strip_suffix(" |").unwrap();
+            assert!(ENTRIES.iter().any(|entry| entry.instead == instead), "{row}");
+            assert!(!instead.contains("]("), "a link is of no use in a message: {row}");
+        }
+    }
+
+    #[test]
+    fn keys_are_known_however_they_are_spelled() {
+        for (section, key, want) in [
+            ("source", "server-time-zone", "not needed"),
+            ("source", "server_time_zone", "not needed"),
+            ("source", "username", "`source.user`"),
+            ("sink", "username", "`sink.user`"),
+            ("sink", "enable-2pc", "`sink.delivery`"),
+            ("sink", "sink.properties.format", "`sink.format`"),
+            ("source", "debezium.source.table.include.list", "`source.tables`"),
+            ("", "schema.history.internal.kafka.topic", "`state.dir`"),
+        ] {
+            assert!(advice(section, key).is_some_and(|text| text.contains(want)), "{key}: {:?}", advice(section, key));
+        }
+        assert_eq!(advice("source", "tabels"), None);
+    }
+}

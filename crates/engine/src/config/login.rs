@@ -1,0 +1,87 @@
+//! How an account proves who it is: by a password, which may come from a file, and by a certificate.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use millstream_wire::ClientCertificate;
+
+use crate::config::error::Problems;
+use crate::config::expand::is_indirect;
+use crate::config::password::{Login, Password};
+use crate::config::section::{Reading, Section};
+use crate::config::{Address, Doris, Source, SslMode, address, text_file};
+
+/// `password` or `password_file`.
+pub(super) fn password(r: &mut Reading<'_>, s: &mut Section) -> Option<Password> {
+    let text = match (s.string(r, "password"), s.string(r, "password_file")) {
+        (text, None) => return text.map(Password::new),
+        (None, Some(path)) => text_file::secret(&path),
+        (Some(_), Some(_)) => Err(format!("cannot stand beside {}: give one of them", s.key("password"))),
+    };
+    text.map_err(|message| r.problems.push(s.key("password_file"), message)).ok().map(Password::new)
+}
+
+/// The keys of a certificate, which have these names, and `allow_cleartext_password`.
+pub(super) fn read(r: &mut Reading<'_>, s: &mut Section, [cert, key]: [&'static str; 2]) -> Login {
+    let certificate = match (s.string(r, cert), s.string(r, key)) {
+        (Some(chain), Some(key)) => Some(ClientCertificate::new(chain, key)),
+        (None, None) => None,
+        (chain, _) => {
+            let (given, missing) = if chain.is_some() { (cert, key) } else { (key, cert) };
+            r.problems.push(s.key(missing), format!("is missing: the PEM file that belongs to {}", s.key(given)));
+            None
+        }
+    };
+    Login { certificate, allow_cleartext: s.boolean(r, "allow_cleartext_password").unwrap_or(false) }
+}
+
+const fn verifies(mode: SslMode) -> bool {
+    matches!(mode, SslMode::VerifyCa | SslMode::VerifyIdentity)
+}
+
+fn needs_verifying(mode: &str) -> String {
+    format!(
+        "needs {mode} = \"verify-identity\" or \"verify-ca\": whoever poses as the server would be given the password"
+    )
+}
+
+pub(super) fn check_source(p: &mut Problems, source: &Source) {
+    let login = source.password.login();
+    if login.certificate.is_some() && source.ssl_mode == SslMode::Disabled {
+        p.push("source.ssl_cert", "needs TLS: set another source.ssl_mode, or remove ssl_cert and ssl_key");
+    }
+    if login.allow_cleartext && !verifies(source.ssl_mode) && matches!(source.address, Address::Tcp(_)) {
+        p.push("source.allow_cleartext_password", needs_verifying("source.ssl_mode"));
+    }
+}
+
+/// Notes what cannot be, and returns a warning about what only looks safe.
+pub(super) fn check_doris(p: &mut Problems, doris: &Doris) -> Option<String> {
+    let login = doris.password.login();
+    let https = doris.fe.iter().chain(&doris.be).any(|server| server.tls);
+    if login.certificate.is_some() && !https && doris.sql_ssl_mode == SslMode::Disabled {
+        p.push("sink.tls_cert", "needs TLS: write https:// in sink.fe, or set another sink.sql_ssl_mode");
+    }
+    if login.allow_cleartext && !verifies(doris.sql_ssl_mode) {
+        p.push("sink.allow_cleartext_password", needs_verifying("sink.sql_ssl_mode"));
+    }
+    (doris.tls_ca.is_some() && !https && !verifies(doris.sql_ssl_mode)).then(|| {
+        "sink.tls_ca is not used, and loads cross the network readable: write https:// in sink.fe and set sink.sql_ssl_mode = \
+         \"verify-identity\", or remove tls_ca"
+            .to_owned()
+    })
+}
+
+/// A warning if the configuration `file` holds a password and every user may read it.
+pub(super) fn exposed(file: &Path, table: &toml::Table) -> Option<String> {
+    let holds = |(section, key): &(&str, &str)| {
+        let text = table.get(*section).and_then(|keys| keys.get(*key)?.as_str()).unwrap_or_default();
+        let password = if *key == "url" { address::typed_password(text) } else { text };
+        !password.is_empty() && !is_indirect(password)
+    };
+    let (section, key) = [("source", "url"), ("source", "password"), ("sink", "password")].into_iter().find(holds)?;
+    std::fs::metadata(file).is_ok_and(|m| m.is_file() && m.mode() & 0o004 != 0).then(|| {
+        let file = file.display();
+        format!("{file} holds a password ({section}.{key}) and is readable by all users: chmod o-r {file}, or use {section}.password_file")
+    })
+}

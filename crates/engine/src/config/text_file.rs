@@ -1,0 +1,34 @@
+//! Small files of text: the configuration, and secrets.
+
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use crate::config::units::show_size;
+
+/// Bytes of a configuration at most: room for millions of patterns.
+pub(super) const CONFIG_LIMIT: u64 = 128 << 20;
+/// Bytes of a secret at most: tokens of cloud providers take a few KiB.
+const SECRET_LIMIT: u64 = 64 << 10;
+
+/// A file's text. Pipes are welcome, so its length is known only by reading.
+pub(super) fn read(path: &Path, limit: u64) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    let mut file = std::fs::File::open(path)?.take(limit.saturating_add(1));
+    file.read_to_end(&mut bytes)?;
+    if file.limit() == 0 {
+        let text = format!("it is larger than {}: is it the right file?", show_size(limit));
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
+    }
+    let other = "it is not UTF-8: save it so (some editors and shells write UTF-16)";
+    String::from_utf8(bytes).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, other))
+}
+
+/// A secret without the line breaks at its end. The error names the file, and nothing that it holds.
+pub(super) fn secret(path: &str) -> Result<String, String> {
+    let mut text = read(Path::new(path), SECRET_LIMIT).map_err(|e| {
+        let whole = std::path::absolute(path).unwrap_or_else(|_| path.into());
+        format!("the file {whole:?} cannot be read: {e}")
+    })?;
+    text.truncate(text.trim_end_matches(['\r', '\n']).len());
+    Ok(text)
+}
