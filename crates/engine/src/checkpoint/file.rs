@@ -1,24 +1,33 @@
+//! The state as a file.
+
+mod private;
+mod upgrade;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use redb::{Database, DatabaseError, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition, TableError};
 
 use crate::checkpoint::{Backend, EMPTIED, NotFollowed, Store, StoreError};
+use crate::config::state_dir::FILE;
+use crate::config::{Config, Sink};
+use upgrade::Upgrade;
 
-const FILE: &str = "millstream.redb";
 const VALUES: TableDefinition<'_, &str, &str> = TableDefinition::new("values");
 
 /// A backend in one redb file, locked while it is open.
 pub struct FileBackend {
     path: PathBuf,
     db: Database,
+    upgrade: Option<Upgrade>,
 }
 
 impl FileBackend {
     /// Whether there is a state file in `dir`.
     #[must_use]
     pub fn exists(dir: &Path) -> bool {
-        dir.join(FILE).exists()
+        // One that this user may not see is not a pipeline that has never run: opening it tells why.
+        dir.join(FILE).try_exists().unwrap_or_else(|e| e.kind() == std::io::ErrorKind::PermissionDenied && dir.is_dir())
     }
 
     /// Opens (or creates) the state file in `dir`.
@@ -27,13 +36,14 @@ impl FileBackend {
     /// [`StoreError::Locked`] when another process has it, [`StoreError::Corrupt`] when it is not a state file,
     /// [`StoreError::Io`] otherwise.
     pub fn open(dir: &Path) -> Result<Self, StoreError> {
-        std::fs::create_dir_all(dir).map_err(|e| StoreError::Io {
-            path: dir.display().to_string(),
-            action: "created",
-            source: e.into(),
-        })?;
+        private::create_dir(dir).map_err(|e| failed(dir, "created", e))?;
         let path = dir.join(FILE);
-        let length = std::fs::metadata(&path).map(|file| file.len()).ok();
+        let length = match std::fs::metadata(&path) {
+            Err(e) if e.kind() == std::io::ErrorKind::PermissionDenied => {
+                return Err(failed(dir, "opened", private::is_ours(dir).err().unwrap_or_else(|| e.to_string())));
+            }
+            file => file.map(|file| file.len()).ok(),
+        };
         if length.is_none_or(|bytes| bytes == 0) {
             Self::begin(dir, &path, length.is_some()).map_err(|e| StoreError::Io {
                 path: path.display().to_string(),
@@ -47,22 +57,41 @@ impl FileBackend {
     /// Removes the state file in `dir`, which the caller holds and which has no state.
     pub(crate) fn discard(dir: &Path) {
         // One that stays is a new pipeline's all the same.
+        std::fs::remove_file(dir.join(upgrade::WRITER)).ok();
         std::fs::remove_file(dir.join(FILE)).ok();
+    }
+
+    /// Opens it for a run: it must be this user's, is closed to other users, and is copied first if another version wrote it.
+    pub(crate) fn open_to_run(config: &Config) -> Result<Self, StoreError> {
+        let (dir, lists_loads) = (&config.state_dir, matches!(config.sink, Sink::Doris(_)));
+        Self::check_owner(dir)?;
+        let is_new = !Self::exists(dir);
+        let mut backend = Self::open(dir)?;
+        if let Err(e) = private::close(dir) {
+            tracing::warn!(dir = %dir.display(), reason = %e, "the state cannot be closed to other users");
+        }
+        let action = if is_new { "created" } else { "copied before the upgrade" };
+        backend.upgrade = Upgrade::begin(dir, is_new, lists_loads).map_err(|e| failed(dir, action, e))?;
+        Ok(backend)
+    }
+
+    /// Fails if the state in `dir` belongs to another user.
+    pub(crate) fn check_owner(dir: &Path) -> Result<(), StoreError> {
+        private::is_ours(dir).map_err(|e| failed(dir, "used", e))
+    }
+
+    /// Makes an empty file for rows or keys that its owner alone can read, and its folder.
+    pub(crate) fn create_private(path: &Path) -> std::io::Result<std::fs::File> {
+        private::create(path)
     }
 
     /// Makes an empty state file. It is there as a whole or not at all: half of one, which a killed process left, could never be
     /// opened again. `emptied`: there is a file without a byte, which is replaced by one that remembers it.
     fn begin(dir: &Path, path: &Path, emptied: bool) -> Result<(), Box<dyn core::error::Error + Send + Sync>> {
         let new = dir.join(format!("{FILE}.{}", std::process::id()));
-        // What an earlier process with the same number left.
-        if let Err(e) = std::fs::remove_file(&new)
-            && e.kind() != std::io::ErrorKind::NotFound
-        {
-            return Err(e.into());
-        }
-        let db = Database::create(&new)?;
+        let db = Database::builder().create_with_backend(redb::backends::FileBackend::new(private::create(&new)?)?)?;
         if emptied {
-            Self { path: new.clone(), db }.write(&[(EMPTIED.to_owned(), "true".to_owned())])?;
+            Self { path: new.clone(), db, upgrade: None }.write(&[(EMPTIED.to_owned(), "true".to_owned())])?;
             std::fs::rename(&new, path)?;
             std::fs::File::open(dir)?.sync_all()?;
             return Ok(());
@@ -99,7 +128,7 @@ impl FileBackend {
         // Damage that redb would meet much later, or never.
         let broken = |reason: String| StoreError::Corrupt { key: path.display().to_string(), reason };
         match db.check_integrity() {
-            Ok(_) => Ok(Self { path, db }),
+            Ok(_) => Ok(Self { path, db, upgrade: None }),
             Err(e) => Err(broken(e.to_string())),
         }
     }
@@ -133,6 +162,11 @@ impl FileBackend {
         let path = self.path.display().to_string();
         move |e| StoreError::Io { path, action, source: Box::new(e) }
     }
+}
+
+fn failed(dir: &Path, action: &'static str, why: impl Into<Box<dyn core::error::Error + Send + Sync>>) -> StoreError {
+    let whole = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
+    StoreError::Io { path: whole.display().to_string(), action, source: why.into() }
 }
 
 impl Backend for FileBackend {
@@ -173,7 +207,11 @@ impl Backend for FileBackend {
                 table.remove(key.as_str()).map_err(self.failed("written"))?;
             }
         }
-        write.commit().map_err(self.failed("written"))
+        write.commit().map_err(self.failed("written"))?;
+        if let Some(Err(e)) = self.upgrade.take_if(|upgrade| upgrade.ends_with(batch)).map(Upgrade::finish) {
+            tracing::warn!(reason = %e, "the copy of the state from before the upgrade cannot be removed");
+        }
+        Ok(())
     }
 }
 

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
+use crate::checkpoint::FileBackend;
+
 /// Bytes that an event takes in memory beside its own.
 const EVENT_OVERHEAD: usize = 48;
 
@@ -98,10 +100,9 @@ impl Rows {
         self.count = self.count.saturating_add(1);
         let need = event.len().saturating_add(EVENT_OVERHEAD);
         if self.spilled.is_none() && room.used.saturating_add(need) > room.limit {
-            fs::create_dir_all(&room.dir)?;
             room.files = room.files.saturating_add(1);
             let path = room.dir.join(format!("xa-{}.rows", room.files));
-            let file = BufWriter::with_capacity(64 * 1024, File::create(&path)?);
+            let file = BufWriter::with_capacity(64 * 1024, FileBackend::create_private(&path)?);
             let mut spilled = Spilled { path, file: Some(file) };
             for event in core::mem::take(&mut self.events) {
                 spilled.write(&event)?;

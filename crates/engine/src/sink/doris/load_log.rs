@@ -9,10 +9,9 @@ use std::sync::Arc;
 use millstream_doris_sink::client::LoadBody;
 use serde::{Deserialize, Serialize};
 
+use crate::checkpoint::FileBackend;
+use crate::config::state_dir::LOADS;
 use crate::sink::spill::Pieces;
-
-/// The folder in the state directory.
-const FOLDER: &str = "loads";
 
 /// What is kept beside the bytes: a later run may be configured to write others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,7 +35,7 @@ pub(crate) struct LoadLog {
 
 impl LoadLog {
     pub(crate) fn new(state_dir: &Path) -> Self {
-        Self { folder: state_dir.join(FOLDER) }
+        Self { folder: state_dir.join(LOADS) }
     }
 
     fn path(&self, label: &str) -> io::Result<PathBuf> {
@@ -49,8 +48,12 @@ impl LoadLog {
 
     /// Keeps a body; durable when it returns.
     pub(crate) fn keep(&self, label: &str, head: &Head, body: &LoadBody) -> io::Result<()> {
-        std::fs::create_dir_all(&self.folder)?;
-        let mut file = File::create(self.path(label)?)?;
+        let named = |e: io::Error| io::Error::new(e.kind(), format!("{}: {e}", self.folder.join(label).display()));
+        self.write(label, head, body).map_err(named)
+    }
+
+    fn write(&self, label: &str, head: &Head, body: &LoadBody) -> io::Result<()> {
+        let mut file = FileBackend::create_private(&self.path(label)?)?;
         let mut line = serde_json::to_vec(head)?;
         line.push(b'\n');
         file.write_all(&line)?;

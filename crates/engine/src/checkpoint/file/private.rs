@@ -1,0 +1,75 @@
+//! Files that hold rows or keys are their owner's alone, whatever the umask.
+
+use std::fs::{self, DirBuilder, File, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::path::Path;
+
+use crate::config::state_dir::{FILE, has_other_files, is_engines, user};
+
+/// Makes a folder and those above it, as far as they are missing.
+pub(super) fn create_dir(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+/// Makes an empty file, and its folder. What had the name is replaced, not written through: it may be a link, or open elsewhere.
+pub(super) fn create(path: &Path) -> io::Result<File> {
+    path.parent().map_or(Ok(()), create_dir)?;
+    gone(fs::remove_file(path))?;
+    File::options().create_new(true).read(true).write(true).mode(0o600).open(path)
+}
+
+/// What was not there is removed well enough.
+pub(super) fn gone(removed: io::Result<()>) -> io::Result<()> {
+    removed.or_else(|e| if e.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(e) })
+}
+
+/// Fails if the state in `dir` belongs to another user, who could change what is sent to the sink.
+pub(super) fn is_ours(dir: &Path) -> Result<(), String> {
+    let file = dir.join(FILE);
+    let Ok(owner) = fs::metadata(file).or_else(|_| fs::metadata(dir)).map(|m| m.uid()) else { return Ok(()) };
+    if owner == user() || owner_of_new_files(dir).is_ok_and(|mapped| mapped == owner) {
+        return Ok(());
+    }
+    Err(format!(
+        "it belongs to another user (uid {owner}, and this is uid {us}): run millstream as that user, or hand the state over with \
+         `chown -R {us} {}`",
+        dir.display(),
+        us = user()
+    ))
+}
+
+/// Network file systems may give all files to one user.
+fn owner_of_new_files(dir: &Path) -> io::Result<u32> {
+    let path = dir.join(format!("{FILE}.{}", std::process::id()));
+    let made = create(&path)?.metadata();
+    fs::remove_file(path)?;
+    Ok(made?.uid())
+}
+
+/// Closes the engine's files in `dir` to others, and `dir` itself where nobody else has business there.
+pub(super) fn close(dir: &Path) -> io::Result<()> {
+    let before = fs::metadata(dir)?;
+    let is_sticky = before.mode() & 0o1000 != 0;
+    if before.uid() == user() && !is_sticky && !has_other_files(dir) {
+        fs::set_permissions(dir, Permissions::from_mode(0o700))?;
+    } else if before.mode() & 0o022 != 0 {
+        tracing::warn!(
+            dir = %dir.display(),
+            "other users can write to the state directory: stop millstream and move its files into a folder millstream-state there"
+        );
+    }
+    fs::read_dir(dir)?.flatten().filter(|entry| is_engines(&entry.file_name())).try_for_each(|entry| close_all(&entry))
+}
+
+/// Links are not followed.
+fn close_all(entry: &fs::DirEntry) -> io::Result<()> {
+    let (path, kind) = (entry.path(), entry.file_type()?);
+    if kind.is_file() {
+        fs::set_permissions(&path, Permissions::from_mode(0o600))?;
+    } else if kind.is_dir() {
+        fs::set_permissions(&path, Permissions::from_mode(0o700))?;
+        fs::read_dir(&path)?.try_for_each(|inner| close_all(&inner?))?;
+    }
+    Ok(())
+}
