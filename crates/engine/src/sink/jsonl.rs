@@ -12,6 +12,8 @@ const LINES: usize = 1 << 20;
 pub(crate) struct JsonlSink {
     out: Box<dyn std::io::Write + Send>,
     file: Option<std::fs::File>,
+    /// The output, for messages.
+    name: String,
     written: u64,
     /// Something was written that may not be on the disk.
     unsynced: bool,
@@ -20,7 +22,13 @@ pub(crate) struct JsonlSink {
 impl JsonlSink {
     /// Standard output.
     pub(crate) fn stdout() -> Self {
-        Self { out: Box::new(std::io::stdout()), file: None, written: 0, unsynced: false }
+        Self {
+            out: Box::new(std::io::stdout()),
+            file: None,
+            name: "standard output".to_owned(),
+            written: 0,
+            unsynced: false,
+        }
     }
 
     /// A file whose first `keep` bytes belong to committed epochs; what is behind them goes.
@@ -33,12 +41,13 @@ impl JsonlSink {
         }
         file.set_len(keep)?;
         file.seek(std::io::SeekFrom::End(0))?;
-        Ok(Self { out: Box::new(file.try_clone()?), file: Some(file), written: keep, unsynced: false })
+        let name = std::path::absolute(path)?.display().to_string();
+        Ok(Self { out: Box::new(file.try_clone()?), file: Some(file), name, written: keep, unsynced: false })
     }
 
     /// Writes lines, which are not durable before [`Self::flush`].
     pub(crate) fn write(&mut self, lines: &[u8]) -> Result<(), RunError> {
-        self.out.write_all(lines).and_then(|()| self.out.flush()).map_err(unwritten)?;
+        self.out.write_all(lines).and_then(|()| self.out.flush()).map_err(|e| unwritten(&self.name, e))?;
         self.written = self.written.saturating_add(u64::try_from(lines.len()).unwrap_or(u64::MAX));
         self.unsynced |= !lines.is_empty();
         Ok(())
@@ -51,7 +60,7 @@ impl JsonlSink {
         // What one large row has taken is given back.
         lines.shrink_to(LINES);
         if core::mem::take(&mut self.unsynced) {
-            self.file.as_ref().map_or(Ok(()), std::fs::File::sync_data).map_err(unwritten)?;
+            self.file.as_ref().map_or(Ok(()), std::fs::File::sync_data).map_err(|e| unwritten(&self.name, e))?;
         }
         Ok(())
     }
@@ -62,10 +71,10 @@ impl JsonlSink {
     }
 }
 
-fn unwritten(e: std::io::Error) -> RunError {
+fn unwritten(name: &str, e: std::io::Error) -> RunError {
     if e.kind() == std::io::ErrorKind::BrokenPipe {
         StopReason::OutputFile.stopped("nobody reads the output any more").with_source(e)
     } else {
-        StopReason::OutputFile.stopped(format!("the output cannot be written: {e}")).with_source(e)
+        StopReason::OutputFile.stopped(format!("the output cannot be written: {name}: {e}")).with_source(e)
     }
 }

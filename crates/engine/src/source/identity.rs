@@ -150,13 +150,8 @@ pub(crate) async fn check_xa(control: &mut Connection) -> Result<(), RunError> {
             list.len(),
             list.first().map(ToString::to_string).unwrap_or_default()
         ))),
-        Err(e) if e.connection().is_some_and(is_refused) => {
-            tracing::warn!(
-                "prepared XA transactions cannot be seen, and one that commits later stops the run: GRANT XA_RECOVER_ADMIN ON \
-                 *.* TO the user of source.url"
-            );
-            Ok(())
-        }
+        // The preflight has warned of it.
+        Err(e) if e.connection().is_some_and(is_refused) => Ok(()),
         Err(e) => Err(unread(e)),
     }
 }

@@ -134,11 +134,8 @@ impl<B: Backend> Driver<'_, B> {
                 }
             }
             Answer::Refused(e) => {
-                tracing::warn!(
-                    reason = %e,
-                    "prepared XA transactions cannot be seen, and one that was prepared before this start stops the run when it \
-                     is committed later: GRANT XA_RECOVER_ADMIN ON *.* TO the user of source.url"
-                );
+                // The preflight has warned of it.
+                tracing::debug!(reason = %e, "prepared XA transactions cannot be listed");
                 self.core.xa_not_listed();
             }
             Answer::Failed(failure @ Failure::OtherServer(_)) => return Err(RunError::away(failure.to_string())),
