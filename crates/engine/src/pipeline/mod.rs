@@ -33,6 +33,7 @@ use crate::failpoint::Hooks;
 use crate::status::{Board, Phase, Problem, Side};
 use session::RunContext;
 use signals::Signals;
+pub use start::dry_run::check;
 
 use crate::checkpoint::{Backend, FileBackend, Remark, Store, StoreError};
 use crate::config::{Config, SnapshotMode, Until};
@@ -270,7 +271,7 @@ async fn attempts<B: Backend>(
 async fn open_state(config: &Config) -> Result<FileBackend, RunError> {
     let mut tries = 0u32;
     loop {
-        match FileBackend::open(&config.state_dir) {
+        match FileBackend::open_to_run(config) {
             Err(StoreError::Locked { .. }) if tries < 20 => {
                 tries = tries.saturating_add(1);
                 tokio::time::sleep(Duration::from_millis(50)).await;

@@ -6,12 +6,15 @@ mod account;
 mod atomic;
 mod cascades;
 mod environment;
+mod files;
 mod full_scan;
 mod generated;
+mod login;
 pub(crate) mod probe;
 mod retention;
 mod settings;
 mod sink;
+mod state;
 mod xa;
 
 use core::fmt;
@@ -20,8 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
-use crate::checkpoint::{Backend, FileBackend, Store, TableNotes};
-use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, Source, TableMode, Target};
+use crate::checkpoint::{Backend, MemoryBackend, Store, TableNotes};
+use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, TableMode, Target};
 use crate::connect::connect;
 use crate::delivery::SourceKind;
 use crate::error::chain;
@@ -70,6 +73,10 @@ pub struct Refused {
 }
 
 impl Refused {
+    pub(crate) fn by(problem: String) -> Self {
+        Self { problems: vec![problem], away: Vec::new() }
+    }
+
     /// The servers that cannot be reached, each with the reason, if nothing else is in the way: waiting may mend that.
     pub(crate) fn away(&self) -> Option<&[(Side, String)]> {
         self.problems.iter().all(|problem| self.away.iter().any(|(_, away)| away == problem)).then_some(&self.away)
@@ -100,6 +107,8 @@ struct Findings {
     away: Vec<(Side, String)>,
     /// No pipeline has begun on this state.
     fresh: bool,
+    /// The pipeline's engine runs beside this check.
+    running: bool,
     /// `binlog_row_image`, if it was asked for.
     row_image: Option<String>,
     /// How it becomes FULL.
@@ -146,6 +155,15 @@ impl Findings {
         self.known.as_ref().is_none_or(|known| known.contains(&(database.to_owned(), table.to_owned())))
     }
 
+    /// A table's definition is unfit. Where an ALTER of a captured one made it so, the stream comes to that, and leaves it out.
+    fn shape_problem(&mut self, database: &str, table: &str, problem: String) {
+        if self.known.is_some() && self.is_known(database, table) {
+            self.warnings.push(format!("{problem} (the other tables go on)"));
+        } else {
+            self.table_problem(database, table, problem);
+        }
+    }
+
     /// A table cannot be captured.
     fn table_problem(&mut self, database: &str, table: &str, problem: String) {
         if self.is_known(database, table) {
@@ -161,12 +179,13 @@ impl Findings {
 /// # Errors
 /// Every problem that was found.
 pub async fn check(config: &Config) -> Result<Checked, Refused> {
-    let found = match FileBackend::exists(&config.state_dir).then(|| FileBackend::open(&config.state_dir)) {
-        Some(Ok(backend)) => Findings::of(&Store::new(backend)),
-        Some(Err(_)) => Findings::default(),
-        None => Findings { fresh: true, ..Findings::default() },
-    };
-    look(config, found).await
+    Box::pin(check_with_state(config)).await.map(|(checked, _)| checked)
+}
+
+/// The same, with a copy of the state unless an engine has it.
+pub(crate) async fn check_with_state(config: &Config) -> Result<(Checked, Option<Store<MemoryBackend>>), Refused> {
+    let (found, store) = state::look(config).await;
+    Ok((look(config, found).await?, store))
 }
 
 /// The same for a run, which holds the state.
@@ -178,6 +197,7 @@ pub(crate) fn before_run<'c, B: Backend>(
 }
 
 async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> {
+    found.warnings.extend_from_slice(config.warnings());
     let catalog = source(config, &mut found).await;
     let plans = catalog.as_ref().map(|catalog| targets(config, catalog, &mut found)).unwrap_or_default();
     match &config.sink {
@@ -222,7 +242,7 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
         let mut connection = match connect(&config.source.connect_options_to(&address)).await {
             Ok(connection) => connection,
             Err(e) => {
-                let problem = unreachable(&config.source, &address, &e);
+                let problem = login::source(&config.source, &address, &e);
                 found.away.extend(passes(&e).then(|| (Side::Source, problem.clone())));
                 unreached.push(problem);
                 continue;
@@ -267,7 +287,7 @@ async fn examine(
     let logs = facts.setting("log_bin").eq_ignore_ascii_case("ON");
     replication_grants(connection, config, &mut facts, &account, logs, found).await?;
     environment::upstream(connection, &facts, found).await?;
-    let known = |database: &str, table: &str| found.is_known(database, table);
+    let known = |_: &str, _: &str| found.known.is_none();
     let catalog = match catalog::read_known(connection, &config.source.tables, &config.table_rules, known).await {
         Ok(mut catalog) => {
             let case = catalog.case;
@@ -291,7 +311,7 @@ async fn examine(
     };
     for (database, table, problems) in &catalog.left_out {
         for problem in problems {
-            found.table_problem(database, table, account.describe(problem));
+            found.shape_problem(database, table, account.describe(problem));
         }
     }
     found.warnings.extend(catalog.warnings.iter().cloned());
@@ -344,7 +364,7 @@ async fn examine(
     for table in &catalog.tables {
         let (database, name) = (&table.schema.database, &table.schema.table);
         if let Err(e) = table.key_codec(&catalog.collations) {
-            found.table_problem(database, name, e.to_string());
+            found.shape_problem(database, name, e.to_string());
         }
         if !table.engine.eq_ignore_ascii_case("InnoDB") {
             let problem = format!(
@@ -354,7 +374,7 @@ async fn examine(
                 quoted(database),
                 quoted(name)
             );
-            found.table_problem(database, name, problem);
+            found.shape_problem(database, name, problem);
         }
         if facts.leaves_out(database) {
             let problem = format!(
@@ -385,7 +405,11 @@ async fn examine(
                 Ok(_) => {}
                 Err(e) if e.server_error().is_some() && !e.is_access_denied() => {
                     let problem = format!("table: {database}.{name}: where: the source refuses the condition: {e}");
-                    found.table_problem(database, name, problem);
+                    match e.server_error().map(|e| e.code) {
+                        // An unknown column.
+                        Some(1054) => found.shape_problem(database, name, problem),
+                        _ => found.table_problem(database, name, problem),
+                    }
                 }
                 Err(e) if e.is_access_denied() => {}
                 Err(e) => return Err(e),
@@ -500,8 +524,8 @@ async fn replication_grants(
         Err(e) => return Err(e),
     }
     let tried = if version.is_mariadb() {
-        // The list of replicas needs more there.
-        dump_nothing(config, end).await
+        // The list of replicas needs more there. A dump would end that of a running engine, which has the same id.
+        dump_nothing(config, end.filter(|_| !found.running)).await
     } else {
         // This needs what a dump needs.
         connection.execute(statement(Ask::Replicas, version)).await.map(drop)
@@ -535,20 +559,6 @@ async fn dump_nothing(config: &Config, end: Option<(String, u64)>) -> Result<(),
 /// Whether waiting may mend it.
 fn passes(e: &Error) -> bool {
     (e.is_retryable() || e.is_transport() || e.is_connect()) && !e.is_tls() && !e.is_auth()
-}
-
-fn unreachable(source: &Source, address: &Address, e: &Error) -> String {
-    let doubts = source.password.doubts();
-    let hint = if e.is_auth() {
-        &format!("; check the user and the password in source.url{doubts}")
-    } else if e.is_tls() {
-        "; check source.ssl_mode and source.ssl_ca"
-    } else if e.is_connect() {
-        "; check the address in source.url, and that the server runs and may be reached from here"
-    } else {
-        ""
-    };
-    format!("the source {address} cannot be used: {}{hint}", chain(e))
 }
 
 /// Where every table goes; two tables into one target are a problem.

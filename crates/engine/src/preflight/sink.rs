@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use millstream_binlog::TableSchema;
+use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::Right;
 use millstream_doris_sink::table::Partitions;
 use millstream_doris_sink::{Cluster, DorisClient, Mode, SinkError, TargetTable};
 
 use crate::config::{Config, Delivery, Doris, Jsonl, OnExisting, TableMode};
 use crate::preflight::atomic::atomic;
-use crate::preflight::{Findings, Plan, chain};
+use crate::preflight::{Findings, Plan, chain, login};
 use crate::schema::catalog::Catalog;
 use crate::schema::hidden;
 use crate::status::Side;
@@ -23,6 +24,10 @@ pub(crate) fn jsonl(jsonl: &Jsonl, found: &mut Findings) {
     let parent = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
     if path.is_dir() {
         found.problems.push(format!("sink.path: {} is a directory, not a file", path.display()));
+    } else if path.exists() && !path.is_file() {
+        found
+            .problems
+            .push(format!("sink.path: {} is no regular file; name one, or \"-\" for standard output", path.display()));
     } else if !parent.is_dir() {
         found.problems.push(format!("sink.path: the directory {} does not exist; create it", parent.display()));
     }
@@ -62,7 +67,7 @@ pub(crate) async fn doris(
             Ok(planned) => targets.push(Planned { schema: &table.schema, excluded, target: planned }),
             Err(refused) => {
                 let (database, name) = (&table.schema.database, &table.schema.table);
-                found.table_problem(database, name, refused.to_string());
+                found.shape_problem(database, name, refused.to_string());
             }
         }
     }
@@ -110,6 +115,12 @@ pub(crate) async fn doris(
             }
             found.lines.push(format!("delivery {}", doris.delivery.describe()));
             found.warnings.extend(probe.warnings);
+            if let Some(Planned { target, .. }) = targets.first().filter(|_| !doris.allow_hosts.is_empty())
+                && let Some(e) = refused_redirect(&client, target, alive).await
+            {
+                found.problems.push(chain(&e));
+                return;
+            }
             if let Some(database) = &doris.atomic {
                 let count = targets.iter().filter(|t| t.target.database == *database).count();
                 if let Err(e) = atomic(&client, probe.version.as_deref(), database, count, found).await {
@@ -122,12 +133,7 @@ pub(crate) async fn doris(
             }
         }
         Err(e) => {
-            let hint = if e.is_auth() {
-                format!("; check sink.user and sink.password{}", doris.password.doubts())
-            } else {
-                "; check sink.fe, sink.be and sink.sql".to_owned()
-            };
-            found.failed(Side::Doris, e.is_retryable(), format!("Doris cannot be used: {}{hint}", chain(&e)));
+            found.failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
             return;
         }
     }
@@ -163,6 +169,16 @@ pub(crate) async fn doris(
             }
         }
     }
+}
+
+/// An FE names its BEs in turn, so one redirect that may be followed says little of the next.
+async fn refused_redirect(client: &DorisClient, target: &TargetTable, backends: usize) -> Option<SinkError> {
+    for _ in 0..backends {
+        if let Err(e) = client.may_load(&target.database, &target.table).await {
+            return (e.fatal_cause() == Some(FatalCause::Redirect)).then_some(e);
+        }
+    }
+    None
 }
 
 /// Makes sure that the account may do in `database` what a run must do there, and that loads will get through. Some rights can be

@@ -2,6 +2,7 @@
 
 mod bounds;
 mod build;
+pub(super) mod dry_run;
 mod identify;
 mod layout;
 mod lines;

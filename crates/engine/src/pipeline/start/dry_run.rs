@@ -1,0 +1,64 @@
+//! `millstream check`: the preflight, then those steps of a start that change nothing.
+
+use crate::checkpoint::{MemoryBackend, Store, StoredState, StoredTarget};
+use crate::config::{Config, SnapshotMode};
+use crate::error::RunError;
+use crate::pipeline::targets::{self, StartMode};
+use crate::preflight::{self, Checked, Refused};
+use crate::reason::StopReason;
+use crate::source::failover::Hosts;
+use crate::source::identity::{self, Unfit};
+
+/// What a run will do. Beyond [`preflight::check`], the state is held against the routes and the source's log.
+///
+/// # Errors
+/// Why it would not begin.
+pub async fn check(config: &Config) -> Result<Checked, Refused> {
+    let (checked, store) = Box::pin(preflight::check_with_state(config)).await?;
+    if let Some(store) = store {
+        Box::pin(dry_run(config, &store)).await.map_err(|e| Refused::by(e.to_string()))?;
+    }
+    Ok(checked)
+}
+
+async fn dry_run(config: &Config, store: &Store<MemoryBackend>) -> Result<(), RunError> {
+    let mut hosts = Hosts::new(&config.source);
+    let (mut control, connect) = hosts.connect().await?;
+    let stored = store.read()?;
+    let past = |case| StartMode::of(config, stored.as_ref(), case);
+    let kept = |case| stored.as_ref().filter(|_| past(case) == StartMode::Kept);
+    let kind = |state: &StoredState| state.stream.passed.kind();
+    let facts = identity::source_facts(&mut control, |case| kept(case).map(kind)).await?;
+    if past(facts.case) == StartMode::New && config.snapshot.mode == SnapshotMode::Never {
+        identity::first_position(config, &config.source.start, &connect, &facts).await?;
+        identity::check_xa(&mut control).await?;
+    }
+    if let Some(state) = kept(facts.case) {
+        let pending = store.pending_changes()?;
+        let tables = targets::tables(config, &mut control, &facts, state, &pending, StartMode::Kept).await?;
+        let targets = targets::targets(config, &tables.captured, &facts, state, &pending, StartMode::Kept)?;
+        has_enough_targets(config, state, &targets)?;
+        let places = targets.into_iter().filter(|t| t.quarantine.is_none()).map(|t| (t.target, t.state)).collect();
+        // Of several hosts a run takes the one that fits.
+        if !hosts.are_several() {
+            identity::descends(state, &places, &facts).map_err(|(Unfit::Behind(e) | Unfit::Other(e))| e)?;
+            identity::is_the_same_file(config, &connect, &state.stream.passed).await?;
+            identity::retains(&state.xa, &facts)?;
+        }
+    }
+    control.close().await;
+    Ok(())
+}
+
+/// A run needs one target outside of quarantine, and all of an atomic database. A request to read a table again takes its targets back.
+fn has_enough_targets(config: &Config, state: &StoredState, targets: &[StoredTarget]) -> Result<(), RunError> {
+    let is_asked = |t: &StoredTarget| state.resync.iter().any(|r| r.database == t.source.0 && r.table == t.source.1);
+    let out: Vec<_> = targets.iter().filter(|t| t.quarantine.is_some() && !is_asked(t)).collect();
+    let Some(needed) = out.iter().find(|t| out.len() == targets.len() || config.sink.is_atomic(&t.sink.0)) else {
+        return Ok(());
+    };
+    let (database, table) = &needed.sink;
+    Err(StopReason::Quarantined.refused(format!(
+        "{database}.{table} is quarantined, and no run begins without it: `millstream status` says why, `millstream resync` heals it"
+    )))
+}

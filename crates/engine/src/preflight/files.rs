@@ -1,0 +1,70 @@
+//! Whether a run could write its files, found out without writing any.
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::path::Path;
+
+use rustix::fs::{Access, access, statvfs};
+
+use crate::checkpoint::StoredState;
+use crate::config::{Config, Jsonl, Sink, state_dir};
+use crate::error::RESYNC_HINT;
+
+/// `dir` is absolute, and need not be there.
+pub(super) fn state_directory(dir: &Path) -> Result<(), String> {
+    let there = dir.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(dir);
+    takes_files(there).map_err(|e| {
+        format!(
+            "state.dir: the state cannot be written to {}: {}: {e}; name a directory that has room and that this user may write to",
+            dir.display(),
+            there.display()
+        )
+    })
+}
+
+/// The file of the jsonl sink, while no engine has `state`.
+pub(super) fn output(config: &Config, state: Option<&StoredState>) -> Result<(), String> {
+    let Sink::Jsonl(Jsonl { path: Some(path), .. }) = &config.sink else { return Ok(()) };
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+    let name = path.display();
+    let length = writable_length(&path).map_err(|e| format!("sink.path: {name} cannot be written: {e}"))?;
+    match state.filter(|state| state.source.is_some()).map(|state| state.record.as_ref()?.output_bytes) {
+        None if length > 0 => Err(format!("{name} is not empty: name another file in sink.path, or remove it")),
+        Some(Some(kept)) if length < kept => {
+            Err(format!("{name} has {length} bytes, {kept} were written: bring it back, or {RESYNC_HINT}"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn writable_length(path: &Path) -> io::Result<u64> {
+    if !path.is_file() {
+        // What is no file, or has no directory, is refused with the sink.
+        let parent = path.parent().filter(|parent| parent.is_dir() && !path.exists());
+        return parent.map_or(Ok(()), takes_files).map(|()| 0);
+    }
+    let file = File::options().read(true).write(true).open(path)?;
+    if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
+        return Err(io::Error::other("another millstream writes to it"));
+    }
+    has_room(path)?;
+    Ok(file.metadata()?.len())
+}
+
+fn takes_files(dir: &Path) -> io::Result<()> {
+    if !dir.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    access(dir, Access::WRITE_OK | Access::EXEC_OK)?;
+    // The kernel's own file systems let root pass, and take nothing.
+    if ["/proc", "/sys"].iter().any(|kernel| dir.starts_with(kernel)) {
+        return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+    }
+    has_room(dir)
+}
+
+fn has_room(path: &Path) -> io::Result<()> {
+    let Ok(disk) = statvfs(path) else { return Ok(()) };
+    let free = if state_dir::user() == 0 { disk.f_bfree } else { disk.f_bavail };
+    if disk.f_blocks > 0 && free == 0 { Err(rustix::io::Errno::NOSPC.into()) } else { Ok(()) }
+}

@@ -1,0 +1,49 @@
+//! The way out when a server cannot be logged in to.
+
+use millstream_doris_sink::SinkError;
+use millstream_wire::Error;
+
+use crate::config::{Address, Doris, Source};
+use crate::error::chain;
+
+pub(super) fn source(source: &Source, address: &Address, e: &Error) -> String {
+    let text = chain(e);
+    let hint = if e.is_auth() && e.server_error().is_some() {
+        // Servers refuse a missing certificate in the words of a wrong password.
+        let certificate = match source.password.login().certificate {
+            Some(_) => "; source.ssl_cert must be a certificate that the account's REQUIRE accepts",
+            None => {
+                "; an account with REQUIRE X509 needs a client certificate, too: source.ssl_cert and source.ssl_key"
+            }
+        };
+        &format!("; check the user and the password in source.url{}{certificate}", source.password.doubts())
+    } else if e.is_auth() && text.contains("allow_cleartext_password") {
+        " (source.allow_cleartext_password = true, with source.ssl_mode = \"verify-identity\")"
+    } else if e.is_tls() && text.contains("client certificate") {
+        "; check source.ssl_cert and source.ssl_key"
+    } else if e.is_tls() {
+        "; check source.ssl_mode and source.ssl_ca"
+    } else if e.is_connect() {
+        "; check the address in source.url, and that the server runs and may be reached from here"
+    } else {
+        ""
+    };
+    format!("the source {address} cannot be used: {text}{hint}")
+}
+
+pub(super) fn doris(doris: &Doris, e: &SinkError) -> String {
+    let text = chain(e);
+    let of_sql_port = core::error::Error::source(e).and_then(|cause| cause.downcast_ref::<Error>());
+    let hint = if e.is_auth() {
+        &format!("; check sink.user and sink.password{}", doris.password.doubts())
+    } else if of_sql_port.is_some_and(Error::is_tls) {
+        "; check sink.sql_ssl_mode and sink.tls_ca, and for a client certificate sink.tls_cert and sink.tls_key"
+    } else if text.contains("allow_cleartext_password") {
+        " (sink.allow_cleartext_password = true, with sink.sql_ssl_mode = \"verify-identity\")"
+    } else if text.contains("sink.") {
+        ""
+    } else {
+        "; check sink.fe, sink.be and sink.sql"
+    };
+    format!("Doris cannot be used: {text}{hint}")
+}

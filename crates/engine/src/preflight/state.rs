@@ -1,0 +1,98 @@
+//! The state directory and its lock, as `check` sees them from outside of a run.
+
+use std::path::Path;
+use std::time::Duration;
+
+use crate::checkpoint::{Backend as _, FileBackend, MemoryBackend, Store, StoreError};
+use crate::config::Config;
+use crate::control::ask;
+use crate::control::protocol::{Reply, Request, Status, TableState};
+use crate::preflight::{Findings, files};
+
+/// How often the lock is tried: commands hold it for a moment, and an engine has it before it has its socket.
+const TRIES: u32 = 20;
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Who has the state.
+enum Holder {
+    /// Nobody. This is a copy, so that an engine can start while servers are asked.
+    Nobody(Store<MemoryBackend>),
+    /// An engine, with what it answered.
+    Engine(Reply),
+}
+
+/// What the state says, and a copy of it where no engine has it.
+pub(super) async fn look(config: &Config) -> (Findings, Option<Store<MemoryBackend>>) {
+    let dir = std::path::absolute(&config.state_dir).unwrap_or_else(|_| config.state_dir.clone());
+    let asked = dir.clone();
+    match tokio::task::spawn_blocking(move || holder(&asked)).await.unwrap_or_else(|e| Err(e.to_string())) {
+        Ok(Holder::Nobody(store)) => (at_rest(config, &dir, &store), Some(store)),
+        Ok(Holder::Engine(reply)) => (in_use(config, &dir, reply), None),
+        Err(problem) => (Findings { problems: vec![problem], ..Findings::default() }, None),
+    }
+}
+
+fn holder(dir: &Path) -> Result<Holder, String> {
+    for _ in 0..TRIES {
+        match copy(dir) {
+            Err(StoreError::Locked { .. }) => match ask(dir, &Request::Status)? {
+                Some(reply) => return Ok(Holder::Engine(reply)),
+                None => std::thread::sleep(PAUSE),
+            },
+            copied => return copied.map(Holder::Nobody).map_err(|e| e.to_string()),
+        }
+    }
+    Err(StoreError::Locked { path: dir.display().to_string() }.to_string())
+}
+
+fn copy(dir: &Path) -> Result<Store<MemoryBackend>, StoreError> {
+    let mut copy = MemoryBackend::default();
+    if FileBackend::exists(dir) {
+        copy.write(&Vec::from_iter(FileBackend::open(dir)?.read()?))?;
+    }
+    Ok(Store::new(copy))
+}
+
+fn at_rest(config: &Config, dir: &Path, store: &Store<MemoryBackend>) -> Findings {
+    let mut found = Findings::of(store);
+    let usable = FileBackend::check_owner(dir).map_err(|e| e.to_string()).and_then(|()| files::state_directory(dir));
+    found.problems.extend(usable.err());
+    match store.read() {
+        Ok(state) => {
+            found.problems.extend(state.as_ref().and_then(|state| of_another(config, dir, &state.name)));
+            found.problems.extend(files::output(config, state.as_ref()).err());
+            let fate = if state.is_some() { "is continued" } else { "a new pipeline" };
+            found.lines.push(format!("state    {} ({fate})", dir.display()));
+        }
+        Err(e) => found.problems.push(e.to_string()),
+    }
+    found
+}
+
+fn in_use(config: &Config, dir: &Path, reply: Reply) -> Findings {
+    let mut found = Findings { running: true, ..Findings::default() };
+    let Reply::Status(status) = reply else {
+        found.warnings.push(format!("an engine is running on {}, and does not say of which pipeline", dir.display()));
+        return found;
+    };
+    let Status { pipeline, tables, .. } = *status;
+    found.problems.extend(of_another(config, dir, &pipeline));
+    let line =
+        format!("state    {} (in use: this pipeline's engine is running, and a second one is refused)", dir.display());
+    found.lines.push(line);
+    let followed =
+        tables.iter().filter(|t| t.reason.is_none() && !matches!(t.state, TableState::Adding | TableState::Refused));
+    let names = followed.filter_map(|t| t.table.split_once('.')).map(|(d, t)| (d.to_owned(), t.to_owned()));
+    found.known = (!tables.is_empty()).then(|| names.collect());
+    found
+}
+
+fn of_another(config: &Config, dir: &Path, pipeline: &str) -> Option<String> {
+    (pipeline != config.name).then(|| {
+        format!(
+            "the state in {} belongs to pipeline {pipeline:?}, the configuration names {:?}: use another state.dir, or the old name",
+            dir.display(),
+            config.name
+        )
+    })
+}
