@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use redb::{Database, DatabaseError, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition, TableError};
 
-use crate::checkpoint::{Backend, EMPTIED, NotFollowed, Store, StoreError};
+use crate::checkpoint::{Backend, EMPTIED, NotFollowed, RECORD, Store, StoreError};
 use crate::config::state_dir::FILE;
 use crate::config::{Config, Sink};
 use upgrade::Upgrade;
@@ -71,7 +71,9 @@ impl FileBackend {
             tracing::warn!(dir = %dir.display(), reason = %e, "the state cannot be closed to other users");
         }
         let action = if is_new { "created" } else { "copied before the upgrade" };
-        backend.upgrade = Upgrade::begin(dir, is_new, lists_loads).map_err(|e| failed(dir, action, e))?;
+        let record = backend.value(RECORD)?;
+        backend.upgrade =
+            Upgrade::begin(dir, is_new, record.as_deref(), lists_loads).map_err(|e| failed(dir, action, e))?;
         Ok(backend)
     }
 

@@ -17,14 +17,17 @@ pub(super) const WRITER: &str = "millstream.redb.version";
 /// A start whose first commit has not come yet.
 pub(super) struct Upgrade {
     dir: PathBuf,
+    /// The era of the record that this start found. Recovery marks it committed, which is no commit of this program's.
+    era: Option<u32>,
     /// Records list their loads, so an epoch without any leaves the copy as good as it was.
     lists_loads: bool,
 }
 
 impl Upgrade {
     /// Copies the state if another program wrote it. The caller holds its lock, and has written nothing.
-    pub(super) fn begin(dir: &Path, is_new: bool, lists_loads: bool) -> io::Result<Option<Self>> {
-        let upgrade = Self { dir: dir.to_owned(), lists_loads };
+    pub(super) fn begin(dir: &Path, is_new: bool, record: Option<&str>, lists_loads: bool) -> io::Result<Option<Self>> {
+        let era = record.and_then(parse).map(|record| record.era);
+        let upgrade = Self { dir: dir.to_owned(), era, lists_loads };
         if is_new {
             upgrade.name_writer()?;
         }
@@ -42,11 +45,8 @@ impl Upgrade {
 
     /// Whether this batch says that an epoch is committed.
     pub(super) fn ends_with(&self, batch: &[(String, String)]) -> bool {
-        let is_committed = |text: &str| {
-            serde_json::from_str::<EpochRecord>(text)
-                .is_ok_and(|record| record.committed && !(self.lists_loads && record.loads.is_empty()))
-        };
-        batch.iter().any(|(key, value)| key == RECORD && is_committed(value))
+        let mut records = batch.iter().filter(|(key, _)| key == RECORD).filter_map(|(_, value)| parse(value));
+        records.any(|r| r.committed && Some(r.era) != self.era && !(self.lists_loads && r.loads.is_empty()))
     }
 
     /// The state is this program's now.
@@ -58,6 +58,10 @@ impl Upgrade {
     fn name_writer(&self) -> io::Result<()> {
         private::create(&self.dir.join(WRITER))?.write_all(this_program().as_bytes())
     }
+}
+
+fn parse(record: &str) -> Option<EpochRecord> {
+    serde_json::from_str(record).ok()
 }
 
 /// Builds from the repository share a version; their sizes tell them apart.
