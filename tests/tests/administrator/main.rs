@@ -1,0 +1,78 @@
+//! What an administrator relies on: private files, secrets, certificates, messages, and a `check` that foresees the run.
+
+mod files;
+mod logins;
+mod manual;
+mod messages;
+mod tls;
+
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::path::Path;
+use std::process::Command;
+
+use millstream_tests::engine::{self, Output};
+use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::server::{self, Server};
+
+const RUN: &[&str] = &["run", "--until", "current"];
+const CHECK: &[&str] = &["check"];
+
+/// A database with a table `t` of two rows, and a rig for it.
+fn shop_on(server: &Server, name: &str) -> Option<Rig> {
+    server.sql(&format!(
+        "CREATE DATABASE {name}; CREATE TABLE {name}.t (id INT PRIMARY KEY, v INT); INSERT INTO {name}.t VALUES (1, 1), (2, 2)"
+    ));
+    Rig::simulated(server, &[&format!("{name}.*")])
+}
+
+fn shop(name: &str) -> Option<(&'static Server, Rig)> {
+    let server = server::shared()?;
+    Some((server, shop_on(server, name)?))
+}
+
+fn in_source(config: &str, lines: &str) -> String {
+    config.replace("[source]\n", &format!("[source]\n{lines}\n"))
+}
+
+/// The rig's source into a file.
+fn to_file(rig: &Rig, path: &str) -> String {
+    let config = rig.config();
+    format!(
+        "{}[sink]\ntype = \"jsonl\"\npath = {path:?}\n[state]\ndir = \"state\"\n",
+        config.split_once("[sink]").unwrap().0
+    )
+}
+
+/// Runs a command that must end with `code` and say all of `words`; returns all that it said.
+#[track_caller]
+fn says(rig: &Rig, config: &str, command: &[&str], code: i32, words: &[&str]) -> String {
+    let Output { exit, stdout, stderr, .. } = rig.home.finish(Some(config), command, PATIENCE);
+    let said = stdout + &stderr;
+    assert_eq!(exit.code, code, "{command:?}: {said}");
+    for word in words {
+        assert!(said.contains(word), "{command:?} does not say {word:?}: {said}");
+    }
+    said
+}
+
+/// `check` and `run` both refuse it.
+#[track_caller]
+fn refused(rig: &Rig, config: &str, words: &[&str]) -> String {
+    says(rig, config, CHECK, 2, words) + &says(rig, config, RUN, 2, words)
+}
+
+/// Runs the engine behind a line of the shell, on the configuration that was used last.
+fn behind(rig: &Rig, line: &str, command: &[&str]) -> (bool, String) {
+    let mut shell = Command::new("bash");
+    shell.args(["-c", &format!("{line}; exec timeout 120 \"$@\" -c millstream.toml"), "-"]).arg(engine::binary());
+    let output = shell.args(command).current_dir(rig.home.path()).output().unwrap();
+    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+fn mode(path: &Path) -> u32 {
+    path.metadata().unwrap().mode() & 0o7777
+}
+
+fn chmod(path: &Path, mode: u32) {
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
+}
