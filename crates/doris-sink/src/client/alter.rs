@@ -172,6 +172,12 @@ fn find<'t>(table: &'t ExistingTable, name: &str) -> Option<&'t ExistingColumn> 
     table.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name))
 }
 
+/// Whether the front end met a fault of its own.
+fn has_thrown(error: &(dyn core::error::Error + 'static)) -> bool {
+    core::iter::successors(Some(error), |error| error.source())
+        .any(|error| error.to_string().contains("Unexpected exception"))
+}
+
 /// How a change of a table came about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "there is no fourth way")]
@@ -249,13 +255,16 @@ impl DorisClient {
         let what = format!("changing the column {} of {database}.{table}", change.name());
         let refused = |cause, text: String| SinkError::new(Kind::Refused { what: what.clone(), cause, text });
         let deadline = Instant::now().checked_add(patience);
-        let mut how = Altered::Before;
+        let (mut how, mut sent) = (Altered::Before, false);
         loop {
             let before = self.newest_job(database, table).await?;
             if let Some(job) = before.as_ref().filter(|job| job.runs()) {
                 // One that an earlier try began, or somebody else's: only one can be.
-                self.job_ends(&what, (database, table), job, deadline).await?;
-                how = Altered::ByJob;
+                match self.job_ends(&what, (database, table), job, deadline).await {
+                    Err(error) if error.is_retryable() || error.fatal_cause().is_none() => return Err(error),
+                    // Finished or cancelled: whether there is something left to do, the table tells.
+                    _ => how = Altered::ByJob,
+                }
                 continue;
             }
             let existing = self.describe_table(database, table).await?;
@@ -264,7 +273,7 @@ impl DorisClient {
             if change.is_done(&existing) {
                 return Ok(how);
             }
-            if how != Altered::Before {
+            if core::mem::replace(&mut sent, true) {
                 return Err(refused(FatalCause::Unknown, "Doris says that it is done, and the table is not so".into()));
             }
             if let Some(ours) = ours.filter(|_| !change.is_light(&existing)) {
@@ -282,6 +291,8 @@ impl DorisClient {
             let now = self.newest_job(database, table).await?;
             how = match (now.filter(|now| before.is_none_or(|before| before.id != now.id)), answer) {
                 (None, Ok(_)) => Altered::AtOnce,
+                // Doris 2.1 and 3.0 before 2025 throw in the middle of RENAME COLUMN: the table shows the new name, and nothing says that it lasts.
+                (None, Err(error)) if has_thrown(&error) => return Err(error),
                 // The statement may have been done before its answer was lost.
                 (None, Err(error)) => match self.describe_table(database, table).await? {
                     Some(now) if change.is_done(&now) => Altered::AtOnce,
@@ -290,6 +301,8 @@ impl DorisClient {
                 (Some(job), answer) => {
                     // Light changes are listed too, as done.
                     let at_once = answer.is_ok() && !job.runs();
+                    // The job may be of somebody who came first.
+                    sent = answer.is_ok();
                     self.job_ends(&what, (database, table), &job, deadline).await?;
                     if at_once { Altered::AtOnce } else { Altered::ByJob }
                 }

@@ -10,25 +10,14 @@ use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
 use crate::table::{Mode, TargetTable, quote_name};
 
-/// The statement of `SHOW CREATE TABLE` for a table of another name: with the columns and the key of `target`, if that is given, and all
-/// else as it is. `None`: it is not written as expected.
-fn shaped(create: &str, place: &str, target: Option<&TargetTable>) -> Option<String> {
+/// The statement of `SHOW CREATE TABLE` for a table of another name: with the columns and the key of `target`, if that is given, then the
+/// columns `own`, and all else as it is. `None`: it is not written as expected.
+fn shaped(create: &str, place: &str, target: Option<&TargetTable>, own: &[&str]) -> Option<String> {
     let columns = create.find("(\n")?.checked_add(2)?;
     let end = create.rfind("\n) ENGINE")?;
     let (inner, tail) = (create.get(columns..end)?, create.get(end..)?.trim_end().trim_end_matches(';'));
     let Some(target) = target else { return Some(format!("CREATE TABLE {place} (\n{inner}{tail}")) };
-    let mut lines: Vec<String> = target
-        .columns
-        .iter()
-        .enumerate()
-        .map(|(i, column)| {
-            let null = if i >= target.key_columns { "NULL" } else { "NOT NULL" };
-            format!("  {} {} {null}", quote_name(&column.name), column.doris_type)
-        })
-        .collect();
-    lines.extend(
-        inner.lines().map(|l| l.trim_end_matches(',').to_owned()).filter(|l| l.trim_start().starts_with("INDEX ")),
-    );
+    let lines = definitions(inner, target, own);
     let keys: Vec<String> = target.keys().map(|column| quote_name(&column.name)).collect();
     let keys = keys.join(", ");
     let model = if target.mode == Mode::Upsert { "UNIQUE KEY" } else { "DUPLICATE KEY" };
@@ -48,6 +37,32 @@ fn shaped(create: &str, place: &str, target: Option<&TargetTable>) -> Option<Str
     Some(format!("CREATE TABLE {place} (\n{}{}", lines.join(",\n"), tail.join("\n")))
 }
 
+/// The columns and indexes of a table for `target`, of which `before` has those of its predecessor, one in each line.
+fn definitions(before: &str, target: &TargetTable, own: &[&str]) -> Vec<String> {
+    let before = || before.lines().map(|line| line.trim_end_matches(','));
+    let line_of = |name: &str| before().find(|line| line.trim_start().starts_with(&format!("{} ", quote_name(name))));
+    let mut lines = Vec::new();
+    for (i, column) in target.columns.iter().enumerate() {
+        let null = if i >= target.key_columns { "NULL" } else { "NOT NULL" };
+        let comment = line_of(&column.name)
+            .and_then(|line| line.get(line.find(" COMMENT \"").or_else(|| line.find(" COMMENT '"))?..));
+        lines.push(format!(
+            "  {} {} {null}{}",
+            quote_name(&column.name),
+            column.doris_type,
+            comment.unwrap_or_default()
+        ));
+    }
+    let planned = || target.columns.iter().map(|column| column.name.as_str());
+    let own = || own.iter().copied().filter(|name| !planned().any(|planned| planned.eq_ignore_ascii_case(name)));
+    lines.extend(own().filter_map(line_of).map(str::to_owned));
+    let has_column =
+        |index: &str| planned().chain(own()).any(|name| index.contains(&format!("({})", quote_name(name))));
+    lines
+        .extend(before().filter(|line| line.trim_start().starts_with("INDEX ") && has_column(line)).map(str::to_owned));
+    lines
+}
+
 impl DorisClient {
     /// Makes the table `made`, empty, of the same database as `like` and with its partitions, distribution and properties: with the
     /// columns and the key of `target`, if that is given. Nothing, if it is there.
@@ -60,17 +75,39 @@ impl DorisClient {
         made: &str,
         target: Option<&TargetTable>,
     ) -> Result<(), SinkError> {
+        self.create_shaped((database, like), made, target, &[]).await
+    }
+
+    /// The same for the table of `target`, which also gets the columns `own` as `like` has them.
+    ///
+    /// # Errors
+    /// When the SQL port refuses, or `like` is not there.
+    pub async fn create_successor(&self, like: &str, target: &TargetTable, own: &[&str]) -> Result<(), SinkError> {
+        self.create_shaped((&target.database, like), &target.table, Some(target), own).await
+    }
+
+    async fn create_shaped(
+        &self,
+        (database, like): (&str, &str),
+        made: &str,
+        target: Option<&TargetTable>,
+        own: &[&str],
+    ) -> Result<(), SinkError> {
         let what = format!("creating {database}.{made} like {like}");
         if self.describe_table(database, made).await?.is_some() {
             return Ok(());
         }
         let shown = self.sql.query(&what, &format!("SHOW CREATE TABLE {}", name(database, like))).await?;
         let create = shown.text(0, "Create Table").unwrap_or_default();
-        let Some(sql) = shaped(create, &name(database, made), target) else {
+        let Some(sql) = shaped(create, &name(database, made), target, own) else {
             let text = create.chars().take(200).collect();
             return Err(SinkError::new(Kind::Refused { what, cause: FatalCause::Unknown, text }));
         };
-        self.sql.create(&what, &sql, !sql.is_ascii()).await
+        match self.sql.create(&what, &sql, !sql.is_ascii()).await {
+            // It may have been done before its answer was lost.
+            Err(error) if self.describe_table(database, made).await?.is_none() => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Puts the table `by` in the place of `table`, which is dropped. Done, if there is no `by` any more.
@@ -101,19 +138,36 @@ impl DorisClient {
     /// # Errors
     /// When the SQL port refuses.
     pub async fn empty_table(&self, database: &str, table: &str, mark: &str) -> Result<(), SinkError> {
-        let what = format!("emptying {database}.{table}");
+        let empty = format!("{mark}{:08x}", self.rng().u32(..));
+        self.create_like((database, table), &empty, None).await?;
+        for left in self.drop_leftovers(database, mark, &empty).await? {
+            // Without the right to drop it, it is used up.
+            self.replace_table(database, table, &left).await?;
+        }
+        self.replace_table(database, table, &empty).await
+    }
+
+    /// Drops the tables whose names begin with `mark`, all `but` one. Gives those that Doris refuses to drop.
+    ///
+    /// # Errors
+    /// When the SQL port does not answer, or does not list them.
+    pub async fn drop_leftovers(&self, database: &str, mark: &str, but: &str) -> Result<Vec<String>, SinkError> {
+        let what = format!("listing the tables {database}.{mark}*");
         // `_` stands for any character.
         let like = literal(&format!("{}%", mark.replace('_', "\\_")));
         let left = self.sql.query(&what, &format!("SHOW TABLES FROM {} LIKE {like}", quote_name(database))).await?;
         let column = format!("Tables_in_{database}");
-        for row in 0..left.len() {
-            if let Some(old) = left.text(row, &column) {
-                self.drop_table(database, old).await?;
+        let names = (0..left.len()).filter_map(|row| left.text(row, &column));
+        let names: Vec<&str> = names.filter(|old| !mark.is_empty() && old.starts_with(mark) && *old != but).collect();
+        let mut stay = Vec::new();
+        for old in names {
+            match self.drop_table(database, old).await {
+                Ok(()) => {}
+                Err(error) if error.is_retryable() => return Err(error),
+                Err(_) => stay.push(old.to_owned()),
             }
         }
-        let empty = format!("{mark}{:08x}", self.rng().u32(..));
-        self.create_like((database, table), &empty, None).await?;
-        self.replace_table(database, table, &empty).await
+        Ok(stay)
     }
 
     /// Drops a table, if it is there.
@@ -138,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_table_like_another_keeps_all_but_its_name_and_what_is_to_be_new() {
-        let same = shaped(SHOWN, "`ods`.`new`", None).unwrap();
+        let same = shaped(SHOWN, "`ods`.`new`", None, &[]).unwrap();
         assert_eq!(same, SHOWN.trim_end_matches(';').replace("`orders`", "`ods`.`new`"));
         let column = |name: &str, doris_type| TargetColumn {
             name: name.to_owned(),
@@ -159,11 +213,11 @@ mod tests {
             staged: false,
         };
         assert_eq!(
-            shaped(SHOWN, "`ods`.`new`", Some(&target)).unwrap(),
+            shaped(SHOWN, "`ods`.`new`", Some(&target), &[]).unwrap(),
             "CREATE TABLE `ods`.`new` (\n  `shop` INT NOT NULL,\n  `id` BIGINT NOT NULL,\n  `note` VARCHAR(80) NULL,\n  INDEX i (`note`) \
              USING INVERTED\n) ENGINE=OLAP\nUNIQUE KEY(`shop`, `id`)\nDISTRIBUTED BY HASH(`shop`, `id`) BUCKETS 4\nPROPERTIES (\n\
              \"light_schema_change\" = \"true\"\n)"
         );
-        assert_eq!(shaped("CREATE VIEW x", "`new`", None), None);
+        assert_eq!(shaped("CREATE VIEW x", "`new`", None, &[]), None);
     }
 }
