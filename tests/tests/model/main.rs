@@ -10,7 +10,8 @@
 //! steps, requests of a dead engine that arrive late. **Doris**: loads in two phases; a crash may cost loads that were not committed,
 //! and the memory of those that were.
 //!
-//! Not in the model: DDL, weights of key text, rows that are not logged whole, quarantined targets.
+//! Schema changes have a model of their own, beside their private code: `crates/engine/src/sink/evolve/model_tests.rs`.
+//! Not in either: weights of key text, rows that are not logged whole, quarantined targets.
 //!
 //! A violation prints its seed; `MODEL_SEED=n [MODEL_MUTANT=name] cargo test -p millstream-tests --test model replay --
 //! --nocapture` tells the story. `MILLSTREAM_LONG=1` runs a million histories. `MODEL_MEASURE=n` counts the violations of

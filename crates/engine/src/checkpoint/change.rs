@@ -7,16 +7,15 @@ use millstream_doris_sink::client::SchemaStep;
 use millstream_doris_sink::types::DorisType;
 use serde::{Deserialize, Serialize};
 
-use crate::checkpoint::{
-    Backend, ResyncRequest, Store, StoreError, StoredTable, StoredTarget, decode, encode, kept, schema, state,
-};
-use crate::delivery::{SourceOffset, TargetNo, TargetState, TxnId};
+use crate::checkpoint::{Backend, Store, StoreError, StoredTable, StoredTarget, decode, encode, kept, schema, state};
+use crate::delivery::{SourceOffset, TableMode, TargetNo, TargetState, TxnId};
+use crate::schema::migration::{Migrations, belongs_to};
 
 const ALTERING: &str = "altering/";
 const BESIDE: &str = "beside/";
 const RENEWAL: &str = "renewal/";
 const NOTES: &str = "notes/";
-const MIGRATIONS: &str = "migrations";
+const MIGRATIONS: &str = "copies";
 const BEFORE: &str = "before/";
 const FOLLOWS: &str = "follows";
 /// So many versions of a table are remembered. Those of one epoch are needed, and of the time that a target may be late.
@@ -26,6 +25,8 @@ const VERSIONS: usize = 100;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Step {
+    /// Its table is described, and the steps that follow are fitted to the columns that it has.
+    Describe,
     Add {
         name: String,
         ty: String,
@@ -66,7 +67,7 @@ impl Step {
             Self::Modify { name, ty, nullable } => {
                 SchemaStep::Modify { name: name.clone(), doris_type: parse(ty)?, nullable: *nullable }
             }
-            Self::Empty | Self::Create | Self::Replace => return None,
+            Self::Describe | Self::Empty | Self::Create | Self::Replace => return None,
         })
     }
 }
@@ -95,26 +96,89 @@ pub(crate) struct Renewal {
     /// The columns that they have from it.
     #[serde(default)]
     pub(crate) columns: Vec<String>,
-    /// They keep rows that it had dropped.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub(crate) keeps_rows: bool,
+    #[serde(default)]
+    pub(crate) notes: TableNotes,
+    /// It is the same table, so that columns which it lacks were dropped from it.
+    #[serde(default)]
+    pub(crate) altered: bool,
+    /// Somebody has asked for new targets, whatever the old ones hold.
+    #[serde(default)]
+    pub(crate) asked: bool,
     /// The source has it no more: it may come back.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) gone: bool,
 }
 
+impl Renewal {
+    /// Of a table that has these targets and this past, since `statement`.
+    pub(crate) fn new(table: &StoredTable, targets: Vec<(String, String)>, notes: TableNotes, statement: &str) -> Self {
+        Self {
+            database: table.schema.database.clone(),
+            table: table.schema.table.clone(),
+            statement: statement.to_owned(),
+            targets,
+            columns: table.column_names(),
+            notes: TableNotes { since: None, from_catalog: None, ..notes },
+            altered: false,
+            asked: false,
+            gone: false,
+        }
+    }
+}
+
+/// A place in one server's log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogPlace {
+    pub(crate) server: String,
+    pub(crate) file: String,
+    pub(crate) offset: u64,
+}
+
 /// What is to be remembered of a table's past.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct TableNotes {
-    /// Columns that no target gets, as they are called now, where the configuration calls them otherwise.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Names of excluded columns that were renamed or dropped ([`renamed_after`](crate::schema::hidden::renamed_after)).
     pub(crate) excluded: Vec<String>,
-    /// Columns that the source has dropped and targets keep.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Columns that the source has no more, and upsert targets keep.
     pub(crate) kept_columns: Vec<String>,
-    /// Targets hold rows that the source has dropped with their partitions.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    /// And those that append targets keep.
+    pub(crate) kept_in_history: Vec<String>,
+    /// Upsert targets hold rows that the source has not: of dropped partitions, or from before the pipeline.
     pub(crate) keeps_rows: bool,
+    /// Append targets lack rows that came with a partition.
+    pub(crate) history_lacks_rows: bool,
+    /// Columns of the tables in Doris that a rebuild may do without: what they hold is read again under another name, or is to be dropped.
+    pub(crate) superseded: Vec<String>,
+    /// A place behind a statement. Everything in front of it is in the targets, and may have another schema.
+    pub(crate) since: Option<SourceOffset>,
+    /// The schema is the catalog's: statements up to here may be in it already.
+    pub(crate) from_catalog: Option<LogPlace>,
+    /// The last statement that was followed, and what was done for it.
+    pub(crate) last: Option<String>,
+}
+
+impl TableNotes {
+    /// The columns that targets of this mode keep.
+    pub(crate) const fn kept_mut(&mut self, mode: TableMode) -> &mut Vec<String> {
+        match mode {
+            TableMode::Upsert => &mut self.kept_columns,
+            TableMode::Append => &mut self.kept_in_history,
+        }
+    }
+
+    /// The columns that any target keeps.
+    pub(crate) fn all_kept(&self) -> Vec<String> {
+        let all: BTreeSet<&String> = self.kept_columns.iter().chain(&self.kept_in_history).collect();
+        all.into_iter().cloned().collect()
+    }
+
+    /// The targets are emptied: what they kept counts no more.
+    pub(crate) fn emptied(&mut self) {
+        self.superseded.append(&mut self.kept_columns);
+        self.superseded.append(&mut self.kept_in_history);
+        (self.keeps_rows, self.history_lacks_rows, self.last) = (false, false, None);
+    }
 }
 
 /// Everything that is under way.
@@ -125,6 +189,7 @@ pub(crate) struct PendingChanges {
     pub(crate) beside: BTreeMap<TargetNo, String>,
     pub(crate) renewals: Vec<Renewal>,
     pub(crate) notes: BTreeMap<(String, String), TableNotes>,
+    pub(crate) migrations: Migrations,
     /// Targets that may be made anew, whatever they hold, as was asked for. Not stored.
     pub(crate) remade: BTreeSet<TargetNo>,
 }
@@ -134,22 +199,27 @@ impl PendingChanges {
         self.notes.get(&(database.to_owned(), table.to_owned())).cloned().unwrap_or_default()
     }
 
-    /// What a table's targets have that the source has not.
+    /// For `status`: the last statement about a table, and in what its targets differ from it.
     pub(crate) fn kept(&self, database: &str, table: &str) -> Option<String> {
         let notes = self.notes(database, table);
-        let columns = notes.kept_columns.join(", ");
-        match (columns.is_empty(), notes.keeps_rows) {
-            (true, false) => None,
-            (false, false) => Some(format!("its targets keep columns that the source has dropped: {columns}")),
-            (true, true) => Some("its targets keep rows of partitions that the source has dropped".to_owned()),
-            (false, true) => Some(format!(
-                "its targets keep rows of partitions, and columns, that the source has dropped: {columns}"
-            )),
-        }
-    }
-
-    pub(crate) fn renewal(&self, database: &str, table: &str) -> Option<&Renewal> {
-        self.renewals.iter().find(|r| r.database == database && r.table == table)
+        let listed =
+            |what: &str, names: &[String]| (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")));
+        let belongs = |(d, t): &&(String, String)| d == database && belongs_to(t).is_some_and(|(of, _)| of == table);
+        let of_tools: Vec<String> =
+            self.migrations.left_out.iter().filter(belongs).map(|(d, t)| format!("{d}.{t}")).collect();
+        let parts = [
+            notes.last.clone(),
+            listed("its targets keep columns that the source has dropped", &notes.all_kept()),
+            notes.keeps_rows.then(|| {
+                "its targets keep rows that the source has not (dropped partitions, sink.on_existing)".to_owned()
+            }),
+            notes
+                .history_lacks_rows
+                .then(|| "its append targets lack rows that came with an exchanged partition".to_owned()),
+            listed("excluded under old and new names", &notes.excluded),
+            listed("left out as tables of its migration", &of_tools),
+        ];
+        parts.into_iter().flatten().reduce(|all, part| format!("{all}; {part}"))
     }
 }
 
@@ -201,9 +271,6 @@ fn written(table: &StoredTable, notes: &TableNotes) -> Result<(Vec<(String, Stri
     Ok((batch, Vec::new()))
 }
 
-/// What was altered of the copies of tables by which tools change these: text and `sql_mode`, by database and table.
-type Migrations = BTreeMap<(String, String), Vec<(String, u64)>>;
-
 impl<B: Backend> Store<B> {
     /// Whether this is the first run that follows schema changes of a pipeline that has run before.
     pub(crate) fn begins_to_follow(&mut self, era: u32) -> Result<bool, StoreError> {
@@ -218,13 +285,53 @@ impl<B: Backend> Store<B> {
     /// Keeps what is known of migrations that are under way.
     pub(crate) fn set_migrations(&mut self, era: u32, migrations: &Migrations) -> Result<(), StoreError> {
         self.own(era)?;
-        self.apply(&[encode(MIGRATIONS, &migrations.iter().collect::<Vec<_>>())?], &[])
+        self.apply(&[encode(MIGRATIONS, migrations)?], &[])
     }
 
-    /// As the last engine knew them.
-    pub(crate) fn migrations(&self) -> Result<Migrations, StoreError> {
-        let known = self.backend.value(MIGRATIONS)?.map(|text| decode::<Vec<_>>(MIGRATIONS, &text)).transpose()?;
-        Ok(known.unwrap_or_default().into_iter().collect())
+    fn decoded<T: serde::de::DeserializeOwned>(&self, key: &str) -> Result<Option<T>, StoreError> {
+        self.backend.value(key)?.map(|text| decode(key, &text)).transpose()
+    }
+
+    /// One captured table, and its past.
+    pub(crate) fn table(&self, database: &str, table: &str) -> Result<(StoredTable, TableNotes), StoreError> {
+        let key = state::table_key(database, table);
+        let missing = || StoreError::Corrupt { key: key.clone(), reason: "it is missing".to_owned() };
+        let stored = schema::from_stored(self.decoded(&key)?.ok_or_else(missing)?, &key)?;
+        Ok((stored, self.decoded(&named(NOTES, database, table))?.unwrap_or_default()))
+    }
+
+    /// What is known of a table that is not captured any more.
+    pub(crate) fn renewal(&self, database: &str, table: &str) -> Result<Option<Renewal>, StoreError> {
+        self.decoded(&named(RENEWAL, database, table))
+    }
+
+    /// Changes what is remembered of a table.
+    pub(crate) fn note(
+        &mut self,
+        era: u32,
+        (database, table): (&str, &str),
+        change: impl FnOnce(&mut TableNotes),
+    ) -> Result<(), StoreError> {
+        let key = named(NOTES, database, table);
+        let before: TableNotes = self.decoded(&key)?.unwrap_or_default();
+        let mut notes = before.clone();
+        change(&mut notes);
+        if notes == before {
+            return Ok(());
+        }
+        self.own(era)?;
+        self.apply(&[encode(&key, &notes)?], &[])
+    }
+
+    /// Forgets the places of earlier statements: the pipeline begins anew, perhaps in another log.
+    pub(crate) fn forget_statements(&mut self, era: u32) -> Result<(), StoreError> {
+        let mut gone = Vec::new();
+        for (database, table) in self.pending_changes()?.notes.keys() {
+            self.note(era, (database, table), |notes| (notes.since, notes.from_catalog) = (None, None))?;
+            gone.push(named(BEFORE, database, table));
+        }
+        self.own(era)?;
+        self.apply(&[], &gone)
     }
 
     /// What is under way.
@@ -236,6 +343,8 @@ impl<B: Backend> Store<B> {
                 found.altering.insert(target, decode(&key, &text)?);
             } else if let Some(target) = number(&key, BESIDE) {
                 found.beside.insert(target, decode(&key, &text)?);
+            } else if key == MIGRATIONS {
+                found.migrations = decode(&key, &text)?;
             } else if key.starts_with(RENEWAL) {
                 found.renewals.push(decode(&key, &text)?);
             } else if let Some((database, table)) = key.strip_prefix(NOTES).and_then(|name| name.split_once('\0')) {
@@ -255,9 +364,10 @@ impl<B: Backend> Store<B> {
     ) -> Result<(), StoreError> {
         self.own(era)?;
         let (mut batch, mut gone) = written(table, notes)?;
-        if !targets.is_empty() {
-            // All of its targets stand behind every statement so far.
-            gone.push(named(BEFORE, &table.schema.database, &table.schema.table));
+        let key = named(BEFORE, &table.schema.database, &table.schema.table);
+        let is_followed = |before: &Before| notes.since.as_ref().is_some_and(|since| since.contains(&before.txn));
+        if self.decoded::<Vec<Before>>(&key)?.is_some_and(|all| all.iter().all(is_followed)) {
+            gone.push(key);
         }
         for TargetEvolution { target, state, altering, beside } in targets {
             let (stored, last) = self.target(*target)?;
@@ -289,8 +399,7 @@ impl<B: Backend> Store<B> {
         txn: &TxnId,
     ) -> Result<bool, StoreError> {
         let key = named(BEFORE, &table.schema.database, &table.schema.table);
-        let mut all: Vec<Before> =
-            self.backend.value(&key)?.map_or_else(|| Ok(Vec::new()), |text| decode(&key, &text))?;
+        let mut all: Vec<Before> = self.decoded(&key)?.unwrap_or_default();
         if all.len() >= VERSIONS {
             return Ok(false);
         }
@@ -313,6 +422,10 @@ impl<B: Backend> Store<B> {
         let Some(text) = self.backend.value(&key)? else { return Ok(None) };
         let all: Vec<Before> = decode(&key, &text)?;
         self.own(era)?;
+        if all.iter().any(|before| place.contains(&before.txn)) {
+            // Rows in front of that one may come again for another table's sake.
+            self.note(era, (database, table), |notes| notes.since.get_or_insert_with(|| place.clone()).union(place))?;
+        }
         let Some(before) = all.into_iter().find(|before| !place.contains(&before.txn)) else {
             self.apply(&[], &[key])?;
             return Ok(None);
@@ -322,22 +435,26 @@ impl<B: Backend> Store<B> {
         Ok(Some(before))
     }
 
-    /// How far a target's change is; `None`: it is done, and what follows is asked for.
+    /// How far a target's change is; `None`: it is done.
     pub(crate) fn altered(
         &mut self,
         era: u32,
         target: TargetNo,
         altering: Option<&Altering>,
-        requests: &[ResyncRequest],
     ) -> Result<(), StoreError> {
         self.own(era)?;
         let key = numbered(ALTERING, target);
         match altering {
             Some(altering) => self.apply(&[encode(&key, altering)?], &[]),
-            None => {
-                let batch = self.requested(requests)?;
-                self.apply(&batch, &[key])
-            }
+            None => self.apply(&[], &[key]),
+        }
+    }
+
+    /// Gives a target's change up: its table is the one that readers see, as it is.
+    pub(crate) fn give_up_change(&mut self, era: u32, target: TargetNo) -> Result<(), StoreError> {
+        match self.decoded::<String>(&numbered(BESIDE, target))? {
+            Some(place) => self.replaced(era, target, &place),
+            None => self.altered(era, target, None),
         }
     }
 
@@ -368,17 +485,19 @@ impl<B: Backend> Store<B> {
         &mut self,
         era: u32,
         table: &StoredTable,
+        notes: &TableNotes,
         targets: &[(StoredTarget, Option<String>)],
     ) -> Result<(), StoreError> {
         self.own(era)?;
         let (database, name) = (&table.schema.database, &table.schema.table);
-        let mut batch = vec![encode(&state::table_key(database, name), &schema::to_stored(table))?];
+        let (mut batch, mut gone) = written(table, notes)?;
+        gone.push(named(RENEWAL, database, name));
         for (target, place) in targets {
             batch.push(kept(target, None)?);
             if let Some(place) = place {
                 batch.push(encode(&numbered(BESIDE, target.target), place)?);
             }
         }
-        self.apply(&batch, &[named(RENEWAL, database, name)])
+        self.apply(&batch, &gone)
     }
 }

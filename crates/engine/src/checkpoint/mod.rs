@@ -15,7 +15,7 @@ mod state;
 
 use std::collections::BTreeMap;
 
-pub(crate) use change::{Altering, PendingChanges, Renewal, Step, TableNotes, TargetEvolution};
+pub(crate) use change::{Altering, LogPlace, PendingChanges, Renewal, Step, TableNotes, TargetEvolution};
 pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub use file::FileBackend;
 pub use memory::MemoryBackend;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::StoreError;
 use crate::schema::catalog::CatalogTable;
+use crate::schema::ddl::Evolution;
 use crate::schema::default::ColumnDefault;
 
 /// A captured table as it was when it was added: rows are decoded by this, never by what the server says later.
@@ -18,6 +19,30 @@ pub struct StoredTable {
     pub defaults: Vec<ColumnDefault>,
     /// It is read in one piece: no key leads through it.
     pub whole: bool,
+}
+
+impl StoredTable {
+    pub(crate) fn column_names(&self) -> Vec<String> {
+        self.schema.columns.iter().map(|column| column.name.clone()).collect()
+    }
+
+    /// The table behind a statement.
+    pub(crate) fn evolved(&self, evolution: &Evolution) -> Self {
+        let before = |ordinal: usize| self.defaults.get((*evolution.was.get(ordinal)?)?);
+        let default =
+            |(ordinal, now): (usize, &Option<ColumnDefault>)| now.as_ref().or_else(|| before(ordinal)).cloned();
+        let mut defaults: Vec<ColumnDefault> =
+            evolution.defaults.iter().enumerate().map(default).map(Option::unwrap_or_default).collect();
+        let (index, whole) = match &evolution.catalog {
+            Some(catalog) => (catalog.index.clone(), catalog.whole),
+            None => {
+                // What stands for columns that only the log knows.
+                defaults.extend(self.defaults.iter().skip(self.schema.columns.len()).cloned());
+                (self.index.clone(), self.whole)
+            }
+        };
+        Self { schema: evolution.schema.clone(), index, defaults, whole }
+    }
 }
 
 impl From<CatalogTable> for StoredTable {

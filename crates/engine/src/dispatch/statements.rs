@@ -3,8 +3,12 @@
 //! A table is left out exactly in front of the statement: that waits until everything before it is committed, and only then is
 //! passed. Where rows of its transaction are judged already, the table is left out where its last epoch ended.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod events;
+mod past;
 
+use std::collections::BTreeSet;
+
+use millstream_binlog::Position;
 use millstream_binlog::event::{FormatDescription, Query, TwoPhaseAlter};
 
 use crate::config::{Changes, NameCase};
@@ -14,36 +18,12 @@ use crate::dispatch::{Captured, Dispatcher, Transaction};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::reason::StopReason;
 use crate::schema::ddl::{
-    self, Context, Effect, Facts, Follow, Known, Name, NewDefault, Question, SkipRule, Statement, TableName,
-    Tables as _, Unseen,
+    self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Name, NewDefault, Question, Rows, SkipRule,
+    Statement, TableName, Tables as _, Unseen,
 };
-use crate::schema::migration::{Role, belongs_to};
-use crate::schema::secret::redacted;
 use crate::snapshot::sql::quoted;
+use past::Past;
 
-/// A statement as a line of JSON, with the members of a row's line.
-#[derive(serde::Serialize)]
-struct Event<'a> {
-    op: &'static str,
-    db: &'a str,
-    table: &'a str,
-    statement: &'a str,
-    source: EventSource<'a>,
-    seq: String,
-}
-
-#[derive(serde::Serialize)]
-struct EventSource<'a> {
-    gtid: Option<&'a str>,
-    file: &'a str,
-    pos: u64,
-    ts_ms: Option<u64>,
-}
-
-/// Characters of a statement that a message shows.
-const SHOWN: usize = 300;
-/// Migrations that are remembered.
-const MIGRATIONS: usize = 100;
 /// Tables that a message names.
 const NAMED: usize = 20;
 
@@ -59,21 +39,22 @@ pub(crate) struct Statements {
     /// What the statement that waits has to know.
     asked: Option<Question>,
     waits: bool,
-    /// The statement that waits, which perhaps needs no change of any target; and whether that was so.
-    proposed: Option<LeftOut>,
-    quiet: Option<bool>,
+    /// The statement that waits perhaps needs no change of any target.
+    proposal: Option<Proposal>,
     held: Option<Held>,
     /// Temporary tables that have the name of a captured one, by session.
     temporary: BTreeSet<(u32, Name)>,
     /// What was warned of.
     told: BTreeSet<Name>,
-    /// What was altered of the copies by which tools change captured tables: text and `sql_mode`.
-    migrations: Migrations,
-    /// That is another one since the driver took it.
-    migrates: bool,
+    past: Past,
 }
 
-pub(crate) type Migrations = BTreeMap<Name, Vec<(String, u64)>>;
+/// A statement that the driver is asked to follow without a pause.
+enum Proposal {
+    Made(LeftOut),
+    Followed,
+    NeedsPause(LeftOut),
+}
 
 impl Statements {
     /// Who writes the log.
@@ -94,7 +75,7 @@ impl Statements {
 
     pub(crate) fn connection_lost(&mut self) {
         (self.asked, self.waits, self.held) = (None, false, None);
-        (self.proposed, self.quiet) = (None, None);
+        self.proposal = None;
         self.temporary.clear();
     }
 }
@@ -103,10 +84,11 @@ impl Statements {
 pub(crate) struct Held {
     transaction: Transaction,
     pub(crate) tables: Vec<LeftOut>,
-    pub(crate) defaults: Vec<NewDefault>,
+    /// Its lines of JSON.
+    events: events::Events,
 }
 
-/// A table that the stream goes on without.
+/// A captured table that a statement has changed.
 #[derive(Clone, Debug)]
 pub(crate) struct LeftOut {
     pub(crate) table: usize,
@@ -115,30 +97,16 @@ pub(crate) struct LeftOut {
     pub(crate) gone: bool,
     /// How its targets can follow.
     pub(crate) follow: Follow,
-    /// What the statement is to the table.
-    pub(crate) what: String,
-    /// Its text.
+    /// The statement's text.
     pub(crate) statement: String,
-    /// `db.table`
-    name: String,
-}
-
-impl LeftOut {
-    fn new(table: usize, name: String, reason: String) -> Self {
-        let (what, statement) = (String::new(), String::new());
-        Self { table, reason, gone: false, follow: Follow::LeaveOut, what, statement, name }
-    }
-
-    /// How it is followed again, if it is left out.
-    pub(crate) fn way_on(&self) -> String {
-        way_on(&self.name, true)
-    }
 }
 
 /// The captured tables, as statements are judged by them.
 struct ByName<'a> {
     names: &'a Names,
     tables: &'a [Captured],
+    past: &'a Past,
+    here: &'a Position,
 }
 
 impl ByName<'_> {
@@ -160,12 +128,27 @@ impl ddl::Tables for ByName<'_> {
     fn all(&self) -> Box<dyn Iterator<Item = Known<'_>> + '_> {
         Box::new(self.names.tables.values().filter_map(|index| self.known(*index)))
     }
+
+    fn certainty(&self, known: Known<'_>) -> Certainty {
+        let index = self.names.find(&known.schema.database, &known.schema.table);
+        match index.and_then(|i| Some((i, self.tables.get(i)?))) {
+            Some((index, _)) if self.past.is_ahead(index, self.here) => Certainty::Ahead,
+            Some((_, table)) if table.row_end.is_some() || !table.unseen.is_none() => Certainty::HiddenColumns,
+            _ => Certainty::Sure,
+        }
+    }
 }
 
 impl Dispatcher {
     /// A statement that neither begins nor ends a transaction.
     pub(crate) fn statement(&mut self, statement: &Statement, query: &Query<'_>, sql: &[u8]) -> Result<(), RunError> {
         let database = String::from_utf8_lossy(query.schema).into_owned();
+        let events = self.events_of(statement, &database, sql);
+        match self.statements.proposal.take() {
+            Some(Proposal::Followed) => return self.hold_for(Vec::new(), events),
+            Some(Proposal::NeedsPause(left) | Proposal::Made(left)) => return self.hold_for(vec![left], events),
+            None => {}
+        }
         if let Some(rule) = self.is_passed_over(statement, query, sql, &database) {
             self.report.skip(rule);
             return self.statement_done();
@@ -181,9 +164,10 @@ impl Dispatcher {
             database: &database,
             accessed: accessed.as_deref(),
             facts: &self.statements.facts,
-            migrations: &self.statements.migrations,
+            migrations: self.statements.past.migrations(),
         };
-        let tables = ByName { names: &self.names, tables: &self.tables };
+        let tables =
+            ByName { names: &self.names, tables: &self.tables, past: &self.statements.past, here: self.at.position() };
         let effect = match ddl::judge(statement, &context, &tables) {
             Ok(effect) => effect,
             Err(question) => {
@@ -191,17 +175,25 @@ impl Dispatcher {
                 return Ok(());
             }
         };
+        let text = ddl::excerpt(statement, &context, self.outputs.logs_values());
         let is_change = matches!(statement, Statement::Dml { .. });
         if !is_change {
             self.statements.facts = Facts::default();
         }
         self.track_ddl(statement, &database);
         self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
-        // What is not known may be about accounts, and a table may have a connection of its own.
-        let may_tell = matches!(statement, Statement::Unknown | Statement::Alter(_));
-        let shown = if may_tell { redacted(sql) } else { sql.into() };
-        let text: String = String::from_utf8_lossy(&shown).chars().take(SHOWN).collect();
-        if effect.harms.is_empty() {
+        self.report_effect(&effect, &text);
+        let mut tables = self.changed_tables(effect, &text, is_change)?;
+        // Many need nothing of Doris, and so no pause.
+        if let [LeftOut { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
+            (self.statements.proposal, self.statements.waits) = (tables.pop().map(Proposal::Made), true);
+            return Ok(());
+        }
+        self.hold_for(tables, events)
+    }
+
+    fn report_effect(&mut self, effect: &Effect, text: &str) {
+        if effect.harms.is_empty() && effect.defaults.is_empty() {
             self.report.skip(effect.rule.name());
         }
         if effect.rule == SkipRule::NotUnderstood && effect.harms.is_empty() {
@@ -211,7 +203,7 @@ impl Dispatcher {
             );
         }
         if let Some(unseen) = &effect.unseen {
-            self.warn_of(unseen, &text);
+            self.warn_of(unseen, text);
         }
         if effect.cascades && !self.statements.logs_cascades {
             tracing::warn!(
@@ -220,58 +212,6 @@ impl Dispatcher {
                  and change the rows by statements, or use MySQL 9.6 or later"
             );
         }
-        self.leave_out_for(effect, &text, is_change)?;
-        if self.statements.waits {
-            return Ok(());
-        }
-        // The answer was about this one.
-        self.statements.quiet = None;
-        self.statement_done()
-    }
-
-    /// Remembers what tools do to the copies by which they change captured tables.
-    fn notice_migration(&mut self, statement: &Statement, database: &str, sql: &[u8], sql_mode: u64) {
-        let copy_of = |name: &TableName| {
-            let database = name.database.as_deref().unwrap_or(database);
-            let (of, role) = belongs_to(&name.table)?;
-            self.names.find(database, of).filter(|_| role == Role::Copy)?;
-            Some((database.to_owned(), name.table.clone()))
-        };
-        let migrations = &mut self.statements.migrations;
-        match statement {
-            Statement::Create { table, .. } => {
-                let Some(copy) = copy_of(table) else { return };
-                if migrations.len() >= MIGRATIONS {
-                    migrations.pop_first();
-                }
-                migrations.insert(copy, Vec::new());
-            }
-            Statement::Alter(alter) => {
-                let known = copy_of(&alter.table).and_then(|copy| migrations.get_mut(&copy));
-                let Some(known) = known.filter(|known| known.len() < 2) else { return };
-                known.push((String::from_utf8_lossy(sql).into_owned(), sql_mode));
-            }
-            Statement::Drop(names) => {
-                let gone: Vec<Name> =
-                    names.iter().filter_map(copy_of).filter(|copy| migrations.contains_key(copy)).collect();
-                if gone.is_empty() {
-                    return;
-                }
-                migrations.retain(|copy, _| !gone.contains(copy));
-            }
-            _ => return,
-        }
-        self.statements.migrates = true;
-    }
-
-    /// What is remembered of migrations, if that has changed.
-    pub(crate) fn take_migrations(&mut self) -> Option<Migrations> {
-        core::mem::take(&mut self.statements.migrates).then(|| self.statements.migrations.clone())
-    }
-
-    /// What an earlier run has seen of them.
-    pub(crate) fn set_migrations(&mut self, migrations: Migrations) {
-        self.statements.migrations = migrations;
     }
 
     /// A statement outside of a transaction is one.
@@ -296,7 +236,8 @@ impl Dispatcher {
             Some(TwoPhaseAlter::Rollback { .. }) => return Some("alter_failed"),
             Some(TwoPhaseAlter::Commit { .. }) | None => {}
         }
-        let tables = ByName { names: &self.names, tables: &self.tables };
+        let tables =
+            ByName { names: &self.names, tables: &self.tables, past: &self.statements.past, here: self.at.position() };
         let full = |name: &TableName| {
             let known = tables.find(name.database.as_deref().unwrap_or(database), &name.table)?;
             Some((query.thread_id, (known.schema.database.clone(), known.schema.table.clone())))
@@ -343,76 +284,82 @@ impl Dispatcher {
         }
     }
 
-    /// Goes on without the tables that a statement has changed in ways that rows do not show; stops where that cannot be.
-    fn leave_out_for(&mut self, effect: Effect, text: &str, is_change: bool) -> Result<(), RunError> {
-        let Effect { mut harms, defaults, .. } = effect;
-        // A restart may begin in front of a statement that a table has followed.
-        harms.retain(|harm| self.names.find(&harm.table.0, &harm.table.1).is_some_and(|table| !self.has_passed(table)));
-        if harms.is_empty() && defaults.is_empty() {
-            return Ok(());
-        }
+    /// The tables that a statement has changed in ways that rows do not show; stops where the run may not go on behind it.
+    fn changed_tables(&self, effect: Effect, text: &str, is_change: bool) -> Result<Vec<LeftOut>, RunError> {
         let way = if is_change { "" } else { NEW_FORM };
-        let mut tables = Vec::new();
-        for harm in &harms {
-            if let Some(table) = self.names.find(&harm.table.0, &harm.table.1) {
-                let (database, name) = &harm.table;
-                if !is_change && self.rules.schema(database, name, self.names.case).changes == Changes::Stop {
-                    return Err(self.stop_for(StopReason::Statement, format_args!(
-                        "{}: {text:?}. Schema changes are not followed (schema.changes = \"stop\"): {way}{RESYNC_HINT}, or set \
-                         schema.changes = \"follow\"",
-                        harm.what
-                    )));
-                }
-                let reason = format!("{}: {text:?}. {}", harm.what, way_on(&format!("{database}.{name}"), !is_change));
-                let mut left = LeftOut::new(table, format!("{database}.{name}"), reason);
-                (left.gone, left.follow) = (harm.gone, harm.follow.clone());
-                (left.what, left.statement) = (harm.what.clone(), text.to_owned());
-                if left.follow == Follow::Renew && self.keeps_history(table) {
-                    // What it has cannot be taken back, nor read again.
-                    left.follow = Follow::LeaveOut;
-                }
-                tables.push(left);
+        let mut tables = Vec::from_iter(self.with_defaults(effect.defaults, text));
+        let mut said = Vec::new();
+        for harm in effect.harms {
+            let (database, name) = &harm.table;
+            // A restart may begin in front of a statement that a table has followed.
+            let Some(table) = self.names.find(database, name).filter(|table| !self.has_passed(*table)) else {
+                continue;
+            };
+            if !is_change && !self.follows_changes(table) {
+                return Err(self.stop_for(StopReason::Statement, format_args!(
+                    "{}: {text:?}. Schema changes are not followed (schema.changes = \"stop\"): {way}{RESYNC_HINT}, or set \
+                     schema.changes = \"follow\"",
+                    harm.what
+                )));
             }
+            let reason = format!("{}: {text:?}. {}", harm.what, way_on(&format!("{database}.{name}"), !is_change));
+            tables.push(LeftOut { table, reason, gone: harm.gone, follow: harm.follow, statement: text.to_owned() });
+            said.push(harm.what);
         }
-        if !self.may_go_without(&tables) {
-            let what = listed(harms.iter().map(|harm| harm.what.clone()));
-            return Err(self.stop_for(StopReason::Statement, format_args!(
-                "{what}: {text:?}. Schema changes and changes that are logged as statements are not followed: {way}{RESYNC_HINT}"
-            )));
+        let lost: Vec<usize> = tables.iter().filter(|t| t.follow == Follow::LeaveOut).map(|t| t.table).collect();
+        if !self.may_go_without(&lost) {
+            let what = listed(said.into_iter());
+            return Err(self.stop_for(
+                StopReason::Statement,
+                format_args!(
+                    "{what}: {text:?}. Changes that are logged as statements are not followed: {way}{RESYNC_HINT}"
+                ),
+            ));
         }
-        // Many need nothing of Doris, and so no pause.
-        let alone = match tables.as_slice() {
-            [left] if defaults.is_empty() && matches!(left.follow, Follow::Evolve(_)) => Some(left),
-            _ => None,
-        };
-        if let Some(left) = alone.filter(|_| !self.rules.has_events()) {
-            match self.statements.quiet.take() {
-                None => {
-                    (self.statements.proposed, self.statements.waits) = (Some(left.clone()), true);
-                    return Ok(());
-                }
-                Some(true) => return Ok(()),
-                Some(false) => {}
-            }
+        Ok(tables)
+    }
+
+    /// The table of a statement that changes nothing but defaults.
+    fn with_defaults(&self, defaults: Vec<NewDefault>, text: &str) -> Option<LeftOut> {
+        let (database, name) = &defaults.first()?.table;
+        let table = self.names.find(database, name).filter(|table| !self.has_passed(*table))?;
+        let mut evolution = Evolution::of_rows(&self.tables.get(table)?.schema, Rows::Same);
+        for new in defaults {
+            *evolution.defaults.get_mut(new.ordinal)? = Some(new.default);
         }
-        let untouched = self.again.is_none() && self.ordinals.iter().all(|n| *n == 0) && !self.xa.is_open();
-        if untouched && let Some(transaction) = self.transaction.take() {
-            self.statements.held = Some(Held { transaction, tables, defaults });
+        let (reason, statement) = (text.to_owned(), text.to_owned());
+        Some(LeftOut { table, reason, gone: false, follow: Follow::Evolve(Box::new(evolution)), statement })
+    }
+
+    /// Lets the statement wait for these tables until everything before it is committed; without any, passes it.
+    fn hold_for(&mut self, tables: Vec<LeftOut>, events: events::Events) -> Result<(), RunError> {
+        let before_loss = self.again.iter().flat_map(|(_, judged)| judged);
+        let untouched = self.ordinals.iter().chain(before_loss).all(|n| *n == 0) && !self.xa.is_open();
+        if !tables.is_empty()
+            && untouched
+            && let Some(transaction) = self.transaction.take()
+        {
+            self.again = None;
+            self.statements.held = Some(Held { transaction, tables, events });
             return Ok(());
         }
         for table in tables {
-            if matches!(table.follow, Follow::LeaveOut) || self.keeps_history(table.table) {
+            if table.follow == Follow::LeaveOut {
                 self.leave_out_now(table.table, &table.reason)?;
             } else {
-                self.misfits.push((table.table, table.statement));
+                self.leave_out_changed(table.table, &table.statement)?;
             }
         }
-        Ok(())
+        if untouched {
+            self.write_events(&events)?;
+        }
+        self.statement_done()
     }
 
-    /// Whether a target of the table keeps every change, so that no row may come twice.
-    fn keeps_history(&self, table: usize) -> bool {
-        self.outputs.of_table(table).iter().filter_map(|i| self.outputs.target(*i)).any(|t| t.mode == TableMode::Append)
+    fn follows_changes(&self, table: usize) -> bool {
+        self.tables.get(table).is_some_and(|t| {
+            self.rules.schema(&t.schema.database, &t.schema.table, self.names.case).changes == Changes::Follow
+        })
     }
 
     /// The targets that have to be at rest before the statement that waits can be followed.
@@ -423,31 +370,6 @@ impl Dispatcher {
             .all(|i| self.outputs.target(i).is_none_or(|t| !t.altering))
     }
 
-    /// A line of JSON about the statement, in its place among those of the rows.
-    pub(crate) fn write_event(&mut self, held: &Held, left: &LeftOut) -> Result<(), RunError> {
-        if !self.rules.has_events() || !self.outputs.of_table(left.table).iter().any(|i| self.outputs.keeps_rows(*i)) {
-            return Ok(());
-        }
-        let Some(schema) = self.tables.get(left.table).map(|t| &t.schema) else { return Ok(()) };
-        let (at, origin) = (self.at.position(), &held.transaction.origin);
-        let event = Event {
-            op: "ddl",
-            db: &schema.database,
-            table: &schema.table,
-            statement: &left.statement,
-            source: EventSource {
-                gtid: origin.gtid.as_deref(),
-                file: &at.file,
-                pos: at.offset,
-                ts_ms: origin.ts_micros.map(|micros| micros / 1000),
-            },
-            seq: self.outputs.next_seq()?.to_string(),
-        };
-        let line = serde_json::to_string(&event).map_err(|e| StopReason::Fault.stopped(e.to_string()))?;
-        self.outputs.push_line(line.as_bytes());
-        Ok(())
-    }
-
     /// Where a table stands that has followed the statement.
     pub(crate) fn behind(&self, held: &Held) -> TargetOffset {
         let mut passed = self.merge.judged().clone();
@@ -456,29 +378,24 @@ impl Dispatcher {
     }
 
     /// Whether the run goes on without these tables.
-    fn may_go_without(&self, tables: &[LeftOut]) -> bool {
-        let tables: Vec<&LeftOut> = tables.iter().filter(|t| !t.gone && t.follow == Follow::LeaveOut).collect();
-        let leaves = |source: usize| tables.iter().find(|t| t.table == source);
+    fn may_go_without(&self, tables: &[usize]) -> bool {
         let targets = || self.outputs.targets().iter().filter(|t| !t.out);
-        let atomic = targets().any(|t| t.staging.is_some() && leaves(t.source).is_some());
-        let others = targets().any(|t| leaves(t.source).is_none());
-        let stops = self.outputs.stops_for_one() && tables.iter().any(|t| !t.gone);
-        tables.is_empty() || others && !atomic && !stops
+        let atomic = targets().any(|t| t.staging.is_some() && tables.contains(&t.source));
+        let others = targets().any(|t| !tables.contains(&t.source));
+        tables.is_empty() || others && !atomic && !self.outputs.stops_for_one()
     }
 
-    /// Leaves out a table whose rows cannot be read any more, or stops.
+    /// A table's rows cannot be read any more: it is looked at again, or left out, or the run stops.
     pub(crate) fn leave_out_changed(&mut self, table: usize, what: &str) -> Result<(), RunError> {
-        let atomic =
-            self.outputs.of_table(table).iter().any(|i| self.outputs.target(*i).is_some_and(|t| t.staging.is_some()));
-        let follows = self.tables.get(table).is_some_and(|t| {
-            self.rules.schema(&t.schema.database, &t.schema.table, self.names.case).changes == Changes::Follow
-        });
-        if follows && !atomic && !self.keeps_history(table) {
-            self.misfits.push((table, what.to_owned()));
+        let targets = || self.outputs.targets().iter().filter(|t| t.source == table && !t.out);
+        let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode == TableMode::Upsert);
+        if self.follows_changes(table) && can_rebuild {
+            if !self.misfits.iter().any(|(known, _)| *known == table) {
+                self.misfits.push((table, what.to_owned()));
+            }
             return Ok(());
         }
-        let left = LeftOut::new(table, self.table_name(table), String::new());
-        if !self.may_go_without(&[left]) {
+        if !self.may_go_without(&[table]) {
             return Err(self.stop_for(StopReason::Statement, format_args!("{what}. To go on, {RESYNC_HINT}")));
         }
         let reason = format!("{what}. {}", way_on(&self.table_name(table), true));
@@ -499,13 +416,17 @@ impl Dispatcher {
     }
 
     /// A statement that perhaps needs no change of any target.
-    pub(crate) fn take_proposed(&mut self) -> Option<LeftOut> {
-        self.statements.proposed.take()
+    pub(crate) fn take_proposed(&self) -> Option<LeftOut> {
+        if let Some(Proposal::Made(left)) = &self.statements.proposal { Some(left.clone()) } else { None }
     }
 
     /// Whether its table has followed it.
-    pub(crate) const fn proposed(&mut self, quiet: bool) {
-        (self.statements.quiet, self.statements.waits) = (Some(quiet), false);
+    pub(crate) fn proposed(&mut self, followed: bool) {
+        self.statements.waits = false;
+        self.statements.proposal = match self.statements.proposal.take() {
+            Some(Proposal::Made(left)) if !followed => Some(Proposal::NeedsPause(left)),
+            _ => Some(Proposal::Followed),
+        };
     }
 
     /// The catalog has answered.
@@ -531,6 +452,7 @@ impl Dispatcher {
 
     pub(crate) fn pass(&mut self, held: Held) -> Result<(), RunError> {
         self.transaction = Some(held.transaction);
+        self.write_events(&held.events)?;
         self.statement_done()
     }
 }

@@ -7,8 +7,7 @@ use millstream_binlog::TableSchema;
 use crate::delivery::TargetOffset;
 use crate::dispatch::{Captured, Dispatcher, TableVersion};
 use crate::merge::GroupId;
-use crate::schema::ddl::{NewDefault, Statement, TableName};
-use crate::schema::default::ColumnDefault;
+use crate::schema::ddl::{Statement, TableName};
 use crate::schema::migration::belongs_to;
 use crate::sink::target::Target;
 
@@ -51,7 +50,8 @@ impl Dispatcher {
 
     /// A table's name is gone: nothing is left to be looked at.
     fn vanish(&mut self, name: &TableName, default_database: &str) {
-        let key = (name.database.clone().unwrap_or_else(|| default_database.to_owned()), name.table.clone());
+        let key = name.in_database(default_database);
+        self.migration_table_gone(&key);
         let case = self.names.case;
         let is = |(d, t): &(String, String)| case.same(d, &key.0) && case.same(t, &key.1);
         self.appeared.retain(|key| !is(key));
@@ -65,14 +65,20 @@ impl Dispatcher {
     pub(crate) fn wants(&self, database: &str, table: &str) -> bool {
         let helps = || {
             let (of, _) = belongs_to(table)?;
-            self.names.find(database, of).filter(|_| !self.wanted.names(database, table))
+            let key = (database.to_owned(), of.to_owned());
+            let is_wanted =
+                self.names.find(database, of).is_some() || self.late.contains(&key) || self.asleep.contains(&key);
+            (is_wanted && !self.wanted.names(database, table)).then_some(())
         };
         self.wanted.wants(database, table) && helps().is_none()
     }
 
     /// Notes a table of a statement or of rows, if the configuration wants it and it is not captured.
     pub(crate) fn table_created(&mut self, database: &str, table: &str) {
-        if self.wants(database, table) && self.names.find(database, table).is_none() {
+        if self.names.find(database, table).is_none()
+            && !self.leaves_to_migration(database, table)
+            && self.wants(database, table)
+        {
             let key = (database.to_owned(), table.to_owned());
             self.vanished.retain(|gone| *gone != key);
             // Of a table whose targets are all left out, only a resync makes anything.
@@ -93,6 +99,15 @@ impl Dispatcher {
         core::mem::take(&mut self.vanished)
     }
 
+    /// A target takes no part any more: no epoch waits for it, or speaks of it.
+    pub(crate) fn retire(&mut self, index: usize) {
+        self.outputs.leave(index);
+        if let Some(target) = self.outputs.target_mut(index) {
+            (target.altering, target.held, target.last.ahead) = (false, false, None);
+        }
+        self.quarantine(index);
+    }
+
     /// Forgets a table that the source has dropped, and of which no target is left. Its name is free for another one.
     pub(crate) fn forget(&mut self, table: usize) {
         let Some(captured) = self.tables.get_mut(table) else { return };
@@ -102,17 +117,6 @@ impl Dispatcher {
         for target in self.outputs.targets_mut().iter_mut().filter(|t| t.source == table) {
             (target.database, target.table) = (String::new(), String::new());
         }
-        self.maps.clear();
-    }
-
-    /// A column has another default from now on.
-    pub(crate) fn set_default(&mut self, new: &NewDefault) {
-        let table = self.names.find(&new.table.0, &new.table.1).and_then(|i| self.tables.get_mut(i));
-        let Some(captured) = table else { return };
-        let changed = |(i, default): (usize, &ColumnDefault)| {
-            if i == new.ordinal { new.default.clone() } else { default.clone() }
-        };
-        captured.version.defaults = captured.defaults.iter().enumerate().map(changed).collect();
     }
 
     /// The place of a captured table.
@@ -176,6 +180,7 @@ impl Dispatcher {
     pub(crate) fn regroup(&mut self, target: usize, keep_emitting: bool) {
         let id = self.next_group();
         let Some(source) = self.outputs.target(target).map(|t| t.source) else { return };
+        let ahead = self.outputs.target(target).and_then(|t| self.merge.ahead(t.group)).cloned();
         let Some(captured) = self.tables.get_mut(source) else { return };
         let merge = &mut self.merge;
         captured.groups.retain_mut(|group| {
@@ -186,12 +191,21 @@ impl Dispatcher {
             !group.targets.is_empty()
         });
         captured.groups.push(crate::dispatch::Group::new(id, vec![target]));
-        merge.add_table(id, &[], keep_emitting, None);
+        merge.add_table(id, &[], keep_emitting, ahead);
         self.xa.book.fence(id);
         if let Some(target) = self.outputs.target_mut(target) {
             target.group = id;
         }
         self.refresh_groups();
+    }
+
+    /// Forgets where a table of which nothing is read was cut, or is being cut, into ranges: its key has another order now.
+    pub(crate) fn forget_cuts(&mut self, table: usize) {
+        for index in self.outputs.of_table(table) {
+            if let Some(group) = self.outputs.target(index).map(|t| t.group).filter(|id| !self.merge.is_live(*id)) {
+                self.regroup(index, self.merge.keeps_emitting(group));
+            }
+        }
     }
 
     /// A table that is not captured any more is to be looked at again.
@@ -205,7 +219,9 @@ impl Dispatcher {
         let passed = |group: &crate::dispatch::Group| {
             self.merge.ahead(group.id).is_some_and(|at| at.passed.contains(&open.origin.txn))
         };
-        open.known || self.tables.get(table).is_some_and(|t| !t.groups.is_empty() && t.groups.iter().all(passed))
+        open.known
+            || self.is_before_schema(table)
+            || self.tables.get(table).is_some_and(|t| !t.groups.is_empty() && t.groups.iter().all(passed))
     }
 
     /// Tables whose rows do not fit what was predicted, and in what.
@@ -237,7 +253,8 @@ impl Dispatcher {
 
     /// The id of the next group.
     pub(crate) fn next_group(&self) -> GroupId {
-        let greatest = self.tables.iter().flat_map(|t| &t.groups).map(|g| g.id.0).max();
+        // Those of targets that are left out count too: a reader may still answer for them.
+        let greatest = self.outputs.targets().iter().map(|t| t.group.0).max();
         GroupId(greatest.map_or(0, |n| n.saturating_add(1)))
     }
 

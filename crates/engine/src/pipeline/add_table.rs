@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use millstream_binlog::Position;
-use millstream_doris_sink::client::{DorisClient, SchemaStep};
-use millstream_doris_sink::table::ExistingTable;
-use millstream_doris_sink::{SinkError, TargetTable};
+use millstream_binlog::{Position, TableSchema};
+use millstream_doris_sink::SinkError;
+use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::table::ExistingColumn;
 use millstream_wire::{ConnectOptions, Connection};
 
-use crate::checkpoint::{PendingChanges, Renewal, StoredTarget, TableNotes};
-use crate::config::{Config, NameCase, OnPoison, Reread, TablePatterns};
+use crate::checkpoint::{PendingChanges, Renewal, Step, StoredTarget, TableNotes};
+use crate::config::{Config, Drops, NameCase, OnPoison, TablePatterns};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::dispatch::TableVersion;
 use crate::error::{RunError, RunErrorKind};
@@ -20,7 +19,11 @@ use crate::pipeline::quarantine::FailedTargets;
 use crate::pipeline::targets::{ToCapture, planned, prepare_targets, targets_of};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
+use crate::schema::hidden::renamed_after_gap;
 use crate::schema::reach;
+use crate::sink::evolve::fit::{for_another_table, lost_by_rebuild};
+use crate::sink::evolve::plan::{Read, may_read, would_lose};
+use crate::sink::evolve::run::{JOB_PATIENCE, create_beside, passes, rebuild_name};
 use crate::snapshot::ReadError;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
@@ -38,6 +41,9 @@ pub(crate) struct Prepared {
     pub(crate) fence: Position,
     /// Its targets, without numbers; [`TablePreparer::make_targets`] makes them.
     pub(crate) targets: Vec<StoredTarget>,
+    /// Set if a table of its name was captured before.
+    pub(crate) renewal: Option<Renewal>,
+    pub(crate) notes: TableNotes,
 }
 
 /// Why a table is not prepared.
@@ -73,31 +79,12 @@ impl From<ReadError> for PrepareError {
     }
 }
 
-/// How long a job of Doris may take.
-const PATIENCE: Duration = Duration::from_secs(60);
-
 fn unanswered(e: SinkError) -> PrepareError {
-    if e.is_retryable() { PrepareError::Later(e.to_string()) } else { PrepareError::Refused(e.to_string()) }
+    if passes(&e) { PrepareError::Later(e.to_string()) } else { PrepareError::Refused(e.to_string()) }
 }
 
-/// What an append target needs to take rows of another table: what does not fit keeps its place under another name.
-fn fitting(plan: &TargetTable, found: &ExistingTable) -> Vec<SchemaStep> {
-    let mut steps = Vec::new();
-    for column in &plan.columns {
-        let there = found.columns.iter().find(|c| c.name.eq_ignore_ascii_case(&column.name));
-        if there.is_some_and(|there| column.doris_type.fits_described(&there.type_text)) {
-            continue;
-        }
-        if let Some(there) = there {
-            let taken = |name: &String| found.columns.iter().any(|c| c.name.eq_ignore_ascii_case(name));
-            let mut free = (1_u32..).map(|n| format!("{}_until_{n}", there.name)).filter(|name| !taken(name));
-            steps.extend(free.next().map(|to| SchemaStep::Rename { name: there.name.clone(), to }));
-        }
-        let (name, doris_type) = (column.name.clone(), column.doris_type);
-        steps.push(SchemaStep::Add { name, doris_type, default: None });
-    }
-    steps
-}
+/// Targets, each with the table whose place it is to take if it is filled beside one.
+type Made = Vec<(StoredTarget, Option<String>)>;
 
 /// Prepares tables, each on a connection of its own.
 pub(crate) struct TablePreparer {
@@ -111,7 +98,12 @@ pub(crate) struct TablePreparer {
 
 impl TablePreparer {
     /// Reads the table's schema and finds its targets. `taken` are target tables of other tables.
-    pub(crate) async fn prepare(&self, key: &TableKey, taken: &[TableKey]) -> Result<Prepared, PrepareError> {
+    pub(crate) async fn prepare(
+        &self,
+        key: &TableKey,
+        taken: &[TableKey],
+        renewal: Option<Renewal>,
+    ) -> Result<Prepared, PrepareError> {
         let mut connection = self.connection().await?;
         let (before, _) = self.look(&mut connection, key).await?;
         let fence = reader::high_watermark(&mut connection).await?;
@@ -146,7 +138,13 @@ impl TablePreparer {
                 return Err(PrepareError::Refused(format!("its target {database}.{table} belongs to another table")));
             }
         }
-        let table = ToCapture::new(&self.config, self.case, table.into(), &TableNotes::default())?;
+        let notes =
+            renewal.as_ref().map_or_else(TableNotes::default, |Renewal { notes, columns, statement, .. }| {
+                let excluded = (self.config.table_rules.excluded_names(database, name, self.case), &*notes.excluded);
+                let last = Some(format!("schema change {statement:?}: the table is read anew"));
+                TableNotes { excluded: renamed_after_gap(excluded, columns, &table.schema), last, ..notes.clone() }
+            });
+        let table = ToCapture::new(&self.config, self.case, table.into(), &notes)?;
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
         let access = &version.access;
@@ -156,7 +154,7 @@ impl TablePreparer {
             connection.execute(&tried).await?;
         }
         connection.close().await;
-        Ok(Prepared { table, version, collations, fence, targets })
+        Ok(Prepared { table, version, collations, fence, targets, renewal, notes })
     }
 
     /// What the catalog says of the objects of a statement.
@@ -165,14 +163,31 @@ impl TablePreparer {
         let mut facts = reach::answer(&mut connection, question).await?;
         for name in &question.definitions {
             let found = match self.look(&mut connection, name).await {
-                Ok((CatalogTable { schema, index, defaults, .. }, _)) => Some(Definition { schema, index, defaults }),
+                Ok((CatalogTable { schema, index, defaults, whole, engine, .. }, _))
+                    if engine.eq_ignore_ascii_case("InnoDB") =>
+                {
+                    let log_end = reader::high_watermark(&mut connection).await?;
+                    Some(Definition { schema, index, defaults, whole, log_end })
+                }
                 Err(e @ PrepareError::Later(_)) => return Err(e),
-                Err(_) => None,
+                _ => None,
             };
             facts.definitions.insert(name.clone(), found);
         }
         connection.close().await;
         Ok(facts)
+    }
+
+    /// How the texts of a table's key are ordered.
+    pub(crate) async fn collations(&self, schema: &TableSchema) -> Result<Collations, RunError> {
+        let read = async {
+            let mut connection = crate::connect::connect(&self.connect).await?;
+            let collations = Collations::read(&mut connection, [schema]).await;
+            connection.close().await;
+            collations
+        };
+        read.await
+            .map_err(|e| RunError::away(format!("the source does not say how a key is ordered: {e}")).source_lost())
     }
 
     /// A connection to the server that the stream comes from.
@@ -188,81 +203,86 @@ impl TablePreparer {
 
     /// Creates, compares, empties or keeps the targets of a table that is about to be added: not before, as it may change until
     /// then. The least era whose sequence numbers are above those that the targets hold.
-    pub(crate) async fn make_targets(&self, prepared: &Prepared) -> Result<u32, PrepareError> {
-        let Prepared { table, targets, .. } = prepared;
-        let tables = core::slice::from_ref(table);
-        let mut poisoned = FailedTargets::new(&self.config.sink, OnPoison::Stop, targets);
-        let (none, nothing) = (BTreeMap::new(), PendingChanges::default());
-        let client = self.client.as_deref();
-        Ok(prepare_targets(&self.config, client, tables, targets, &none, &nothing, &mut poisoned).await?)
+    ///
+    /// Upsert targets that are there from an earlier table of its name are made anew beside the old ones. `asked`: whatever these hold.
+    pub(crate) async fn make_targets(
+        &self,
+        prepared: &mut Prepared,
+        asked: bool,
+        pipeline: u64,
+    ) -> Result<(u32, Made), PrepareError> {
+        let (mut floor, mut made) = (0, Vec::new());
+        for mut target in prepared.targets.clone() {
+            let is_old = prepared.renewal.as_ref().is_some_and(|renewal| renewal.targets.contains(&target.sink));
+            let client = self.client.as_deref().filter(|_| is_old);
+            let found = match client {
+                Some(client) => client.describe_table(&target.sink.0, &target.sink.1).await.map_err(unanswered)?,
+                None => None,
+            };
+            let mut place = None;
+            match client.zip(found) {
+                None => floor = floor.max(self.make_new(prepared, &target).await?),
+                Some((client, found)) if target.mode == TableMode::Append => {
+                    self.may_renew(prepared, &target, &[], asked)?;
+                    let plan = planned(Some(&prepared.table), &target)?;
+                    let steps = for_another_table(&plan, found.columns, &mut prepared.notes.kept_in_history);
+                    for step in steps.iter().filter_map(Step::of_columns) {
+                        client
+                            .alter_table((&plan.database, &plan.table), &step, JOB_PATIENCE)
+                            .await
+                            .map_err(unanswered)?;
+                    }
+                }
+                Some((client, found)) => {
+                    self.may_renew(prepared, &target, &found.columns, asked)?;
+                    let old = place.insert(target.sink.1.clone());
+                    target.sink.1 = rebuild_name(pipeline, old);
+                    let plan = planned(Some(&prepared.table), &target)?;
+                    create_beside(client, (old, &found.columns), &plan, &prepared.notes).await.map_err(unanswered)?;
+                }
+            }
+            made.push((target, place));
+        }
+        Ok((floor, made))
     }
 
-    /// The same for a table whose targets are there from before it became another one. Those that keep one row for each key are made anew
-    /// beside the old ones, each under a name of `new_name`, and are given with the table whose place they are to take. `asked`: somebody has
-    /// asked for that.
-    pub(crate) async fn make_renewed(
+    async fn make_new(&self, prepared: &mut Prepared, target: &StoredTarget) -> Result<u32, RunError> {
+        let (tables, targets) = (core::slice::from_ref(&prepared.table), core::slice::from_ref(target));
+        let mut poisoned = FailedTargets::new(&self.config.sink, OnPoison::Stop, targets);
+        let (none, mut pending) = (BTreeMap::new(), PendingChanges::default());
+        let client = self.client.as_deref();
+        let floor = prepare_targets(&self.config, client, tables, targets, &none, &mut pending, &mut poisoned).await?;
+        prepared.notes.keeps_rows |= pending.notes(&target.source.0, &target.source.1).keeps_rows;
+        Ok(floor)
+    }
+
+    /// Whether the table may be read for an old target, of which these columns would go; the notes then say so.
+    fn may_renew(
         &self,
-        prepared: &Prepared,
-        renewal: &Renewal,
+        prepared: &mut Prepared,
+        target: &StoredTarget,
+        columns: &[ExistingColumn],
         asked: bool,
-        new_name: impl Fn() -> String,
-    ) -> Result<Vec<(StoredTarget, Option<String>)>, PrepareError> {
-        let mut made = Vec::new();
-        let (database, table) = (&prepared.table.schema.database, &prepared.table.schema.table);
-        let may = asked || self.config.table_rules.schema(database, table, self.case).reread == Reread::Auto;
-        let way = format!("`millstream resync -c FILE --truncate {database}.{table}` reads it into new targets");
-        if !may {
-            return Err(PrepareError::Refused(format!(
-                "it is another table since {:?}, and schema.reread = \"ask\": {way}",
-                renewal.statement
-            )));
+    ) -> Result<(), PrepareError> {
+        let Prepared { table, notes, renewal: Some(renewal), .. } = prepared else { return Ok(()) };
+        let policy = self.config.table_rules.schema(&renewal.database, &renewal.table, self.case);
+        let asked = asked || renewal.asked;
+        if asked || !renewal.altered || policy.drops == Drops::Follow {
+            notes.superseded.retain(|name| !renewal.columns.contains(name));
+            notes.superseded.extend_from_slice(&renewal.columns);
         }
-        for target in &prepared.targets {
-            let (database, table) = (&target.sink.0, &target.sink.1);
-            let found = match &self.client {
-                Some(client) if renewal.targets.contains(&target.sink) => {
-                    client.find_table(database, table).await.map_err(unanswered)?.map(|found| (client, found))
-                }
-                _ => None,
-            };
-            let Some((client, found)) = found else {
-                let one = Prepared { targets: vec![target.clone()], ..prepared.clone() };
-                self.make_targets(&one).await?;
-                made.push((target.clone(), None));
-                continue;
-            };
-            let plan = planned(Some(&prepared.table), target)?;
-            if target.mode == TableMode::Append {
-                for step in fitting(&plan, &found.table) {
-                    client.alter_table((database, table), &step, PATIENCE).await.map_err(unanswered)?;
-                }
-                made.push((target.clone(), None));
-                continue;
-            }
-            let is_planned = |name: &str| {
-                let mut known = plan.columns.iter().map(|column| &column.name).chain(&renewal.columns);
-                known.any(|known| known.eq_ignore_ascii_case(name))
-            };
-            let more: Vec<&str> =
-                found.table.columns.iter().map(|c| c.name.as_str()).filter(|n| !is_planned(n)).collect();
-            if renewal.keeps_rows && !asked {
-                return Err(PrepareError::Refused(format!(
-                    "{database}.{table} has rows of partitions that its source has dropped, and would lose them if it was filled anew by itself: \
-                     {way}"
-                )));
-            }
-            if !more.is_empty() && !asked {
-                return Err(PrepareError::Refused(format!(
-                    "{database}.{table} has columns that its source has not ({}), and would lose them if it was filled anew by itself: {way}",
-                    more.join(", ")
-                )));
-            }
-            let beside = StoredTarget { sink: (database.clone(), new_name()), ..target.clone() };
-            let plan = planned(Some(&prepared.table), &beside)?;
-            client.create_like((database, table), &beside.sink.1, Some(&plan)).await.map_err(unanswered)?;
-            made.push((beside, Some(table.clone())));
+        if asked {
+            notes.emptied();
+            return Ok(());
         }
-        Ok(made)
+        let lost = lost_by_rebuild(columns, &planned(Some(table), target)?, notes);
+        let may = if lost.is_empty() { may_read(Read::Rebuild, policy, notes) } else { Err(would_lose(&lost)) };
+        may.map_err(|why| {
+            PrepareError::Refused(format!(
+                "{}.{} does not follow {:?}: {why}. Copy what is to be saved, then `millstream resync -c FILE --truncate {}.{}`",
+                target.sink.0, target.sink.1, renewal.statement, renewal.database, renewal.table
+            ))
+        })
     }
 
     async fn look(

@@ -10,7 +10,7 @@ use millstream_doris_sink::{Batch, EncodeOptions, Format, InvalidDate, RowEncode
 use millstream_wire::Connection;
 
 use crate::checkpoint::{PendingChanges, ResyncRequest, StoredState, StoredTable, StoredTarget, TableNotes};
-use crate::config::{self, Config, NameCase};
+use crate::config::{self, Changes, Config, NameCase};
 use crate::delivery::sink_mode;
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::dispatch::TableVersion;
@@ -27,6 +27,7 @@ use crate::schema::versioned;
 use crate::sink::batcher::Batcher;
 use crate::sink::deferred::Late;
 use crate::sink::doris::atomic::Staging;
+use crate::sink::evolve::run::{create_beside, rebuild_name};
 use crate::sink::projection::Projection;
 use crate::sink::schedule::millis;
 use crate::sink::sequence::era_above;
@@ -195,15 +196,22 @@ pub(crate) async fn tables(
     control: &mut Connection,
     facts: &SourceFacts,
     state: &StoredState,
-    pending: &PendingChanges,
+    pending: &mut PendingChanges,
     past: StartMode,
 ) -> Result<Tables, RunError> {
     let all: HashSet<(&str, &str)> = state.tables.iter().map(|t| name(&t.schema)).collect();
     let stored = |database: &str, table: &str| all.contains(&(database, table));
     let left_out = state.left_out();
     let is_out = |database: &str, table: &str| past == StartMode::Kept && left_out.contains(&(database, table));
-    let known =
-        |database: &str, table: &str| past == StartMode::New || stored(database, table) && !is_out(database, table);
+    // What has become of a table since, the stream will say.
+    let is_behind = past == StartMode::Kept && !state.stream.passed.is_superset(&facts.now());
+    let follows =
+        |database: &str, table: &str| config.table_rules.schema(database, table, facts.case).changes == Changes::Follow;
+    let known = |database: &str, table: &str| match past {
+        StartMode::New => true,
+        StartMode::Kept => stored(database, table) && !is_out(database, table) && !follows(database, table),
+        StartMode::Dropped => stored(database, table),
+    };
     let read = catalog::read_known(control, &config.source.tables, &config.table_rules, known);
     let mut catalog = read.await.map_err(|e| {
         if e.connection().is_some() {
@@ -245,18 +253,21 @@ pub(crate) async fn tables(
             }
             continue;
         }
-        if let Some(reason) = stored.index.as_ref().and_then(|index| lacks_index(&catalog, stored, index)) {
+        let index = stored.index.as_ref().filter(|_| !(is_behind && follows(&schema.database, &schema.table)));
+        if let Some(reason) = index.and_then(|index| lacks_index(&catalog, stored, index)) {
             tables.unfit.push(((schema.database.clone(), schema.table.clone()), reason));
         }
-        config
-            .table_rules
-            .has_key(schema, facts.case)
-            .map_err(|e| StopReason::TableRefused.refused(format!("{e}, or {RESYNC_HINT}")))?;
         let notes = pending.notes(&schema.database, &schema.table);
+        // The configuration may call a column of the key by the name that it had.
+        let key = config.table_rules.key(&schema.database, &schema.table, facts.case).unwrap_or_default();
+        if notes.since.is_none() || key.iter().all(|name| hidden::is_among(name, &stored.column_names())) {
+            let same = config.table_rules.has_key(schema, facts.case);
+            same.map_err(|e| StopReason::TableRefused.refused(format!("{e}, or {RESYNC_HINT}")))?;
+        }
         tables.captured.push(ToCapture::new(config, facts.case, stored.clone(), &notes)?);
     }
     for (database, table, _) in catalog.left_out {
-        if !is_out(&database, &table) {
+        if !stored(&database, &table) {
             tables.appeared.push((database, table));
         }
     }
@@ -269,10 +280,8 @@ pub(crate) async fn tables(
     for table in catalog.tables {
         let (database, name) = (&table.schema.database, &table.schema.table);
         if !stored(database, name) && helps(database, name) {
-            tracing::info!(
-                table = format!("{database}.{name}"),
-                "left out: a schema change of another table is made with it"
-            );
+            // The loop leaves it out, and says so.
+            tables.appeared.push((database.clone(), name.clone()));
             continue;
         }
         let fit = table.key_codec(&catalog.collations).map(drop);
@@ -281,7 +290,17 @@ pub(crate) async fn tables(
         }
         if past != StartMode::Kept {
             fit.map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
-            tables.captured.push(ToCapture::new(config, facts.case, table.into(), &TableNotes::default())?);
+            let mut notes = pending.notes(database, name);
+            let configured = config.table_rules.excluded_names(database, name, facts.case);
+            let is_same = |t: &&StoredTable| t.schema.database == *database && t.schema.table == *name;
+            if let Some(before) = state.tables.iter().find(is_same).map(StoredTable::column_names) {
+                notes.excluded = hidden::renamed_after_gap((configured, &notes.excluded), &before, &table.schema);
+                notes
+                    .superseded
+                    .extend(before.into_iter().filter(|name| table.schema.columns.iter().all(|c| c.name != *name)));
+                pending.notes.insert((database.clone(), name.clone()), notes.clone());
+            }
+            tables.captured.push(ToCapture::new(config, facts.case, table.into(), &notes)?);
         } else {
             tables.appeared.push((table.schema.database, table.schema.table));
         }
@@ -391,7 +410,7 @@ pub(crate) async fn prepare_targets(
     tables: &[ToCapture],
     targets: &[StoredTarget],
     recovered: &BTreeMap<TargetNo, TargetState>,
-    pending: &PendingChanges,
+    pending: &mut PendingChanges,
     poisoned: &mut FailedTargets,
 ) -> Result<u32, RunError> {
     let (config::Sink::Doris(doris), Some(client)) = (&config.sink, client) else { return Ok(0) };
@@ -438,14 +457,23 @@ pub(crate) async fn prepare_targets(
             continue;
         };
         let mut differences = plan.compare_found(&existing);
+        let mut notes = pending.notes(&target.source.0, &target.source.1);
         if let Some(source) = table_of.and_then(|i| tables.get(*i)) {
-            differences.extend(crate::sink::projection::excluded_there(&source.schema, &source.excluded, &existing));
+            let name = |i: &usize| source.schema.columns.get(*i).map(|column| column.name.clone());
+            notes.superseded.extend(source.excluded.iter().filter_map(name));
+            // A column that is kept is another one than the excluded one which has its name now.
+            let is_kept = |i: &usize| name(i).is_some_and(|name| hidden::is_among(&name, &notes.all_kept()));
+            let excluded: Vec<usize> = source.excluded.iter().copied().filter(|i| !is_kept(i)).collect();
+            differences.extend(crate::sink::projection::excluded_there(&source.schema, &excluded, &existing));
+        }
+        if remade && !notes.all_kept().is_empty() {
+            differences.push(format!("the source has dropped {}", notes.all_kept().join(", ")));
         }
         if remade && !differences.is_empty() {
             // Emptied as it is asked for, by an empty table of the right form.
-            let anew = format!("ms_new_{:08x}_{:08x}", target.target.0, fastrand::u32(..));
-            client.create_like((database, table), &anew, Some(&plan)).await.map_err(unavailable)?;
-            client.replace_table(database, table, &anew).await.map_err(unavailable)?;
+            let anew = TargetTable { table: rebuild_name(0, table), ..plan };
+            create_beside(client, (table, &existing.table.columns), &anew, &notes).await.map_err(unavailable)?;
+            client.replace_table(database, table, &anew.table).await.map_err(unavailable)?;
             tracing::info!(table = format!("{database}.{table}"), "made anew: {}", differences.join("; "));
             continue;
         }
@@ -485,6 +513,7 @@ pub(crate) async fn prepare_targets(
             config::OnExisting::Keep => {
                 let greatest =
                     client.max_sequence(database, table, sink_mode(target.mode)).await.map_err(unavailable)?;
+                pending.notes.entry(target.source.clone()).or_default().keeps_rows |= target.mode == TableMode::Upsert;
                 floor = floor.max(greatest.map_or(0, era_above));
                 tracing::warn!(
                     table = format!("{database}.{table}"),

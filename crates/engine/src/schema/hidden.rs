@@ -8,7 +8,8 @@ use crate::config::{NameCase, TableRules};
 use crate::schema::default::ColumnDefault;
 use crate::snapshot::sql::quoted;
 
-/// Ordinals of the columns that no target gets, ascending. `renamed`: columns that are excluded under the name that they had.
+/// Ordinals of the columns that no target gets, ascending. `renamed`: what [`renamed_after`] gave last; it holds as long as the
+/// configuration excludes one of these names.
 ///
 /// # Errors
 /// As [`TableRules::excluded`].
@@ -22,7 +23,14 @@ pub(crate) fn excluded(
     // What is excluded may have another name by now.
     let all_seen = !defaults.contains(&ColumnDefault::Unseen) && renamed.is_empty();
     let mut ordinals = rules.excluded_of(schema, case, all_seen)?;
-    let is_renamed = |c: &Column| renamed.iter().any(|name| name.to_lowercase() == c.name.to_lowercase());
+    let holds = rules.excluded_names(&schema.database, &schema.table, case).iter().any(|name| is_among(name, renamed));
+    let is_renamed = |c: &Column| holds && is_among(&c.name, renamed);
+    if let Some(key) = schema.key.iter().filter_map(|i| schema.columns.get(*i)).find(|c| is_renamed(c)) {
+        return Err(vec![format!(
+            "table: {}.{}: the key column \"{}\" is excluded under an earlier name, and rows are matched by it; remove that name from \"exclude\"",
+            schema.database, schema.table, key.name
+        )]);
+    }
     ordinals.extend(schema.columns.iter().enumerate().filter(|(_, c)| is_renamed(c)).map(|(i, _)| i));
     let is_hidden = |default: &ColumnDefault| {
         matches!(
@@ -34,6 +42,50 @@ pub(crate) fn excluded(
     ordinals.sort_unstable();
     ordinals.dedup();
     Ok(ordinals)
+}
+
+/// Whether a column's name is one of these.
+pub(crate) fn is_among(name: &str, names: &[String]) -> bool {
+    names.iter().any(|other| other.to_lowercase() == name.to_lowercase())
+}
+
+/// The names to remember once a table with the columns `before` has become `now`: present names of excluded columns that were renamed, and
+/// those of `configured` whose columns were renamed or dropped.
+///
+/// `was` tells which column each one was. Where that is not `exact`, any new column may be an excluded one that is missing.
+pub(crate) fn renamed_after(
+    (configured, renamed): (&[String], &[String]),
+    before: &[String],
+    now: &TableSchema,
+    was: &[Option<usize>],
+    exact: bool,
+) -> Vec<String> {
+    let mut names: Vec<String> = configured.iter().filter(|name| is_among(name, renamed)).cloned().collect();
+    let renamed = if names.is_empty() { &[] } else { renamed };
+    let columns = || now.columns.iter().zip(was).enumerate();
+    for (ordinal, name) in before.iter().enumerate().filter(|(_, n)| is_among(n, configured) || is_among(n, renamed)) {
+        let successor = columns().find(|(_, (_, was))| **was == Some(ordinal)).map(|(_, (c, _))| &c.name);
+        if is_among(name, configured) {
+            if successor == Some(name) {
+                continue;
+            }
+            names.push(name.clone());
+        }
+        names.extend(successor.cloned());
+        if successor.is_none() && !exact {
+            let new = columns().filter(|(i, (_, was))| was.is_none() && !now.key.contains(i));
+            names.extend(new.map(|(_, (c, _))| c.name.clone()));
+        }
+    }
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+/// The same where nothing is known of what happened between the two.
+pub(crate) fn renamed_after_gap(excluded: (&[String], &[String]), before: &[String], now: &TableSchema) -> Vec<String> {
+    let was = |c: &Column| before.iter().position(|name| name.to_lowercase() == c.name.to_lowercase());
+    renamed_after(excluded, before, now, &now.columns.iter().map(was).collect::<Vec<_>>(), false)
 }
 
 /// Columns that the catalog does not show this account, by the names that the configuration excludes.

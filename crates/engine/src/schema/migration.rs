@@ -1,5 +1,83 @@
 //! The tables of gh-ost and pt-online-schema-change: a copy of a table is altered and filled beside it, and takes its place by one RENAME.
 
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::delivery::{SourceOffset, TxnId};
+
+/// Copies that are remembered, and statements about each.
+const COPIES: usize = 100;
+const STATEMENTS: usize = 8;
+
+/// A table's database and name.
+type Name = (String, String);
+
+/// The migrations that the stream has seen. This may be durable before the stream's place is, so everything has its transaction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Migrations {
+    /// Oldest first.
+    copies: Vec<TableCopy>,
+    /// Tables of the tools that `source.tables` matches, and that get no targets.
+    pub(crate) left_out: BTreeSet<Name>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct TableCopy {
+    name: Name,
+    created: TxnId,
+    /// Each with its text and `sql_mode`.
+    alters: Vec<(TxnId, String, u64)>,
+    /// From here on it is gone, or differs from its table by more than these.
+    ended: Option<TxnId>,
+}
+
+impl Migrations {
+    /// A copy is made.
+    pub(crate) fn created(&mut self, name: Name, txn: &TxnId) {
+        self.copies.retain(|copy| copy.name != name);
+        if self.copies.len() >= COPIES {
+            self.copies.remove(self.copies.iter().position(|copy| copy.ended.is_some()).unwrap_or(0));
+        }
+        self.copies.push(TableCopy { name, created: txn.clone(), alters: Vec::new(), ended: None });
+    }
+
+    /// A table is altered. Whether it is a copy, which remembers that.
+    pub(crate) fn altered(&mut self, name: &Name, txn: &TxnId, sql: &[u8], sql_mode: u64) -> bool {
+        let Some(copy) = self.copies.iter_mut().find(|copy| copy.name == *name && copy.ended.is_none()) else {
+            return false;
+        };
+        copy.alters.push((txn.clone(), String::from_utf8_lossy(sql).into_owned(), sql_mode));
+        copy.ended = (copy.alters.len() > STATEMENTS).then(|| txn.clone());
+        true
+    }
+
+    /// Anything else is done to a table: neither it nor a copy of it is known any more. Whether one was.
+    pub(crate) fn ended(&mut self, (database, table): &Name, txn: &TxnId) -> bool {
+        let concerns = |name: &str| name == table || belongs_to(name).is_some_and(|(of, _)| of == table);
+        let mut any = false;
+        for copy in self.copies.iter_mut().filter(|c| c.ended.is_none() && c.name.0 == *database && concerns(&c.name.1))
+        {
+            (copy.ended, any) = (Some(txn.clone()), true);
+        }
+        any
+    }
+
+    /// Text and `sql_mode` of every statement by which a copy differs from its table; `None`: that is not known.
+    pub(crate) fn alters(&self, name: &Name) -> Option<Vec<(&str, u64)>> {
+        let copy = self.copies.iter().find(|copy| copy.name == *name && copy.ended.is_none())?;
+        Some(copy.alters.iter().map(|(_, sql, mode)| (sql.as_str(), *mode)).collect())
+    }
+
+    /// Forgets what lies behind `place`, where the stream begins: it comes again.
+    pub(crate) fn rewind(&mut self, place: &SourceOffset) {
+        self.copies.retain_mut(|copy| {
+            copy.alters.retain(|(txn, ..)| place.contains(txn));
+            place.contains(&copy.created) && copy.ended.take().is_none_or(|txn| !place.contains(&txn))
+        });
+    }
+}
+
 /// What such a table is to the one that it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
@@ -18,7 +96,7 @@ pub(crate) fn belongs_to(table: &str) -> Option<(&str, Role)> {
     let (name, end) = name.rsplit_once('_')?;
     let role = match end {
         "gho" | "new" => Role::Copy,
-        "ghc" | "del" | "old" => Role::Other,
+        "ghc" | "ghk" | "del" | "old" => Role::Other,
         _ => return None,
     };
     let stamped =

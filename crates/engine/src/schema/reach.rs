@@ -20,6 +20,7 @@ pub(crate) async fn answer(connection: &mut Connection, question: &Question) -> 
             facts.tables.insert(name.clone(), columns(connection, name, &ids).await?);
         }
         facts.collations = ids;
+        server_defaults(connection, &mut facts).await?;
     }
     for name in &question.written {
         facts.written.insert(name.clone(), object(connection, name).await?);
@@ -28,6 +29,22 @@ pub(crate) async fn answer(connection: &mut Connection, question: &Question) -> 
         facts.routines.insert(name.clone(), routine(connection, name).await?);
     }
     Ok(facts)
+}
+
+/// What the server takes where a column's definition is silent.
+async fn server_defaults(connection: &mut Connection, facts: &mut Facts) -> Result<(), Error> {
+    let sets = "SELECT CHARACTER_SET_NAME AS c, DEFAULT_COLLATE_NAME AS n FROM information_schema.CHARACTER_SETS";
+    let sets = connection.query_all(sets).await?;
+    let server = "SELECT @@GLOBAL.collation_server AS n, @@GLOBAL.explicit_defaults_for_timestamp + 0 AS t";
+    let server = connection.query_all(server).await?;
+    let of_sets = (0..sets.len()).filter_map(|row| Some((sets.text(row, "c")?, sets.text(row, "n")?)));
+    for (name, collation) in of_sets.chain(server.text(0, "n").map(|collation| ("", collation))) {
+        let Some(id) = facts.collations.get(collation).copied() else { continue };
+        let names: &[&str] = if matches!(name, "utf8" | "utf8mb3") { &["utf8", "utf8mb3"] } else { &[name] };
+        facts.collations.extend(names.iter().map(|name| ((*name).to_owned(), id)));
+    }
+    facts.implicit_timestamps = server.text(0, "t") == Some("0");
+    Ok(())
 }
 
 fn place((database, table): &Name) -> String {

@@ -6,7 +6,7 @@ use crate::config::Drops;
 use crate::delivery::TableMode;
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
-use crate::schema::ddl::Follow;
+use crate::schema::ddl::{Follow, Rows};
 use crate::verify::{Verifier, kept};
 
 /// Whether values of an append target may be under other names afterwards, or gone.
@@ -19,8 +19,8 @@ fn moves_columns(follow: &Follow, before: &TableSchema) -> bool {
     same.count() < before.columns.len()
 }
 
-const fn drops_rows(follow: &Follow) -> bool {
-    matches!(follow, Follow::LosesRows)
+fn drops_rows(follow: &Follow) -> bool {
+    matches!(follow, Follow::Evolve(e) if matches!(e.rows, Rows::Dropped | Rows::Exchanged))
 }
 
 impl Verifier {

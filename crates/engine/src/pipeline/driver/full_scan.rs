@@ -70,6 +70,10 @@ impl FullScans {
         self.reading.clear();
     }
 
+    pub(super) fn is_reading(&self, id: GroupId) -> bool {
+        self.reading.iter().any(|reading| reading.id == id)
+    }
+
     fn is_paused(&self, id: GroupId, now: Instant) -> bool {
         self.paused.get(&id).is_some_and(|(until, _)| now < *until)
     }
@@ -88,7 +92,7 @@ impl<B: Backend> Driver<'_, B> {
                 return;
             }
             let is_next = !merge.reads_whole(id)
-                && !state.in_one_piece.reading.iter().any(|reading| reading.id == id)
+                && !state.in_one_piece.is_reading(id)
                 && !state.in_one_piece.is_paused(id, now)
                 && !self.change.is_requested(&table.schema.database, &table.schema.table)
                 && self.hooks.may_open(&table.schema.database, &table.schema.table, &range);
@@ -250,7 +254,7 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Reading these in one piece was interrupted: asks for them to be read again, with empty targets. Nothing of them can be Done
     /// before that, as the stream pauses for it at its next boundary; and the request outlives this run.
-    fn begin_anew(&mut self, tables: &[GroupId], why: &str) -> Result<(), RunError> {
+    pub(super) fn begin_anew(&mut self, tables: &[GroupId], why: &str) -> Result<(), RunError> {
         let mut requests = Vec::new();
         for table in self.core.tables().iter().filter(|t| t.groups.iter().any(|g| tables.contains(&g.id))) {
             let (database, table) = (table.schema.database.clone(), table.schema.table.clone());

@@ -55,7 +55,7 @@ impl<B: Backend> Driver<'_, B> {
         self.chunks.tables.retain(|chunk, _| merge.is_open(*chunk));
     }
 
-    fn quarantine(&mut self, index: usize, reason: String) -> Result<(), RunError> {
+    pub(super) fn quarantine(&mut self, index: usize, reason: String) -> Result<(), RunError> {
         let Some(t) = self.core.target(index) else { return Ok(()) };
         let (no, source) = (t.no, t.source);
         let stands = TargetState {
@@ -82,7 +82,7 @@ impl<B: Backend> Driver<'_, B> {
         }
         self.commits.committing.retain(|id| id.target != no);
         self.reporter.forget(no);
-        self.core.quarantine(index);
+        self.core.retire(index);
         self.forget_closed_chunks();
         Ok(())
     }

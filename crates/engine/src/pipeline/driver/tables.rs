@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::NotFollowed;
-use crate::checkpoint::{Again, Backend, ResyncRequest, StoredTarget};
+use crate::checkpoint::{Again, Backend, ResyncRequest, StoredTarget, TableNotes};
 use crate::config::SnapshotMode;
 use crate::control::protocol::{TableState, TableStatus};
 use crate::delivery::{TargetNo, TargetState};
@@ -154,7 +154,9 @@ impl<B: Backend> Driver<'_, B> {
         // A database that is gone takes all of its tables along.
         let vanished = self.core.take_vanished();
         let is_gone = |key: &TableKey| vanished.iter().any(|(d, t)| *d == key.0 && (t.is_empty() || *t == key.1));
-        change.adding.retain(|key, _| !is_gone(key));
+        change
+            .adding
+            .retain(|key, adding| !(is_gone(key) || adding.stale && self.core.leaves_to_migration(&key.0, &key.1)));
         let here = self.core.merge().position().cloned();
         for ((database, table), adding) in &mut change.adding {
             if !adding.stale && adding.unseen.as_ref().is_some_and(|end| here.as_ref().is_some_and(|here| here >= end))
@@ -181,8 +183,9 @@ impl<B: Backend> Driver<'_, B> {
             let (preparer, key) = (Arc::clone(&self.preparer), key.clone());
             let taken: Vec<TableKey> =
                 self.core.targets().iter().map(|t| (t.database.clone(), t.table.clone())).collect();
+            let renewal = self.store.renewal(&key.0, &key.1).map_err(|e| PrepareError::Later(e.to_string()));
             change.preparing.spawn(async move {
-                let prepared = preparer.prepare(&key, &taken).await;
+                let prepared = async { preparer.prepare(&key, &taken, renewal?).await }.await;
                 (key, prepared)
             });
         }
@@ -199,7 +202,7 @@ impl<B: Backend> Driver<'_, B> {
     /// until that is done.
     pub(crate) fn keep_refused(&mut self) -> Result<(), RunError> {
         if let Some(migrations) = self.core.take_migrations() {
-            self.store.set_migrations(self.era, &migrations)?;
+            self.store.set_migrations(self.era, migrations)?;
         }
         let change = &mut self.change;
         if change.adding.values().any(|adding| adding.refused.is_none()) {
@@ -253,23 +256,25 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// Makes the changes that wait, once everything judged is committed.
-    pub(crate) async fn make_changes(&mut self) -> Result<(), RunError> {
-        let settled = self.pausing
+    /// Whether the stream pauses, and everything judged is committed.
+    pub(super) fn is_settled(&self) -> bool {
+        self.pausing
             && !self.core.is_inside()
             && self.core.delivery().is_at_rest()
             && self.core.is_clean(true)
-            && self.commits.uploading_bytes == 0;
-        if !settled || self.core.is_held() && !self.core.is_ready_for_held() {
+            && self.commits.uploading_bytes == 0
+    }
+
+    /// Makes the changes that wait, once everything judged is committed.
+    pub(crate) async fn make_changes(&mut self) -> Result<(), RunError> {
+        if !self.is_settled() || self.has_staged_changes() || !self.core.is_ready_for_held() {
             return Ok(());
         }
         self.pausing = false;
         if let Some(held) = self.core.take_held() {
             // A transaction may go on behind it.
-            self.pass_statement(held).await?;
-            return self.change_staged().await;
+            return self.pass_statement(held).await;
         }
-        self.change_staged().await?;
         let requests = core::mem::take(&mut self.change.resync);
         if !requests.is_empty() {
             self.read_again(&requests).await?;
@@ -324,6 +329,9 @@ impl<B: Backend> Driver<'_, B> {
                 self.sink.truncate(database, table).await?;
                 tracing::info!(table = format!("{database}.{table}"), "emptied");
             }
+            for request in requests.iter().filter(|r| r.truncate) {
+                self.store.note(self.era, (&request.database, &request.table), TableNotes::emptied)?;
+            }
             self.store.emptied(self.era, &again.emptied)?;
         }
         for (table, keep_emitting) in tables {
@@ -343,7 +351,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    async fn add(&mut self, key: TableKey, prepared: Prepared) -> Result<(), RunError> {
+    async fn add(&mut self, key: TableKey, mut prepared: Prepared) -> Result<(), RunError> {
         let schema = Arc::clone(&prepared.table.schema);
         if self.core.find(&schema.database, &schema.table).is_some() {
             return Ok(());
@@ -354,18 +362,13 @@ impl<B: Backend> Driver<'_, B> {
             self.change.appear(key);
             return Ok(());
         }
-        let renewal = self.store.pending_changes()?.renewal(&schema.database, &schema.table).cloned();
-        let made = match &renewal {
-            None => {
-                let floor = self.preparer.make_targets(&prepared).await;
-                floor.map(|floor| (floor, prepared.targets.iter().map(|t| (t.clone(), None)).collect::<Vec<_>>()))
-            }
-            Some(renewal) => {
-                let new_name = || self.new_name(TargetNo(0));
-                let asked = self.change.allowed.contains(&key);
-                self.preparer.make_renewed(&prepared, renewal, asked, new_name).await.map(|targets| (0, targets))
-            }
-        };
+        let known = self.store.read()?.map_or_else(Vec::new, |state| state.targets);
+        // One that was left out before its table became another one stays so.
+        prepared
+            .targets
+            .retain(|t| !known.iter().any(|k| k.quarantine.is_some() && k.source == t.source && k.sink == t.sink));
+        let pipeline = self.core.outputs().pipeline();
+        let made = self.preparer.make_targets(&mut prepared, self.change.allowed.contains(&key), pipeline).await;
         let (floor, targets) = match made {
             Ok(made) => made,
             Err(reason) => {
@@ -373,7 +376,7 @@ impl<B: Backend> Driver<'_, B> {
                 return Ok(());
             }
         };
-        let Prepared { table, version, collations, .. } = prepared;
+        let Prepared { table, version, collations, notes, renewal, .. } = prepared;
         let outputs = self.core.targets();
         if floor > self.era {
             return Err(RunError::away(format!(
@@ -381,22 +384,28 @@ impl<B: Backend> Driver<'_, B> {
                 schema.database, schema.table
             )));
         }
-        let live = self.preparer.config.snapshot.mode == SnapshotMode::Never;
+        // What takes the place of a table is filled first, whatever the mode.
+        let live = self.preparer.config.snapshot.mode == SnapshotMode::Never
+            && targets.iter().all(|(_, place)| place.is_none());
         let done = if live { vec![KeyRange::default()] } else { Vec::new() };
         let state = TargetState { ahead: None, done, may_hold_more: false };
-        let first = outputs.iter().map(|t| t.no.0).max().map_or(1, |n| n.saturating_add(1));
+        let first = outputs
+            .iter()
+            .map(|t| t.no.0)
+            .chain(known.iter().map(|t| t.target.0))
+            .max()
+            .map_or(1, |n| n.saturating_add(1));
         let targets: Vec<(StoredTarget, Option<String>)> = (first..)
             .zip(targets)
             .map(|(no, (target, place))| (StoredTarget { target: TargetNo(no), state: state.clone(), ..target }, place))
             .collect();
         let stored = table.stored();
         let id = self.core.next_group();
-        let pipeline = self.core.outputs().pipeline();
         let outputs = targets
             .iter()
             .map(|(t, _)| output(&self.preparer.config, pipeline, &table, t, 0, id, state.clone()))
             .collect::<Result<Vec<_>, _>>()?;
-        self.store.add_renewed(self.era, &stored, &targets)?;
+        self.store.add_renewed(self.era, &stored, &notes, &targets)?;
         for (target, place) in targets {
             self.alters.fills_beside(target.target, place);
         }

@@ -140,7 +140,7 @@ pub(crate) async fn build<'r, B: Backend>(
         plain_doubles,
         xa_is_logged_late: logs_xa_late,
     });
-    core.set_migrations(store.migrations()?);
+    core.remember(&store.pending_changes()?, &facts.server_uuid);
     let client = doris.clone();
     let sink = sink(config, &options.hooks, marks, &state, &targets, era).await?;
     let plan = StreamPlan {

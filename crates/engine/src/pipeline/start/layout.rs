@@ -9,7 +9,7 @@ use crate::pipeline::start::owner::own;
 use crate::pipeline::start::recover::recover;
 use crate::pipeline::start::unchanged::Unchanged;
 
-use crate::checkpoint::{Backend, Remark, ResyncRequest, Store, StoredState, StoredTarget, restarted};
+use crate::checkpoint::{Backend, Remark, ResyncRequest, Step, Store, StoredState, StoredTarget, restarted};
 use crate::config::{self};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -51,9 +51,9 @@ pub(crate) async fn lay_out<B: Backend>(
 ) -> Result<Layout, RunError> {
     let Known { control, facts, state, doris, config, .. } = known;
     let (past, parts_are_logged) = (known.past, known.parts_are_logged);
-    let mut pending = store.pending_changes()?;
+    let mut pending = changes_that_go_on(store, state, past)?;
     let Tables { captured: tables, appeared, forgotten, renewed, unfit } =
-        tables(config, control, facts, state, &pending, past).await?;
+        tables(config, control, facts, state, &mut pending, past).await?;
     let targets = targets(config, &tables, facts, state, &pending, past)?;
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.sink.0.as_str()).collect();
     if doris.is_some() && databases.len() > 1 {
@@ -129,7 +129,7 @@ pub(crate) async fn lay_out<B: Backend>(
     let is_ready = |no| unchanged.has(no) && recovered.contains_key(&no) && !pending.remade.contains(&no);
     let others: Vec<StoredTarget> = targets.iter().filter(|t| !is_ready(t.target)).cloned().collect();
     let floor =
-        prepare_targets(config, doris.as_deref(), &tables, &others, &recovered, &pending, &mut poisoned).await?;
+        prepare_targets(config, doris.as_deref(), &tables, &others, &recovered, &mut pending, &mut poisoned).await?;
     unchanged.keep(doris.as_deref(), store, |no| !poisoned.is_out(no) && !pending.altering.contains_key(&no)).await?;
     era = era.max(floor);
     if let Some(marks) = &mut marks {
@@ -156,6 +156,33 @@ pub(crate) async fn lay_out<B: Backend>(
         )));
     }
     Ok(Layout { era, marks, tables, appeared, forgotten, renewed, targets, gone, recovered, pending, quarantined })
+}
+
+/// What is under way since tables have changed, without the changes of targets that are to be emptied and made anew.
+fn changes_that_go_on<B: Backend>(
+    store: &mut Store<B>,
+    state: &mut StoredState,
+    past: StartMode,
+) -> Result<PendingChanges, RunError> {
+    if past == StartMode::Dropped {
+        store.forget_statements(state.era)?;
+    }
+    let pending = store.pending_changes()?;
+    let is_given_up = |t: &&StoredTarget| {
+        let asked = |r: &ResyncRequest| r.truncate && r.database == t.source.0 && r.table == t.source.1;
+        // The last record may have loads of a table that is about to take its place.
+        pending.altering.get(&t.target).is_some_and(|change| !change.steps.contains(&Step::Replace))
+            && state.resync.iter().any(asked)
+    };
+    let given_up: Vec<TargetNo> = state.targets.iter().filter(is_given_up).map(|t| t.target).collect();
+    if given_up.is_empty() {
+        return Ok(pending);
+    }
+    given_up.into_iter().try_for_each(|target| store.give_up_change(state.era, target))?;
+    if let Some(now) = store.read()? {
+        *state = now;
+    }
+    Ok(store.pending_changes()?)
 }
 
 /// Takes targets back that were left out, where their table is to be read again: as targets of which nothing is Done.

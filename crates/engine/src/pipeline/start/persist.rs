@@ -7,7 +7,9 @@ use crate::pipeline::start::layout::Layout;
 use crate::pipeline::start::offset::Offset;
 use crate::source::identity::check_xa;
 
-use crate::checkpoint::{Again, Backend, Store, StoredState, StoredTable, StoredTarget, with_interrupted};
+use crate::checkpoint::{
+    Again, Backend, Renewal, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes, with_interrupted,
+};
 use crate::config::{self, SnapshotMode};
 use crate::delivery::{LoadRecord, TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
@@ -27,7 +29,7 @@ pub(crate) async fn persist<B: Backend>(
     hold: &mut Hold,
 ) -> Result<(), RunError> {
     let Known { control, state, doris, config, .. } = known;
-    let Layout { marks, tables, forgotten, renewed, targets, gone, recovered, .. } = layout;
+    let Layout { marks, tables, forgotten, renewed, targets, gone, recovered, pending, .. } = layout;
     let (past, era) = (known.past, layout.era);
     let stream = TargetOffset::boundary(offset.begin.clone());
     // New tables and targets are durable before their first chunk is marked.
@@ -58,6 +60,10 @@ pub(crate) async fn persist<B: Backend>(
         .collect();
     if config.snapshot.mode == SnapshotMode::Never && (past == StartMode::New || !new_targets.is_empty()) {
         check_xa(control).await?;
+    }
+    for ((database, table), found) in &pending.notes {
+        store
+            .note(era, (database, table), |notes| *notes = TableNotes { since: notes.since.take(), ..found.clone() })?;
     }
     store.add_tables(era, &new_tables, &new_targets)?;
     let settled: Vec<(TargetNo, TargetState)> = recovered.iter().map(|(no, s)| (*no, s.clone())).collect();
@@ -98,6 +104,12 @@ pub(crate) async fn persist<B: Backend>(
             table = format!("{database}.{table}"),
             "table dropped or no longer matched by source.tables: capture stopped, target tables kept"
         );
+    }
+    for (database, name) in renewed.iter() {
+        let (table, notes) = store.table(database, name)?;
+        let of_table = state.targets.iter().filter(|t| t.source.0 == *database && t.source.1 == *name);
+        let (places, numbers): (_, Vec<_>) = of_table.map(|t| (t.sink.clone(), t.target)).unzip();
+        store.renew_table(era, &Renewal { asked: true, ..Renewal::new(&table, places, notes, "resync") }, &numbers)?;
     }
     store.forget(era, forgotten, gone)?;
     begin_again(store, era, marks.as_mut(), state, (tables, targets), recovered).await
@@ -143,7 +155,12 @@ async fn begin_again<B: Backend>(
             Some((target.sink.0.clone(), load.label.parse().ok()?))
         };
         sink::wait_published(client, loads.filter_map(of_target)).await?;
+        let pending = store.pending_changes()?;
         for target in &emptied {
+            if pending.altering.get(&target.target).is_some_and(|change| change.steps.contains(&Step::Create)) {
+                continue;
+            }
+            store.note(era, (&target.source.0, &target.source.1), TableNotes::emptied)?;
             sink::truncate(client, &target.sink.0, &target.sink.1).await?;
             tracing::info!(table = format!("{}.{}", target.sink.0, target.sink.1), "emptied");
         }

@@ -64,6 +64,18 @@ impl AlterTable {
         self.clauses.iter().filter_map(|clause| if let Clause::Exchanges(name) = clause { Some(name) } else { None })
     }
 
+    /// Whether it makes a rule that rows may not fit.
+    pub(crate) fn checks_rows(&self) -> bool {
+        self.clauses.iter().any(|clause| match clause {
+            Clause::Same { checks } => *checks,
+            Clause::MakesIndex { unique } => *unique,
+            Clause::ForeignKey { .. } | Clause::AddsKey(_) => true,
+            Clause::Adds { columns, .. } => columns.iter().any(|column| column.unique || column.primary),
+            Clause::Defines { definition, .. } => definition.unique || definition.primary,
+            _ => false,
+        })
+    }
+
     /// Whether no schema of the table is needed to tell that its columns and rows stay as they are.
     pub(crate) fn is_harmless(&self) -> bool {
         let ignore = self.ignore;

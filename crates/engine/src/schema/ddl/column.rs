@@ -5,6 +5,7 @@ use millstream_binlog::{Charset, Column, ColumnType};
 use crate::schema::ddl::cursor::Cursor;
 use crate::schema::ddl::cursor::{is_over, word_or_text};
 use crate::schema::ddl::token::Token;
+use crate::schema::ddl::values::stored_default;
 use crate::schema::default::ColumnDefault;
 
 /// `name type attributes place`.
@@ -62,6 +63,9 @@ pub(crate) fn definition(c: &mut Cursor<'_>, name: String, inside: bool) -> Opti
         c.take("PRECISION");
     } else if ["char", "character"].contains(&d.ty.as_str()) && c.take("VARYING") {
         "varchar".clone_into(&mut d.ty);
+    }
+    if let Some(plain) = d.ty.strip_prefix('n').filter(|ty| ["char", "varchar"].contains(ty)) {
+        (d.ty, d.charset) = (plain.to_owned(), Some("utf8mb3".to_owned()));
     }
     if c.take_symbol(b'(') {
         while !c.take_symbol(b')') {
@@ -146,8 +150,10 @@ pub(crate) fn constant(c: &mut Cursor<'_>) -> Option<ColumnDefault> {
     if !minus {
         c.take_symbol(b'+');
     }
+    // `0x31` is 49 to a number and '1' to a text.
+    let hexadecimal = c.is_hexadecimal();
     let text = match c.next()? {
-        Token::Text(text) => String::from_utf8(text.into_owned()).ok(),
+        Token::Text(text) => String::from_utf8(text.into_owned()).ok().filter(|_| !hexadecimal),
         Token::Word(word) if word.iter().all(u8::is_ascii_digit) => {
             let mut number = String::from(if minus { "-" } else { "" });
             number.push_str(core::str::from_utf8(word).ok()?);
@@ -157,8 +163,11 @@ pub(crate) fn constant(c: &mut Cursor<'_>) -> Option<ColumnDefault> {
                 number.push('.');
                 number.push_str(core::str::from_utf8(fraction).ok()?);
             }
-            Some(number)
+            // A text column gets the number as it is printed.
+            (word.len() == 1 || !word.starts_with(b"0")).then_some(number)
         }
+        Token::Word(word) if word.eq_ignore_ascii_case(b"TRUE") && !minus => Some("1".to_owned()),
+        Token::Word(word) if word.eq_ignore_ascii_case(b"FALSE") => Some("0".to_owned()),
         Token::Word(word) if word.eq_ignore_ascii_case(b"NULL") => return Some(ColumnDefault::Null),
         Token::Word(word) => {
             let bits = word.eq_ignore_ascii_case(b"b");
@@ -204,7 +213,7 @@ impl Definition {
         if !same {
             return Compared::Differs;
         }
-        let default = self.default_if(column.nullable);
+        let default = self.default_of(column);
         let text = column.charset != Charset::Binary;
         match &self.charset {
             Some(name) if text && Charset::from_name(name) != Some(column.charset) => Compared::Differs,
@@ -217,11 +226,19 @@ impl Definition {
         self.ty == "json"
     }
 
-    fn default_if(&self, nullable: bool) -> ColumnDefault {
+    /// Whether it is a FLOAT or DOUBLE with so many digits, to which values are rounded.
+    pub(crate) fn rounds(&self) -> bool {
+        self.args.len() == 2 && (self.ty.starts_with("float") || self.ty == "double")
+    }
+
+    fn default_of(&self, column: &Column) -> ColumnDefault {
+        let has_fraction =
+            |text: &str| text.split_once('.').is_some_and(|(_, digits)| digits.bytes().any(|b| b != b'0'));
         match &self.default {
-            None if nullable => ColumnDefault::Null,
+            None if column.nullable => ColumnDefault::Null,
             None => ColumnDefault::Zero,
-            Some(default) => default.clone(),
+            Some(ColumnDefault::Text(text)) if self.rounds() && has_fraction(text) => ColumnDefault::Unknown,
+            Some(default) => stored_default(default, column),
         }
     }
 
@@ -230,6 +247,7 @@ impl Definition {
     pub(crate) fn column(
         &self,
         mariadb: bool,
+        implicit_timestamps: bool,
         collation: impl FnOnce(Option<&str>, Option<&str>) -> Option<u16>,
     ) -> Option<(Column, ColumnDefault)> {
         if self.other {
@@ -251,8 +269,9 @@ impl Definition {
             "int" | "integer" | "int4" => ColumnType::Int { unsigned },
             "bigint" | "int8" => ColumnType::BigInt { unsigned },
             "float" if self.args.len() != 1 => ColumnType::Float,
+            "float" if number(0, 0)? <= 24 => ColumnType::Float,
             "float4" => ColumnType::Float,
-            "double" | "float8" => ColumnType::Double,
+            "float" | "double" | "float8" => ColumnType::Double,
             "decimal" | "dec" | "numeric" | "fixed" => {
                 ColumnType::Decimal { precision: number(0, 10)?, scale: number(1, 0)? }
             }
@@ -313,16 +332,18 @@ impl Definition {
             ColumnType::VarChar { max_bytes } => ColumnType::VarChar { max_bytes: bytes(max_bytes)? },
             other => other,
         };
-        let nullable = self.nullable.unwrap_or(true);
+        let is_timestamp = matches!(ty, ColumnType::Timestamp { .. });
+        let nullable = self.nullable.unwrap_or(!(is_timestamp && implicit_timestamps && !self.generated));
+        let column = Column { name: self.name.clone(), ty, nullable, charset, collation: id };
         let default = if self.generated {
             ColumnDefault::Generated { logged: !mariadb }
-        } else if self.default.is_none() && matches!(ty, ColumnType::Timestamp { .. }) && !nullable {
+        } else if self.default.is_none() && is_timestamp && !nullable {
             // What it is then is a setting.
             ColumnDefault::Unknown
         } else {
-            self.default_if(nullable)
+            self.default_of(&column)
         };
-        Some((Column { name: self.name.clone(), ty, nullable, charset, collation: id }, default))
+        Some((column, default))
     }
 
     fn is_type(&self, column: &Column) -> bool {

@@ -28,6 +28,11 @@ impl<'a> Cursor<'a> {
         self.peek().is_some_and(|t| t.is_word(word))
     }
 
+    /// Whether the next token is written in hexadecimal digits.
+    pub(crate) const fn is_hexadecimal(&self) -> bool {
+        self.tokens.hexadecimal
+    }
+
     pub(crate) fn is_any(&self, words: &[&str]) -> bool {
         words.iter().any(|word| self.is(word))
     }

@@ -1,12 +1,11 @@
 //! What a table is behind an ALTER TABLE. The log does not say so: it is predicted from the clauses, and the next rows must fit.
 
-use std::collections::BTreeMap;
-
-use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
+use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
 
 use crate::schema::ddl::alter::{AlterTable, Clause};
 use crate::schema::ddl::column::{Definition, Place};
-use crate::schema::ddl::facts::{Definition as Seen, Known};
+use crate::schema::ddl::facts::{Definition as Seen, Facts, Known};
+use crate::schema::ddl::values::{changes_values, stored_default};
 use crate::schema::default::ColumnDefault;
 
 /// The bits of `sql_mode` by which a value that does not fit is an error.
@@ -20,53 +19,140 @@ pub(crate) struct Evolution {
     pub(crate) was: Vec<Option<usize>>,
     /// Each column's default, where it is another one than before.
     pub(crate) defaults: Vec<Option<ColumnDefault>>,
-    /// What rows that are there have in some column cannot be told without reading them.
-    pub(crate) refill: bool,
-    /// Rows are told apart by other columns.
-    pub(crate) rekeyed: bool,
-    /// The unique index by which they are, if that may be another one.
-    pub(crate) index: Option<Option<String>>,
+    pub(crate) rows: Rows,
+    /// The key has other columns or another order: bounds of ranges that were read mean nothing any more.
+    pub(crate) reordered: bool,
+    /// Set where the schema is the catalog's, and no prediction.
+    pub(crate) catalog: Option<FromCatalog>,
+}
+
+/// What a statement does to the rows that are there, without a row event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rows {
+    /// Nothing, but that a new column has its constant default.
+    Same,
+    /// The same keys, with values that only reading tells.
+    Changed,
+    /// Some are gone with their partition.
+    Dropped,
+    /// Some are gone with their partition, and others have come.
+    Exchanged,
+    /// All are gone.
+    Emptied,
+    /// They have other keys, or nobody can tell which are left.
+    Other,
+}
+
+/// What comes with a schema of the catalog.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FromCatalog {
+    /// The unique index by which rows are matched.
+    pub(crate) index: Option<String>,
+    /// The table is read in one piece.
+    pub(crate) whole: bool,
+    /// Statements up to here may be in the schema already.
+    pub(crate) log_end: Position,
 }
 
 impl Evolution {
-    /// A table that the catalog shows as `now`: columns of the same name are the same, and every row is read again.
-    pub(crate) fn seen(known: &Known<'_>, now: &Seen) -> Self {
-        let was =
-            now.schema.columns.iter().map(|now| known.schema.columns.iter().position(|c| same(&c.name, &now.name)));
-        let was: Vec<Option<usize>> = was.collect();
-        let key = now.schema.key.iter().map(|i| was.get(*i).copied().flatten());
-        let same_key = key.eq(known.schema.key.iter().map(|i| Some(*i)));
-        let (known_index, index) = (known.index, now.index.as_deref());
-        Self {
-            schema: now.schema.clone(),
-            was,
+    /// A table whose columns stay as they are.
+    pub(crate) fn of_rows(schema: &TableSchema, rows: Rows) -> Self {
+        let columns = schema.columns.len();
+        let (was, defaults) = ((0..columns).map(Some).collect(), vec![None; columns]);
+        Self { schema: schema.clone(), was, defaults, rows, reordered: false, catalog: None }
+    }
+
+    /// A table that the catalog shows as `now`. Columns are known by their names, as `clauses` leave them.
+    pub(crate) fn seen(known: &Known<'_>, now: &Seen, clauses: &[Clause], rows: Rows) -> Self {
+        let names: Vec<Option<&str>> = known.schema.columns.iter().map(|c| name_behind(&c.name, clauses)).collect();
+        let was = |now: &Column| names.iter().position(|name| name.is_some_and(|name| same(name, &now.name)));
+        let catalog = FromCatalog { index: now.index.clone(), whole: now.whole, log_end: now.log_end.clone() };
+        let evolution = Self {
+            was: now.schema.columns.iter().map(was).collect(),
             defaults: now.defaults.iter().cloned().map(Some).collect(),
-            refill: true,
-            rekeyed: !same_key || known_index != index,
-            index: Some(now.index.clone()),
+            catalog: Some(catalog),
+            ..Self::of_rows(&now.schema, rows)
+        };
+        evolution.with_key_compared(known.schema, false)
+    }
+
+    /// Each column that was there before: as it was, and as it is.
+    pub(crate) fn pairs<'a>(&'a self, before: &'a TableSchema) -> impl Iterator<Item = (&'a Column, &'a Column)> {
+        self.was.iter().zip(&self.schema.columns).filter_map(|(was, now)| Some((before.columns.get((*was)?)?, now)))
+    }
+
+    /// Whether a name that the table had means another column now.
+    pub(crate) fn reuses_a_name(&self, before: &TableSchema) -> bool {
+        let had = |now: &Column| before.columns.iter().position(|c| same(&c.name, &now.name));
+        self.schema.columns.iter().zip(&self.was).any(|(now, was)| had(now).is_some_and(|i| Some(i) != *was))
+    }
+
+    /// Whether values of a column that were unequal may be equal now, so that a unique index takes only one of them.
+    pub(crate) fn merges_values(&self, before: &TableSchema) -> bool {
+        self.pairs(before).any(|(was, now)| was.collation != now.collation || changes_values(was, now, false))
+    }
+
+    fn with_key_compared(mut self, before: &TableSchema, strict: bool) -> Self {
+        let key = self.schema.key.iter().map(|i| self.was.get(*i).copied().flatten());
+        let same_columns = key.eq(before.key.iter().map(|i| Some(*i)));
+        let pair = |(was, now): (&usize, &usize)| Some((before.columns.get(*was)?, self.schema.columns.get(*now)?));
+        let parts: Vec<_> = before.key.iter().zip(&self.schema.key).filter_map(pair).collect();
+        self.reordered =
+            !same_columns || parts.iter().any(|(was, now)| was.ty != now.ty || was.collation != now.collation);
+        if !same_columns || parts.iter().any(|(was, now)| changes_values(was, now, strict)) {
+            self.rows = Rows::Other;
         }
+        self
     }
 }
 
-/// What the catalog says of a table's texts.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Texts<'a> {
-    /// Collation ids by column; that of the table has no name.
-    pub(crate) columns: Option<&'a BTreeMap<String, u16>>,
-    /// The server's collations.
-    pub(crate) all: Option<&'a BTreeMap<String, u16>>,
+/// What a column is called behind these clauses; `None`: it is dropped.
+fn name_behind<'a>(name: &'a str, clauses: &'a [Clause]) -> Option<&'a str> {
+    let of_clause = |clause: &'a Clause| match clause {
+        Clause::Loses { column, .. } if same(column, name) => Some(None),
+        Clause::Names { column, to, .. } if same(column, name) => Some(Some(to.as_str())),
+        Clause::Defines { column, definition, .. } if same(column, name) => Some(Some(definition.name.as_str())),
+        _ => None,
+    };
+    clauses.iter().find_map(of_clause).unwrap_or(Some(name))
 }
 
-impl Texts<'_> {
-    /// The collation of a column that names none, or only its character set.
-    fn of(&self, column: &str, charset: Option<&str>, collation: Option<&str>) -> Option<u16> {
-        let by_name = |name: &str| self.all?.get(name).copied();
-        let fits = |id: &u16| match charset {
-            Some(charset) => Charset::from_name(charset) == Charset::from_collation(*id),
-            None => true,
-        };
-        let there = |name: &str| self.columns?.get(name).copied().filter(fits);
-        collation.and_then(|name| by_name(&name.to_lowercase())).or_else(|| there(column)).or_else(|| there(""))
+/// What a definition of a column leaves to the server.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Server<'a> {
+    pub(crate) facts: &'a Facts,
+    pub(crate) sql_mode: u64,
+    pub(crate) mariadb: bool,
+}
+
+impl Server<'_> {
+    /// The collation of a column of `known`, whose definition may name none, or only its character set.
+    fn collation(
+        &self,
+        known: &Known<'_>,
+        column: &str,
+        charset: Option<&str>,
+        collation: Option<&str>,
+    ) -> Option<u16> {
+        let by_name = |name: &str| self.facts.collations.get(&name.to_lowercase()).copied();
+        let fits = |id: &u16| charset.is_none_or(|name| Charset::from_name(name) == Charset::from_collation(*id));
+        let now = self.facts.tables.get(&known.name()).and_then(Option::as_ref);
+        let there = |name: &str| now?.get(name).copied().filter(fits);
+        // Of a table that is gone by now.
+        let of_another = || known.schema.columns.iter().find(|c| c.charset != Charset::Binary).map(|c| c.collation);
+        collation
+            .and_then(by_name)
+            .or_else(|| there(column))
+            .or_else(|| by_name(charset?))
+            .or_else(|| there(""))
+            .or_else(|| of_another().or_else(|| by_name("")).filter(fits))
+    }
+
+    fn column(&self, known: &Known<'_>, definition: &Definition) -> Option<(Column, ColumnDefault)> {
+        definition.column(self.mariadb, self.facts.implicit_timestamps, |charset, collation| {
+            let collation = if self.mariadb && definition.is_json() { Some("utf8mb4_bin") } else { collation };
+            self.collation(known, &definition.name, charset, collation)
+        })
     }
 }
 
@@ -76,9 +162,14 @@ struct Item {
     default: Option<ColumnDefault>,
 }
 
-struct Table {
+/// A table while the clauses are applied to it.
+struct Table<'a> {
+    known: &'a Known<'a>,
+    server: Server<'a>,
+    /// A value that does not fit is an error.
+    strict: bool,
     items: Vec<Item>,
-    refill: bool,
+    rows: Rows,
 }
 
 fn same(a: &str, b: &str) -> bool {
@@ -86,109 +177,119 @@ fn same(a: &str, b: &str) -> bool {
 }
 
 /// The table behind `alter`; `None`: that cannot be told.
-pub(crate) fn evolve(
-    known: &Known<'_>,
-    alter: &AlterTable,
-    texts: &Texts<'_>,
-    sql_mode: u64,
-    mariadb: bool,
-) -> Option<Evolution> {
-    let strict = sql_mode & STRICT != 0 && !alter.ignore;
-    let before = &known.schema.columns;
-    // Columns that only the log knows, or that keep a history.
-    let plain = |d: &ColumnDefault| {
-        !matches!(
-            d,
-            ColumnDefault::RowStart { .. }
-                | ColumnDefault::RowEnd { .. }
-                | ColumnDefault::Unseen
-                | ColumnDefault::Hashes
-        )
-    };
-    if known.defaults.len() > before.len() || !known.defaults.iter().all(plain) {
-        return None;
-    }
-    let made = |definition: &Definition| {
-        definition.column(mariadb, |charset, collation| {
-            let collation = if mariadb && definition.is_json() { Some("utf8mb4_bin") } else { collation };
-            texts.of(&definition.name, charset, collation)
-        })
-    };
-    let mut table = Table { items: Vec::new(), refill: false };
+pub(crate) fn evolve(known: &Known<'_>, alter: &AlterTable, server: Server<'_>) -> Option<Evolution> {
+    let strict = server.sql_mode & STRICT != 0 && !alter.ignore;
+    let mut table = Table { known, server, strict, items: Vec::new(), rows: Rows::Same };
     // As the server does it: what stays or is defined anew first, each in its place; then what has a new place.
-    for (i, column) in before.iter().enumerate() {
-        let is = |name: &String| same(name, &column.name);
-        if alter.clauses.iter().any(|c| matches!(c, Clause::Loses { column, .. } if is(column))) {
-            continue;
+    for (ordinal, column) in known.schema.columns.iter().enumerate() {
+        if name_behind(&column.name, &alter.clauses).is_some() {
+            table.carry_over(ordinal, column, &alter.clauses)?;
         }
-        let mut item = Item { column: column.clone(), was: Some(i), default: None };
-        let mut moved = false;
-        for clause in &alter.clauses {
+    }
+    for clause in &alter.clauses {
+        table.apply(clause)?;
+    }
+    table.finish(alter)
+}
+
+impl Table<'_> {
+    /// Values of a column may be others; in the key, that makes other rows.
+    fn values_change(&mut self, was: Option<usize>) {
+        let in_key = was.is_some_and(|ordinal| self.known.schema.key.contains(&ordinal));
+        self.rows = if in_key || self.rows == Rows::Other { Rows::Other } else { Rows::Changed };
+    }
+
+    /// Takes a column that is not dropped, unless it gets another place.
+    fn carry_over(&mut self, ordinal: usize, before: &Column, clauses: &[Clause]) -> Option<()> {
+        let is = |name: &String| same(name, &before.name);
+        let mut item = Item { column: before.clone(), was: Some(ordinal), default: None };
+        for clause in clauses {
             match clause {
                 Clause::Names { column, to, .. } if is(column) => item.column.name.clone_from(to),
-                Clause::Default { column, default } if is(column) => item.default = Some(default.clone()),
                 Clause::Defines { column, definition, .. } if is(column) => {
-                    let (now, default) = made(definition)?;
-                    table.refill |= definition.generated
-                        || definition.numbered && known.defaults.get(i) != Some(&ColumnDefault::Unknown)
-                        || changes_values(&item.column, &now, strict);
+                    let (now, default) = self.server.column(self.known, definition)?;
+                    let numbered = definition.numbered
+                        && (before.nullable || self.known.defaults.get(ordinal) != Some(&ColumnDefault::Unknown));
+                    if definition.generated
+                        || definition.rounds()
+                        || numbered
+                        || changes_values(before, &now, self.strict)
+                    {
+                        self.values_change(item.was);
+                    }
+                    if definition.place.is_some() {
+                        return Some(());
+                    }
                     (item.column, item.default) = (now, Some(default));
-                    moved = definition.place.is_some();
                 }
                 _ => {}
             }
         }
-        if !moved {
-            table.items.push(item);
-        }
+        self.items.push(item);
+        Some(())
     }
-    for clause in &alter.clauses {
-        match clause {
-            Clause::Defines { column, definition, .. } if definition.place.is_some() => {
-                let Some(i) = before.iter().position(|c| same(&c.name, column)) else { continue };
-                let (now, default) = made(definition)?;
-                table.insert(Item { column: now, was: Some(i), default: Some(default) }, definition.place.as_ref())?;
-            }
-            Clause::Adds { columns, if_missing } => {
-                for definition in columns {
-                    if table.items.iter().any(|item| same(&item.column.name, &definition.name)) {
-                        if *if_missing {
-                            continue;
-                        }
-                        return None;
-                    }
-                    let (now, default) = made(definition)?;
-                    table.refill |= default.value(&now).is_none();
-                    table.insert(Item { column: now, was: None, default: Some(default) }, definition.place.as_ref())?;
-                }
-            }
-            Clause::Converts { charset, collation } => {
-                for item in &mut table.items {
-                    convert(&mut item.column, texts, charset.as_deref(), collation.as_deref())?;
-                }
-                table.refill |= !strict;
-            }
-            Clause::Loses { column, if_exists } | Clause::Names { column, if_exists, .. } => {
-                if !*if_exists && !before.iter().any(|c| same(&c.name, column)) {
-                    return None;
-                }
-            }
-            Clause::Same { .. }
-            | Clause::ForeignKey { .. }
-            | Clause::MakesIndex { .. }
-            | Clause::LosesIndex(_)
-            | Clause::Default { .. }
-            | Clause::Defines { .. }
-            | Clause::LosesKey
-            | Clause::AddsKey(_) => {}
-            Clause::Renames(_) | Clause::Exchanges(_) | Clause::LosesRows | Clause::Changes => return None,
-        }
-    }
-    table.finish(known, alter)
-}
 
-impl Table {
+    fn apply(&mut self, clause: &Clause) -> Option<()> {
+        let before = |name: &str| self.known.schema.columns.iter().position(|c| same(&c.name, name));
+        match clause {
+            Clause::Loses { column, if_exists }
+            | Clause::Names { column, if_exists, .. }
+            | Clause::Defines { column, if_exists, .. }
+                if before(column).is_none() =>
+            {
+                if_exists.then_some(())
+            }
+            Clause::Defines { column, definition, .. } if definition.place.is_some() => {
+                let was = before(column);
+                let (column, default) = self.server.column(self.known, definition)?;
+                self.insert(Item { column, was, default: Some(default) }, definition.place.as_ref())
+            }
+            Clause::Adds { columns, if_missing } => columns.iter().try_for_each(|column| self.add(column, *if_missing)),
+            Clause::Default { column, default } => self.set_default(column, default),
+            Clause::Converts { charset, collation } => self.convert(charset.as_deref(), collation.as_deref()),
+            Clause::Renames(_) | Clause::Exchanges(_) | Clause::LosesRows | Clause::Changes => None,
+            _ => Some(()),
+        }
+    }
+
+    fn add(&mut self, definition: &Definition, if_missing: bool) -> Option<()> {
+        if self.items.iter().any(|item| same(&item.column.name, &definition.name)) {
+            return if_missing.then_some(());
+        }
+        let (column, default) = self.server.column(self.known, definition)?;
+        if default.value(&column).is_none() {
+            self.values_change(None);
+        }
+        self.insert(Item { column, was: None, default: Some(default) }, definition.place.as_ref())
+    }
+
+    fn set_default(&mut self, name: &str, default: &ColumnDefault) -> Option<()> {
+        let item = self.items.iter_mut().find(|item| same(&item.column.name, name))?;
+        item.default = Some(stored_default(default, &item.column));
+        if item.was.is_none() {
+            // Which of its two defaults the rows get depends on the server.
+            self.values_change(None);
+        }
+        Some(())
+    }
+
+    fn convert(&mut self, charset: Option<&str>, collation: Option<&str>) -> Option<()> {
+        let mut lossy = false;
+        for Item { column, .. } in self.items.iter_mut().filter(|item| item.column.charset != Charset::Binary) {
+            let before = column.clone();
+            convert(column, self.server.collation(self.known, &column.name, charset, collation)?)?;
+            lossy |= changes_values(&before, column, self.strict);
+        }
+        if lossy {
+            self.values_change(None);
+        }
+        Some(())
+    }
+
     fn insert(&mut self, item: Item, place: Option<&Place>) -> Option<()> {
+        if item.was.is_some() && self.items.iter().any(|other| other.was == item.was) {
+            return None;
+        }
         let at = match place {
             None => self.items.len(),
             Some(Place::First) => 0,
@@ -200,7 +301,8 @@ impl Table {
         Some(())
     }
 
-    fn finish(mut self, known: &Known<'_>, alter: &AlterTable) -> Option<Evolution> {
+    fn finish(mut self, alter: &AlterTable) -> Option<Evolution> {
+        let known = self.known;
         let find = |items: &[Item], name: &str| items.iter().position(|item| same(&item.column.name, name));
         let defined = alter.clauses.iter().flat_map(|clause| match clause {
             Clause::Adds { columns, .. } => columns.iter().collect::<Vec<_>>(),
@@ -220,45 +322,33 @@ impl Table {
         let kept: Option<Vec<usize>> = kept.collect();
         let loses = known.index.is_none() && alter.clauses.contains(&Clause::LosesKey);
         let key = match key {
-            Some(key) if known.index.is_none() => {
-                for i in &key {
-                    // A primary key's columns are never NULL.
-                    self.items.get_mut(*i)?.column.nullable = false;
-                }
-                key
+            // Whether it serves better than what rows are matched by now, only the catalog tells.
+            Some(_) if known.index.is_some() || known.schema.key.is_empty() => return None,
+            Some(key) => key,
+            None if loses => return None,
+            None => kept?,
+        };
+        for i in &key {
+            let column = &mut self.items.get_mut(*i)?.column;
+            if known.index.is_some() && column.nullable {
+                return None;
             }
-            // Which other one there is, only the catalog tells.
-            _ if loses => return None,
-            _ => kept.clone()?,
-        };
-        let rekeyed = kept.as_ref() != Some(&key)
-            || key.iter().zip(&known.schema.key).any(|(now, was)| {
-                let (now, was) = (self.items.get(*now).map(|item| &item.column), known.schema.columns.get(*was));
-                !matches!((now, was), (Some(now), Some(was)) if now.ty == was.ty && now.collation == was.collation)
-            });
-        let Self { items, refill } = self;
-        let mut evolution = Evolution {
-            schema: TableSchema { columns: Vec::new(), key, ..known.schema.clone() },
-            was: Vec::new(),
-            defaults: Vec::new(),
-            refill,
-            rekeyed,
-            index: None,
-        };
+            // A primary key's columns are never NULL, whatever their definitions say.
+            column.nullable = false;
+        }
+        let Self { items, rows, strict, .. } = self;
+        let mut evolution = Evolution::of_rows(&TableSchema { columns: Vec::new(), key, ..known.schema.clone() }, rows);
         for Item { column, was, default } in items {
             evolution.schema.columns.push(column);
             evolution.was.push(was);
             evolution.defaults.push(default);
         }
-        Some(evolution)
+        Some(evolution.with_key_compared(known.schema, strict))
     }
 }
 
-fn convert(column: &mut Column, texts: &Texts<'_>, charset: Option<&str>, collation: Option<&str>) -> Option<()> {
-    if column.charset == Charset::Binary {
-        return Some(());
-    }
-    let id = texts.of(&column.name, charset, collation)?;
+/// Gives a text the collation `id`.
+fn convert(column: &mut Column, id: u16) -> Option<()> {
     let now = Charset::from_collation(id).filter(|charset| *charset != Charset::Binary)?;
     let (before, after) = (column.charset.max_char_bytes(), now.max_char_bytes());
     let bytes = |n: u32| n.checked_div(before)?.checked_mul(after);
@@ -270,51 +360,4 @@ fn convert(column: &mut Column, texts: &Texts<'_>, charset: Option<&str>, collat
     }
     (column.charset, column.collation) = (now, id);
     Some(())
-}
-
-/// Whether what a column holds may be something else in its new form.
-fn changes_values(was: &Column, now: &Column, strict: bool) -> bool {
-    use ColumnType as T;
-    let bits = |ty: &ColumnType| {
-        Some(match ty {
-            T::TinyInt { unsigned } => (8, *unsigned),
-            T::SmallInt { unsigned } => (16, *unsigned),
-            T::MediumInt { unsigned } => (24, *unsigned),
-            T::Int { unsigned } => (32, *unsigned),
-            T::BigInt { unsigned } => (64, *unsigned),
-            _ => return None,
-        })
-    };
-    // What does not fit is an error, or is changed.
-    let fits = |fits: bool| !fits && !strict;
-    if was.nullable && !now.nullable && !strict {
-        return true;
-    }
-    match (&was.ty, &now.ty) {
-        (a, b) if a == b => was.charset != now.charset && !strict,
-        (a, b) if bits(a).is_some() && bits(b).is_some() => {
-            let (a, b) = (bits(a).unwrap_or_default(), bits(b).unwrap_or_default());
-            fits(if a.1 == b.1 { b.0 >= a.0 } else { a.1 && b.0 > a.0 })
-        }
-        (T::Char { .. } | T::VarChar { .. } | T::Text { .. }, T::Char { .. } | T::VarChar { .. } | T::Text { .. }) => {
-            fits(was.charset == now.charset && length(&now.ty) >= length(&was.ty))
-        }
-        (T::Enum { labels: a, .. }, T::Enum { labels: b, .. })
-        | (T::Set { labels: a, .. }, T::Set { labels: b, .. }) => fits(a.iter().all(|label| b.contains(label))),
-        (T::Decimal { precision: a, scale: s }, T::Decimal { precision: b, scale: t }) => s != t || fits(b >= a),
-        (T::DateTime { fsp: a }, T::DateTime { fsp: b })
-        | (T::Timestamp { fsp: a }, T::Timestamp { fsp: b })
-        | (T::Time { fsp: a }, T::Time { fsp: b }) => b < a,
-        (T::VarBinary { max_bytes: a }, T::VarBinary { max_bytes: b }) => fits(b >= a),
-        (T::Blob { length_bytes: a }, T::Blob { length_bytes: b }) => fits(b >= a),
-        _ => true,
-    }
-}
-
-fn length(ty: &ColumnType) -> u64 {
-    match ty {
-        ColumnType::Char { max_bytes } | ColumnType::VarChar { max_bytes } => u64::from(*max_bytes),
-        ColumnType::Text { length_bytes } => 1_u64 << (u32::from(*length_bytes).saturating_mul(8).min(63)),
-        _ => 0,
-    }
 }

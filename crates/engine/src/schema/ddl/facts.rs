@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millstream_binlog::TableSchema;
+use millstream_binlog::{Position, TableSchema};
 
 use crate::schema::default::ColumnDefault;
 
@@ -42,8 +42,10 @@ pub(crate) struct Question {
 pub(crate) struct Facts {
     /// Collation ids by column, that of the table itself without a name; `None`: there is no such table.
     pub(crate) tables: BTreeMap<Name, Option<BTreeMap<String, u16>>>,
-    /// The server's collations by name, once a table was asked for.
+    /// The server's collations by name, once a table was asked for. A character set's name gives its default one, no name the server's.
     pub(crate) collations: BTreeMap<String, u16>,
+    /// A TIMESTAMP is NOT NULL unless it says otherwise (`explicit_defaults_for_timestamp` is off).
+    pub(crate) implicit_timestamps: bool,
     pub(crate) written: BTreeMap<Name, Object>,
     pub(crate) routines: BTreeMap<Name, Routine>,
     /// `None`: it is not there, or cannot be captured.
@@ -56,12 +58,17 @@ pub(crate) struct Definition {
     pub(crate) schema: TableSchema,
     pub(crate) index: Option<String>,
     pub(crate) defaults: Vec<ColumnDefault>,
+    /// It is read in one piece.
+    pub(crate) whole: bool,
+    /// The end of the log after the catalog was read.
+    pub(crate) log_end: Position,
 }
 
 impl Facts {
     pub(crate) fn learn(&mut self, more: Self) {
         self.tables.extend(more.tables);
         self.collations.extend(more.collations);
+        self.implicit_timestamps |= more.implicit_timestamps;
         self.definitions.extend(more.definitions);
         self.written.extend(more.written);
         self.routines.extend(more.routines);

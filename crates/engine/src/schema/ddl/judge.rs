@@ -1,7 +1,5 @@
 //! What a statement means for the captured tables. Pure: what only the catalog can tell is asked for, and known at the next call.
 
-use std::collections::BTreeMap;
-
 use millstream_binlog::Column;
 
 use crate::config::NameCase;
@@ -9,19 +7,34 @@ use crate::schema::ddl::alter::{AlterTable, Clause};
 use crate::schema::ddl::column::Compared;
 use crate::schema::ddl::cursor::is_primary;
 use crate::schema::ddl::dml::Writes;
-use crate::schema::ddl::evolve::{Evolution, Texts, evolve};
+use crate::schema::ddl::evolve::{Evolution, Rows, Server, evolve};
 use crate::schema::ddl::facts::{Facts, Known, Name, Question};
 use crate::schema::ddl::parse::Statement;
 use crate::schema::ddl::token::{Token, Tokens};
+use crate::schema::ddl::values::stored_default;
 use crate::schema::ddl::{SkipRule, TableName, bodies};
 use crate::schema::default::ColumnDefault;
-use crate::schema::migration::{Role, belongs_to};
+use crate::schema::migration::{Migrations, Role, belongs_to};
 
 /// What is captured now.
 pub(crate) trait Tables {
     fn case(&self) -> NameCase;
     fn find(&self, database: &str, table: &str) -> Option<Known<'_>>;
     fn all(&self) -> Box<dyn Iterator<Item = Known<'_>> + '_>;
+    fn certainty(&self, _: Known<'_>) -> Certainty {
+        Certainty::Sure
+    }
+}
+
+/// How well a table's schema is known where the stream is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Certainty {
+    /// Exactly: what a statement makes of it can be predicted.
+    Sure,
+    /// It has columns that only the log knows, or that keep a history.
+    HiddenColumns,
+    /// It is the catalog's of a later moment: the statement may be in it already.
+    Ahead,
 }
 
 /// What is not in a statement's own text.
@@ -36,8 +49,8 @@ pub(crate) struct Context<'a> {
     /// The databases whose tables the server had to do with, through whatever the statement led to; `None`: it does not say.
     pub(crate) accessed: Option<&'a [String]>,
     pub(crate) facts: &'a Facts,
-    /// What was altered of the copies by which tools change captured tables: text and `sql_mode`.
-    pub(crate) migrations: &'a BTreeMap<Name, Vec<(String, u64)>>,
+    /// What was altered of the copies by which tools change captured tables.
+    pub(crate) migrations: &'a Migrations,
 }
 
 /// What a statement does to captured tables, if anything.
@@ -70,16 +83,20 @@ pub(crate) struct Harm {
 pub(crate) enum Follow {
     /// The table is this one from now on.
     Evolve(Box<Evolution>),
-    /// Its rows are gone.
-    Empty,
-    /// Some of its rows are gone, with their partition.
-    LosesRows,
     /// What it is now only the catalog tells, and its rows are to be read again.
     Renew,
     /// Another table has its name.
     Replace,
+    /// It is dropped; another table may have its name by now.
+    Drop,
     /// Its rows were changed without a word in the log, which may happen again at any time.
     LeaveOut,
+}
+
+impl Follow {
+    fn rows(known: Known<'_>, rows: Rows) -> Self {
+        Self::Evolve(Box::new(Evolution::of_rows(known.schema, rows)))
+    }
 }
 
 /// A column that has another default from now on.
@@ -123,7 +140,7 @@ struct Judge<'a> {
 
 impl<'a> Judge<'a> {
     fn full(&self, name: &TableName) -> Name {
-        (name.database.clone().unwrap_or_else(|| self.c.database.to_owned()), name.table.clone())
+        name.in_database(self.c.database)
     }
 
     fn captured(&self, name: &TableName) -> Option<Known<'a>> {
@@ -139,13 +156,13 @@ impl<'a> Judge<'a> {
     }
 
     /// The table has lost its name, for now or for good.
-    fn lost(&mut self, known: Known<'_>, what: String) {
+    fn lost(&mut self, known: Known<'_>, what: String, follow: Follow) {
         let table = known.name();
         match self.c.facts.tables.get(&table) {
             Some(there) => {
                 let gone = there.is_none();
                 if !self.effect.harms.iter().any(|h| h.table == table) {
-                    self.effect.harms.push(Harm { table, what, gone, follow: Follow::Replace });
+                    self.effect.harms.push(Harm { table, what, gone, follow });
                 }
             }
             None => {
@@ -154,10 +171,10 @@ impl<'a> Judge<'a> {
         }
     }
 
-    fn ddl(&mut self, verb: &str, name: &TableName, lost: bool) {
+    /// A name is given up, or given to another table.
+    fn name_lost(&mut self, verb: &str, name: &TableName, follow: Follow) {
         if let Some(known) = self.captured(name) {
-            let what = of_captured(verb, known);
-            if lost { self.lost(known, what) } else { self.harm(known, what, Follow::Replace) }
+            self.lost(known, of_captured(verb, known), follow);
         }
     }
 
@@ -169,7 +186,11 @@ impl<'a> Judge<'a> {
                 }
             }
             Statement::Temporary { .. } => self.effect.rule = SkipRule::TemporaryTable,
-            Statement::Create { table, replace: true } => self.ddl("CREATE OR REPLACE TABLE", table, false),
+            Statement::Create { table, replace: true } => {
+                if let Some(known) = self.captured(table) {
+                    self.harm(known, of_captured("CREATE OR REPLACE TABLE", known), Follow::Replace);
+                }
+            }
             Statement::Create { table, .. } => {
                 if self.captured(table).is_some() {
                     self.effect.rule = SkipRule::NewTable;
@@ -179,31 +200,37 @@ impl<'a> Judge<'a> {
                 self.effect.rule = SkipRule::IndexOnly;
                 match (self.captured(table), lost) {
                     (Some(known), Some(lost)) if is_primary(lost) => {
-                        let follow = self.seen(known);
+                        let follow = self.seen(known, &[], Rows::Same);
                         self.harm(known, of_captured("DROP INDEX `PRIMARY`", known), follow);
                     }
-                    (Some(known), Some(lost)) => self.loses_index(known, lost),
+                    (Some(known), Some(lost)) => {
+                        if let Some(what) = lost_key(known, lost) {
+                            let follow = self.seen(known, &[], Rows::Same);
+                            self.harm(known, what, follow);
+                        }
+                    }
                     _ => {}
                 }
             }
             Statement::Alter(alter) => self.alter(alter),
-            Statement::Drop(names) => names.iter().for_each(|name| self.ddl("DROP TABLE", name, true)),
+            Statement::Drop(names) => names.iter().for_each(|name| self.name_lost("DROP TABLE", name, Follow::Drop)),
             Statement::Truncate(name) => {
                 if let Some(known) = self.captured(name) {
-                    self.harm(known, of_captured("TRUNCATE TABLE", known), Follow::Empty);
+                    self.harm(known, of_captured("TRUNCATE TABLE", known), Follow::rows(known, Rows::Emptied));
                 }
             }
-            Statement::Rename(pairs) if self.migrated(pairs) => {}
             Statement::Rename(pairs) => {
-                for (from, to) in pairs {
-                    self.ddl("RENAME TABLE", from, true);
-                    self.ddl("RENAME TABLE", to, true);
+                let migrated = self.migrated(pairs);
+                for name in pairs.iter().flat_map(|(from, to)| [from, to]) {
+                    if migrated != Some(self.full(name)) {
+                        self.name_lost("RENAME TABLE", name, Follow::Replace);
+                    }
                 }
             }
             Statement::DropDatabase(database) => {
                 let tables = self.tables;
                 for known in tables.all().filter(|k| tables.case().same(&k.schema.database, database)) {
-                    self.lost(known, of_captured("DROP DATABASE", known));
+                    self.lost(known, of_captured("DROP DATABASE", known), Follow::Drop);
                 }
             }
             Statement::Dml { verb, writes } => self.dml(verb, writes),
@@ -213,131 +240,120 @@ impl<'a> Judge<'a> {
                 let (c, case) = (self.c, tables.case());
                 for known in tables.all().filter(|k| is_named(c, case, *k)) {
                     let what = of_captured("a statement that cannot be classified, which may be", known);
-                    let follow = self.seen(known);
+                    let follow = self.seen(known, &[], Rows::Other);
                     self.harm(known, what, follow);
                 }
             }
         }
     }
 
-    fn loses_index(&mut self, known: Known<'_>, lost: &str) {
-        if let Some(index) = known.index.filter(|index| index.eq_ignore_ascii_case(lost)) {
-            let (database, table) = known.name();
-            let what = format!(
-                "rows of {database}.{table} are matched by its unique index {index}, which this drops, renames or hides"
-            );
-            let follow = self.seen(known);
-            self.harm(known, what, follow);
-        }
-    }
-
-    /// What the catalog shows of a table of which nothing can be predicted.
-    fn seen(&mut self, known: Known<'_>) -> Follow {
+    /// What the catalog shows of a table of which nothing can be predicted. `rows`: what the statement does to them, at least.
+    fn seen(&mut self, known: Known<'_>, clauses: &[Clause], rows: Rows) -> Follow {
         let name = known.name();
-        match self.c.facts.definitions.get(&name) {
-            Some(Some(now)) => Follow::Evolve(Box::new(Evolution::seen(&known, now))),
-            Some(None) => Follow::Renew,
-            None => {
-                self.ask.definitions.insert(name);
-                Follow::Renew
-            }
-        }
+        let Some(found) = self.c.facts.definitions.get(&name) else {
+            self.ask.definitions.insert(name);
+            return Follow::Renew;
+        };
+        let Some(now) = found else { return Follow::Renew };
+        let (clauses, rows) = match rows {
+            // Rows since the last statement may have been decoded by a later schema.
+            _ if self.tables.certainty(known) == Certainty::Ahead => (&[][..], Rows::Other),
+            Rows::Same if now.schema != *known.schema => (clauses, Rows::Changed),
+            rows => (clauses, rows),
+        };
+        Follow::Evolve(Box::new(Evolution::seen(&known, now, clauses, rows)))
     }
 
     fn alter(&mut self, alter: &AlterTable) {
-        for clause in &alter.clauses {
-            if let Clause::Renames(other) | Clause::Exchanges(other) = clause {
-                self.ddl("ALTER TABLE", other, matches!(clause, Clause::Renames(_)));
-            }
+        for other in alter.renamed().into_iter().chain(alter.others()) {
+            self.name_lost("ALTER TABLE", other, Follow::Replace);
         }
         let Some(known) = self.captured(&alter.table) else { return };
-        self.altered(known, alter);
-    }
-
-    fn altered(&mut self, known: Known<'_>, alter: &AlterTable) {
-        self.effect.rule = SkipRule::IndexOnly;
-        let what = of_captured("ALTER TABLE", known);
-        if alter.clauses.iter().any(|clause| matches!(clause, Clause::Renames(_))) {
-            return self.lost(known, what);
-        }
-        let mut keeps = true;
-        for clause in &alter.clauses {
-            if let Clause::LosesIndex(lost) = clause {
-                self.loses_index(known, lost);
-            } else {
-                keeps &= self.keeps(known, clause, alter.ignore);
-            }
-        }
-        if !keeps {
-            let follow = self.follow(known, alter);
+        if alter.renamed().is_some() {
+            self.lost(known, of_captured("ALTER TABLE", known), Follow::Replace);
+        } else if let Some((what, follow)) = self.altered(known, alter) {
             self.harm(known, what, follow);
         }
+    }
+
+    /// What an ALTER TABLE is to its table, and how targets follow; `None`: columns, key and rows stay.
+    fn altered(&mut self, known: Known<'_>, alter: &AlterTable) -> Option<(String, Follow)> {
+        self.effect.rule = SkipRule::IndexOnly;
+        let (mut keeps, mut key) = (true, None);
+        for clause in &alter.clauses {
+            keeps &= self.keeps(known, clause, alter.ignore);
+            if let Clause::LosesIndex(lost) = clause {
+                key = key.or_else(|| lost_key(known, lost));
+            }
+        }
+        if keeps && key.is_none() {
+            return None;
+        }
+        // They are part of what the table becomes, where ordinals may be others.
+        self.effect.defaults.clear();
+        let mut follow = match key {
+            Some(_) => self.seen(known, &alter.clauses, if keeps { Rows::Same } else { Rows::Changed }),
+            None => self.follow(known, alter),
+        };
+        if let Follow::Evolve(evolution) = &mut follow {
+            // Rows that do not fit are gone.
+            let skipped = alter.ignore && (alter.checks_rows() || evolution.merges_values(known.schema));
+            if skipped || alter.clauses.contains(&Clause::Changes) {
+                evolution.rows = Rows::Other;
+            }
+        }
+        Some((key.unwrap_or_else(|| of_captured("ALTER TABLE", known)), follow))
     }
 
     /// How targets follow an ALTER TABLE that changes columns or rows.
     fn follow(&mut self, known: Known<'_>, alter: &AlterTable) -> Follow {
-        if alter.clauses == [Clause::LosesRows] {
-            return Follow::LosesRows;
+        // Only ALGORITHM and its like can stand before what is done with partitions.
+        match alter.clauses.last() {
+            Some(Clause::LosesRows) => return Follow::rows(known, Rows::Dropped),
+            Some(Clause::Exchanges(_)) => return Follow::rows(known, Rows::Exchanged),
+            _ => {}
         }
-        let checks = |clause: &Clause| match clause {
-            Clause::Same { checks } => *checks,
-            Clause::MakesIndex { unique } => *unique,
-            Clause::ForeignKey { .. } | Clause::AddsKey(_) => true,
-            Clause::Adds { columns, .. } => columns.iter().any(|column| column.unique || column.primary),
-            Clause::Defines { definition, .. } => definition.unique || definition.primary,
-            _ => false,
-        };
-        // Rows that do not fit are gone.
-        let loses = alter.ignore && alter.clauses.iter().any(checks);
-        let name = known.name();
-        let Some(now) = self.c.facts.tables.get(&name) else {
-            self.ask.tables.insert(name);
+        let Context { facts, sql_mode, mariadb, .. } = *self.c;
+        if !facts.tables.contains_key(&known.name()) {
+            self.ask.tables.insert(known.name());
             return Follow::Renew;
-        };
-        let texts = Texts { columns: now.as_ref(), all: Some(&self.c.facts.collations) };
-        let evolution = evolve(&known, alter, &texts, self.c.sql_mode, self.c.mariadb);
-        match evolution {
-            Some(evolution) => Follow::Evolve(Box::new(Evolution { rekeyed: evolution.rekeyed || loses, ..evolution })),
-            None => match self.seen(known) {
-                Follow::Evolve(seen) => Follow::Evolve(Box::new(Evolution { rekeyed: seen.rekeyed || loses, ..*seen })),
-                other => other,
-            },
+        }
+        let sure = self.tables.certainty(known) == Certainty::Sure;
+        match evolve(&known, alter, Server { facts, sql_mode, mariadb }).filter(|_| sure) {
+            Some(evolution) => Follow::Evolve(Box::new(evolution)),
+            None => self.seen(known, &alter.clauses, Rows::Changed),
         }
     }
 
-    /// A copy of a captured table takes its place, altered by a tool: as if the table had been altered itself.
-    fn migrated(&mut self, pairs: &[(TableName, TableName)]) -> bool {
-        let [(table, aside), (copy, to)] = pairs else { return false };
+    /// A copy of a captured table takes its place, altered by a tool: as if the table had been altered itself. Gives that table.
+    fn migrated(&mut self, pairs: &[(TableName, TableName)]) -> Option<Name> {
+        let [(table, aside), (copy, to)] = pairs else { return None };
         let (of, from) = (self.full(table), self.full(copy));
         let is_copy = belongs_to(&from.1) == Some((of.1.as_str(), Role::Copy)) && self.full(to) == of && from.0 == of.0;
-        if !is_copy || belongs_to(&aside.table).is_none() {
-            return false;
-        }
-        let Some(known) = self.captured(table) else { return false };
-        let what = of_captured("a migration", known);
-        let Some(alters) = self.c.migrations.get(&from) else {
-            // It began before anybody looked.
-            let follow = self.seen(known);
-            self.harm(known, what, follow);
-            return true;
+        let known = self.captured(table).filter(|_| is_copy && belongs_to(&aside.table).is_some())?;
+        let follow = match self.alter_of_copy(&from) {
+            Some(alter) => self.altered(known, &alter).map(|(_, follow)| as_copied(known, follow)),
+            // It began before anybody looked, or is not what the tools do: any row may be gone.
+            None => Some(self.seen(known, &[], Rows::Other)),
         };
-        let read = |(sql, mode): &(String, u64)| match crate::schema::ddl::read(sql.as_bytes(), *mode, self.c.mariadb) {
-            Statement::Alter(alter) => Some(alter),
+        if let Some(follow) = follow {
+            self.harm(known, of_captured("a migration", known), follow);
+        }
+        Some(of)
+    }
+
+    /// The one ALTER TABLE by which a copy differs from its table.
+    fn alter_of_copy(&self, copy: &Name) -> Option<AlterTable> {
+        let read = |(sql, mode): (&str, u64)| match crate::schema::ddl::read(sql.as_bytes(), mode, self.c.mariadb) {
+            // Rows that did not fit were not copied.
+            Statement::Alter(alter) => Some(AlterTable { ignore: true, ..alter }),
             _ => None,
         };
-        match (alters.as_slice(), alters.first().and_then(read)) {
-            ([], _) => self.effect.rule = SkipRule::IndexOnly,
-            ([_], Some(mut alter)) => {
-                // Rows that did not fit were not copied.
-                alter.ignore = true;
-                self.altered(known, &alter);
-            }
-            _ => {
-                let follow = self.seen(known);
-                self.harm(known, what, follow);
-            }
-        }
-        true
+        let mut alters = self.c.migrations.alters(copy)?.into_iter().map(read);
+        let first = alters.next()??;
+        // gh-ost sets AUTO_INCREMENT by a second one.
+        let is_idle = |alter: AlterTable| alter.clauses.iter().all(|c| *c == Clause::Same { checks: false });
+        alters.all(|alter| alter.is_some_and(is_idle)).then_some(first)
     }
 
     /// Whether the columns and rows of the table are as before.
@@ -356,7 +372,8 @@ impl<'a> Judge<'a> {
                 *if_exists && find(column).is_none()
             }
             Clause::Default { column, default } => {
-                find(column).is_none_or(|ordinal| self.defaults(known, ordinal, default.clone()))
+                let found = find(column).and_then(|ordinal| Some((ordinal, columns.get(ordinal)?)));
+                found.is_none_or(|(ordinal, column)| self.defaults(known, ordinal, stored_default(default, column)))
             }
             Clause::Defines { column, if_exists, definition } => {
                 let Some(ordinal) = find(column) else { return *if_exists };
@@ -454,6 +471,26 @@ impl<'a> Judge<'a> {
             self.effect.unseen = Some(Unseen { of, may });
         }
     }
+}
+
+/// What it means that a table loses an index, if its rows are matched by that.
+fn lost_key(known: Known<'_>, lost: &str) -> Option<String> {
+    let index = known.index.filter(|index| index.eq_ignore_ascii_case(lost))?;
+    let (database, table) = known.name();
+    Some(format!(
+        "rows of {database}.{table} are matched by its unique index {index}, which this drops, renames or hides"
+    ))
+}
+
+/// Tools copy columns by name, and know some ways to rename one and not others: what such a column holds, only reading tells.
+fn as_copied(known: Known<'_>, mut follow: Follow) -> Follow {
+    if let Follow::Evolve(evolution) = &mut follow {
+        let renames = evolution.pairs(known.schema).any(|(was, now)| was.name != now.name);
+        if evolution.rows == Rows::Same && (renames || evolution.reuses_a_name(known.schema)) {
+            evolution.rows = Rows::Changed;
+        }
+    }
+    follow
 }
 
 /// Whether a statement that cannot be read may be about a table: it names it.

@@ -14,6 +14,7 @@ mod facts;
 mod judge;
 mod parse;
 mod token;
+mod values;
 
 use core::fmt;
 use std::borrow::Cow;
@@ -22,9 +23,9 @@ use millstream_binlog::Charset;
 use millstream_binlog::event::Query;
 
 use crate::config::{NameCase, TablePatterns};
-pub(crate) use evolve::Evolution;
+pub(crate) use evolve::{Evolution, Rows};
 pub(crate) use facts::{Definition, Facts, Known, Name, Object, Question, Routine, View};
-pub(crate) use judge::{Context, Effect, Follow, NewDefault, Tables, Unseen, judge};
+pub(crate) use judge::{Certainty, Context, Effect, Follow, NewDefault, Tables, Unseen, judge};
 pub(crate) use parse::Statement;
 
 /// A table as a statement names it.
@@ -34,6 +35,13 @@ pub struct TableName {
     pub database: Option<String>,
     /// The table.
     pub table: String,
+}
+
+impl TableName {
+    /// Its database and name, in a session whose database is `default`.
+    pub(crate) fn in_database(&self, default: &str) -> Name {
+        (self.database.as_deref().unwrap_or(default).to_owned(), self.table.clone())
+    }
 }
 
 /// The id of an XA transaction.
@@ -202,6 +210,25 @@ pub(crate) fn read(sql: &[u8], sql_mode: u64, mariadb: bool) -> Statement {
     parse::statement(token::Tokens::new(sql, sql_mode, mariadb)).unwrap_or(Statement::Unknown)
 }
 
+/// The beginning of a statement for a message: without secrets, and without what may be values of rows unless `values` are wanted.
+pub(crate) fn excerpt(statement: &Statement, c: &Context<'_>, values: bool) -> String {
+    /// Characters that a message shows.
+    const SHOWN: usize = 300;
+    let tokens = token::Tokens::new(c.sql, c.sql_mode, c.mariadb);
+    let has_values = match statement {
+        Statement::Dml { .. } | Statement::Unknown => true,
+        Statement::Create { .. } => tokens.clone().any(|token| token.is_word("SELECT") || token.is_word("VALUES")),
+        _ => false,
+    };
+    let text = match statement {
+        _ if has_values && !values => tokens.without_literals(SHOWN * 4).into(),
+        Statement::Dml { .. } => c.sql.into(),
+        // What is not known may be about accounts, and a table may have a connection of its own.
+        _ => crate::schema::secret::redacted(c.sql),
+    };
+    String::from_utf8_lossy(&text).chars().take(SHOWN).collect()
+}
+
 /// Classifies the statement of a QUERY event in its own character set and SQL mode.
 #[must_use]
 pub fn classify_query(query: &Query<'_>) -> Classified {
@@ -277,5 +304,7 @@ pub fn concerns(classified: &Classified, default_database: &str, captured: &dyn 
     }
 }
 
+#[cfg(test)]
+mod fuzz_tests;
 #[cfg(test)]
 mod tests;

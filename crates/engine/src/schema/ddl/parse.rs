@@ -34,6 +34,19 @@ pub(crate) enum Statement {
 }
 
 impl Statement {
+    /// The tables that a DDL makes, drops or renames, or whose columns or rows it may change.
+    pub(crate) fn changed_tables(&self) -> Vec<&TableName> {
+        match self {
+            Self::Create { table, .. } | Self::Truncate(table) => vec![table],
+            Self::Alter(alter) if !alter.is_harmless() => {
+                [&alter.table].into_iter().chain(alter.renamed()).chain(alter.others()).collect()
+            }
+            Self::Drop(tables) => tables.iter().collect(),
+            Self::Rename(pairs) => pairs.iter().flat_map(|(from, to)| [from, to]).collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// What is told to those who know no more of tables than their names.
     pub(crate) fn classified(self, tokens: Tokens<'_>) -> Classified {
         let ddl = |verb, tables| Classified::Ddl { verb, tables };
@@ -70,6 +83,12 @@ pub(crate) fn statement(tokens: Tokens<'_>) -> Option<Statement> {
 }
 
 fn from(mut c: Cursor<'_>) -> Option<Statement> {
+    // MariaDB: settings for what follows.
+    while c.is("SET") && c.take_all(&["SET", "STATEMENT"]) {
+        while !c.take("FOR") {
+            c.step()?;
+        }
+    }
     let mut whole = c.clone();
     let Token::Word(head) = c.next()? else { return None };
     let head = core::str::from_utf8(head).ok()?.to_ascii_uppercase();
@@ -92,13 +111,6 @@ fn from(mut c: Cursor<'_>) -> Option<Statement> {
         "RELEASE" => c.all(&["SAVEPOINT"]).map(|()| Classified::Savepoint)?,
         "XA" => xa(&mut c)?,
         "GRANT" | "REVOKE" => Classified::Skip(SkipRule::Account),
-        "SET" if c.take("STATEMENT") => {
-            // MariaDB: settings for what follows.
-            while !c.take("FOR") {
-                c.step()?;
-            }
-            return from(c);
-        }
         "SET" => {
             let account = c.take("PASSWORD") || c.take("ROLE") || (c.take("DEFAULT") && c.take("ROLE"));
             account.then_some(Classified::Skip(SkipRule::Account))?

@@ -1,11 +1,10 @@
-use std::collections::BTreeMap;
-
 use millstream_binlog::{Column, ColumnType, TableSchema};
 use proptest::prelude::*;
 
 use crate::config::NameCase::Sensitive;
 use crate::schema::ddl::*;
 use crate::schema::default::ColumnDefault;
+use crate::schema::migration::Migrations;
 
 /// A short form: what it is, and every name in it.
 fn shown(classified: &Classified) -> String {
@@ -36,7 +35,7 @@ fn shown(classified: &Classified) -> String {
     }
 }
 
-const STATEMENTS: &[(&str, &str)] = &[
+pub(super) const STATEMENTS: &[(&str, &str)] = &[
     // Transactions.
     ("BEGIN", "begin"),
     ("begin work;", "begin"),
@@ -255,12 +254,12 @@ fn only_captured_tables_stop() {
 }
 
 /// `shop.orders`, `shop.users`, whose rows are matched by a unique index, and `shop.log`.
-struct Shop {
+pub(super) struct Shop {
     tables: Vec<(TableSchema, Option<&'static str>, Vec<ColumnDefault>)>,
 }
 
 impl Shop {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let column = |name: &str, ty: ColumnType, nullable| {
             let text = matches!(ty, ColumnType::VarChar { .. } | ColumnType::Text { .. } | ColumnType::Enum { .. });
             let (charset, collation) = if text { (Charset::Utf8mb4, 255) } else { (Charset::Binary, 63) };
@@ -323,7 +322,7 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
         database,
         accessed: accessed.as_deref(),
         facts,
-        migrations: &BTreeMap::new(),
+        migrations: &Migrations::default(),
     };
     let names =
         |names: &mut dyn Iterator<Item = &Name>| names.map(|(d, t)| format!("{d}.{t}")).collect::<Vec<_>>().join(" ");
@@ -346,7 +345,7 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
 }
 
 /// The catalog as it is after a statement that keeps the collations; `users` is gone.
-fn catalog() -> Facts {
+pub(super) fn catalog() -> Facts {
     let name = |table: &str| ("shop".to_owned(), table.to_owned());
     let columns = |all: &[(&str, u16)]| Some(all.iter().map(|(c, id)| ((*c).to_owned(), *id)).collect());
     let tables = [
@@ -407,7 +406,7 @@ fn what_an_alter_leaves_as_it_was_is_told_from_what_it_changes() {
         ("MODIFY total DECIMAL(12,2) COMMENT 'in cents' AFTER id", "-"),
         ("MODIFY total NUMERIC(12,2) AFTER name", "orders"),
         ("MODIFY total DECIMAL(12,2) NOT NULL", "orders"),
-        ("MODIFY total DECIMAL(12,2) DEFAULT 1.5", "+1 Text(\"1.5\")"),
+        ("MODIFY total DECIMAL(12,2) DEFAULT 1.5", "+1 Text(\"1.50\")"),
         ("MODIFY total DECIMAL(12,2) AUTO_INCREMENT", "orders"),
         ("CHANGE COLUMN name name VARCHAR(20) CHARACTER SET utf8mb4 COMMENT 'x'", "-"),
         ("CHANGE name title VARCHAR(20)", "orders"),
@@ -609,7 +608,7 @@ fn evolved(clauses: &str, mode: u64) -> String {
         database: "shop",
         accessed: None,
         facts: &facts,
-        migrations: &BTreeMap::new(),
+        migrations: &Migrations::default(),
     };
     let effect = judge(&read(sql.as_bytes(), mode, false), &context, &Shop::new()).unwrap();
     let Some(harm) = effect.harms.first() else { return "-".to_owned() };
@@ -627,8 +626,12 @@ fn evolved(clauses: &str, mode: u64) -> String {
         format!("{} {}{null}{was}{default}", c.name, c.ty)
     };
     let mut said: Vec<String> = columns.map(shown).collect();
-    said.extend(e.refill.then(|| "!".to_owned()));
-    said.extend(e.rekeyed.then(|| format!("key {:?}", e.schema.key)));
+    said.extend(match e.rows {
+        Rows::Same => None,
+        Rows::Changed => Some("!".to_owned()),
+        rows => Some(format!("{rows:?}")),
+    });
+    said.extend(e.reordered.then(|| format!("key {:?}", e.schema.key)));
     said.join("; ")
 }
 
@@ -660,7 +663,11 @@ fn what_a_table_is_behind_an_alter_is_predicted() {
             STRICT,
             "state ENUM('paid','new') NOT NULL was 3 = Text(\"new\")",
         ),
-        ("DROP PRIMARY KEY, ADD PRIMARY KEY (id, total)", STRICT, "total DECIMAL(12,2) NOT NULL was 1; key [0, 1]"),
+        (
+            "DROP PRIMARY KEY, ADD PRIMARY KEY (id, total)",
+            STRICT,
+            "total DECIMAL(12,2) NOT NULL was 1; Other; key [0, 1]",
+        ),
         ("DROP PRIMARY KEY", STRICT, "Renew"),
         ("MODIFY id BIGINT UNSIGNED AUTO_INCREMENT", STRICT, "id BIGINT UNSIGNED NOT NULL was 0 = Unknown; key [0]"),
         (
@@ -668,7 +675,12 @@ fn what_a_table_is_behind_an_alter_is_predicted() {
             STRICT,
             "name VARCHAR of 20 bytes was 2; state ENUM('new','paid') NOT NULL was 3; note TEXT was 4",
         ),
-        ("DROP PARTITION p1", STRICT, "LosesRows"),
+        ("DROP PARTITION p1", STRICT, "Dropped"),
+        ("EXCHANGE PARTITION p1 WITH TABLE archive", STRICT, "Exchanged"),
+        ("MODIFY id TINYINT", 0, "id TINYINT NOT NULL was 0 = Null; Other; key [0]"),
+        ("ADD d DECIMAL(5,2) DEFAULT 1.555", STRICT, "d DECIMAL(5,2) = Unknown; !"),
+        ("ADD d DECIMAL(5,2) DEFAULT '-1.5'", STRICT, "d DECIMAL(5,2) = Text(\"-1.50\")"),
+        ("ADD d DATE DEFAULT '24-01-02'", STRICT, "d DATE = Unknown; !"),
         (
             "ADD loc POINT NOT NULL /*!80003 SRID 4326 */, ADD SPATIAL INDEX (loc)",
             STRICT,

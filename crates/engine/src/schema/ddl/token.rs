@@ -40,6 +40,8 @@ pub(crate) struct Tokens<'a> {
     conditional: bool,
     /// A MariaDB has executed what stands in `/*M! … */` too; to others it is a comment.
     mariadb: bool,
+    /// The last token began as `X'…'` and `0x…` do.
+    pub(crate) hexadecimal: bool,
 }
 
 impl<'a> Tokens<'a> {
@@ -50,6 +52,7 @@ impl<'a> Tokens<'a> {
             backslash: sql_mode & NO_BACKSLASH_ESCAPES == 0,
             conditional: false,
             mariadb,
+            hexadecimal: false,
         }
     }
 
@@ -105,6 +108,8 @@ impl<'a> Tokens<'a> {
                 }
                 [b'\\', c, rest @ ..] if backslash => {
                     let bytes = owned.get_or_insert_with(|| start.get(..plain).unwrap_or_default().to_vec());
+                    // These two keep their backslash, for LIKE.
+                    bytes.extend(matches!(c, b'%' | b'_').then_some(b'\\'));
                     bytes.push(match c {
                         b'0' => 0,
                         b'n' => b'\n',
@@ -128,6 +133,23 @@ impl<'a> Tokens<'a> {
         }
     }
 
+    /// The first `most` bytes or so of what is left, without comments and with `?` for every string and number.
+    pub(crate) fn without_literals(mut self, most: usize) -> Vec<u8> {
+        let mut out = Vec::new();
+        while out.len() < most {
+            let before = self.rest.len();
+            self.skip_blanks();
+            let from = self.rest;
+            let Some(token) = self.next() else { break };
+            out.extend((from.len() < before && !out.is_empty()).then_some(b' '));
+            out.extend_from_slice(match token {
+                Token::Text(_) | Token::Bad | Token::Word([b'0'..=b'9', ..]) => b"?",
+                _ => from.get(..from.len().saturating_sub(self.rest.len())).unwrap_or_default(),
+            });
+        }
+        out
+    }
+
     /// After a quote or comment that is not closed nothing can be said about the rest.
     fn bad(&mut self) -> Token<'a> {
         self.rest = &[];
@@ -143,6 +165,7 @@ impl<'a> Iterator for Tokens<'a> {
             return Some(self.bad());
         }
         let (first, rest) = self.rest.split_first()?;
+        self.hexadecimal = matches!(self.rest, [b'x' | b'X', b'\'', ..] | [b'0', b'x', ..]);
         Some(match first {
             b'`' => {
                 self.rest = rest;
@@ -212,6 +235,15 @@ mod tests {
             Token::Bad => "BAD".to_owned(),
         });
         tokens.collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn literals_and_comments_can_be_taken_out() {
+        let sql = b"/* ann */ UPDATE `t1` SET a='ann', b=-1.5e3, c=0xF, d=x'61' WHERE e2 = \"ann\" # ann\n OR 'ann";
+        assert_eq!(
+            Tokens::new(sql, 0, false).without_literals(99),
+            b"UPDATE `t1` SET a=?, b=-?.?, c=?, d=? WHERE e2 = ? OR ?"
+        );
     }
 
     #[test]

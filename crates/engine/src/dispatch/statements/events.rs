@@ -1,0 +1,67 @@
+//! Statements as lines of JSON (`schema.events`).
+//!
+//! Which statement gets a line follows from its text and the configuration, not from what its table has become: a restart in front of it
+//! writes the line again, as it does with rows.
+
+use std::collections::BTreeSet;
+
+use crate::dispatch::Dispatcher;
+use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::schema::ddl::{Name, Statement};
+use crate::schema::secret::redacted;
+
+/// The lines of one statement: one for each table.
+#[derive(Default)]
+pub(super) struct Events {
+    tables: BTreeSet<Name>,
+    statement: String,
+}
+
+/// A statement as a line of JSON, with the members of a row's line.
+#[derive(serde::Serialize)]
+struct Event<'a> {
+    op: &'static str,
+    db: &'a str,
+    table: &'a str,
+    statement: &'a str,
+    source: EventSource<'a>,
+    seq: String,
+}
+
+#[derive(serde::Serialize)]
+struct EventSource<'a> {
+    gtid: Option<&'a str>,
+    file: &'a str,
+    pos: u64,
+    ts_ms: Option<u64>,
+}
+
+impl Dispatcher {
+    pub(super) fn events_of(&self, statement: &Statement, database: &str, sql: &[u8]) -> Events {
+        if !self.rules.has_events() || !self.outputs.keeps_rows(0) {
+            return Events::default();
+        }
+        let named = statement.changed_tables().into_iter().map(|name| name.in_database(database));
+        let is_captured =
+            |(database, table): &Name| self.wants(database, table) || self.names.find(database, table).is_some();
+        let mut tables: BTreeSet<Name> = named.filter(is_captured).collect();
+        if let Statement::DropDatabase(dropped) = statement {
+            tables.extend(self.names.tables.keys().filter(|(of, _)| self.names.case.same(of, dropped)).cloned());
+        }
+        Events { tables, statement: String::from_utf8_lossy(&redacted(sql)).into_owned() }
+    }
+
+    /// Writes them in their place among the lines of rows.
+    pub(super) fn write_events(&mut self, Events { tables, statement }: &Events) -> Result<(), RunError> {
+        let Some(origin) = self.transaction.as_ref().map(|open| &open.origin) else { return Ok(()) };
+        let (at, ts_ms) = (self.at.position(), origin.ts_micros.map(|micros| micros / 1000));
+        for (db, table) in tables {
+            let source = EventSource { gtid: origin.gtid.as_deref(), file: &at.file, pos: at.offset, ts_ms };
+            let event = Event { op: "ddl", db, table, statement, source, seq: self.outputs.next_seq()?.to_string() };
+            let line = serde_json::to_string(&event).map_err(|e| StopReason::Fault.stopped(e.to_string()))?;
+            self.outputs.push_line(line.as_bytes());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,117 @@
+//! What earlier statements, also those of earlier runs, mean for the next one: migrations under way, and from where each schema holds.
+
+use std::collections::BTreeMap;
+
+use millstream_binlog::Position;
+
+use crate::checkpoint::{PendingChanges, TableNotes};
+use crate::delivery::SourceOffset;
+use crate::dispatch::Dispatcher;
+use crate::schema::ddl::{Name, Statement};
+use crate::schema::migration::{Migrations, Role, belongs_to};
+
+#[derive(Default)]
+pub(super) struct Past {
+    migrations: Migrations,
+    /// They have changed since the driver took them.
+    unsaved: bool,
+    /// Tables whose schema holds only behind this place, which the stream has not reached at its start.
+    since: BTreeMap<usize, SourceOffset>,
+    /// Tables whose schema is the catalog's as of this place; `None`: of a place in another server's log.
+    from_catalog: BTreeMap<usize, Option<Position>>,
+}
+
+impl Past {
+    pub(super) const fn migrations(&self) -> &Migrations {
+        &self.migrations
+    }
+
+    /// Whether a table's schema may show the statement that ends `here` already.
+    pub(super) fn is_ahead(&self, table: usize, here: &Position) -> bool {
+        self.from_catalog.get(&table).is_some_and(|end| end.as_ref().is_none_or(|end| here <= end))
+    }
+}
+
+impl Dispatcher {
+    /// Takes over what earlier runs have written down, before the first event of `server`.
+    pub(crate) fn remember(&mut self, pending: &PendingChanges, server: &str) {
+        let past = &mut self.statements.past;
+        past.migrations = pending.migrations.clone();
+        past.migrations.rewind(self.merge.judged());
+        // The start finds those that are still there.
+        past.migrations.left_out.clear();
+        past.unsaved = past.migrations != pending.migrations;
+        for ((database, name), notes) in &pending.notes {
+            let Some(table) = self.names.find(database, name) else { continue };
+            let since = notes.since.as_ref().filter(|since| !self.merge.judged().is_superset(since));
+            self.statements.past.since.extend(since.map(|since| (table, since.clone())));
+            self.note_origin(table, notes, server);
+        }
+    }
+
+    /// Notes whether a table's schema is the catalog's.
+    pub(crate) fn note_origin(&mut self, table: usize, notes: &TableNotes, server: &str) {
+        let all = &mut self.statements.past.from_catalog;
+        match &notes.from_catalog {
+            Some(at) => all.insert(table, (at.server == server).then(|| Position::new(at.file.as_str(), at.offset))),
+            None => all.remove(&table),
+        };
+    }
+
+    /// Whether the open transaction lies in front of a statement that the table has followed, or is that statement. Its rows are in
+    /// the targets, and would be decoded by the wrong schema.
+    pub(crate) fn is_before_schema(&self, table: usize) -> bool {
+        let since = self.statements.past.since.get(&table);
+        since.zip(self.transaction.as_ref()).is_some_and(|(since, open)| since.contains(&open.origin.txn))
+    }
+
+    /// Remembers what tools do to the copies by which they change captured tables.
+    pub(super) fn notice_migration(&mut self, statement: &Statement, database: &str, sql: &[u8], sql_mode: u64) {
+        let Some(txn) = &self.open_transaction() else { return };
+        let Past { migrations, unsaved, .. } = &mut self.statements.past;
+        let is_copy = |(database, table): &Name| {
+            belongs_to(table).is_some_and(|(of, role)| role == Role::Copy && self.names.find(database, of).is_some())
+        };
+        match statement {
+            Statement::Create { table, .. } if is_copy(&table.in_database(database)) => {
+                migrations.created(table.in_database(database), txn);
+                *unsaved = true;
+            }
+            Statement::Alter(alter) if is_copy(&alter.table.in_database(database)) => {
+                *unsaved |= migrations.altered(&alter.table.in_database(database), txn, sql, sql_mode);
+            }
+            Statement::Index { table, .. } => *unsaved |= migrations.ended(&table.in_database(database), txn),
+            _ => {
+                for table in statement.changed_tables() {
+                    *unsaved |= migrations.ended(&table.in_database(database), txn);
+                }
+            }
+        }
+    }
+
+    /// Whether a table that the configuration matches belongs to a migration of a captured one, which is then said once.
+    pub(crate) fn leaves_to_migration(&mut self, database: &str, table: &str) -> bool {
+        let belongs = self.wanted.wants(database, table) && !self.wants(database, table);
+        let past = &mut self.statements.past;
+        if belongs && past.migrations.left_out.insert((database.to_owned(), table.to_owned())) {
+            past.unsaved = true;
+            tracing::info!(
+                table = format!("{database}.{table}"),
+                "left out: by its name a table of gh-ost or pt-online-schema-change; to capture it, name it in full in source.tables"
+            );
+        }
+        belongs
+    }
+
+    /// Such a table is gone.
+    pub(crate) fn migration_table_gone(&mut self, name: &Name) {
+        let past = &mut self.statements.past;
+        past.unsaved |= past.migrations.left_out.remove(name);
+    }
+
+    /// What is remembered of migrations, if that has changed.
+    pub(crate) fn take_migrations(&mut self) -> Option<&Migrations> {
+        let past = &mut self.statements.past;
+        core::mem::take(&mut past.unsaved).then_some(&past.migrations)
+    }
+}

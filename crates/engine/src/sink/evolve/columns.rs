@@ -1,0 +1,184 @@
+//! The steps by which a target's columns follow those of its source. Pure.
+//!
+//! They are made from the two schemas alone. What else the table in Doris has, [`fit`](super::fit) sees to.
+
+use millstream_binlog::{Column, ColumnValue, TableSchema};
+use millstream_doris_sink::table::{Source, TargetColumn};
+use millstream_doris_sink::{DorisType, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable};
+
+use crate::checkpoint::Step;
+use crate::config::Drops;
+use crate::schema::ddl::Evolution;
+use crate::sink::projection::Projection;
+
+/// How the names begin that columns have while others take theirs.
+pub(crate) const SWAPPED: &str = "_ms_swap_";
+
+/// A target table, and how it sees its source's columns.
+#[derive(Clone, Copy)]
+pub(crate) struct Shape<'a> {
+    pub(crate) table: &'a TargetTable,
+    pub(crate) shown: &'a Projection,
+}
+
+impl Shape<'_> {
+    /// The target's column that has the source's with this ordinal.
+    fn of(&self, ordinal: usize) -> Option<&TargetColumn> {
+        let shown = match &self.shown.ordinals {
+            None => ordinal,
+            Some(ordinals) => (*ordinals.get(ordinal)?)?,
+        };
+        self.table.columns.iter().find(|column| column.source == Source::Column(shown))
+    }
+}
+
+/// How a target's columns follow.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ColumnChanges {
+    pub(crate) steps: Vec<Step>,
+    /// Columns that stay, and get no values any more.
+    pub(crate) kept: Vec<String>,
+    /// The steps do not give old rows the value of a new column.
+    pub(crate) needs_refill: bool,
+    /// No step makes a column what it is to be.
+    pub(crate) needs_rebuild: bool,
+}
+
+/// Whether values of the two types read alike, so that the wider one can stand for both. Doris never converts any other.
+const fn is_same_kind(was: DorisType, now: DorisType) -> bool {
+    use DorisType as D;
+    match (was, now) {
+        (D::Decimal { scale: a, .. }, D::Decimal { scale: b, .. }) => a == b,
+        (
+            D::TinyInt | D::SmallInt | D::Int | D::BigInt | D::LargeInt,
+            D::TinyInt | D::SmallInt | D::Int | D::BigInt | D::LargeInt,
+        )
+        | (D::Char(_) | D::VarChar(_) | D::String, D::VarChar(_) | D::String)
+        | (D::DateTime { .. }, D::DateTime { .. }) => true,
+        _ => false,
+    }
+}
+
+/// What a target of the shape `old` needs to become `new`.
+pub(crate) fn changes(
+    [old, new]: [Shape<'_>; 2],
+    evolution: &Evolution,
+    drops: Drops,
+    options: &EncodeOptions,
+) -> ColumnChanges {
+    let upsert = new.table.mode == Mode::Upsert;
+    let mut all = ColumnChanges::default();
+    let (mut carried, mut renames, mut last) = (Vec::new(), Vec::new(), Vec::new());
+    for (ordinal, was) in evolution.was.iter().enumerate() {
+        let Some(now) = new.of(ordinal) else { continue };
+        let (name, ty) = (now.name.clone(), now.doris_type.to_string());
+        let converts = |before: &TargetColumn| {
+            before.doris_type != now.doris_type && !is_same_kind(before.doris_type, now.doris_type)
+        };
+        // In a history what is there keeps its old form, beside a new column.
+        let Some(before) = was.and_then(|i| old.of(i)).filter(|before| upsert || !converts(before)) else {
+            let default = if upsert { in_old_rows(evolution, ordinal, now.doris_type, options) } else { Some(None) };
+            all.needs_refill |= default.is_none();
+            last.push(Step::Add { name, ty, default: default.flatten() });
+            continue;
+        };
+        carried.push(before);
+        let grows = !now.doris_type.fits_described(&before.doris_type.to_string());
+        // Doris changes no column by which rows are distributed.
+        all.needs_rebuild |= converts(before) || grows && old.table.keys().any(|key| key == before);
+        if before.name.to_lowercase() != name.to_lowercase() {
+            renames.push((before.name.clone(), name.clone()));
+        }
+        if grows || now.nullable && !before.nullable {
+            last.push(Step::Modify { name, ty, nullable: now.nullable });
+        }
+    }
+    for gone in old.table.columns.iter().filter(|c| matches!(c.source, Source::Column(_)) && !carried.contains(c)) {
+        all.lose(gone, upsert && drops == Drops::Follow);
+    }
+    all.steps.extend(in_turn(renames));
+    all.steps.extend(last);
+    all
+}
+
+impl ColumnChanges {
+    /// The source has a column no more.
+    fn lose(&mut self, column: &TargetColumn, drop: bool) {
+        let name = column.name.clone();
+        if drop {
+            return self.steps.push(Step::Drop { name });
+        }
+        self.kept.push(name.clone());
+        if !column.nullable {
+            self.steps.push(Step::Modify { name, ty: column.doris_type.to_string(), nullable: true });
+        }
+    }
+}
+
+/// Renames one after the other, so that none takes a name that a later one has to find: a ring is opened by a name of its own.
+fn in_turn(mut pairs: Vec<(String, String)>) -> Vec<Step> {
+    let mut steps = Vec::new();
+    loop {
+        let is_free = |to: &str| !pairs.iter().any(|(name, _)| name.to_lowercase() == to.to_lowercase());
+        let (name, to) = match (pairs.iter().position(|(_, to)| is_free(to)), pairs.first_mut()) {
+            (Some(free), _) => pairs.remove(free),
+            (None, Some(first)) => {
+                let aside = format!("{SWAPPED}{}", steps.len());
+                (core::mem::replace(&mut first.0, aside.clone()), aside)
+            }
+            (None, None) => return steps,
+        };
+        steps.push(Step::Rename { name, to });
+    }
+}
+
+/// What a new column is in the rows that are there, as its default in Doris: NULL, or a text. `None`: no default says it.
+fn in_old_rows(
+    evolution: &Evolution,
+    ordinal: usize,
+    ty: DorisType,
+    options: &EncodeOptions,
+) -> Option<Option<String>> {
+    let column = evolution.schema.columns.get(ordinal).filter(|_| evolution.was.get(ordinal) == Some(&None))?;
+    let text = match encoded(column, ty, evolution.defaults.get(ordinal)?.as_ref()?.value(column)?, options)? {
+        serde_json::Value::Null => return Some(None),
+        serde_json::Value::String(text) => text,
+        // These may have more digits than a parsed number of JSON keeps.
+        serde_json::Value::Number(n) if n.is_f64() && n.to_string().len() > 15 => return None,
+        other => other.to_string(),
+    };
+    // Doris gives some words a meaning, and SHOW CREATE TABLE does not escape a default.
+    let word = text.to_ascii_uppercase();
+    let is_plain = !word.starts_with("CURRENT_")
+        && word != "NULL"
+        && !text.contains(|c: char| c.is_control() || "\"'\\".contains(c));
+    is_plain.then_some(Some(text))
+}
+
+/// A value as a load would bring it.
+fn encoded(
+    column: &Column,
+    doris_type: DorisType,
+    value: ColumnValue<'_>,
+    options: &EncodeOptions,
+) -> Option<serde_json::Value> {
+    if let ColumnValue::DecimalText(text) = value {
+        return Some(String::from_utf8_lossy(text).into());
+    }
+    let column = Column { name: "c".to_owned(), nullable: true, ..column.clone() };
+    let schema = TableSchema { database: String::new(), table: String::new(), columns: vec![column], key: Vec::new() };
+    let target = TargetTable {
+        database: String::new(),
+        table: String::new(),
+        mode: Mode::Upsert,
+        columns: vec![TargetColumn { name: "c".to_owned(), doris_type, nullable: true, source: Source::Column(0) }],
+        key_columns: 0,
+        staged: false,
+    };
+    let options = EncodeOptions { format: Format::Json, ..*options };
+    let mut line = Vec::new();
+    let meta = RowMeta { seq: 0, op: Op::Read, gtid: None, file: "", pos: 0, row: 0, ts_micros: None };
+    RowEncoder::new(&schema, &target, &options).encode([(0, value)], &meta, &mut line).ok()?;
+    let line: serde_json::Value = serde_json::from_slice(&line).ok()?;
+    line.get("c").cloned()
+}

@@ -1,0 +1,75 @@
+//! Steps and rebuilds held against the table that Doris has: it may be wider than its source, and have columns that were kept or that
+//! somebody has added. Pure.
+
+use millstream_doris_sink::table::ExistingColumn;
+use millstream_doris_sink::{DorisType, TargetTable};
+
+use crate::checkpoint::{Step, TableNotes};
+use crate::schema::hidden::is_among;
+use crate::sink::evolve::columns::SWAPPED;
+
+fn find<'c>(columns: &'c mut [ExistingColumn], name: &str) -> Option<&'c mut ExistingColumn> {
+    columns.iter_mut().find(|column| column.name.to_lowercase() == name.to_lowercase())
+}
+
+/// `steps` for a table with these columns. One whose name is needed becomes `NAME_until_N`, and is `kept` under that name.
+pub(crate) fn fitted(steps: &[Step], mut columns: Vec<ExistingColumn>, kept: &mut Vec<String>) -> Vec<Step> {
+    let mut fitted = Vec::new();
+    for step in steps {
+        if let Step::Add { name, .. } | Step::Rename { to: name, .. } = step {
+            fitted.extend(set_aside(&mut columns, name, kept));
+        }
+        match step {
+            Step::Describe => continue,
+            Step::Drop { name } => columns.retain(|column| column.name.to_lowercase() != name.to_lowercase()),
+            Step::Rename { name, to } => find(&mut columns, name).into_iter().for_each(|c| c.name.clone_from(to)),
+            Step::Modify { name, ty, nullable } => {
+                let has_room =
+                    |c: &&mut ExistingColumn| DorisType::parse(ty).is_some_and(|ty| ty.fits_described(&c.type_text));
+                if let Some(there) = find(&mut columns, name).filter(has_room) {
+                    let relax = Step::Modify { name: name.clone(), ty: there.type_text.clone(), nullable: true };
+                    fitted.extend((*nullable && !there.nullable).then_some(relax));
+                    continue;
+                }
+            }
+            _ => {}
+        }
+        fitted.push(step.clone());
+    }
+    fitted
+}
+
+/// Makes a name free.
+fn set_aside(columns: &mut [ExistingColumn], name: &str, kept: &mut Vec<String>) -> Option<Step> {
+    let to = (1..u32::MAX).map(|n| format!("{name}_until_{n}")).find(|to| find(columns, to).is_none())?;
+    let name = core::mem::replace(&mut find(columns, name)?.name, to.clone());
+    kept.retain(|kept| kept.to_lowercase() != name.to_lowercase() && *kept != to);
+    kept.push(to.clone());
+    Some(Step::Rename { name, to })
+}
+
+/// What an append target with these columns needs to take the rows of another table.
+pub(crate) fn for_another_table(
+    plan: &TargetTable,
+    mut columns: Vec<ExistingColumn>,
+    kept: &mut Vec<String>,
+) -> Vec<Step> {
+    let mut adds = Vec::new();
+    for column in &plan.columns {
+        if !find(&mut columns, &column.name).is_some_and(|there| column.doris_type.fits_described(&there.type_text)) {
+            adds.push(Step::Add { name: column.name.clone(), ty: column.doris_type.to_string(), default: None });
+        }
+    }
+    fitted(&adds, columns, kept)
+}
+
+/// The columns of a table whose values would be lost if it was rebuilt as `plan`.
+pub(crate) fn lost_by_rebuild(columns: &[ExistingColumn], plan: &TargetTable, notes: &TableNotes) -> Vec<String> {
+    let planned: Vec<String> = plan.columns.iter().map(|column| column.name.clone()).collect();
+    let is_read_again = |name: &str| {
+        name.starts_with(SWAPPED)
+            || is_among(name, &notes.superseded)
+            || is_among(name, &planned) && !is_among(name, &notes.kept_columns)
+    };
+    columns.iter().map(|column| column.name.clone()).filter(|name| !is_read_again(name)).collect()
+}

@@ -1,0 +1,464 @@
+//! The model of schema changes: random histories of statements, rows, chunks, crashes and late requests around the real parser, prediction,
+//! plan, merge and state. Its loop stands for the driver's, and can break each rule of it (docs/internals/schema-changes.md).
+//!
+//! One table with one upsert target. An epoch is one step here: that it is, `tests/tests/model` shows. A restart begins anywhere in front
+//! of the target's place, as it does where another table is late.
+#![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use fastrand::Rng;
+use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
+use millstream_doris_sink::{EncodeOptions, Mode, TargetTable};
+
+use super::columns::Shape;
+use super::fit::{fitted, lost_by_rebuild};
+use super::plan::{Change, Plan, Read, Standing};
+use super::world_tests::{Event, Row, Source, Table, column};
+use crate::checkpoint::{
+    Altering, MemoryBackend, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes, TargetEvolution,
+};
+use crate::config::{Drops, NameCase, SchemaPolicy};
+use crate::delivery::{SourceOffset, TableMode, TargetNo, TargetOffset, TargetState, TxnId};
+use crate::merge::{ChangeKind, Covered, GroupId, Key, Merge, Rules, Verdict};
+use crate::schema::ddl::{self, Context, Evolution, Facts, Follow, Known, Rows};
+use crate::schema::migration::Migrations;
+use crate::sink::projection::Projection;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Rule {
+    CommitFirst,
+    PlaceWithSchema,
+    StepsAreDurable,
+    ProgressIsDurable,
+    NoLoadBeforeLastStep,
+    StepsFitTheTable,
+    ChunksAreGivenUp,
+    OldRowsAreSkipped,
+    SchemaIsRewound,
+    UnknownValuesAreRead,
+    UnknownRowsAreRebuilt,
+    ReplaceWhenCommitted,
+    RebuildLosesNoColumn,
+    EmptyByReplace,
+}
+
+const RULES: [Rule; 14] = [
+    Rule::CommitFirst,
+    Rule::PlaceWithSchema,
+    Rule::StepsAreDurable,
+    Rule::ProgressIsDurable,
+    Rule::NoLoadBeforeLastStep,
+    Rule::StepsFitTheTable,
+    Rule::ChunksAreGivenUp,
+    Rule::OldRowsAreSkipped,
+    Rule::SchemaIsRewound,
+    Rule::UnknownValuesAreRead,
+    Rule::UnknownRowsAreRebuilt,
+    Rule::ReplaceWhenCommitted,
+    Rule::RebuildLosesNoColumn,
+    Rule::EmptyByReplace,
+];
+
+const ERA: u32 = 0;
+const NO: TargetNo = TargetNo(1);
+const GROUP: GroupId = GroupId(0);
+
+/// In front of the transaction number `n`.
+fn position(n: usize) -> Position {
+    Position::new("log.1", u64::try_from(n).unwrap())
+}
+
+fn place(n: usize) -> SourceOffset {
+    position(n).into()
+}
+
+fn key(id: i64) -> Key {
+    id.to_be_bytes().to_vec().into()
+}
+
+fn planned(schema: &TableSchema) -> TargetTable {
+    TargetTable::plan(schema, "ods", "t", Mode::Upsert).unwrap()
+}
+
+/// What an engine has in memory.
+struct Run {
+    table: StoredTable,
+    notes: TableNotes,
+    merge: Merge<Vec<i64>>,
+    /// The next transaction.
+    at: usize,
+    /// Rows that are not committed, and whether each is deleted.
+    batch: Vec<(Row, bool)>,
+    /// The table in Doris that is loaded.
+    name: String,
+    altering: Option<Altering>,
+}
+
+impl ddl::Tables for Run {
+    fn case(&self) -> NameCase {
+        NameCase::Sensitive
+    }
+
+    fn find(&self, _: &str, _: &str) -> Option<Known<'_>> {
+        Some(Known { schema: &self.table.schema, index: None, defaults: &self.table.defaults })
+    }
+
+    fn all(&self) -> Box<dyn Iterator<Item = Known<'_>> + '_> {
+        Box::new(self.find("d", "t").into_iter())
+    }
+}
+
+impl Run {
+    fn emit(&mut self, values: Vec<i64>, deleted: bool) {
+        self.batch.push((self.table.column_names().into_iter().zip(values).collect(), deleted));
+    }
+
+    fn state(&self, at: usize) -> TargetState {
+        TargetState {
+            ahead: Some(self.merge.place(GROUP, TargetOffset::boundary(place(at)))),
+            ..self.merge.checkpoint(GROUP)
+        }
+    }
+
+    fn predict(&self, sql: &str) -> Result<Option<Evolution>, String> {
+        let facts = &Facts { tables: [(("d".to_owned(), "t".to_owned()), None)].into(), ..Facts::default() };
+        let (sql, sql_mode, migrations) = (sql.as_bytes(), 1 << 21, &Migrations::default());
+        let context = Context { sql, sql_mode, mariadb: true, database: "d", accessed: None, facts, migrations };
+        let mut effect = ddl::judge(&ddl::read(sql, sql_mode, true), &context, self)
+            .map_err(|_| "a statement does not fit the schema")?;
+        Ok(effect
+            .harms
+            .pop()
+            .and_then(|harm| if let Follow::Evolve(evolution) = harm.follow { Some(*evolution) } else { None }))
+    }
+
+    fn plan(&self, evolution: &Evolution, drops: Drops, notes: &mut TableNotes) -> Result<Plan, String> {
+        let before = &self.table.schema;
+        let forms = [before, &evolution.schema]
+            .map(|schema| (planned(schema), Projection::new(&Arc::new(schema.clone()), &[])));
+        let shapes = Some(forms.each_ref().map(|(table, shown)| Shape { table, shown }));
+        let (partly_read, rebuilding) = (!self.merge.is_live(GROUP), self.name != "t");
+        let policy = SchemaPolicy { drops, ..SchemaPolicy::default() };
+        let change = Change {
+            before,
+            evolution,
+            policy,
+            options: EncodeOptions::default(),
+            whole: false,
+            skips_backfill: false,
+        };
+        change
+            .plan(&Standing { mode: TableMode::Upsert, shapes, partly_read, has_watermarks: false, rebuilding }, notes)
+    }
+}
+
+struct World {
+    rng: Rng,
+    broken: Option<Rule>,
+    drops: Drops,
+    source: Source,
+    doris: BTreeMap<String, Table>,
+    /// Requests that Doris may carry out once more: the table, and the one that replaces it; without one it is truncated.
+    late: Vec<(String, Option<String>)>,
+    store: Store<MemoryBackend>,
+    /// Transactions that are committed.
+    committed: usize,
+    /// The target waits for somebody, as it holds more than its source.
+    waits: bool,
+}
+
+impl World {
+    fn new(seed: u64, broken: Option<Rule>) -> Self {
+        let mut rng = Rng::with_seed(seed);
+        let int = |name: &str| Column {
+            name: name.to_owned(),
+            ty: ColumnType::Int { unsigned: false },
+            nullable: name != "id",
+            charset: Charset::Binary,
+            collation: 63,
+        };
+        let name = ("d".to_owned(), "t".to_owned());
+        let schema = TableSchema {
+            database: name.0.clone(),
+            table: name.1.clone(),
+            columns: Source::COLUMNS.map(int).into(),
+            key: vec![0],
+        };
+        let mut table = Table::new(&planned(&schema));
+        table.columns.extend((rng.u8(..10) == 0).then(|| column("own", &"INT")));
+        let state = TargetState::default();
+        let target = StoredTarget {
+            target: NO,
+            source: name.clone(),
+            sink: name,
+            mode: TableMode::Upsert,
+            state,
+            quarantine: None,
+            emptying: false,
+        };
+        let mut store = Store::new(MemoryBackend::default());
+        store.create(&StoredState::new(1, String::new(), String::new())).unwrap();
+        store
+            .add_tables(ERA, &[StoredTable { schema, index: None, defaults: Vec::new(), whole: false }], &[target])
+            .unwrap();
+        let drops = if rng.u8(..4) == 0 { Drops::Keep } else { Drops::Follow };
+        let doris = [("t".to_owned(), table)].into();
+        Self { rng, broken, drops, source: Source::new(), doris, late: Vec::new(), store, committed: 0, waits: false }
+    }
+
+    fn holds(&self, rule: Rule) -> bool {
+        self.broken != Some(rule)
+    }
+
+    fn start(&mut self) -> Run {
+        let StoredTarget { state, sink, .. } = self.store.read().unwrap().unwrap().targets.remove(0);
+        let at = self.committed.saturating_sub(self.rng.usize(..6));
+        let ahead = state.ahead.filter(|ahead| ahead.passed != place(at));
+        if self.holds(Rule::SchemaIsRewound) {
+            self.store.as_of(ERA, ("d", "t"), &ahead.clone().map_or_else(|| place(at), |ahead| ahead.passed)).unwrap();
+        }
+        let (table, notes) = self.store.table("d", "t").unwrap();
+        let mut merge = Merge::new(place(at), None, Rules::default());
+        merge.add_table(GROUP, &state.done, state.may_hold_more, ahead);
+        merge.advance(position(at));
+        let altering = self.store.pending_changes().unwrap().altering.remove(&NO);
+        Run { table, notes, merge, at, batch: Vec::new(), name: sink.1, altering }
+    }
+
+    fn next_event(&mut self, run: &mut Run) -> Result<(), String> {
+        let Some(event) = self.source.log.get(run.at).cloned() else { return Ok(()) };
+        let txn = TxnId::At(position(run.at));
+        let is_old = run.notes.since.as_ref().is_some_and(|since| since.contains(&txn));
+        if let Event::Statement(sql) = &event
+            && !is_old
+            && run.merge.ahead(GROUP).is_none()
+            && !self.follow(run, sql)?
+        {
+            return Ok(());
+        }
+        run.merge.begin(txn);
+        if let Event::Row { values, deleted } = event
+            && !(is_old && self.holds(Rule::OldRowsAreSkipped))
+            && values.len() == run.table.schema.columns.len()
+        {
+            let kind = if deleted { ChangeKind::Delete } else { ChangeKind::Put };
+            if run.merge.change(GROUP, &key(values[run.table.schema.key[0]]), 0, kind, || (values.clone(), 1))
+                == Verdict::Emit
+            {
+                run.emit(values, deleted);
+            }
+        }
+        run.at += 1;
+        run.merge.commit(position(run.at));
+        Ok(())
+    }
+
+    /// Whether the stream may go on behind the statement.
+    fn follow(&mut self, run: &mut Run, sql: &str) -> Result<bool, String> {
+        let Some(mut evolution) = run.predict(sql)? else { return Ok(true) };
+        if evolution.rows == Rows::Other && !self.holds(Rule::UnknownRowsAreRebuilt) {
+            evolution.rows = Rows::Changed;
+        }
+        let (table, mut notes) = (run.table.evolved(&evolution), run.notes.clone());
+        let mut plan = run.plan(&evolution, self.drops, &mut notes)?;
+        if plan.read == Read::Refill && !self.holds(Rule::UnknownValuesAreRead) {
+            plan.read = Read::No;
+        }
+        if plan.is_idle() && notes == run.notes {
+            assert!(self.store.evolve_at(ERA, &run.table, &table, &notes, &TxnId::At(position(run.at))).unwrap());
+        } else if run.altering.is_some() || !run.batch.is_empty() && self.holds(Rule::CommitFirst) {
+            return Ok(false);
+        } else {
+            self.carry_out(run, &plan, &table, &mut notes);
+        }
+        if self.holds(Rule::ChunksAreGivenUp) {
+            run.merge.abandon_all();
+        }
+        (run.table, run.notes) = (table, notes);
+        Ok(true)
+    }
+
+    fn carry_out(&mut self, run: &mut Run, plan: &Plan, table: &StoredTable, notes: &mut TableNotes) {
+        let behind = run.at + usize::from(self.holds(Rule::PlaceWithSchema));
+        notes.since = Some(place(behind));
+        let state = plan.state(TableMode::Upsert, run.state(behind));
+        if plan.read != Read::No {
+            run.merge.restart(GROUP, state.may_hold_more);
+        }
+        let beside = (plan.read == Read::Rebuild).then(|| self.rng.u64(..).to_string());
+        run.name = beside.clone().unwrap_or_else(|| run.name.clone());
+        run.altering = (!plan.steps.is_empty()).then(|| Altering { steps: plan.steps.clone(), ..Altering::default() });
+        let altering = run.altering.clone().filter(|_| self.holds(Rule::StepsAreDurable));
+        self.store.evolve(ERA, table, notes, &[TargetEvolution { target: NO, state, altering, beside }]).unwrap();
+    }
+
+    /// Reads two rows at the end of the log, by the names that the engine knows; or lets a chunk enter.
+    fn chunk(&self, run: &mut Run) -> Option<()> {
+        if let Some(entry) = run.merge.entry() {
+            entry.rows.into_iter().for_each(|(_, values)| run.emit(values, false));
+            return Some(());
+        }
+        let range = run.merge.unread(GROUP).into_iter().next().filter(|_| run.altering.is_none())?;
+        let names = run.table.column_names();
+        let read = |(id, row): (&i64, &Row)| {
+            Some((key(*id), names.iter().map(|name| row.get(name).copied()).collect::<Option<_>>()?))
+        };
+        let rows: Vec<(Key, Vec<i64>)> = self
+            .source
+            .rows
+            .iter()
+            .filter(|(id, _)| range.contains(&key(**id)))
+            .take(2)
+            .map(read)
+            .collect::<Option<_>>()?;
+        let covered = rows.get(1).map_or(Covered::ToEnd, |(last, _)| Covered::UpTo(last.clone()));
+        let (chunk, end) = (run.merge.open(GROUP, range)?.chunk, self.source.log.len());
+        (run.merge.fence(chunk, place(end)) && run.merge.read(chunk, rows, covered, position(end))).then_some(())
+    }
+
+    fn commit(&mut self, run: &mut Run) -> Result<(), String> {
+        if run.altering.is_some() && (self.holds(Rule::NoLoadBeforeLastStep) || run.name != "t") {
+            return Ok(());
+        }
+        let table = self.doris.get_mut(&run.name).ok_or("the table is not there")?;
+        for (row, deleted) in run.batch.drain(..) {
+            row.get("id").ok_or("a row has no key")?;
+            table.load(row, deleted);
+        }
+        self.store.settle(ERA, &TargetOffset::boundary(place(run.at)), &[(NO, run.state(run.at))]).unwrap();
+        self.committed = self.committed.max(run.at);
+        let is_whole = run.merge.is_live(GROUP) && run.merge.ahead(GROUP).is_none() && run.altering.is_none();
+        if is_whole && !table.shows(&self.source.states[run.at]) {
+            return Err(format!("at {}: {table:?}, and the source has {:?}", run.at, self.source.states[run.at]));
+        }
+        Ok(())
+    }
+
+    fn begin_replace(&mut self, run: &mut Run) {
+        let committed = run.batch.is_empty() || !self.holds(Rule::ReplaceWhenCommitted);
+        if run.name != "t" && run.merge.is_live(GROUP) && committed {
+            run.altering = Some(Altering { steps: vec![Step::Replace], ..Altering::default() });
+            self.store.altered(ERA, NO, run.altering.as_ref()).unwrap();
+        }
+    }
+
+    fn step(&mut self, run: &mut Run) -> Result<(), String> {
+        let Some(mut change) = run.altering.clone() else {
+            self.begin_replace(run);
+            return Ok(());
+        };
+        let step = change.steps[change.next].clone();
+        self.send(run, &step)?;
+        if self.rng.u8(..4) == 0 {
+            // The answer is lost.
+            return Ok(());
+        }
+        if step == Step::Describe && self.holds(Rule::StepsFitTheTable) {
+            change.steps = fitted(&change.steps, self.doris[&run.name].columns.clone(), &mut run.notes.kept_columns);
+            self.store.note(ERA, ("d", "t"), |notes| notes.clone_from(&run.notes)).unwrap();
+        } else {
+            change.next += 1;
+        }
+        run.altering = (change.next < change.steps.len()).then_some(change);
+        if step == Step::Replace {
+            "t".clone_into(&mut run.name);
+            self.store.replaced(ERA, NO, "t").unwrap();
+        } else if run.altering.is_none() || step == Step::Describe || self.holds(Rule::ProgressIsDurable) {
+            self.store.altered(ERA, NO, run.altering.as_ref()).unwrap();
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, run: &Run, step: &Step) -> Result<(), String> {
+        let name = run.name.clone();
+        if *step == Step::Create {
+            let plan = planned(&run.table.schema);
+            let loses = !lost_by_rebuild(&self.doris["t"].columns, &plan, &run.notes).is_empty();
+            self.waits = loses && self.holds(Rule::RebuildLosesNoColumn);
+            self.doris.entry(name).or_insert_with(|| Table::new(&plan));
+            return Ok(());
+        }
+        let by = self.holds(Rule::EmptyByReplace).then(|| self.rng.u64(..).to_string());
+        let Some(table) = self.doris.get_mut(&name) else {
+            return if *step == Step::Replace { Ok(()) } else { Err("the table is not there".to_owned()) };
+        };
+        let request = match step {
+            Step::Replace if !self.source.states.iter().any(|rows| table.shows(rows)) => {
+                return Err("readers get a table that the source never had".to_owned());
+            }
+            Step::Replace => ("t".to_owned(), Some(name)),
+            Step::Empty => {
+                let empty = Table { rows: BTreeMap::new(), ..table.clone() };
+                self.doris.extend(by.clone().map(|by| (by, empty)));
+                (name, by)
+            }
+            _ => return step.of_columns().map_or(Ok(()), |step| table.alter(&step)),
+        };
+        self.late.push(request.clone());
+        self.carry_out_request(request);
+        Ok(())
+    }
+
+    fn carry_out_request(&mut self, (table, by): (String, Option<String>)) {
+        match by.map(|by| self.doris.remove(&by)) {
+            Some(new) => self.doris.extend(new.map(|new| (table, new))),
+            None => self.doris.get_mut(&table).into_iter().for_each(|table| table.rows.clear()),
+        }
+    }
+
+    fn play(&mut self) -> Result<(), String> {
+        let (mut run, had_own) = (self.start(), self.doris["t"].has("own"));
+        for turn in 0..5000 {
+            let is_wild = turn < 300;
+            match self.rng.u8(..30) {
+                0 | 1 if is_wild => self.source.step(&mut self.rng),
+                2 if is_wild => run = self.start(),
+                3 => self.late.pop().into_iter().for_each(|request| self.carry_out_request(request)),
+                4..8 => self.commit(&mut run)?,
+                8..13 => self.chunk(&mut run).unwrap_or_default(),
+                13..20 => self.step(&mut run)?,
+                _ => self.next_event(&mut run)?,
+            }
+            if had_own && !self.doris["t"].has("own") {
+                return Err("a column of the user's is lost".to_owned());
+            }
+            if self.waits {
+                return if had_own || self.drops == Drops::Keep {
+                    Ok(())
+                } else {
+                    Err("it waits for nothing".to_owned())
+                };
+            }
+            if !is_wild
+                && run.at == self.source.log.len()
+                && run.merge.is_live(GROUP)
+                && run.altering.is_none()
+                && run.name == "t"
+            {
+                return self.commit(&mut run);
+            }
+        }
+        Err("the engine waits without an end".to_owned())
+    }
+}
+
+#[test]
+fn with_every_rule_the_target_equals_its_source() {
+    let histories = if std::env::var_os("MILLSTREAM_LONG").is_some() { 20_000 } else { 500 };
+    for seed in 0..histories {
+        let mut world = World::new(seed, None);
+        assert_eq!(world.play(), Ok(()), "seed {seed}: {:?}", world.source.log);
+    }
+}
+
+#[test]
+fn each_broken_rule_is_noticed_and_explained() {
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/internals/schema-changes.md"))
+        .unwrap();
+    for rule in RULES {
+        assert!((0..2000).any(|seed| World::new(seed, Some(rule)).play().is_err()), "{rule:?} is not noticed");
+        assert!(page.contains(&format!("| `{rule:?}` |")), "{rule:?} is not explained");
+    }
+}

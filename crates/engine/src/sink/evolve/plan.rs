@@ -1,0 +1,186 @@
+//! What becomes of one target behind a statement: steps in Doris, a refill, a rebuild, or a wait for somebody. Pure.
+
+use millstream_binlog::TableSchema;
+use millstream_doris_sink::EncodeOptions;
+
+use crate::checkpoint::{Step, TableNotes};
+use crate::config::{Drops, Reread, SchemaPolicy};
+use crate::delivery::{TableMode, TargetState};
+use crate::schema::ddl::{Evolution, Rows};
+use crate::sink::evolve::columns::{ColumnChanges, Shape, changes};
+
+/// A statement about a table, and what holds for all of its targets.
+pub(crate) struct Change<'a> {
+    pub(crate) before: &'a TableSchema,
+    pub(crate) evolution: &'a Evolution,
+    pub(crate) policy: SchemaPolicy,
+    pub(crate) options: EncodeOptions,
+    /// The table is read in one piece from now on, which takes an empty target.
+    pub(crate) whole: bool,
+    /// Chunks wait for no high watermark (`snapshot.backfill = "skip"`): those that have entered may have been read behind the statement.
+    pub(crate) skips_backfill: bool,
+}
+
+/// A target in front of the statement.
+pub(crate) struct Standing<'a> {
+    pub(crate) mode: TableMode,
+    /// Its table in Doris as it is planned in front of the statement and behind it; `None`: it gets lines of JSON.
+    pub(crate) shapes: Option<[Shape<'a>; 2]>,
+    /// Some of its ranges are read, and others are not.
+    pub(crate) partly_read: bool,
+    /// Changes that chunks have seen are still being dropped.
+    pub(crate) has_watermarks: bool,
+    /// It is being rebuilt already.
+    pub(crate) rebuilding: bool,
+}
+
+/// Whether a target's rows are read again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Read {
+    No,
+    /// Over what it holds.
+    Refill,
+    /// Into a new table, which then takes its place.
+    Rebuild,
+}
+
+/// How a target follows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Plan {
+    pub(crate) steps: Vec<Step>,
+    pub(crate) read: Read,
+    /// For the log and `status`, behind the target's name.
+    pub(crate) done: &'static str,
+}
+
+impl Plan {
+    pub(crate) fn rebuild() -> Self {
+        let done = "is filled anew beside the old one, which shows the last true rows until then";
+        Self { steps: vec![Step::Create], read: Read::Rebuild, done }
+    }
+
+    /// Whether there is nothing to do.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.steps.is_empty() && self.read == Read::No
+    }
+
+    /// Where a target stands once this is written down.
+    pub(crate) fn state(&self, mode: TableMode, now: TargetState) -> TargetState {
+        if self.read == Read::No {
+            return now;
+        }
+        TargetState { done: Vec::new(), may_hold_more: self.read == Read::Refill && mode == TableMode::Upsert, ..now }
+    }
+}
+
+/// Why a table may not be read again by itself, if it may not.
+pub(crate) fn may_read(read: Read, policy: SchemaPolicy, notes: &TableNotes) -> Result<(), String> {
+    if read != Read::No && policy.reread == Reread::Ask {
+        return Err("its rows have to be read again, and schema.reread = \"ask\"".to_owned());
+    }
+    if read == Read::Rebuild && notes.keeps_rows {
+        return Err("it has to be filled anew, and would lose rows that the source has not".to_owned());
+    }
+    Ok(())
+}
+
+/// Why a target with these columns is not rebuilt by itself.
+pub(crate) fn would_lose(columns: &[String]) -> String {
+    format!(
+        "it has to be filled anew, and would lose the values of columns that the source has not ({})",
+        columns.join(", ")
+    )
+}
+
+impl Change<'_> {
+    /// How a target follows, with what is to be remembered of that in `notes`; or why it waits for somebody.
+    pub(crate) fn plan(&self, target: &Standing<'_>, notes: &mut TableNotes) -> Result<Plan, String> {
+        let of_shapes = |shapes| changes(shapes, self.evolution, self.policy.drops, &self.options);
+        let mut columns = target.shapes.map(of_shapes).unwrap_or_default();
+        let upsert = target.mode == TableMode::Upsert;
+        let read = if upsert { self.read_of_upsert(target, &columns) } else { self.read_of_append(target) };
+        if upsert && self.evolution.rows == Rows::Emptied {
+            notes.keeps_rows = false;
+            columns.steps.push(Step::Empty);
+        } else if !columns.steps.is_empty() {
+            columns.steps.insert(0, Step::Describe);
+        }
+        self.note(target, &columns, read, notes);
+        may_read(read, self.policy, notes)?;
+        match read {
+            Read::Rebuild if !columns.kept.is_empty() && !target.rebuilding => Err(would_lose(&columns.kept)),
+            Read::Rebuild => Ok(Plan::rebuild()),
+            _ => Ok(Plan { done: self.words(upsert, read, &columns, notes), steps: columns.steps, read }),
+        }
+    }
+
+    fn read_of_upsert(&self, target: &Standing<'_>, columns: &ColumnChanges) -> Read {
+        let rows = self.evolution.rows;
+        let drops_rows = matches!(rows, Rows::Dropped | Rows::Exchanged) && self.policy.drops == Drops::Follow;
+        // Such a chunk has values under the wrong names, or makes the stream drop changes of which it lacks a part.
+        let read_too_late = self.skips_backfill && self.evolution.reuses_a_name(self.before)
+            || target.has_watermarks && (rows == Rows::Emptied || !columns.steps.is_empty());
+        let refill = matches!(rows, Rows::Changed | Rows::Exchanged)
+            || columns.needs_refill
+            || read_too_late
+            || self.evolution.reordered && (target.partly_read || target.has_watermarks);
+        if rows == Rows::Other || drops_rows || columns.needs_rebuild || refill && self.whole {
+            Read::Rebuild
+        } else if refill {
+            Read::Refill
+        } else {
+            Read::No
+        }
+    }
+
+    /// A history is not read again, unless nobody can tell any more which rows it lacks.
+    const fn read_of_append(&self, target: &Standing<'_>) -> Read {
+        if self.evolution.reordered && target.partly_read { Read::Refill } else { Read::No }
+    }
+
+    fn note(&self, target: &Standing<'_>, columns: &ColumnChanges, read: Read, notes: &mut TableNotes) {
+        let kept = notes.kept_mut(target.mode);
+        kept.retain(|name| !columns.kept.contains(name));
+        kept.extend_from_slice(&columns.kept);
+        if target.mode == TableMode::Append {
+            notes.history_lacks_rows |= self.evolution.rows == Rows::Exchanged;
+            return;
+        }
+        notes.keeps_rows |=
+            matches!(self.evolution.rows, Rows::Dropped | Rows::Exchanged) && self.policy.drops == Drops::Keep;
+        // Steps that Doris refuses end in a rebuild, too.
+        let may_rebuild = read == Read::Rebuild || !columns.steps.is_empty();
+        if let Some([old, _]) = target.shapes.filter(|_| may_rebuild && !target.rebuilding) {
+            notes.superseded.extend(old.table.columns.iter().map(|column| column.name.clone()));
+            notes.superseded.sort_unstable();
+            notes.superseded.dedup();
+        }
+        if !target.rebuilding {
+            notes.superseded.retain(|name| !notes.kept_columns.contains(name));
+        }
+    }
+
+    const fn words(&self, upsert: bool, read: Read, columns: &ColumnChanges, notes: &TableNotes) -> &'static str {
+        match (upsert, self.evolution.rows, read) {
+            (true, Rows::Emptied, _) => "is emptied at this place",
+            (true, Rows::Dropped, _) => "keeps the rows that are gone with their partition (schema.drops = \"keep\")",
+            (true, Rows::Exchanged, _) => {
+                "keeps the rows that left (schema.drops = \"keep\"), and every row is read again"
+            }
+            (true, _, Read::Refill) if !notes.kept_columns.is_empty() => {
+                "has the new columns, and every row is read again, which resets columns that the source has not"
+            }
+            (true, _, Read::Refill) => "has the new columns, and every row is read again",
+            (false, _, Read::Refill) => {
+                "gets its snapshot from the beginning, as the key has changed while it was read"
+            }
+            (false, Rows::Exchanged, _) => {
+                "lacks the rows that came with the partition; `millstream resync --truncate` begins a new history with them"
+            }
+            (false, Rows::Emptied | Rows::Dropped, _) => "keeps its history",
+            _ if !columns.kept.is_empty() => "keeps the old columns beside the present ones",
+            _ if !columns.steps.is_empty() => "gets the same columns",
+            _ => "needs no change",
+        }
+    }
+}
