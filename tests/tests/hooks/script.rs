@@ -22,6 +22,8 @@ pub(crate) struct Seen {
     pub(crate) point: Point,
     /// Of a chunk: its table; of a load: its target table.
     pub(crate) table: String,
+    /// Of a target.
+    pub(crate) database: String,
     /// Of a chunk.
     pub(crate) range: KeyRange,
     pub(crate) rows: usize,
@@ -30,12 +32,21 @@ pub(crate) struct Seen {
 
 impl Seen {
     fn of(place: &Place<'_>) -> Self {
-        let mut seen = Self { point: place.point, table: String::new(), range: KeyRange::default(), rows: 0, bytes: 0 };
+        let mut seen = Self {
+            point: place.point,
+            table: String::new(),
+            database: String::new(),
+            range: KeyRange::default(),
+            rows: 0,
+            bytes: 0,
+        };
         match place.subject {
             Subject::Chunk { table, range, rows, bytes, .. } => {
                 seen = Self { table: table.to_owned(), range: range.clone(), rows, bytes, ..seen };
             }
-            Subject::Load { table, .. } | Subject::Target { table, .. } => seen.table = table.to_owned(),
+            Subject::Load { database, table, .. } | Subject::Target { database, table } => {
+                (seen.database, seen.table) = (database.to_owned(), table.to_owned());
+            }
             _ => {}
         }
         seen
@@ -237,7 +248,11 @@ impl Run {
 
     /// The same with more options; hooks and the end are set here.
     pub(crate) fn with(rig: &Rig, options: RunOptions) -> Self {
-        let script = Arc::new(Script::default());
+        Self::scripted(rig, options, Arc::default())
+    }
+
+    /// The same with gates that are there from its first moment.
+    pub(crate) fn scripted(rig: &Rig, options: RunOptions, script: Arc<Script>) -> Self {
         let file = rig.home.path().join("millstream.toml");
         let mut config = Config::parse(&file, &rig.config(), &|_| None).unwrap();
         config.state_dir = rig.home.path().join(config.state_dir);
