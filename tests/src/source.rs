@@ -176,7 +176,7 @@ fn form(data_type: &str, mysql_type: &str) -> Option<Form> {
         "decimal" | "date" | "time" | "datetime" | "timestamp" | "json" | "enum" | "set" => Form::Text,
         "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" => Form::Text,
         "uuid" | "inet4" | "inet6" => Form::Text,
-        "binary" | "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" => Form::Hex,
+        "binary" | "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" | "point" => Form::Hex,
         _ => return None,
     })
 }

@@ -1,10 +1,12 @@
 //! Random statements and changes while engines are killed: every target ends equal to its source.
 
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use fastrand::Rng;
-use millstream_tests::rig::Rig;
-use millstream_tests::server::Server;
+use millstream_tests::server::{self, Server, ServerOptions};
+
+use crate::bed::{Bed, is_long, servers};
 
 /// A column, and a value for it as SQL.
 #[derive(Clone)]
@@ -44,6 +46,10 @@ struct Table {
     name: String,
     columns: Vec<Column>,
     next: u32,
+    /// Its targets keep nothing that is dropped.
+    may_rebuild: bool,
+    /// Rows that were inserted, updated or deleted.
+    changes: usize,
 }
 
 impl Table {
@@ -56,16 +62,15 @@ impl Table {
             (1, Some(column)) => format!(" AFTER {}", column.name),
             _ => String::new(),
         };
-        match rng.u8(..12) {
+        match rng.u8(..17) {
             0..=3 => {
                 let ty = rng.usize(..TYPES.len());
                 let default = match ty {
-                    0..=1 | 4..=5 if rng.bool() => " NOT NULL DEFAULT 7",
+                    0..=1 | 4..=5 if rng.bool() => " DEFAULT 7",
                     2..=3 if rng.bool() => " DEFAULT 'x y'",
+                    6 if rng.bool() => " DEFAULT CURRENT_TIMESTAMP",
                     _ => "",
                 };
-                // A column that may not be NULL would refuse what is written below.
-                let default = default.replace("NOT NULL ", "");
                 self.columns.push(Column { name: fresh.clone(), ty });
                 format!("ALTER TABLE {table} ADD {fresh} {}{default}{place}", TYPES[ty])
             }
@@ -93,6 +98,17 @@ impl Table {
                 let ty = self.columns[at].ty;
                 format!("ALTER TABLE {table} DROP {0}, ADD {0} {1}", self.columns[at].name, TYPES[ty])
             }
+            11 | 12 if self.may_rebuild => {
+                let column = &mut self.columns[at];
+                column.ty = 3;
+                format!("ALTER TABLE {table} MODIFY {} {}", column.name, TYPES[3])
+            }
+            13 if self.may_rebuild => {
+                format!("ALTER TABLE {table} MODIFY id {}", rng.choice(["INT", "BIGINT", "BIGINT UNSIGNED"]).unwrap())
+            }
+            14 | 15 => {
+                format!("ALTER TABLE {table} MODIFY {} {} FIRST", self.columns[at].name, TYPES[self.columns[at].ty])
+            }
             10 => format!("TRUNCATE {table}"),
             _ => format!("ALTER TABLE {table} ADD INDEX i{fresh} (id)"),
         }
@@ -105,74 +121,121 @@ impl Table {
             0 => format!("DELETE FROM {table} WHERE id = {id}"),
             1 if !self.columns.is_empty() => {
                 let column = rng.choice(self.columns.iter()).unwrap();
-                format!("UPDATE {table} SET {} = {} WHERE id % 7 = {}", column.name, value(column.ty, rng), id % 7)
+                format!(
+                    "UPDATE {table} SET {} = {} WHERE id < 99 AND id % 7 = {}",
+                    column.name,
+                    value(column.ty, rng),
+                    id % 7
+                )
             }
             _ => {
                 let names: String = self.columns.iter().map(|c| format!(", {}", c.name)).collect();
                 let values: String = self.columns.iter().map(|c| format!(", {}", value(c.ty, rng))).collect();
-                format!("REPLACE INTO {table} (id{names}) VALUES ({id}{values})")
+                format!("INSERT IGNORE INTO {table} (id{names}) VALUES ({id}{values})")
             }
         }
     }
 }
 
-/// `count` statements that change tables, among others, while engines are killed.
-pub(crate) fn statements(server: &Server, database: &str, count: usize, seed: u64, snapshot: bool, image: &str) {
-    println!("seed {seed}");
-    let mut rng = Rng::with_seed(seed);
-    let mut tables: Vec<Table> = (0..3)
-        .map(|i| Table { name: format!("t{i}"), columns: vec![Column { name: "v".to_owned(), ty: 0 }], next: 0 })
-        .collect();
-    let mut sql = format!("CREATE DATABASE {database}; USE {database}; ");
-    for table in &tables {
-        sql.push_str(&format!("CREATE TABLE {} (id INT PRIMARY KEY, v INT) ENGINE=InnoDB; ", table.name));
-        let rows: Vec<String> = (0..if snapshot { 3000 } else { 20 }).map(|id| format!("({id}, {id})")).collect();
-        sql.push_str(&format!("INSERT INTO {} VALUES {}; ", table.name, rows.join(", ")));
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Live,
+    /// During the first snapshot, with four readers.
+    Reading,
+    /// With `binlog_row_image` MINIMAL, and so without append targets.
+    PartialRows,
+}
+
+fn bed<'s>(server: &'s Server, kind: Kind, tables: &[Table]) -> Option<Bed<'s>> {
+    let rows: Vec<String> =
+        (0..if kind == Kind::Reading { 1000 } else { 20 }).map(|id| format!("({id}, {id})")).collect();
+    let create = |t: &Table| {
+        format!("CREATE TABLE {0} (id INT PRIMARY KEY, v INT); INSERT INTO {0} VALUES {1};", t.name, rows.join(","))
+    };
+    let mut bed =
+        Bed::new(server, &format!("sc_{kind:?}").to_lowercase(), &tables.iter().map(create).collect::<String>())?;
+    bed.rig.top = "[schema]\ndrops = \"follow\"\n[[table]]\nmatch = \"*.t0\"\ndrops = \"keep\"\n".to_owned();
+    if kind == Kind::PartialRows {
+        bed.rig.top += "[[table]]\nmatch = \"*.*\"\nmode = \"upsert\"";
     }
-    server.sql(&sql);
-    let Some(mut rig) = Rig::simulated(server, &[&format!("{database}.*")]) else { return };
-    if image != "FULL" {
-        // Others take whole rows alone.
-        rig.top = format!("[[table]]\nmatch = \"{database}.*\"\nmode = \"upsert\"");
-    }
-    if snapshot {
-        rig.snapshot = "chunk_rows = 100\nrows_per_second = 2000\nworkers = 4".to_owned();
+    if kind == Kind::Reading {
+        bed.rig.snapshot = "chunk_rows = 50\nrows_per_second = 1000\nworkers = 4".to_owned();
     } else {
-        rig.run_well();
+        bed.rig.run_well();
     }
-    let mut engine = rig.spawn();
-    let mut kill_at = Instant::now() + Duration::from_millis(rng.u64(500..2500));
-    let mut done = Vec::new();
-    for _ in 0..count {
-        let mut sql = format!("SET SESSION binlog_row_image = {image}; USE {database}; ");
+    Some(bed)
+}
+
+/// Statements that change tables, among changes of rows, while engines are killed.
+fn statements(server: &Server, kind: Kind) {
+    let seed = std::env::var("SEED").map_or(7, |seed| seed.parse().unwrap());
+    println!("SEED={seed}");
+    let mut rng = Rng::with_seed(seed * 3 + kind as u64);
+    let columns = vec![Column { name: "v".to_owned(), ty: 0 }];
+    let mut tables = [0, 1, 2].map(|i| Table {
+        name: format!("t{i}"),
+        columns: columns.clone(),
+        next: 0,
+        may_rebuild: i > 0,
+        changes: 0,
+    });
+    let Some(bed) = bed(server, kind, &tables) else { return };
+    let mut session = server.session().unwrap();
+    let image = if kind == Kind::PartialRows { "MINIMAL" } else { "FULL" };
+    session.sql(&format!("SET binlog_row_image = {image}; USE {}", bed.database)).unwrap();
+    let mut engine = bed.start();
+    for _ in 0..if is_long() { 200 } else { 30 } {
         for _ in 0..rng.usize(..6) {
-            sql.push_str(&(rng.choice(tables.iter()).unwrap().change(&mut rng.clone()) + "; "));
-            rng.u64(..);
+            let table = &mut tables[rng.usize(..3)];
+            let changed = session.sql(&format!("{}; SELECT ROW_COUNT()", table.change(&mut rng))).unwrap();
+            table.changes += changed[0][0].parse::<usize>().unwrap();
         }
-        let at = rng.usize(..tables.len());
-        let alter = tables[at].alter(&mut rng);
-        sql.push_str(&alter);
-        server.sql(&sql);
-        done.push(alter);
-        std::thread::sleep(Duration::from_millis(rng.u64(..60)));
-        if Instant::now() > kill_at {
-            engine.signal("KILL").unwrap();
-            engine.finish(millstream_tests::rig::PATIENCE);
-            engine = rig.spawn();
-            kill_at = Instant::now() + Duration::from_millis(rng.u64(500..2500));
+        let alter = tables[rng.usize(..3)].alter(&mut rng);
+        println!("{alter}");
+        session.sql(&alter).unwrap();
+        // So that kills meet the engine at any step.
+        std::thread::sleep(Duration::from_millis(rng.u64(..120)));
+        if rng.u8(..10) == 0 {
+            assert_eq!(engine.kill9().unwrap().code, 137, "{}", engine.stderr());
+            engine = bed.start();
         }
     }
-    engine.signal("KILL").unwrap();
-    engine.finish(millstream_tests::rig::PATIENCE);
-    let patience = Duration::from_secs(30);
-    let output = rig.home.finish(Some(&rig.config()), &["run", "--until", "current", "--json"], patience);
-    let names: Vec<&str> = tables.iter().map(|t| t.name.as_str()).collect();
-    let differences: Vec<String> =
-        names.iter().flat_map(|t| rig.upsert_differences(&server.endpoint(), database, t)).take(5).collect();
+    assert_eq!(engine.kill9().unwrap().code, 137, "{}", engine.stderr());
+    bed.ends_equal(&["t0", "t1", "t2"]);
+    tables.iter().filter(|_| kind != Kind::PartialRows).for_each(|table| check_history(&bed, table, kind));
+}
+
+/// No change is there twice, and none is missing: by their number, or where chunks took some along by the keys.
+fn check_history(bed: &Bed<'_>, table: &Table, kind: Kind) {
+    let rows = bed.history_of(&table.name, &["_ms_op", "id", "_ms_file", "_ms_pos", "_ms_row"]);
+    let changes: Vec<_> = rows.iter().filter(|row| row[0].as_deref() != Some("r")).collect();
+    assert_eq!(changes.iter().collect::<BTreeSet<_>>().len(), changes.len(), "{}", table.name);
+    if kind == Kind::Live {
+        assert_eq!((changes.len(), rows.len()), (table.changes, table.changes + 20), "{}", table.name);
+    }
+    let keys: BTreeSet<&String> = rows.iter().filter_map(|row| row[1].as_ref()).collect();
     assert!(
-        differences.is_empty() && output.exit.success(),
-        "seed {seed}: {differences:#?}\n{}\n{}",
-        done.join("\n"),
-        output.stderr
+        bed.sql(&format!("SELECT id FROM {}", table.name)).iter().all(|row| keys.contains(&row[0])),
+        "{}",
+        table.name
     );
+}
+
+#[test]
+fn random_alters_and_kills_end_equal() {
+    servers().for_each(|server| statements(server, Kind::Live));
+}
+
+#[test]
+fn random_alters_during_the_first_snapshot_end_equal() {
+    servers().for_each(|server| statements(server, Kind::Reading));
+}
+
+#[test]
+fn random_alters_end_equal_with_minimal_metadata_and_images() {
+    for flavor in servers().map(Server::flavor) {
+        let options = ServerOptions::new().flavor(flavor).full_row_metadata(false).durable(false);
+        let Some(server) = server::or_skip(Server::start(options)) else { continue };
+        statements(&server, Kind::PartialRows);
+    }
 }
