@@ -86,7 +86,7 @@ impl<B: Backend> Driver<'_, B> {
             return Ok(false);
         }
         self.core.drain_encoders()?;
-        let moved = !evolution.was.iter().copied().eq((0..before.schema.columns.len()).map(Some));
+        let moved = evolution.schema.columns.iter().map(|column| &column.name).ne(&before.column_names());
         if moved && !self.send_old_rows(left.table)? {
             return Ok(false);
         }
@@ -103,7 +103,7 @@ impl<B: Backend> Driver<'_, B> {
         Ok(true)
     }
 
-    /// Makes loads of the rows that have their columns in the old order. `false`: they have to wait for the end of the epoch.
+    /// Makes loads of the rows that have their columns in the old order or spelling. `false`: they have to wait for the end of the epoch.
     fn send_old_rows(&mut self, table: usize) -> Result<bool, RunError> {
         for index in self.core.outputs().of_table(table) {
             let target = self.target_at(index)?;
