@@ -188,6 +188,8 @@ pub(crate) struct Tables {
     pub(crate) renewed: Vec<(String, String)>,
     /// Those of the state whose rows cannot be told apart any more as they were, and why.
     pub(crate) unfit: Vec<((String, String), String)>,
+    /// What is to be remembered of those that begin anew as the catalog has them.
+    pub(crate) notes: Vec<((String, String), TableNotes)>,
 }
 
 /// Finds the tables of the configuration in the state and in the catalog.
@@ -196,7 +198,7 @@ pub(crate) async fn tables(
     control: &mut Connection,
     facts: &SourceFacts,
     state: &StoredState,
-    pending: &mut PendingChanges,
+    pending: &PendingChanges,
     past: StartMode,
 ) -> Result<Tables, RunError> {
     let all: HashSet<(&str, &str)> = state.tables.iter().map(|t| name(&t.schema)).collect();
@@ -298,7 +300,7 @@ pub(crate) async fn tables(
                 notes
                     .superseded
                     .extend(before.into_iter().filter(|name| table.schema.columns.iter().all(|c| c.name != *name)));
-                pending.notes.insert((database.clone(), name.clone()), notes.clone());
+                tables.notes.push(((database.clone(), name.clone()), notes.clone()));
             }
             tables.captured.push(ToCapture::new(config, facts.case, table.into(), &notes)?);
         } else {

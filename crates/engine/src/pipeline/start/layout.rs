@@ -52,8 +52,9 @@ pub(crate) async fn lay_out<B: Backend>(
     let Known { control, facts, state, doris, config, .. } = known;
     let (past, parts_are_logged) = (known.past, known.parts_are_logged);
     let mut pending = changes_that_go_on(store, state, past)?;
-    let Tables { captured: tables, appeared, forgotten, renewed, unfit } =
-        tables(config, control, facts, state, &mut pending, past).await?;
+    let Tables { captured: tables, appeared, forgotten, renewed, unfit, notes } =
+        tables(config, control, facts, state, &pending, past).await?;
+    pending.notes.extend(notes);
     let targets = targets(config, &tables, facts, state, &pending, past)?;
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.sink.0.as_str()).collect();
     if doris.is_some() && databases.len() > 1 {
