@@ -19,23 +19,24 @@ impl Digits {
     fn print(self, n: f64) -> String {
         let scientific = if self == Self::Shortest { format!("{n:e}") } else { format!("{n:.15e}") };
         let Some((mantissa, exponent)) = scientific.split_once('e') else { return scientific };
-        let exponent: i32 = exponent.parse().unwrap_or(0);
-        let trimmed = |text: &str| {
-            if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }.to_owned()
-        };
-        match (self, exponent) {
-            (Self::Shortest, -4..16) => n.to_string(),
-            (Self::Sixteen, -4..16) => {
-                trimmed(&format!("{n:.*}", usize::try_from(15_i32.saturating_sub(exponent)).unwrap_or(0)))
+        let (head, tail) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let (tail, exponent) = (tail.trim_end_matches('0'), exponent.parse::<isize>().unwrap_or(0));
+        let (shift, point) = (exponent.unsigned_abs(), |fraction: &str| if fraction.is_empty() { "" } else { "." });
+        match exponent {
+            0..16 => {
+                let (whole, fraction) = tail.split_at_checked(shift).unwrap_or((tail, ""));
+                format!("{head}{whole:0<shift$}{}{fraction}", point(fraction))
             }
-            _ => format!("{}e{exponent:+03}", trimmed(mantissa)),
+            -4..0 => format!("{}0.{:0>shift$}{tail}", if n < 0.0 { "-" } else { "" }, head.trim_start_matches('-')),
+            _ => format!("{head}{}{tail}e{exponent:+03}", point(tail)),
         }
     }
 
     /// With what the printed text has lost.
     fn exactly(self, n: f64) -> String {
         let text = self.print(n);
-        format!("{text}~{}", self.print(n - text.parse().unwrap_or(n)))
+        let rest = n - text.parse().unwrap_or(n);
+        if rest == 0.0 { text + "~0" } else { format!("{text}~{}", self.print(rest)) }
     }
 }
 
@@ -160,6 +161,7 @@ mod tests {
             (-120.5, "-120.5~0", "-120.5~0"),
             (1e15, "1000000000000000~0", "1000000000000000~0"),
             (1e16, "1e+16~0", "1e+16~0"),
+            (-0.0012, "-0.0012~0", "-0.0012~0"),
             (1e-5, "1e-05~0", "1e-05~0"),
             (0.1 + 0.2, "0.30000000000000004~0", "0.3~5.551115123125783e-17"),
         ] {
