@@ -98,7 +98,11 @@ impl AppendSweep<'_> {
         self.watch.wait_for_loads(|mark| mark.cut).await?;
         loads.sort_by_key(|load| load.seq);
         let era = self.context.link.setup.era;
-        loads.iter_mut().for_each(|load| load.committed |= load.fill == fill && era_of(load.seq.0) == era);
+        for load in &mut loads {
+            load.committed |= load.fill == fill && era_of(load.seq.0) == era;
+            // The table that was read next may have had other columns.
+            load.altered |= load.fill != fill;
+        }
         let mut shown = BTreeSet::from([fill]);
         for run in loads.chunk_by(|a, b| a.fill == b.fill) {
             let (Some(first), Some(last)) = (run.first(), run.last()) else { continue };
