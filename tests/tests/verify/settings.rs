@@ -3,7 +3,7 @@
 use millstream_tests::doris::Damage;
 use millstream_tests::rig::PATIENCE;
 
-use crate::bed::{Bed, assert_has};
+use crate::bed::{Bed, assert_has, wait_until};
 use crate::command::rig;
 
 #[test]
@@ -84,4 +84,20 @@ fn every_delivery_is_verified_without_waiting_for_its_interval() {
         assert_eq!(bed.verify(&format!("--repair {names}"), 3).ids(), ["50 missing"], "{database}");
         bed.verify(names, 0);
     }
+}
+
+#[test]
+fn tables_that_are_not_replicated_are_named_and_the_copy_is_not_called_equal() {
+    let Some((server, rig)) = rig("partly", 10) else { return };
+    server.sql("CREATE TABLE partly.bad (id INT PRIMARY KEY, d DATE)");
+    let bed = Bed::start(rig, "");
+    server
+        .sql("USE partly; CREATE TABLE odd (id DOUBLE PRIMARY KEY); SET sql_mode = ''; INSERT INTO bad VALUES (1, 0)");
+    let verify = || bed.spawn("verify partly.odd partly.bad").finish(PATIENCE).stderr;
+    wait_until("refusal", || ["it is not replicated", "it is quarantined"].iter().all(|why| verify().contains(why)));
+    let results = bed.verify("", 1);
+    assert_eq!(
+        ["partly.odd", "up_partly.bad", "up_partly.t"].map(|name| results.target(name)["result"].clone()),
+        ["refused", "refused", "equal"]
+    );
 }

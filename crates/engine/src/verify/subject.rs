@@ -2,6 +2,7 @@
 
 use millstream_doris_sink::{GroupCommit, TargetTable};
 
+use crate::checkpoint::NotFollowed;
 use crate::config::{Delivery, Sink};
 use crate::delivery::{TableMode, TargetNo};
 use crate::dispatch::{Dispatcher, TableVersion};
@@ -13,6 +14,7 @@ use crate::verify::link::{Halt, Setup, Stream};
 use crate::verify::report::{Outcome, Stage, TargetReport};
 
 const BEING_READ: &str = "it is still being read; verify it when `millstream status` shows it live";
+const NOT_FOLLOWED: &str = "it is not replicated; `millstream status` says why";
 const QUARANTINED: &str = "it is quarantined; `millstream status` says why, and how it goes on";
 
 fn name(target: &Target) -> String {
@@ -37,7 +39,12 @@ fn refusal(core: &Dispatcher, setup: &Setup, target: &Target) -> Option<&'static
 }
 
 /// The targets that have these names, or whose tables have; without names all. Also the names that are nobody's.
-pub(crate) fn list<'n>(core: &Dispatcher, setup: &Setup, names: &'n [String]) -> (Vec<TargetReport>, Vec<&'n str>) {
+pub(crate) fn list<'n>(
+    core: &Dispatcher,
+    setup: &Setup,
+    skipped: &[NotFollowed],
+    names: &'n [String],
+) -> (Vec<TargetReport>, Vec<&'n str>) {
     let report = |table, target, mode, refusal: Option<&str>| {
         let stage = refusal.map_or(Stage::Open, |reason| Stage::Refused(reason.to_owned()));
         TargetReport { table, target, mode, outcome: Outcome { stage, ..Outcome::default() } }
@@ -47,9 +54,11 @@ pub(crate) fn list<'n>(core: &Dispatcher, setup: &Setup, names: &'n [String]) ->
     let quarantined = core.report().quarantined.iter();
     let quarantined =
         quarantined.map(|q| report(q.source.clone(), q.target.clone(), TableMode::Upsert, Some(QUARANTINED)));
+    let skipped = skipped.iter().map(|table| format!("{}.{}", table.database, table.table));
+    let skipped = skipped.map(|name| report(name.clone(), name, TableMode::Upsert, Some(NOT_FOLLOWED)));
     let is = |name: &str, report: &TargetReport| setup.case.same(name, &report.table) || name == report.target;
     let is_wanted = |report: &TargetReport| names.is_empty() || names.iter().any(|name| is(name, report));
-    let mut all: Vec<TargetReport> = written.chain(quarantined).filter(is_wanted).collect();
+    let mut all: Vec<TargetReport> = written.chain(quarantined).chain(skipped).filter(is_wanted).collect();
     all.sort_by(|a, b| (&a.table, a.mode).cmp(&(&b.table, b.mode)));
     let unknown = names.iter().map(String::as_str).filter(|name| !all.iter().any(|report| is(name, report))).collect();
     (all, unknown)

@@ -31,7 +31,7 @@ pub(crate) async fn run(link: Link, shared: Arc<Shared>, task: u64) {
         let rest = options.every.unwrap_or_default().saturating_sub(Duration::from_secs(now().saturating_sub(began)));
         tokio::time::sleep(rest.max(Duration::from_secs(1))).await;
         let (setup, names) = (Arc::clone(&link.setup), options.tables.clone());
-        let targets = link.call(move |stream, _| Ok(Some(subject::list(stream.core, &setup, &names).0))).await;
+        let targets = link.call(move |stream, _| Ok(Some(subject::list(stream.core, &setup, &[], &names).0))).await;
         progress.state(|state| state.continuous.replace(Sweep::new(options, targets)));
     }
 }

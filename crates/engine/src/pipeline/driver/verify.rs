@@ -42,7 +42,7 @@ impl<B: Backend> Driver<'_, B> {
 
     pub(super) fn on_verify_request(&mut self, request: Value) -> Value {
         let reply = match serde_json::from_value(request) {
-            Ok(request) => self.verifier.answer(request, &self.core),
+            Ok(request) => self.verifier.answer(request, &self.core, &|| self.store.not_followed().unwrap_or_default()),
             Err(e) => Reply::Refused(format!("the engine does not know this request: {e}")),
         };
         serde_json::to_value(reply).unwrap_or_default()
@@ -58,7 +58,8 @@ impl<B: Backend> Driver<'_, B> {
 
     /// A run has reached its goal: whether it has no sweep to wait for.
     pub(super) fn is_last_sweep_over(&mut self) -> bool {
-        self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.core))
+        let skipped = || self.store.not_followed().unwrap_or_default();
+        self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.core, &skipped))
     }
 
     /// What is proved, by source table.
