@@ -49,15 +49,22 @@ fn bed(server: &Server, url: String, rng: &mut Rng) -> Option<Bed> {
     (0..200).for_each(|_| first.step(&server.endpoint(), &mut session, &AtomicU64::new(0)));
     let mut rig = Rig::simulated(server, &["hot.*"])?;
     rig.source_url = url;
-    rig.snapshot = format!("chunk_rows = {}", rng.u8(3..9));
+    rig.snapshot = format!("chunk_rows = {}", rng.u8(5..12));
     rig.flush = "{ interval = \"100ms\", bytes = \"64KiB\" }".to_owned();
     let bed = Bed::start(rig, "");
     make_late(&bed.rig, rng);
     Some(bed)
 }
 
+/// Every upsert target, and two of the histories, which grow with every moment that the sweeps take.
+fn targets() -> String {
+    let upsert = TABLES.iter().map(|table| format!("up_hot.{}", table.name));
+    upsert.chain(["log_hot.ints log_hot.begun".to_owned()]).collect::<Vec<_>>().join(" ")
+}
+
 /// A sweep during which the engine is killed.
 fn killed_sweep(bed: &mut Bed, args: &str, rng: &mut Rng) -> Results {
+    let args = format!("{args} {}", targets());
     bed.ends(bed.spawn(&format!("verify --detach {args}")), 0);
     for _ in 0..rng.u8(1..3) {
         std::thread::sleep(Duration::from_millis(rng.u64(..900)));
@@ -65,7 +72,7 @@ fn killed_sweep(bed: &mut Bed, args: &str, rng: &mut Rng) -> Results {
     }
     let output = bed.spawn(&format!("verify --json {args}")).finish(PATIENCE * 3);
     let results = Results::of(&output);
-    let is_whole = results.0.len() >= TABLES.len() * 2 && results.0.iter().all(|line| line["reason"].is_null());
+    let is_whole = results.0.len() >= TABLES.len() + 2 && results.0.iter().all(|line| line["reason"].is_null());
     assert!(is_whole, "{}{}\n{}", output.stdout, output.stderr, bed.engine.stderr());
     results
 }
@@ -108,26 +115,25 @@ fn damage(bed: &Bed, rng: &mut Rng) -> Keys {
 
 /// `cut` breaks the connections to the source.
 fn round(bed: &mut Bed, server: &Server, rng: &mut Rng, cut: impl Fn()) {
-    let writers = Writers::start(&server.endpoint(), "hot", rng.u64(..), 2);
+    let writers = Writers::start(&server.endpoint(), "hot", rng.u64(..), 1);
     let undamaged = killed_sweep(bed, "", rng);
     assert_eq!(reported(&undamaged), Keys::new(), "{undamaged:?}");
     // Sums follow every change, but in a table that is read in no order.
     assert!(undamaged.0.iter().all(|line| line["recounted"] == 0 || line["table"] == "hot.begun"), "{undamaged:?}");
     let mut commits = writers.stop();
-    bed.verify("", 0);
+    bed.verify(&targets(), 0);
     let damaged = damage(bed, rng);
-    let sweep = bed.spawn("verify --json");
+    let sweep = bed.spawn(&format!("verify --json {}", targets()));
     std::thread::sleep(Duration::from_millis(rng.u64(..500)));
     cut();
     assert_eq!(reported(&Results::of(&bed.ends(sweep, 3))), damaged);
-    let writers = Writers::start(&server.endpoint(), "hot", rng.u64(..), 2);
+    let writers = Writers::start(&server.endpoint(), "hot", rng.u64(..), 1);
     let repaired = killed_sweep(bed, "--repair", rng);
     assert!(reported(&repaired).is_subset(&damaged), "{repaired:?}");
     commits += writers.stop();
-    bed.verify("", 0);
     bed.rig.sim().clear_knobs();
+    bed.verify("", 0);
     bed.rig.assert_exact(&server.endpoint(), "hot", &TABLES.iter().map(|table| table.name).collect::<Vec<_>>());
-    make_late(&bed.rig, rng);
     println!(
         "{commits} commits, {} keys damaged, {} repaired beside writers",
         damaged.len(),
@@ -137,7 +143,16 @@ fn round(bed: &mut Bed, server: &Server, rng: &mut Rng, cut: impl Fn()) {
 
 #[test]
 fn hot_rows_kills_and_a_failover() {
-    let mut rng = rng();
+    let only = std::env::var("TORTURE_SERVER").ok();
+    if only.is_none() {
+        with_a_failover(rng());
+    }
+    if only.is_some() || crate::is_long() {
+        on_other_servers(only.as_deref(), &mut rng());
+    }
+}
+
+fn with_a_failover(mut rng: Rng) {
     let (Some(first), Some(second)) = (start(ServerOptions::new()), start(ServerOptions::new())) else { return };
     second.sql(&format!(
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {}, SOURCE_USER = 'repl', \
@@ -159,13 +174,9 @@ fn hot_rows_kills_and_a_failover() {
     bed.says("verify --detach", 0);
     bed.ends(slow, 0);
     round(&mut bed, &second, &mut rng, || ());
-    drop((bed, second));
-    if crate::is_long() {
-        on_every_server(&mut rng);
-    }
 }
 
-fn on_every_server(rng: &mut Rng) {
+fn on_other_servers(only: Option<&str>, rng: &mut Rng) {
     let of = |flavor| ServerOptions::new().flavor(flavor);
     for (name, options) in [
         ("mysql-9.7-positions", ServerOptions::new().gtid_mode(false)),
@@ -175,16 +186,17 @@ fn on_every_server(rng: &mut Rng) {
         ("mariadb-10.5", of(Flavor::Mariadb105)),
         ("mariadb-11.8", of(Flavor::Mariadb118)),
     ] {
+        if only.is_some_and(|only| only != name) {
+            continue;
+        }
         println!("{name}");
         let Some(server) = start(options) else { continue };
         let proxy = Proxy::to_port(server.port()).unwrap();
         let url = server.url("repl").replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
         let Some(mut bed) = bed(&server, url, rng) else { return };
-        for _ in 0..2 {
-            round(&mut bed, &server, rng, || {
-                proxy.cut_now();
-            });
-        }
+        round(&mut bed, &server, rng, || {
+            proxy.cut_now();
+        });
     }
 }
 

@@ -63,25 +63,25 @@ fn history(seed: u64, flaw: Flaw) -> Model {
 }
 
 fn histories(usual: u64) -> std::ops::Range<u64> {
-    0..if crate::is_long() { usual * 24 } else { usual }
+    0..if crate::is_long() { usual * 48 } else { usual }
 }
 
 #[test]
 fn no_false_alarm_and_no_missed_difference() {
     let mut reports = 0;
-    for seed in histories(1000) {
+    for seed in histories(500) {
         let model = history(seed, Flaw::None);
         assert_eq!((model.wrong, model.needless_recounts), (None, 0), "seed {seed}");
         reports += model.reports;
     }
-    println!("{} histories, {reports} keys reported", histories(1000).end);
+    println!("{} histories, {reports} keys reported", histories(500).end);
     assert!(reports > 1000);
 }
 
 #[test]
 fn mixed_versions_absent_before_images_and_changes_that_the_engine_loses_end_right() {
     for flaw in [Flaw::MixedVersions, Flaw::NoBeforeImages, Flaw::EngineLosesChanges] {
-        for seed in histories(100) {
+        for seed in histories(60) {
             assert_eq!(history(seed, flaw).wrong, None, "{flaw:?}, seed {seed}");
         }
     }

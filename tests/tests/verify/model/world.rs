@@ -25,6 +25,8 @@ pub(crate) struct World {
     pub(crate) rng: Rng,
     weights: [u32; 7],
     partial_images: bool,
+    /// Keys that are seldom written, so that damage lasts.
+    cold: u8,
     was_damaged: bool,
     pub(crate) writing: bool,
     /// The engine drops some changes before loads and ledgers see them.
@@ -61,6 +63,7 @@ impl World {
         Self {
             weights: [5, 6, 10, 4, 5, 5, 1].map(|weight| weight * [1, 3, 3, 8][rng.usize(..4)]),
             partial_images: rng.u8(..4) == 0,
+            cold: rng.u8(..),
             was_damaged: false,
             writing: true,
             loses: false,
@@ -76,7 +79,7 @@ impl World {
             known: 0,
             stale: doris.clone(),
             doris,
-            faults: rng.u32(..12),
+            faults: [0, 3, 10, 40][rng.usize(..4)],
             damaged: BTreeSet::new(),
             rng,
         }
@@ -147,14 +150,14 @@ impl World {
         let locked: Vec<u8> = self.log[self.readable..].iter().map(|change| change.key).collect();
         for _ in 0..self.rng.u8(1..4) {
             let (key, column) = (self.rng.u8(..KEYS), self.rng.usize(..2));
-            if locked.contains(&key) {
+            if locked.contains(&key) || self.cold >> key & 1 == 1 && self.rng.u8(..30) > 0 {
                 continue;
             }
             let mut state = self.states[self.log.len()].clone();
             let before = state.remove(&key);
             let mut row = before.unwrap_or_default();
             // Now and then an old value comes back.
-            row[column] = if self.rng.u8(..10) == 0 { 0 } else { self.log.len() as u32 + 1 };
+            row[column] = if self.rng.u8(..10) == 0 { 0 } else { u32::try_from(self.log.len()).unwrap() + 1 };
             let after = (before.is_none() || self.rng.u8(..3) > 0).then_some(row);
             state.extend(after.map(|row| (key, row)));
             self.log.push(Logged {
@@ -165,7 +168,9 @@ impl World {
             });
             self.states.push(state);
         }
-        self.ends.push(self.log.len());
+        if self.ends.last() != Some(&self.log.len()) {
+            self.ends.push(self.log.len());
+        }
     }
 
     fn judge(&mut self) {
