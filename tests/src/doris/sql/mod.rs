@@ -127,9 +127,9 @@ async fn session(stream: Socket, shared: &Arc<Shared>) -> io::Result<()> {
     wire.ok(0).await?;
     let ended = tokio::select! {
         biased;
-        ended = commands(&mut wire, shared, &mut session) => ended,
-        // What is under way is carried out all the same.
+        // No statement is read after a KILL. What is under way is carried out all the same.
         () = killed.notified() => Ok(()),
+        ended = commands(&mut wire, shared, &mut session) => ended,
     };
     transaction::session_ends(shared, &mut session);
     ended
