@@ -1,0 +1,196 @@
+//! Flink CDC's MySQL-to-Doris pipeline and millstream on the same work, in turn. `.ci/long flink` fetches the jars and runs this.
+//!
+//! Each copies a table of a real MySQL into a simulated Doris, follows as many changes in transactions of ten, and then some
+//! changes of columns. After each step the target must equal the source, row by row.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail};
+use clap::Parser;
+use millstream_tests::doris::{DorisSim, Profile, SimOptions};
+use millstream_tests::engine;
+use millstream_tests::guard::{DirGuard, Guarded};
+use millstream_tests::lab::measure::{peak_memory, processor_time};
+use millstream_tests::server::{Flavor, REPL_PASSWORD, Server, ServerOptions};
+
+/// How long one step may take.
+const LIMIT: Duration = Duration::from_secs(1200);
+
+/// Runs Flink CDC and millstream side by side.
+#[derive(Parser)]
+struct Args {
+    /// Flink's jars and the class `Pipeline`.
+    #[arg(long)]
+    class_path: String,
+    /// Rows of the snapshot, and changes after it.
+    #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u32).range(100..))]
+    rows: u32,
+    /// How often each program runs. The figures are medians.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+}
+
+const FIGURES: [&str; 3] =
+    ["start and snapshot, CPU s per million rows", "stream, CPU s per million changes", "peak memory, MiB"];
+
+/// Writes a program's configuration into a directory, and gives the command that runs it.
+type Program = fn(&Args, &Server, &DorisSim, &Path) -> Result<Command>;
+
+fn flink(args: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Command> {
+    let pipeline = serde_json::json!({
+        "source": {
+            "type": "mysql", "hostname": "127.0.0.1", "port": server.port(), "username": "repl", "password": REPL_PASSWORD,
+            "tables": "side.t", "server-id": "5400-5404", "server-time-zone": "UTC",
+            "jdbc.properties.allowPublicKeyRetrieval": true,
+        },
+        "sink": {
+            "type": "doris", "fenodes": sim.fe_url().trim_start_matches("http://"), "username": sim.user(), "password": sim.password(),
+            "table.create.properties.light_schema_change": true, "table.create.properties.replication_num": 1,
+        },
+        "pipeline": {"name": "side", "parallelism": 2, "schema.change.behavior": "evolve"},
+    });
+    // JSON is YAML.
+    let file = dir.join("pipeline.yaml");
+    fs::write(&file, format!("{pipeline:#}"))?;
+    let mut java = Command::new("java");
+    java.args(["-Xmx2g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", &args.class_path]);
+    java.args(["lang", "util"].map(|package| format!("--add-opens=java.base/java.{package}=ALL-UNNAMED")));
+    java.arg(format!("-Djava.io.tmpdir={}", dir.display())).arg("Pipeline").arg(file);
+    Ok(java)
+}
+
+fn millstream(_: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Command> {
+    let (url, fe, sql, user, password) = (server.url("repl"), sim.fe_url(), sim.sql_addr(), sim.user(), sim.password());
+    let (file, state) = (dir.join("side.toml"), dir.join("state"));
+    let config = format!(
+        r#"name = "side"
+source = {{ url = "{url}", tables = ["side.t"] }}
+sink = {{ type = "doris", fe = ["{fe}"], sql = "{sql}", user = "{user}", password = "{password}" }}
+state = {{ dir = {state:?} }}
+"#
+    );
+    fs::write(&file, config)?;
+    let mut command = Command::new(engine::binary());
+    command.args(["run", "-c"]).arg(file);
+    Ok(command)
+}
+
+/// Inserts rows of the shape that sysbench has.
+fn insert(first: u32, last: u32) -> String {
+    format!(
+        "INSERT INTO side.t WITH RECURSIVE n (i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {last}) \
+         SELECT i, i % 1000, LEFT(SHA2(i, 512), 119), LEFT(SHA2(i, 256), 59) FROM n;"
+    )
+}
+
+/// Four updates, two deletes and four inserts. No key changes twice, so that neither program can leave a change out.
+fn transaction(n: u32, rows: u32) -> String {
+    let (old, new) = (n * 10, rows + n * 4);
+    format!(
+        "BEGIN; UPDATE side.t SET k = k + 1, c = REVERSE(c) WHERE id > {old} AND id <= {old} + 4; \
+         DELETE FROM side.t WHERE id IN ({old} + 5, {old} + 6); {} COMMIT;",
+        insert(new + 1, new + 4)
+    )
+}
+
+/// One program at work.
+struct Run<'r> {
+    server: &'r Server,
+    sim: DorisSim,
+    process: Guarded,
+    dir: DirGuard,
+}
+
+impl Run<'_> {
+    /// Waits until the target equals the source in these columns. Gives the program's processor seconds so far.
+    fn until_equal(&mut self, columns: &str) -> Result<f64> {
+        let (select, begin) = (format!("SELECT {columns} FROM side.t ORDER BY id"), Instant::now());
+        let want: Vec<Vec<_>> =
+            self.server.sql(&select).into_iter().map(|row| row.into_iter().map(Some).collect()).collect();
+        loop {
+            let used = processor_time(self.process.pid()).unwrap_or_default();
+            if self.sim.row_count("side", "t") == want.len() as u64
+                && self.sim.sql(&select).is_ok_and(|rows| rows == want)
+            {
+                return Ok(used.as_secs_f64());
+            }
+            if self.process.wait(Duration::from_millis(250))?.is_some() || begin.elapsed() > LIMIT {
+                bail!(
+                    "the target does not equal the source in {columns}:\n{}",
+                    fs::read_to_string(self.dir.path().join("err"))?
+                );
+            }
+        }
+    }
+
+    fn change_columns(&mut self) -> Result<()> {
+        for (alter, columns) in [
+            ("ADD COLUMN more VARCHAR(10)", "id, k, IFNULL(more, '-')"),
+            ("RENAME COLUMN pad TO note", "id, k, note"),
+            ("MODIFY COLUMN more VARCHAR(40)", "id, k, IFNULL(more, '-')"),
+            ("DROP COLUMN c", "id, k, note"),
+        ] {
+            self.server.sql(&format!("ALTER TABLE side.t {alter}; UPDATE side.t SET k = k + 1, more = k WHERE id = 1"));
+            self.until_equal(columns).context(alter)?;
+        }
+        Ok(())
+    }
+}
+
+/// The [`FIGURES`] of one run.
+fn measure(args: &Args, server: &Server, program: Program) -> Result<[f64; 3]> {
+    server.sql("DROP DATABASE IF EXISTS side; CREATE DATABASE side; CREATE TABLE side.t (id INT PRIMARY KEY, k INT, c VARCHAR(120), pad VARCHAR(60))");
+    server.sql(&format!("SET cte_max_recursion_depth = {}; {}", args.rows, insert(1, args.rows)));
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    // Its Doris connector cannot read what 4.0 says of a table's columns, which it asks before a MODIFY.
+    let sim =
+        runtime.block_on(DorisSim::start(SimOptions { user: "root".into(), ..SimOptions::profile(Profile::V2_1) }))?;
+    let dir = DirGuard::temp()?;
+    let command = program(args, server, &sim, dir.path())?;
+    let process = Guarded::spawn(&command, &dir.path().join("out"), &dir.path().join("err"))?;
+    let mut run = Run { server, sim, process, dir };
+    let snapshot = run.until_equal("*")?;
+    // From here on the program is surely in the stream.
+    server.sql("DELETE FROM side.t WHERE id = 10");
+    let before = run.until_equal("*")?;
+    for some in Vec::from_iter(0..args.rows / 10).chunks(100) {
+        server.sql(&some.iter().map(|n| transaction(*n, args.rows)).collect::<String>());
+    }
+    let stream = run.until_equal("*")? - before;
+    let peak = peak_memory(run.process.pid()).context("the program has ended")?;
+    run.change_columns()?;
+    run.process.kill()?;
+    let millions = f64::from(args.rows) / 1e6;
+    Ok([snapshot / millions, stream / millions, (peak >> 20) as f64])
+}
+
+fn main() -> Result<()> {
+    let args = Args::parse();
+    // This Flink CDC cannot read 8.4 and later.
+    let server = Server::start(
+        ServerOptions::new().flavor(Flavor::Mysql8033).durable(false).flag("--default-time-zone=+00:00"),
+    )?;
+    let mut programs = [("Flink CDC", flink as Program, Vec::new()), ("millstream", millstream, Vec::new())];
+    for round in 1..=args.rounds {
+        for (name, program, runs) in &mut programs {
+            let figures = measure(&args, &server, *program).context(*name)?;
+            println!("round {round}, {name}: equal after the snapshot, the changes and four ALTERs; {figures:.1?}");
+            runs.push(figures);
+        }
+    }
+    println!("\n{:44} {:>10} {:>10} {:>6}", format!("{} rows", args.rows), programs[0].0, programs[1].0, "ratio");
+    for (i, figure) in FIGURES.iter().enumerate() {
+        let [theirs, ours] = programs.each_mut().map(|(_, _, runs)| {
+            runs.sort_by(|a, b| a[i].total_cmp(&b[i]));
+            runs[runs.len() / 2][i]
+        });
+        println!("{figure:44} {theirs:10.1} {ours:10.1} {:6.1}", theirs / ours);
+    }
+    if cfg!(debug_assertions) {
+        println!("millstream is not optimized in this build: these are not its figures");
+    }
+    Ok(())
+}
