@@ -107,17 +107,25 @@ fn doris_page(marks: &[Mark], missing: &mut Vec<String>) -> String {
          fault, the clock or the log of the simulator says that it is skipped.\n\n\
          Clients that are not ours were tried on the simulator by hand: pydoris 1.2.0, DorisClient 1.2.22 and doris-stream-load \
          2.4 (Python) load JSON and CSV into it without a complaint.\n\n\
+         Flink CDC 3.2.0 runs its Doris pipeline against the simulator unchanged (`.ci/long flink`): snapshot, stream, and ADD, \
+         RENAME, MODIFY and DROP COLUMN, with the simulator like 2.1. Like 4.0 it stops at MODIFY COLUMN, because its connector \
+         cannot parse the members that a real 4.0.1 adds to `_schema`.\n\n\
          ## Against real front ends\n\n\
          Front ends of Doris 4.0.1, 3.0 and 2.1 were asked some 1,200 questions each, with a stand-in for the back end: SQL, \
          loads, transactions, rights, changes of tables. The test `doris_answers` asks the simulator the same, where the \
          recordings lie beside the repository, and fails when it answers less like them than before. What it does not know it \
          refuses with the words \"the simulator does not\". No real back end was ever used: how one reads JSON and CSV, strict \
          mode and filtered rows follow Doris' sources.\n\n\
-         | answers that differ | why |\n|---|---|\n\
-         | ids, times, hosts, sizes of data, query profiles | they are of the machine that answered |\n\
-         | rows that a query shows | the stand-in for the back end had other rows by then, or gives 0 for versions |\n\
-         | plans, and values that a query computes over more than one table | the simulator runs no general queries |\n\
-         | texts of Java exceptions | they name places in the front end's code |\n\n\
+         Of 3,575 answers to the question scripts, 3,322 are equal (92.9 %) and 131 more are declared as not simulated (96.6 %; \
+         the aim is 97). The other 122 differ:\n\n\
+         | answers | what differs | why |\n\
+         |---|---|---|\n\
+         | 40 | lists of tables, transactions and jobs; counts of rows | the real front end had another history by then |\n\
+         | 30 | rows, and results of loads | the stand-in for the back end has no strict mode, CSV headers or row versions |\n\
+         | 20 | a label in SHOW TRANSACTION | the script chooses it at random |\n\
+         | 17 | names beyond ASCII on 3.0 | that session had `enable_unicode_name_support` on, which the script does not set |\n\
+         | 9 | names, builds and connection numbers of servers | they are of the machine that answered |\n\
+         | 6 | the state of a schema change or a connection | it depends on timing; a busy machine has a few more |\n\n\
          ## The thirty checks\n\n\
          | check | what must hold | on a real cluster | tests |\n|---|---|---|---|\n",
     );
