@@ -98,3 +98,18 @@ pub fn thread_time() -> Duration {
     let nanos = text.split(' ').next().and_then(|n| n.parse().ok()).expect("nanoseconds");
     Duration::from_nanos(nanos)
 }
+
+/// Processor time of a process, in steps of 10 ms.
+pub fn processor_time(pid: u32) -> Option<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace().skip(11);
+    let (user, system): (u64, u64) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+    (user + system > 0).then(|| Duration::from_millis((user + system) * 10))
+}
+
+/// The most memory that a process has had resident, in bytes.
+pub fn peak_memory(pid: u32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let kib: u64 = status.split_once("VmHWM:")?.1.split_ascii_whitespace().next()?.parse().ok()?;
+    Some(kib << 10)
+}
