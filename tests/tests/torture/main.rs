@@ -77,7 +77,7 @@ fn whatever_happens_both_targets_are_exact() {
     let usual = if long { fastrand::u64(..1 << 32) } else { 20_261_201 };
     let seed = number("TORTURE_SEED").unwrap_or(usual);
     let only = std::env::var("TORTURE_SERVER").ok();
-    let rounds = if long { 40 } else { 1 };
+    let rounds = number("TORTURE_ROUNDS").unwrap_or(if long { 40 } else { 1 });
     // Building it must not take place beside the writers.
     engine::binary();
     println!("TORTURE_SEED={seed}");

@@ -1,0 +1,125 @@
+//! What a table costs among few and among many, and what one huge event costs: `cargo bench -p millstream-tests --bench tables -- 200 10000`.
+//! The engine is the `millstream` binary with its default settings; times of the processor are its own.
+
+use std::time::{Duration, Instant};
+
+use millstream_tests::doris::SimOptions;
+use millstream_tests::engine::Engine;
+use millstream_tests::proxy::Proxy;
+use millstream_tests::rig::Rig;
+use millstream_tests::server::{Server, ServerOptions};
+
+const LIMIT: Duration = Duration::from_secs(900);
+const IDLE: Duration = Duration::from_secs(5);
+
+/// Milliseconds that the engine's threads have run.
+fn cpu(engine: &Engine) -> f64 {
+    let threads = std::fs::read_dir(format!("/proc/{}/task", engine.pid())).unwrap().flatten();
+    let ran = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok());
+    ran.map(|text| text.split(' ').next().unwrap().parse::<f64>().unwrap() / 1e6).sum()
+}
+
+/// Starts an engine with one upsert target for each table, and waits for its loop.
+fn start(rig: &Rig) -> Engine {
+    let config = rig.config().replace("[[route]]\nmatch = \"*.*\"\nto = \"log_{db}.{table}\"\nmode = \"append\"\n", "");
+    let mut engine = rig.home.spawn(Some(&config), &["run"]).unwrap();
+    engine.wait_for_log("the loop", LIMIT, |log| log.contains(" running "));
+    engine
+}
+
+fn stop(mut engine: Engine) -> f64 {
+    let began = Instant::now();
+    engine.sigterm().unwrap();
+    assert!(engine.finish(LIMIT).exit.success());
+    began.elapsed().as_secs_f64()
+}
+
+/// A port that leads to this one, and answers 5 ms later.
+fn far(port: u16) -> Proxy {
+    let proxy = Proxy::to_port(port).unwrap();
+    proxy.delay(Duration::from_micros(2500));
+    proxy
+}
+
+fn port(address: &str) -> u16 {
+    address.rsplit(':').next().unwrap().parse().unwrap()
+}
+
+fn tables(server: &Server, count: u32) {
+    let database = format!("t{count}");
+    let for_each = |statement: &str| {
+        for some in (0..count).collect::<Vec<_>>().chunks(500) {
+            server.sql(&some.iter().map(|n| statement.replace("{}", &format!("{database}.t{n}"))).collect::<String>());
+        }
+    };
+    server.sql(&format!("CREATE DATABASE {database}"));
+    for_each("CREATE TABLE {} (id INT PRIMARY KEY, n INT); INSERT INTO {} VALUES (1, 1), (2, 2);");
+    let mut rig = Rig::new(server, &[&format!("{database}.*")]);
+    // The limit would only stretch the wait for the second load of each table.
+    (rig.flush, rig.sink) = ("{}".to_owned(), "loads_per_minute = 0".to_owned());
+    let engine = start(&rig);
+    let spent_until = |rows| {
+        let began = Instant::now();
+        while !(0..count).rev().all(|n| rig.sim().row_count(&format!("up_{database}"), &format!("t{n}")) == rows) {
+            assert!(began.elapsed() < LIMIT, "{}", engine.stderr());
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        // The last loads are asked for once more.
+        std::thread::sleep(Duration::from_secs(1));
+        cpu(&engine)
+    };
+    let (started, read) = (cpu(&engine), spent_until(2));
+    for_each("INSERT INTO {} VALUES (3, 3);");
+    let streamed = spent_until(3);
+    std::thread::sleep(IDLE);
+    let idle = (cpu(&engine) - streamed) / IDLE.as_secs_f64();
+    let [first, snapshot, stream] = [started, read - started, streamed - read].map(|ms| ms / f64::from(count));
+    println!(
+        "{count} tables, ms a table: first start {first:.3}, snapshot {snapshot:.3}, stream {stream:.3}; idle {idle:.2} ms a second"
+    );
+    let stopped = stop(engine);
+
+    let [source, front, sql] = [server.port(), port(&rig.cluster.fe_url), port(&rig.cluster.sql_addr)].map(far);
+    rig.source_url = rig.source_url.replace(&format!(":{}", server.port()), &format!(":{}", source.port()));
+    (rig.cluster.fe_url, rig.cluster.sql_addr) =
+        (format!("http://127.0.0.1:{}", front.port()), format!("127.0.0.1:{}", sql.port()));
+    let began = Instant::now();
+    let engine = start(&rig);
+    let (restart, spent) = (began.elapsed().as_secs_f64(), cpu(&engine) / 1e3);
+    println!(
+        "  stop {stopped:.2} s; with servers 5 ms away: restart {restart:.1} s ({spent:.1} s of the engine's), stop {:.2} s",
+        stop(engine)
+    );
+}
+
+/// The growth of the peak, in times the event.
+fn huge(server: &Server, kind: &str) {
+    const MIB: u32 = 60;
+    server.sql(&format!("CREATE DATABASE of_{kind}; CREATE TABLE of_{kind}.t (id INT PRIMARY KEY, v {kind})"));
+    let mut rig = Rig::with(server, &[&format!("of_{kind}.*")], SimOptions { counting: true, ..SimOptions::default() });
+    rig.sink = "string_limit = \"256MiB\"".to_owned();
+    let insert = format!("INSERT INTO of_{kind}.t VALUES (1, REPEAT('x', {MIB} << 20))");
+    for (statement, images) in [(insert, 1), (format!("UPDATE of_{kind}.t SET v = REPEAT('y', {MIB} << 20)"), 2)] {
+        let mut engine = start(&rig);
+        engine.wait_for_log("a live table", LIMIT, |log| log.contains("live=1") || log.contains("every table is live"));
+        let before = engine.peak_rss();
+        server.sql(&statement);
+        rig.wait_for_rows(&mut engine, &format!("up_of_{kind}"), "t", images.into());
+        let times = (engine.peak_rss() - before) as f64 / f64::from((images * MIB) << 20);
+        println!("an event with {images} {kind} of {MIB} MiB: {times:.2} times its size");
+        stop(engine);
+    }
+}
+
+fn main() {
+    let counts: Vec<u32> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
+    let flags = ["--innodb-file-per-table=OFF", "--table-definition-cache=20000", "--innodb-buffer-pool-size=512M"];
+    let server =
+        Server::start(flags.into_iter().fold(ServerOptions::new().durable(false), ServerOptions::flag)).unwrap();
+    for count in if counts.is_empty() { vec![200, 10_000] } else { counts } {
+        tables(&server, count);
+    }
+    for kind in ["longtext", "longblob"] {
+        huge(&server, kind);
+    }
+}
