@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use clap::Parser;
 use millstream_tests::doris::{DorisSim, SimOptions};
 use millstream_tests::engine::{self, Home};
-use millstream_tests::lab::measure::{Done, Rounds};
+use millstream_tests::lab::measure::{Done, Rounds, processor_time};
 use millstream_tests::lab::stage::Stage;
 use millstream_tests::lab::{Size, Workload, bare, visit};
 use millstream_tests::rig::Rig;
@@ -31,8 +31,8 @@ struct Args {
     /// Leaves the engine out: only what the server and the clients can do is measured.
     #[arg(long)]
     clients: bool,
-    /// How the engine writes rows: json or csv.
-    #[arg(long, default_value = "json", value_parser = ["json", "csv"])]
+    /// How the engine writes rows: auto, json or csv.
+    #[arg(long, default_value = "auto", value_parser = ["auto", "json", "csv"])]
     format: String,
     /// Logs A (narrow), B (wide), C (A compressed), D (B compressed), snapshots of narrow and wide rows, and the latency of single
     /// changes.
@@ -291,12 +291,4 @@ fn since_midnight(line: &str, ended: Duration) -> Result<Duration, Failure> {
     let day = Duration::from_secs(86_400);
     let ended = Duration::new(ended.as_secs() % day.as_secs(), ended.subsec_nanos());
     Ok(if ended < began { ended + day - began } else { ended - began })
-}
-
-/// Processor time of a process, in steps of 10 ms.
-fn processor_time(pid: u32) -> Option<Duration> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace().skip(11);
-    let (user, system): (u64, u64) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-    (user + system > 0).then(|| Duration::from_millis((user + system) * 10))
 }

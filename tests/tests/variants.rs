@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
+use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::engine::Engine;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server, ServerOptions};
@@ -54,6 +55,52 @@ fn both_ways_give_every_type_the_same_value() {
     let csv = of(minimal(), "va_mtypes", "csv");
     if let (Some(json), Some(csv)) = (json, csv) {
         assert_eq!(json, csv, "what Doris has does not depend on how it was sent");
+    }
+}
+
+#[test]
+fn a_load_is_csv_unless_it_has_a_text_that_csv_cannot_carry() {
+    const CARRIED: &[&str] = &["\u{feff}mark", "", "end\r", "\"a\",\t\n\0", "\\Nx", "null", "{"];
+    const OTHERS: &[&str] = &["plain", "\\N", "a\u{1}b", "\u{2}"];
+    let Some(server) = server::shared() else { return };
+    let ways = [
+        (Profile::V2_1, "exactly-once"),
+        (Profile::V3_0, "label"),
+        (Profile::V3_1, "exactly-once"),
+        (Profile::V4_0, "exactly-once"),
+        (Profile::Cloud, "label"),
+    ];
+    for (n, (profile, delivery)) in ways.into_iter().enumerate() {
+        let db = format!("va_auto{n}");
+        server.sql(&format!(
+            "CREATE DATABASE {db}; CREATE TABLE {db}.t (v VARCHAR(20) COLLATE utf8mb4_0900_bin PRIMARY KEY)"
+        ));
+        let Some(mut rig) = Rig::simulated_with(server, &[&format!("{db}.*")], SimOptions::profile(profile)) else {
+            return;
+        };
+        rig.sink = format!("delivery = \"{delivery}\"");
+        let mut want = Vec::new();
+        for (texts, format) in [(CARRIED, "csv"), (OTHERS, "json"), (&["again"], "csv")] {
+            let literal =
+                |text: &&str| format!("(X'{}')", text.bytes().map(|b| format!("{b:02x}")).collect::<String>());
+            server
+                .sql(&format!("INSERT INTO {db}.t VALUES {}", texts.iter().map(literal).collect::<Vec<_>>().join(",")));
+            want.extend(texts.iter().map(|text| vec![Some((*text).to_owned())]));
+            want.sort();
+            rig.sim().clear_requests();
+            rig.run_well();
+            let requests = rig.sim().requests();
+            let formats: BTreeSet<_> =
+                requests.iter().filter(|r| r.body_bytes > 0).filter_map(|r| r.header("format")).collect();
+            assert_eq!(formats, [format].into(), "{profile:?}");
+            for target in ["up", "log"] {
+                assert_eq!(
+                    rig.sim().sql(&format!("SELECT v FROM {target}_{db}.t ORDER BY v")).unwrap(),
+                    want,
+                    "{profile:?}"
+                );
+            }
+        }
     }
 }
 

@@ -103,6 +103,13 @@ fn goes_on(name: &str, kills: &[u64]) {
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "rel", &["done", "half"]);
     assert_eq!(rig.row_count("up_rel", "done"), 13);
+    // It keeps its format until it is told otherwise.
+    let sent_csv = |rig: &Rig| rig.sim().requests().iter().any(|request| request.header("format") == Some("csv"));
+    assert!(!sent_csv(&rig));
+    rig.sink.push_str("\nformat = \"auto\"");
+    server.sql("UPDATE rel.done SET v = 'auto'");
+    rig.run_well();
+    assert!(sent_csv(&rig));
     // The state of then is an old copy now.
     std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
     put_state(&rig, name);

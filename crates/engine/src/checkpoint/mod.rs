@@ -207,6 +207,11 @@ impl<B: Backend> Store<B> {
         self.backend.write(&batch)
     }
 
+    /// Whether `sink.format` is `auto` by default. A pipeline that began before there was such a format keeps `json`.
+    pub(crate) fn has_auto_format(&self) -> Result<bool, StoreError> {
+        Ok(self.backend.value(state::AUTO_FORMAT)?.is_some())
+    }
+
     /// Whether the state was lost: its file was there, without a byte. A process that was killed while it made the file may have left
     /// it so. If not, the targets hold rows.
     ///

@@ -9,6 +9,8 @@ use crate::delivery::{EpochRecord, SourceOffset, TableMode, TargetNo, TargetOffs
 use crate::merge::XaCheckpoint;
 
 pub(crate) const FORMAT: &str = "format";
+/// There in states whose default for `sink.format` is `auto`.
+pub(crate) const AUTO_FORMAT: &str = "auto_format";
 const PIPELINE: &str = "pipeline";
 pub(crate) const REPLICA_UUID: &str = "replica_uuid";
 pub(crate) const NAME: &str = "name";
@@ -200,6 +202,7 @@ pub(crate) fn pipeline(number: u64) -> Result<(String, String), StoreError> {
 pub(crate) fn write(state: &StoredState) -> Result<Vec<(String, String)>, StoreError> {
     let mut batch = vec![
         encode(FORMAT, &CURRENT)?,
+        encode(AUTO_FORMAT, &true)?,
         pipeline(state.pipeline)?,
         encode(REPLICA_UUID, &state.replica_uuid)?,
         encode(NAME, &state.name)?,

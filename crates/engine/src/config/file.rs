@@ -100,7 +100,8 @@ pub(crate) struct Doris {
     pub(crate) on_existing: Option<OnExisting>,
     pub(crate) on_invalid_date: Option<OnInvalidDate>,
     pub(crate) on_poison: Option<OnPoison>,
-    pub(crate) format: Option<Format>,
+    /// `Some(None)` is `auto`.
+    pub(crate) format: Option<Option<Format>>,
     pub(crate) binary: Option<Binary>,
     pub(crate) string_limit: Option<u64>,
     pub(crate) compute_group: Option<String>,
@@ -175,7 +176,8 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut state = top.section(r, "state");
     let state_dir = state.string(r, "dir");
     state.finish(r);
-    let added = Added { operation: operation::read(r, &mut top), pacing, warnings: Vec::new() };
+    let auto_format = if let Sink::Doris(doris) = &sink { doris.format.map(|format| format.is_none()) } else { None };
+    let added = Added { auto_format, operation: operation::read(r, &mut top), pacing, warnings: Vec::new() };
     top.finish(r);
     RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }
 }
@@ -350,7 +352,7 @@ fn doris(r: &mut Reading<'_>, s: &mut Section) -> Doris {
             &[("fail", OnInvalidDate::Fail), ("null", OnInvalidDate::Null), ("epoch", OnInvalidDate::Epoch)],
         ),
         on_poison: s.choice(r, "on_poison", &[("quarantine", OnPoison::Quarantine), ("stop", OnPoison::Stop)]),
-        format: s.choice(r, "format", &[("json", Format::Json), ("csv", Format::Csv)]),
+        format: s.choice(r, "format", &[("auto", None), ("json", Some(Format::Json)), ("csv", Some(Format::Csv))]),
         binary: s.choice(r, "binary", &[("hex", Binary::Hex), ("base64", Binary::Base64)]),
         string_limit: s.size(r, "string_limit", 1 << 10, 0x7fff_fffb),
         compute_group: s.string(r, "compute_group"),

@@ -69,6 +69,8 @@ pub struct Config {
 /// of [`Routes`], and methods of `Config` give them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Added {
+    /// Whether `sink.format` is `auto`; `None` where the file does not say.
+    pub(crate) auto_format: Option<bool>,
     pub(crate) operation: Operation,
     pacing: pacing::Pacing,
     /// What is allowed, and hardly meant.
@@ -360,6 +362,18 @@ impl Config {
     /// What the file allows and hardly means, one sentence each.
     pub(crate) fn warnings(&self) -> &[String] {
         &self.routes.added.warnings
+    }
+
+    /// Whether each load has the format that its rows allow (`sink.format = "auto"`).
+    pub(crate) fn chooses_format(&self) -> bool {
+        self.routes.added.auto_format == Some(true)
+            && matches!(&self.sink, Sink::Doris(doris) if doris.format == Format::Json)
+    }
+
+    /// With the pipeline's own default for a file without `sink.format`: `auto`, or else `json`.
+    pub(crate) fn with_default_format(mut self, auto: bool) -> Self {
+        self.routes.added.auto_format.get_or_insert(auto);
+        self
     }
 
     /// What the targets can rely on: `exactly-once`, or `at-least-once`.

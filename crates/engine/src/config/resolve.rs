@@ -291,7 +291,7 @@ fn resolve_doris(p: &mut Problems, typed: file::Doris, memory: u64) -> Doris {
         group_commit,
         on_existing: typed.on_existing.unwrap_or(OnExisting::Fail),
         on_invalid_date: typed.on_invalid_date.unwrap_or(OnInvalidDate::Fail),
-        format: typed.format.unwrap_or_default(),
+        format: typed.format.flatten().unwrap_or_default(),
         binary: typed.binary.unwrap_or_default(),
         string_limit: typed.string_limit.and_then(|n| u32::try_from(n).ok()).unwrap_or(STRING_LIMIT),
         on_poison: typed.on_poison.unwrap_or(OnPoison::Quarantine),

@@ -609,7 +609,8 @@ pub(crate) fn output(
             let mut plan = planned(Some(table), target)?;
             staging = Staging::of(doris, pipeline, target.target, &plan).map(Arc::new);
             plan.staged = staging.is_some();
-            let encoder = Box::new(RowEncoder::new(schema, &plan, &encode_options(config)));
+            let make = if config.chooses_format() { RowEncoder::auto } else { RowEncoder::new };
+            let encoder = Box::new(make(schema, &plan, &encode_options(config)));
             let columns = encoder.columns_header(&plan);
             (Writer::Doris { encoder, batch: Batch::new(sink_mode(target.mode)), plan: Box::new(plan) }, columns)
         }
@@ -620,6 +621,7 @@ pub(crate) fn output(
         database: target.sink.0.clone(),
         table: target.sink.1.clone(),
         format: match &config.sink {
+            config::Sink::Doris(_) if config.chooses_format() => Format::Csv,
             config::Sink::Doris(doris) => doris.format,
             config::Sink::Jsonl(_) => Format::Json,
         },

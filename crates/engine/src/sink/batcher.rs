@@ -17,7 +17,7 @@ use crate::sink::deferred::MEMORY_LIMIT;
 use crate::sink::encoder_pool::{Change, Encoding, Written};
 use crate::sink::projection::shown;
 use crate::sink::sequence::Sequence;
-use crate::sink::spill::{MOST_ROWS, SpillFile, lost};
+use crate::sink::spill::{MOST_ROWS, SpillFile, grows_when_sealed, lost};
 use crate::sink::target::{Target, Upload, Writer};
 use crate::sink::targets::Targets;
 use crate::sink::verify::LoadCounter;
@@ -642,7 +642,7 @@ impl Batcher {
         if core::mem::take(&mut t.below) {
             t.late.rows_in = Some(delivery.filling());
         }
-        let bodies: Vec<Cut> = if t.away.is_empty() {
+        let bodies: Vec<Cut> = if t.away.is_empty() && !grows_when_sealed(&full) {
             full.bodies().into_iter().map(Cut::from).collect()
         } else {
             self.overflow.put(&full, sink_mode(t.mode), &mut t.away).map_err(lost)?;

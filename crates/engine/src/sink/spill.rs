@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use millstream_doris_sink::client::{LoadBody, Stored};
+use millstream_doris_sink::encode::ToJson;
 use millstream_doris_sink::{Batch, BatchRow, Mode};
 use rustc_hash::FxHashMap;
 
@@ -172,6 +173,8 @@ pub(crate) struct Away {
     pushed: u64,
     /// Least and greatest sequence number.
     seq: Option<(i64, i64)>,
+    /// Set where CSV cannot carry one of the rows.
+    to_json: Option<ToJson>,
 }
 
 impl Away {
@@ -198,6 +201,11 @@ pub(crate) struct Waiting {
     pub(crate) body: LoadBody,
     pub(crate) rows: u64,
     pub(crate) seq: (i64, i64),
+}
+
+/// Whether a batch is sealed by way of the file: as JSON it may be many times as large as the memory that was counted for it.
+pub(crate) fn grows_when_sealed(batch: &Batch) -> bool {
+    batch.bytes() > BUFFER && batch.needs_json().is_some() && batch.live().is_some()
 }
 
 fn wider(range: Option<(i64, i64)>, seq: i64) -> (i64, i64) {
@@ -253,12 +261,38 @@ impl SpillFile {
         }
         away.bytes = away.bytes.saturating_add(usize::try_from(lines.length).unwrap_or(usize::MAX));
         away.pushed = away.pushed.saturating_add(u64::try_from(batch.rows()).unwrap_or(u64::MAX));
+        away.to_json = away.to_json.take().or_else(|| batch.needs_json().cloned());
         away.parts.push(Part { lines, keys });
         Ok(())
     }
 
     /// Everything as one load, with the last row of each key; `None` without rows.
-    pub(crate) fn load(&mut self, away: Away, mode: Mode) -> io::Result<Option<Waiting>> {
+    pub(crate) fn load(&mut self, mut away: Away, mode: Mode) -> io::Result<Option<Waiting>> {
+        match (away.to_json.take(), self.collapsed(away, mode)?) {
+            (Some(to_json), Some(load)) => Ok(Some(Waiting { body: self.converted(&load.body, &to_json)?, ..load })),
+            (_, load) => Ok(load),
+        }
+    }
+
+    /// The same rows as JSON, a part at a time.
+    fn converted(&mut self, body: &LoadBody, to_json: &ToJson) -> io::Result<LoadBody> {
+        let (mut rows, mut json) = (Vec::new(), Vec::new());
+        let piece = self.write(|out| {
+            for part in body.parts() {
+                let part = part?;
+                rows.extend_from_slice(&part);
+                if ToJson::ends_a_line(&part) {
+                    json.clear();
+                    rows = to_json.convert(&rows, &mut json).to_vec();
+                    out.write_all(&json)?;
+                }
+            }
+            Ok(())
+        })?;
+        Ok(LoadBody::Stored(Arc::new(Pieces::of([piece]))))
+    }
+
+    fn collapsed(&mut self, away: Away, mode: Mode) -> io::Result<Option<Waiting>> {
         let Some(seq) = away.seq else { return Ok(None) };
         // Each part has a key once.
         if mode == Mode::Append || away.parts.len() == 1 {
@@ -460,6 +494,35 @@ mod tests {
         let load = overflow.load(away, Mode::Upsert).unwrap().unwrap();
         assert_eq!((load.rows, load.seq), (whole.rows, whole.seq_range));
         assert!(bytes(&load.body) == whole.parts.concat());
+    }
+
+    #[test]
+    fn one_row_that_csv_cannot_carry_makes_the_whole_load_json() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut overflow, mut away) = (SpillFile::new(dir.path().into()), Away::default());
+        let column =
+            |name: &str, ty| Column { name: name.into(), ty, nullable: false, charset: Charset::Utf8mb4, collation: 0 };
+        let columns =
+            vec![column("id", ColumnType::Int { unsigned: false }), column("v", ColumnType::Text { length_bytes: 3 })];
+        let schema = TableSchema { database: "d".into(), table: "t".into(), columns, key: vec![0] };
+        let target = TargetTable::plan(&schema, "d", "t", Mode::Upsert).unwrap();
+        let mut encoder = RowEncoder::auto(&schema, &target, &EncodeOptions::default());
+        // Longer than what is read at a time.
+        let long = "\u{2}é".repeat(200_000);
+        for (seq, (id, text)) in (0..).zip([(1, "old"), (2, "b"), (1, &long), (3, "c")]) {
+            let mut batch = Batch::new(Mode::Upsert);
+            let row = [ColumnValue::Int(id), ColumnValue::Text { bytes: text.as_bytes(), charset: Charset::Utf8mb4 }];
+            let meta = RowMeta { seq, op: Op::Update, gtid: None, file: "b", pos: 4, row: 0, ts_micros: None };
+            batch.push(&mut encoder, row.into_iter().enumerate(), &meta).unwrap();
+            assert_eq!(grows_when_sealed(&batch), text == long);
+            overflow.put(&batch, Mode::Upsert, &mut away).unwrap();
+        }
+        let text = String::from_utf8(bytes(&overflow.load(away, Mode::Upsert).unwrap().unwrap().body)).unwrap();
+        assert!(
+            text.lines()
+                .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["v"].take())
+                .eq(["b", &long, "c"])
+        );
     }
 
     #[test]

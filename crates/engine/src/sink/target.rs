@@ -13,7 +13,7 @@ use crate::reason::StopReason;
 use crate::sink::deferred::Late;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::projection::Projection;
-use crate::sink::spill::Away;
+use crate::sink::spill::{Away, lost};
 use crate::sink::throttle::Throttle;
 
 /// A load on its way to the sink.
@@ -29,9 +29,16 @@ pub(crate) struct Upload {
     pub(crate) rows: u64,
 }
 
+impl Upload {
+    /// The format of its body.
+    pub(crate) fn format(&self) -> Result<Format, RunError> {
+        Ok(Format::of(&self.body.parts().next().transpose().map_err(lost)?.unwrap_or_default()))
+    }
+}
+
 /// A target's own part.
 pub(crate) enum Writer {
-    /// Lines of JSON for Stream Load.
+    /// Rows for Stream Load.
     Doris { encoder: Box<RowEncoder>, batch: Batch, plan: Box<TargetTable> },
     /// Change events, all tables in one buffer ([`Batcher::lines`](crate::sink::batcher::Outputs::lines)).
     Jsonl { encoder: Box<EventEncoder> },
@@ -43,7 +50,7 @@ pub(crate) struct Target {
     pub(crate) mode: TableMode,
     pub(crate) database: String,
     pub(crate) table: String,
-    /// How its rows are written.
+    /// How its rows are written while they wait. A load may be JSON where this is CSV: [`Upload::format`].
     pub(crate) format: Format,
     /// The `columns` header of its loads.
     pub(crate) columns: String,

@@ -80,7 +80,7 @@ pub(crate) async fn identify<B: Backend>(
         }
     }
     let doris = doris_client(config)?;
-    let config = as_the_cluster_is(config, doris.as_deref()).await?;
+    let config = as_the_cluster_is(config, doris.as_deref()).await?.with_default_format(store.has_auto_format()?);
     let state = match &doris {
         Some(client) => have_taken_place(store, client, state).await?,
         None => state,

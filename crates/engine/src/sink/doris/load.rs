@@ -43,7 +43,7 @@ impl DorisSink {
         // What the rows of such a load lack is read from the table, which must show everything that came before.
         let before = self.last.get(&target.no).filter(|_| partial).cloned();
         let promise = self.promise.clone();
-        let format = target.format;
+        let format = upload.format();
         let flights = self.flights.clone();
         let task = self.tasks.spawn(async move {
             let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
@@ -52,7 +52,7 @@ impl DorisSink {
                 let here = Subject::Load { load: upload.id, database: &database, table: &table };
                 let result = async {
                     hooks.at(Point::BeforeLoad, here).await?;
-                    let head = Head { columns, csv: format == Format::Csv, partial, rows: upload.rows };
+                    let head = Head { columns, csv: format? == Format::Csv, partial, rows: upload.rows };
                     keep(spill, upload.label, head, upload.body).await?;
                     hooks.at(Point::AfterLoad, here).await?;
                     Ok(Uploaded { txn: LoadRecord::AHEAD, too_many_versions: 0 })
@@ -78,10 +78,10 @@ impl DorisSink {
                 two_phase: if matches!(promise, CommitStrategy::TwoPhases) { TwoPhase::Yes } else { TwoPhase::No },
             };
             let group_commit = if let CommitStrategy::AtLeastOnce(group) = promise { group } else { GroupCommit::Off };
-            let style = LoadStyle { format, group_commit };
             let here = Subject::Load { load: upload.id, database: &database, table: &table };
             let result = async {
                 hooks.at(Point::BeforeLoad, here).await?;
+                let style = LoadStyle { format: format?, group_commit };
                 let loaded = patient_load(&client, &load, style, &|reason| way.refused(reason)).await?;
                 hooks.at(Point::AfterLoad, here).await?;
                 let txn = loaded.txn_id.ok_or_else(|| {
@@ -122,7 +122,7 @@ impl DorisSink {
     fn stage(&mut self, staging: Arc<Staging>, target: &Target, upload: Upload, columns: String) {
         let (client, hooks, slots) = (Arc::clone(&self.client), self.hooks.clone(), Arc::clone(&self.slots));
         let (database, table) = (target.database.clone(), target.table.clone());
-        let style = LoadStyle { format: target.format, ..LoadStyle::default() };
+        let format = upload.format();
         let flights = self.flights.clone();
         self.tasks.spawn(async move {
             let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
@@ -141,6 +141,7 @@ impl DorisSink {
             let here = Subject::Load { load: upload.id, database: &database, table: &table };
             let result = async {
                 hooks.at(Point::BeforeLoad, here).await?;
+                let style = LoadStyle { format: format?, ..LoadStyle::default() };
                 staging.make(&client).await.map_err(|e| Failed::of(&format!("{database}.{table}"), e))?;
                 let loaded = patient_load(&client, &load, style, &|reason| way.refused(reason)).await?;
                 visible(&client, &database, upload.label).await?;
