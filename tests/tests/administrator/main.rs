@@ -1,5 +1,6 @@
 //! What an administrator relies on: private files, secrets, certificates, messages, and a `check` that foresees the run.
 
+mod check;
 mod files;
 mod logins;
 mod manual;

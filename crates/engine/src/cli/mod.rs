@@ -15,7 +15,6 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::config::{Config, Until};
 use crate::control::protocol::Resync;
-use crate::preflight;
 use crate::reason::StopReason;
 use crate::status::Paused;
 use crate::text::one_line;
@@ -334,7 +333,7 @@ fn explain(args: &ExplainArgs) -> Result<(), Failure> {
 fn check(args: &CheckArgs) -> Result<(), Failure> {
     log::to_stderr(args.log_format);
     let config = load(&args.config)?;
-    let checked = runtime()?.block_on(preflight::check(&config)).map_err(|e| Failure::new(REFUSED, &e))?;
+    let checked = runtime()?.block_on(crate::pipeline::check(&config)).map_err(|e| Failure::new(REFUSED, &e))?;
     ignore_closed(write!(io::stdout().lock(), "{checked}")).map_err(|e| Failure::new(FAILED, &e))
 }
 
