@@ -30,6 +30,10 @@ impl Dispatcher {
         let (database, table) = (map.database, map.table);
         let name = (database.to_owned(), table.to_owned());
         if let Some(&index) = self.names.tables.get(&name) {
+            if self.is_before_schema(index) {
+                self.maps.insert(id, Mapped::Asleep);
+                return Ok(());
+            }
             let Some(captured) = self.tables.get(index) else { return Ok(()) };
             let by_primary_key = captured.index.is_none() && !captured.schema.key.is_empty();
             let resolved = if by_primary_key && captured.row_end.is_none() && captured.unseen.is_none() {

@@ -515,7 +515,7 @@ impl Batcher {
         }
     }
 
-    /// Writes a target's next rows as `fresh` does; those that wait are [written alike](Target::is_written_alike).
+    /// Writes a target's next rows as `fresh` does; those that wait have the same columns.
     pub(crate) fn set_encoder(&mut self, target: usize, fresh: Target) {
         let Some(t) = self.targets.get_mut(target) else { return };
         match (&mut t.writer, fresh.writer) {

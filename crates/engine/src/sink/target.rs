@@ -103,21 +103,6 @@ impl Target {
         }
     }
 
-    /// Whether rows that wait are written as `fresh` would write them, but for what their columns are called at the source.
-    pub(crate) fn is_written_alike(&self, fresh: &Self) -> bool {
-        let names = |columns: &str| {
-            let mut names: Vec<String> = columns.split(',').map(str::to_owned).collect();
-            names.sort_unstable();
-            names
-        };
-        match (&self.writer, &fresh.writer) {
-            (Writer::Jsonl { .. }, Writer::Jsonl { .. }) => true,
-            // Lines of JSON name their columns.
-            _ if self.format == Format::Json => names(&self.columns) == names(&fresh.columns),
-            _ => self.columns == fresh.columns,
-        }
-    }
-
     /// An atomic database takes whole rows alone.
     #[cold]
     pub(crate) fn not_whole(&self) -> RunError {
