@@ -444,6 +444,9 @@ pub(crate) async fn prepare_targets(
             // Before anything is made or emptied.
             client.may_load(database, table).await.map_err(unavailable)?;
         }
+        if !known {
+            crate::verify::kept::note(config, client, target).await?;
+        }
         let remade = pending.remade.contains(&target.target);
         let Some(existing) = client.find_table(database, table).await.map_err(unavailable)? else {
             if known && !remade {
