@@ -34,6 +34,7 @@ pub(crate) fn is_engines(name: &std::ffi::OsStr) -> bool {
     let name = name.to_string_lossy();
     name.starts_with(FILE)
         || name.starts_with("xa-") && name.ends_with(".rows")
+        || ["verify.json", "repairs.jsonl", "load-sums.jsonl", "kept-rows.jsonl"].iter().any(|n| name.starts_with(n))
         || [LOADS, "overflow", "control.sock", "control.new"].contains(&&*name)
 }
 
