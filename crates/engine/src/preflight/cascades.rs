@@ -1,9 +1,12 @@
 //! Foreign keys that change rows of a captured table without a word in the log.
 
-use millstream_wire::{Connection, Error};
+use std::collections::BTreeSet;
 
+use millstream_wire::{Connection, Error, Flavor};
+
+use crate::preflight::ONE_BY_ONE;
 use crate::preflight::settings::Facts;
-use crate::schema::catalog::Catalog;
+use crate::schema::described::among;
 use crate::snapshot::sql::quoted;
 
 /// A foreign key with an action that changes the rows of its own table when its parent's change.
@@ -24,15 +27,14 @@ const SESSION: &str = "SET SESSION sql_mode = '', SESSION sql_quote_show_create 
 pub(crate) async fn warnings(
     connection: &mut Connection,
     facts: &Facts,
-    catalog: &Catalog,
+    tables: &[(&str, &str)],
 ) -> Result<Vec<String>, Error> {
     if are_logged(facts.setting("innodb_native_foreign_keys")) {
         return Ok(Vec::new());
     }
     connection.execute(SESSION).await?;
     let mut told = Vec::new();
-    for table in &catalog.tables {
-        let (database, name) = (&table.schema.database, &table.schema.table);
+    for (database, name) in may_have_keys(connection, tables).await? {
         match connection.query_all(&format!("SHOW CREATE TABLE {}.{}", quoted(database), quoted(name))).await {
             Ok(answer) => {
                 let keys = acting(answer.text(0, "Create Table").unwrap_or_default());
@@ -44,6 +46,22 @@ pub(crate) async fn warnings(
         }
     }
     Ok(told)
+}
+
+async fn may_have_keys<'t>(
+    connection: &mut Connection,
+    tables: &[(&'t str, &'t str)],
+) -> Result<Vec<(&'t str, &'t str)>, Error> {
+    if tables.len() <= ONE_BY_ONE || !connection.version().is_at_least(Flavor::MySql, (8, 0, 0)) {
+        return Ok(tables.to_vec());
+    }
+    let children = format!(
+        "SELECT DISTINCT TABLE_NAME AS t FROM information_schema.KEY_COLUMN_USAGE WHERE {} AND REFERENCED_TABLE_NAME IS NOT NULL",
+        among("TABLE_SCHEMA", tables.iter().map(|table| table.0))
+    );
+    let rows = connection.query_all(&children).await?;
+    let children: BTreeSet<_> = (0..rows.len()).filter_map(|row| rows.text(row, "t")).map(str::to_lowercase).collect();
+    Ok(tables.iter().copied().filter(|(_, name)| children.contains(&name.to_lowercase())).collect())
 }
 
 /// From 9.6 on the SQL layer carries out what a foreign key asks for, and logs it; InnoDB, which did before, does not. The

@@ -5,8 +5,10 @@ use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{Connection, Error, Flavor};
 
 use crate::preflight::Findings;
+use crate::preflight::ONE_BY_ONE;
 use crate::preflight::settings::Facts;
 use crate::schema::catalog::Catalog;
+use crate::schema::described::among;
 
 /// Accounts named in one message.
 const NAMED: usize = 5;
@@ -90,15 +92,21 @@ fn is_the_servers_own(account: &str) -> bool {
 }
 
 const TRIGGERS: &str = "SELECT EVENT_OBJECT_SCHEMA AS db, EVENT_OBJECT_TABLE AS tbl, TRIGGER_NAME AS name \
-                        FROM information_schema.TRIGGERS WHERE TRIGGER_NAME LIKE 'pt\\_osc\\_%' ORDER BY 1, 2, 3";
+                        FROM information_schema.TRIGGERS WHERE TRIGGER_NAME LIKE 'pt\\_osc\\_%'";
 const COPIES: &str = "SELECT TABLE_SCHEMA AS db, TABLE_NAME AS tbl FROM information_schema.TABLES \
-                      WHERE TABLE_NAME LIKE '\\_%\\_gho' OR TABLE_NAME LIKE '\\_%\\_ghc' OR TABLE_NAME LIKE '\\_%\\_new' ORDER BY 1, 2";
+                      WHERE (TABLE_NAME LIKE '\\_%\\_gho' OR TABLE_NAME LIKE '\\_%\\_ghc' OR TABLE_NAME LIKE '\\_%\\_new')";
 
 /// Online schema changes of captured tables by tools: they end with a RENAME.
 pub(crate) async fn schema_changes(connection: &mut Connection, catalog: &Catalog) -> Result<Vec<String>, Error> {
     let mut marks = Vec::new();
-    for (statement, column) in [(TRIGGERS, "name"), (COPIES, "tbl")] {
-        let rows = connection.query_all(statement).await?;
+    let databases = |column| among(column, catalog.tables.iter().map(|t| &*t.schema.database));
+    let mut triggers = format!("{TRIGGERS} AND {}", databases("EVENT_OBJECT_SCHEMA"));
+    if catalog.tables.len() <= ONE_BY_ONE {
+        triggers =
+            format!("{triggers} AND {}", among("EVENT_OBJECT_TABLE", catalog.tables.iter().map(|t| &*t.schema.table)));
+    }
+    for (statement, column) in [(triggers, "name"), (format!("{COPIES} AND {}", databases("TABLE_SCHEMA")), "tbl")] {
+        let rows = connection.query_all(&format!("{statement} ORDER BY 1, 2, {column}")).await?;
         marks.extend((0..rows.len()).map(|row| {
             let text = |column| rows.text(row, column).unwrap_or_default().to_owned();
             Mark { database: text("db"), table: text("tbl"), name: text(column) }
@@ -146,8 +154,8 @@ fn changes(marks: &[Mark], captured: impl Fn(&str, &str) -> bool) -> Vec<String>
         told.push((
             format!("{database}.{of}"),
             format!(
-                "{tool} seems to be changing {database}.{of} ({name}), or left that behind: it ends with a RENAME, which stops \
-                 the run by name. Begin when it is done and the rest is dropped{exclude}"
+                "{tool} seems to be changing {database}.{of} ({name}), or left that behind: it ends with a RENAME, after which \
+                 a pipeline that has not seen it begin must read the table again. Begin when it is done and the rest is dropped{exclude}"
             ),
         ));
     }

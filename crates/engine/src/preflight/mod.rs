@@ -15,6 +15,7 @@ mod retention;
 mod settings;
 mod sink;
 mod state;
+mod tables;
 mod xa;
 
 use core::fmt;
@@ -29,14 +30,16 @@ use crate::connect::connect;
 use crate::delivery::SourceKind;
 use crate::error::chain;
 use crate::schema::catalog::{self, Catalog};
-use crate::schema::hidden;
+use crate::sink::doris::checked::FEW_TARGETS;
 use crate::snapshot::dialect::ChunkReadMode;
-use crate::snapshot::sql::{condition, quoted};
 use crate::snapshot::watermark::dialect_facts;
 use crate::status::Side;
 use crate::text::{lines, one_line};
 use account::Account;
 use settings::Facts;
+
+/// So many tables are asked about one by one.
+const ONE_BY_ONE: usize = 16;
 
 /// Everything is in order; printed, it says what a run will do.
 #[derive(Clone, Debug)]
@@ -116,6 +119,8 @@ struct Findings {
     /// The tables of a pipeline that has run before. Others are new, and one that cannot be captured must not keep the rest from
     /// running.
     known: Option<BTreeSet<(String, String)>>,
+    /// They are so many that a run does not try each of them again. `check` does.
+    trusts_known: bool,
     /// What is to be remembered of them.
     notes: BTreeMap<(String, String), TableNotes>,
     /// A column that no table has.
@@ -128,7 +133,8 @@ impl Findings {
         let state = store.read();
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
         let known = state.ok().flatten().filter(|state| state.source.is_some()).map(|state| {
-            let followed = state.tables.iter().filter(|t| !state.is_left_out(&t.schema.database, &t.schema.table));
+            let left_out = state.left_out();
+            let followed = state.tables.iter().filter(|t| !left_out.contains(&(&*t.schema.database, &*t.schema.table)));
             followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect()
         });
         Self { fresh, known, notes: store.pending_changes().unwrap_or_default().notes, ..Self::default() }
@@ -153,6 +159,16 @@ impl Findings {
 
     fn is_known(&self, database: &str, table: &str) -> bool {
         self.known.as_ref().is_none_or(|known| known.contains(&(database.to_owned(), table.to_owned())))
+    }
+
+    fn was_tried(&self, database: &str, table: &str) -> bool {
+        self.trusts_known && self.is_known(database, table)
+    }
+
+    /// The tables that servers are asked about.
+    fn to_try<'c>(&self, catalog: &'c Catalog) -> Vec<(&'c str, &'c str)> {
+        let names = catalog.tables.iter().map(|t| (&*t.schema.database, &*t.schema.table));
+        names.filter(|(database, table)| !self.was_tried(database, table)).collect()
     }
 
     /// A table's definition is unfit. Where an ALTER of a captured one made it so, the stream comes to that, and leaves it out.
@@ -193,7 +209,9 @@ pub(crate) fn before_run<'c, B: Backend>(
     config: &'c Config,
     store: &Store<B>,
 ) -> impl Future<Output = Result<Checked, Refused>> + use<'c, B> {
-    look(config, Findings::of(store))
+    let mut found = Findings::of(store);
+    found.trusts_known = found.known.as_ref().is_some_and(|known| known.len() > FEW_TARGETS);
+    look(config, found)
 }
 
 async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> {
@@ -315,12 +333,13 @@ async fn examine(
         }
     }
     found.warnings.extend(catalog.warnings.iter().cloned());
-    found.warnings.extend(cascades::warnings(connection, &facts, &catalog).await?);
+    let to_try = found.to_try(&catalog);
+    found.warnings.extend(cascades::warnings(connection, &facts, &to_try).await?);
     found.warnings.extend(generated::warnings(facts.number(), &config.table_rules, &catalog));
     found.warnings.extend(environment::statements(connection).await?);
     found.warnings.extend(environment::schema_changes(connection, &catalog).await?);
     found.warnings.extend(xa::warnings(connection, &account).await);
-    found.warnings.extend(retention::warnings(connection, &account, &facts, &catalog, config.snapshot.mode).await?);
+    found.warnings.extend(retention::warnings(connection, &account, &facts, &to_try, config.snapshot.mode).await?);
     found.lines.push(format!(
         "source   {} at {}, {}, binlog_row_metadata {}, TLS {}",
         facts.server(),
@@ -360,97 +379,12 @@ async fn examine(
     if config.snapshot.mode != SnapshotMode::Never {
         full_scan::look(connection, &catalog, &account, found).await?;
     }
-    let mut unlocked = None;
-    for table in &catalog.tables {
-        let (database, name) = (&table.schema.database, &table.schema.table);
-        if let Err(e) = table.key_codec(&catalog.collations) {
-            found.shape_problem(database, name, e.to_string());
-        }
-        if !table.engine.eq_ignore_ascii_case("InnoDB") {
-            let problem = format!(
-                "{database}.{name} has the engine {}, which has no consistent reads: ALTER TABLE {}.{} ENGINE = InnoDB, \
-                 or exclude it with \"!{database}.{name}\" in source.tables",
-                table.engine,
-                quoted(database),
-                quoted(name)
-            );
-            found.shape_problem(database, name, problem);
-        }
-        if facts.leaves_out(database) {
-            let problem = format!(
-                "the source's binlog_do_db or binlog_ignore_db leaves {database} out of its log, so changes of \
-                 {database}.{name} cannot be seen: remove the filter, or exclude the table"
-            );
-            found.table_problem(database, name, problem);
-        }
-        let excluded = match hidden::excluded(
-            &config.table_rules,
-            &table.schema,
-            &table.defaults,
-            found.renamed(database, name),
-            catalog.case,
-        ) {
-            Ok(excluded) => excluded,
-            Err(problems) => {
-                for problem in problems {
-                    found.table_problem(database, name, problem);
-                }
-                Vec::new()
-            }
-        };
-        if let Some(filter) = config.table_rules.filter(database, name, catalog.case) {
-            let tried =
-                format!("SELECT 1 FROM {}.{} WHERE {} LIMIT 0", quoted(database), quoted(name), condition(filter));
-            match connection.execute(&tried).await {
-                Ok(_) => {}
-                Err(e) if e.server_error().is_some() && !e.is_access_denied() => {
-                    let problem = format!("table: {database}.{name}: where: the source refuses the condition: {e}");
-                    match e.server_error().map(|e| e.code) {
-                        // An unknown column.
-                        Some(1054) => found.shape_problem(database, name, problem),
-                        _ => found.table_problem(database, name, problem),
-                    }
-                }
-                Err(e) if e.is_access_denied() => {}
-                Err(e) => return Err(e),
-            }
-        }
-        let suffix = dialect.suffix(connection.version());
-        let columns = if config.table_rules.excluded_names(database, name, catalog.case).is_empty() {
-            "*".to_owned()
-        } else {
-            // What is excluded is not read.
-            let read = table.schema.columns.iter().enumerate().filter(|(i, _)| excluded.binary_search(i).is_err());
-            read.map(|(_, column)| quoted(&column.name)).collect::<Vec<_>>().join(", ")
-        };
-        let probe = format!("SELECT {columns} FROM {}.{} LIMIT 0{suffix}", quoted(database), quoted(name));
-        match connection.execute(&probe).await {
-            Ok(_) => {}
-            Err(e) if e.is_access_denied() => {
-                let plain = format!("SELECT * FROM {}.{} LIMIT 0", quoted(database), quoted(name));
-                if !suffix.is_empty() && connection.execute(&plain).await.is_ok() {
-                    unlocked.get_or_insert_with(|| format!("{database}.{name}"));
-                    continue;
-                }
-                let problem = account.lacks("SELECT", &format!("{}.{}", quoted(database), quoted(name)));
-                found.table_problem(database, name, problem);
-            }
-            Err(e) => return Err(e),
-        }
-    }
-    if let Some(table) = unlocked {
-        // MySQL 8.0.1 to 8.0.21.
-        let rights = match kind {
-            SourceKind::Gtid => "XA_RECOVER_ADMIN",
-            SourceKind::Position => "BACKUP_ADMIN, XA_RECOVER_ADMIN",
-        };
-        let problem = format!(
-            "{account} may read tables such as {table} and not lock their rows, as a snapshot of this server has to without {rights}: \
-             GRANT {rights} ON *.* TO {account}"
-        );
-        // A pipeline whose tables are live reads none of them.
-        if found.known.is_none() { found.problems.push(problem) } else { found.warnings.push(problem) }
-    }
+    tables::look(
+        connection,
+        &tables::Context { config, catalog: &catalog, facts: &facts, account: &account, dialect },
+        found,
+    )
+    .await?;
     Ok(Some(catalog))
 }
 

@@ -8,7 +8,6 @@ use millstream_wire::{Connection, Error};
 use crate::config::SnapshotMode;
 use crate::preflight::account::Account;
 use crate::preflight::settings::{Facts, Managed};
-use crate::schema::catalog::Catalog;
 use crate::status::Size;
 
 /// What a snapshot reads per second at least, in bytes of table data: far below what it does on an ordinary machine.
@@ -102,13 +101,12 @@ pub(crate) async fn warnings(
     connection: &mut Connection,
     account: &Account,
     facts: &Facts,
-    catalog: &Catalog,
+    tables: &[(&str, &str)],
     mode: SnapshotMode,
 ) -> Result<Vec<String>, Error> {
     let mut bytes = 0u64;
     if mode != SnapshotMode::Never {
-        let names: Vec<_> =
-            catalog.tables.iter().map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect();
+        let names: Vec<_> = tables.iter().map(|&(database, table)| (database.to_owned(), table.to_owned())).collect();
         bytes = sizes(connection, &names).await?.values().map(|size| size.bytes).sum();
     }
     let snapshot = (mode != SnapshotMode::Never).then(|| Estimate::of(bytes));

@@ -153,6 +153,9 @@ pub(crate) async fn doris(
         }
     }
     for planned in targets.iter().filter(|planned| !closed.contains(&*planned.target.database)) {
+        if found.was_tried(&planned.schema.database, &planned.schema.table) {
+            continue;
+        }
         let target = &planned.target;
         match existing(&client, planned, doris.on_existing, fresh, found).await {
             Ok(fate) => found.lines.push(format!(

@@ -1,0 +1,173 @@
+//! Each captured table: whether its definition is fit, and the account may read it as a snapshot does.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_wire::{Connection, Error};
+
+use crate::config::Config;
+use crate::delivery::SourceKind;
+use crate::preflight::account::Account;
+use crate::preflight::settings::Facts;
+use crate::preflight::{Findings, ONE_BY_ONE};
+use crate::schema::catalog::{Catalog, CatalogTable};
+use crate::schema::hidden;
+use crate::snapshot::dialect::ChunkReadMode;
+use crate::snapshot::sql::{condition, quoted};
+
+/// What is known of the source by now.
+#[derive(Clone, Copy)]
+pub(super) struct Context<'a> {
+    pub(super) config: &'a Config,
+    pub(super) catalog: &'a Catalog,
+    pub(super) facts: &'a Facts,
+    pub(super) account: &'a Account,
+    pub(super) dialect: ChunkReadMode,
+}
+
+pub(super) async fn look(
+    connection: &mut Connection,
+    context: &Context<'_>,
+    found: &mut Findings,
+) -> Result<(), Error> {
+    let Context { config, catalog, facts, account, dialect } = *context;
+    let suffix = dialect.suffix(connection.version());
+    let readable = readable_databases(connection, found.to_try(catalog), suffix).await?;
+    let mut unlocked = None;
+    for table in &catalog.tables {
+        let (database, name) = (&table.schema.database, &table.schema.table);
+        let excluded = definition(table, context, found);
+        if found.was_tried(database, name) {
+            continue;
+        }
+        try_filter(connection, table, context, found).await?;
+        if readable.contains(database.as_str()) {
+            continue;
+        }
+        let columns = if config.table_rules.excluded_names(database, name, catalog.case).is_empty() {
+            "*".to_owned()
+        } else {
+            // What is excluded is not read.
+            let read = table.schema.columns.iter().enumerate().filter(|(i, _)| excluded.binary_search(i).is_err());
+            read.map(|(_, column)| quoted(&column.name)).collect::<Vec<_>>().join(", ")
+        };
+        let probe = format!("SELECT {columns} FROM {}.{} LIMIT 0{suffix}", quoted(database), quoted(name));
+        match connection.execute(&probe).await {
+            Ok(_) => {}
+            Err(e) if e.is_access_denied() => {
+                let plain = format!("SELECT * FROM {}.{} LIMIT 0", quoted(database), quoted(name));
+                if !suffix.is_empty() && connection.execute(&plain).await.is_ok() {
+                    unlocked.get_or_insert_with(|| format!("{database}.{name}"));
+                    continue;
+                }
+                let problem = account.lacks("SELECT", &format!("{}.{}", quoted(database), quoted(name)));
+                found.table_problem(database, name, problem);
+            }
+            Err(e) => return Err(e),
+        }
+    }
+    if let Some(table) = unlocked {
+        // MySQL 8.0.1 to 8.0.21.
+        let rights = match facts.kind() {
+            SourceKind::Gtid => "XA_RECOVER_ADMIN",
+            SourceKind::Position => "BACKUP_ADMIN, XA_RECOVER_ADMIN",
+        };
+        let problem = format!(
+            "{account} may read tables such as {table} and not lock their rows, as a snapshot of this server has to without {rights}: \
+             GRANT {rights} ON *.* TO {account}"
+        );
+        // A pipeline whose tables are live reads none of them.
+        if found.known.is_none() { found.problems.push(problem) } else { found.warnings.push(problem) }
+    }
+    Ok(())
+}
+
+/// The databases of many tables in which the account may read whatever there is: only then a server admits that a table is missing.
+async fn readable_databases<'c>(
+    connection: &mut Connection,
+    tables: Vec<(&'c str, &'c str)>,
+    suffix: &str,
+) -> Result<BTreeSet<&'c str>, Error> {
+    const NO_SUCH_TABLE: u16 = 1146;
+    let mut counts = BTreeMap::<_, usize>::new();
+    for (database, _) in tables {
+        *counts.entry(database).or_default() += 1;
+    }
+    counts.retain(|_, count| *count > ONE_BY_ONE);
+    let mut readable = BTreeSet::new();
+    for database in counts.into_keys() {
+        let probe = format!("SELECT * FROM {}.`millstream_no_such_table` LIMIT 0{suffix}", quoted(database));
+        if let Err(e) = connection.execute(&probe).await {
+            let Some(refusal) = e.server_error() else { return Err(e) };
+            readable.extend((refusal.code == NO_SUCH_TABLE).then_some(database));
+        }
+    }
+    Ok(readable)
+}
+
+/// What the catalog alone shows. Returns the columns that are excluded.
+fn definition(table: &CatalogTable, context: &Context<'_>, found: &mut Findings) -> Vec<usize> {
+    let Context { config, catalog, facts, .. } = *context;
+    let (database, name) = (&table.schema.database, &table.schema.table);
+    if let Err(e) = table.key_codec(&catalog.collations) {
+        found.shape_problem(database, name, e.to_string());
+    }
+    if !table.engine.eq_ignore_ascii_case("InnoDB") {
+        let problem = format!(
+            "{database}.{name} has the engine {}, which has no consistent reads: ALTER TABLE {}.{} ENGINE = InnoDB, \
+                 or exclude it with \"!{database}.{name}\" in source.tables",
+            table.engine,
+            quoted(database),
+            quoted(name)
+        );
+        found.shape_problem(database, name, problem);
+    }
+    if facts.leaves_out(database) {
+        let problem = format!(
+            "the source's binlog_do_db or binlog_ignore_db leaves {database} out of its log, so changes of \
+                 {database}.{name} cannot be seen: remove the filter, or exclude the table"
+        );
+        found.table_problem(database, name, problem);
+    }
+    match hidden::excluded(
+        &config.table_rules,
+        &table.schema,
+        &table.defaults,
+        found.renamed(database, name),
+        catalog.case,
+    ) {
+        Ok(excluded) => excluded,
+        Err(problems) => {
+            for problem in problems {
+                found.table_problem(database, name, problem);
+            }
+            Vec::new()
+        }
+    }
+}
+
+async fn try_filter(
+    connection: &mut Connection,
+    table: &CatalogTable,
+    context: &Context<'_>,
+    found: &mut Findings,
+) -> Result<(), Error> {
+    let Context { config, catalog, .. } = *context;
+    let (database, name) = (&table.schema.database, &table.schema.table);
+    if let Some(filter) = config.table_rules.filter(database, name, catalog.case) {
+        let tried = format!("SELECT 1 FROM {}.{} WHERE {} LIMIT 0", quoted(database), quoted(name), condition(filter));
+        match connection.execute(&tried).await {
+            Ok(_) => {}
+            Err(e) if e.server_error().is_some() && !e.is_access_denied() => {
+                let problem = format!("table: {database}.{name}: where: the source refuses the condition: {e}");
+                match e.server_error().map(|e| e.code) {
+                    // An unknown column.
+                    Some(1054) => found.shape_problem(database, name, problem),
+                    _ => found.table_problem(database, name, problem),
+                }
+            }
+            Err(e) if e.is_access_denied() => {}
+            Err(e) => return Err(e),
+        }
+    }
+    Ok(())
+}
