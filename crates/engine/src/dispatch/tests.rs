@@ -243,7 +243,6 @@ fn add_target(core: &mut Dispatcher, no: u32) {
         mode: TableMode::Append,
         database: "d".into(),
         table: schema.table.clone(),
-        format: Format::Json,
         columns,
         staging: None,
         source: 0,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::jsonl::EventEncoder;
-use millstream_doris_sink::{Batch, EncodeOptions, Format, InvalidDate, RowEncoder, SinkError, TargetTable};
+use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, RowEncoder, SinkError, TargetTable};
 use millstream_wire::Connection;
 
 use crate::checkpoint::{PendingChanges, ResyncRequest, StoredState, StoredTable, StoredTarget, TableNotes};
@@ -623,11 +623,6 @@ pub(crate) fn output(
         mode: target.mode,
         database: target.sink.0.clone(),
         table: target.sink.1.clone(),
-        format: match &config.sink {
-            config::Sink::Doris(_) if config.chooses_format() => Format::Csv,
-            config::Sink::Doris(doris) => doris.format,
-            config::Sink::Jsonl(_) => Format::Json,
-        },
         columns,
         staging,
         source,

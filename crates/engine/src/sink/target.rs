@@ -50,8 +50,6 @@ pub(crate) struct Target {
     pub(crate) mode: TableMode,
     pub(crate) database: String,
     pub(crate) table: String,
-    /// How its rows are written while they wait. A load may be JSON where this is CSV: [`Upload::format`].
-    pub(crate) format: Format,
     /// The `columns` header of its loads.
     pub(crate) columns: String,
     /// Where its loads go first, if its database is atomic.
