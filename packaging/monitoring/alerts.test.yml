@@ -94,3 +94,13 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning }
             exp_annotations: { summary: "The state directory of bad has 5% of its disk left" }
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_table_differing_keys{pipeline="shop",table="shop.orders"}', values: 2x30 }
+      - { series: 'millstream_table_differing_keys{pipeline="shop",table="shop.items"}', values: 0x30 }
+    alert_rule_test:
+      - alertname: MillstreamTableDiffers
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { pipeline: shop, table: shop.orders, severity: critical }
+            exp_annotations: { summary: "shop: 2 key(s) of shop.orders differ in Doris" }

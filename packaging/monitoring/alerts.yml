@@ -41,6 +41,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.pipeline }} does not follow {{ $value }} table(s) that its patterns name"
+      - alert: MillstreamTableDiffers
+        expr: millstream_table_differing_keys > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.pipeline }}: {{ $value }} key(s) of {{ $labels.table }} differ in Doris"
       - alert: MillstreamLogRetention
         expr: (millstream_replication_lag_seconds > 60) > millstream_source_log_retention_seconds / 2
         for: 1m

@@ -35,6 +35,7 @@ fn each_kind_of_damage_is_named_and_repaired() {
     let text = bed.says("verify kinds.t", 3);
     assert_has(&text, &["5 keys differ, of 3,000 rows", "id=7 ", "no such row", "2 times", "v differs", "--repair"]);
     assert!(!text.contains("secret"));
+    assert_has(&bed.says("status", 0), &["5 key(s) differ"]);
     assert_has(&bed.says("verify kinds.t --show-values", 3), &["source secret2999, Doris \"by\\nhand\""]);
     let repaired = bed.verify("--repair", 3);
     assert_eq!(repaired.ids(), ["7 missing", "800 doubled", "1500 changed", "2999 changed", "90210 extra"]);
@@ -42,6 +43,7 @@ fn each_kind_of_damage_is_named_and_repaired() {
     bed.rig.assert_exact(&server.endpoint(), "kinds", &["t"]);
     assert_eq!(bed.rig.row_count("up_kinds", "t"), 3000);
     bed.verify("", 0);
+    assert_has(&bed.says("status", 0), &["; proved "]);
 
     let state = bed.rig.home.path().join("state");
     let kept = std::fs::read_to_string(state.join("repairs.jsonl")).unwrap();

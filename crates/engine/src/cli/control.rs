@@ -109,12 +109,13 @@ pub(super) fn overview(config: &Config) -> Result<Overview, String> {
         Holder::Engine(Answer::Overview(overview)) => Ok(*overview),
         // An engine of an earlier release.
         Holder::Engine(_) => status(config).map(overview_of),
-        Holder::Nobody(store) => Ok(Overview {
-            pipeline: config.name.clone(),
-            stop: store.remark(Remark::LastStop),
-            detail: stored_tables(&store, &stored(config, &store)?).map_err(|e| e.to_string())?,
-            ..Overview::default()
-        }),
+        Holder::Nobody(store) => {
+            let mut detail = stored_tables(&store, &stored(config, &store)?).map_err(|e| e.to_string())?;
+            // What cannot be read proves nothing.
+            detail.verified(crate::verify::state::State::read(&config.state_dir).unwrap_or_default().summaries());
+            let stop = store.remark(Remark::LastStop);
+            Ok(Overview { pipeline: config.name.clone(), stop, detail, ..Overview::default() })
+        }
     }
 }
 

@@ -144,6 +144,13 @@ fn tables(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     by_table(Counter, "table_changes", "Row changes of each table that had any.", |t| {
         t.changes.filter(|n| *n > 0).map(|n| n as f64)
     })?;
+    by_table(Gauge, "table_proved_timestamp_seconds", "Every row was compared at or after this time.", |t| {
+        t.verified?.proved_since.map(|time| time.0)
+    })?;
+    by_table(Gauge, "table_differing_keys", "Keys that verify found to differ, and that are not repaired.", |t| {
+        Some(t.verified?.differing as f64)
+    })?;
+    by_table(Counter, "table_repairs", "Keys that verify has repaired.", |t| Some(t.verified?.repairs as f64))?;
     by_table(Gauge, "table_quarantined_targets", "Quarantined targets of each table that has any.", |t| {
         (!t.quarantine.is_empty()).then_some(t.quarantine.len() as f64)
     })

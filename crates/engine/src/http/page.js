@@ -4,7 +4,8 @@
  * @typedef {{state: string, since: ?string, reason: ?string}} Link
  * @typedef {{code: ?string, reason: string, way_out: string, target?: string}} Problem
  * @typedef {{table: string, state: string, targets: string[], snapshot_rows?: number, snapshot_percent?: number, changes?: number,
- *   last_change?: string, lag_seconds?: number, reason?: string, quarantine?: Problem[]}} Table
+ *   last_change?: string, lag_seconds?: number, reason?: string, quarantine?: Problem[],
+ *   verified?: {proved_since: ?string, differing: number}}} Table
  * @typedef {{tables_left: number, rows: number, bytes: number, estimated_rows: number, estimated_bytes: number, percent: ?number,
  *   rows_per_second: number, seconds_left: ?number}} Snapshot
  * @typedef {{pipeline: string, state: string, doing: ?string, paused: {stream: boolean, snapshots: boolean}, source: Link, doris: ?Link,
@@ -194,7 +195,10 @@ function plots(samples) {
 /** @param {Table} table */
 function row(table) {
   const behind = table.lag_seconds === undefined ? "" : `${span(table.lag_seconds)} behind`;
-  const notes = [table.targets.join(", "), behind, table.reason].flatMap((note) => (note ? [element("p", "dim", note)] : []));
+  const { proved_since: since, differing } = table.verified ?? {};
+  const proved = since && !differing ? `proved ${age(since)} ago` : "";
+  const notes = [table.targets.join(", "), behind, proved, table.reason].flatMap((note) => (note ? [element("p", "dim", note)] : []));
+  if (differing) notes.push(element("span", `badge ${tone("quarantined")}`, `${count(differing)} key(s) differ`));
   const state = table.snapshot_percent === undefined ? table.state : `${table.state} ${table.snapshot_percent} %`;
   const cells = Object.entries({
     read: table.snapshot_rows && count(table.snapshot_rows),

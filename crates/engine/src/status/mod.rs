@@ -11,6 +11,6 @@ mod time;
 pub(crate) use board::{Board, Pulse, Side};
 pub(crate) use freshness::{Freshness, Reached};
 pub(crate) use link::LinkState;
-pub(crate) use overview::{Overview, Paused, Phase, Problem, Table, Tables};
+pub(crate) use overview::{Overview, Paused, Phase, Problem, Table, Tables, Verified};
 pub(crate) use snapshot::Size;
 pub(crate) use time::Time;

@@ -108,6 +108,20 @@ pub(crate) struct Table {
     pub(crate) reason: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) quarantine: Vec<Problem>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) verified: Option<Verified>,
+}
+
+/// What `verify` has found of a table.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Verified {
+    /// Every row was compared at or after this time.
+    pub(crate) proved_since: Option<Time>,
+    pub(crate) rows: u64,
+    /// Keys that differ and are not repaired.
+    pub(crate) differing: u64,
+    /// Keys that were ever repaired.
+    pub(crate) repairs: u64,
 }
 
 impl Table {
@@ -135,6 +149,14 @@ impl Tables {
     pub(crate) fn find(&mut self, name: &str) -> Option<&mut Table> {
         let at = self.tables.binary_search_by(|table| table.table.as_str().cmp(name)).ok()?;
         self.tables.get_mut(at)
+    }
+
+    pub(crate) fn verified(&mut self, all: impl IntoIterator<Item = (String, impl Into<Verified>)>) {
+        for (name, verified) in all {
+            if let Some(table) = self.find(&name) {
+                table.verified = Some(verified.into());
+            }
+        }
     }
 
     /// Shows a quarantined target with its table.

@@ -82,6 +82,10 @@ fn table(table: &Table, width: usize, now: Time) -> String {
             .zip(table.last_change)
             .map(|(n, last)| format!("{} change(s), the last {} ago", count(n), span(now.since(last)))),
         table.lag_seconds.map(|lag| format!("{} behind", span(lag))),
+        table.verified.and_then(|verified| match verified.differing {
+            0 => verified.proved_since.map(|since| format!("proved {} ago", span(now.since(since)))),
+            keys => Some(format!("{} key(s) differ: `millstream verify` names them", count(keys))),
+        }),
         table.reason.clone(),
         table.quarantine.first().map(|why| format!("{}: {}", why.code.as_deref().unwrap_or("way out"), why.way_out)),
     ];

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::TableMode;
+use crate::status::{Time, Verified};
 use crate::verify::proof::Tally;
 
 /// Differences of one target after which its sweep ends, and that are repaired at most.
@@ -175,4 +176,11 @@ pub(crate) struct Summary {
     pub(crate) differing: u64,
     /// Keys that were ever repaired.
     pub(crate) repairs: u64,
+}
+
+impl From<Summary> for Verified {
+    fn from(Summary { proved_since, rows, differing, repairs }: Summary) -> Self {
+        let proved_since = proved_since.map(|seconds| Time::from_micros(seconds.saturating_mul(1_000_000)));
+        Self { proved_since, rows, differing, repairs }
+    }
 }

@@ -212,6 +212,7 @@ impl<B: Backend> Driver<'_, B> {
                 reporter.reading.get(&index).and_then(|(name, ..)| board.snapshots(|all| all.percent_of(name)));
         }
         self.core.report().quarantined.iter().for_each(|target| tables.quarantine(target));
+        tables.verified(self.verified());
         board.set_tables(tables);
         Ok(())
     }
