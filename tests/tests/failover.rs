@@ -101,7 +101,7 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
     let known = rows(&rig);
     one_more(&first, 1_000_000);
     let output = rig.run();
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     for part in
         [lost.as_str(), "lacks transactions that were replicated already", &format!("127.0.0.1:{}", first.port())]
     {
@@ -127,7 +127,7 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
     assert!(missing.contains(&lost) && missing.len() > lost.len(), "{missing}");
     let known = rows(&rig);
     let output = rig.run();
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     for part in [&*format!("(missing transactions: {missing})"), "millstream resync -c FILE --all --truncate"] {
         assert!(output.stderr.contains(part), "{part:?} is not in\n{}", output.stderr);
     }

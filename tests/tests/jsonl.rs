@@ -431,7 +431,7 @@ fn a_file_that_is_not_ours_is_not_touched() {
     server.sql("INSERT INTO jl_file.t VALUES (2)");
     std::fs::write(&path, "").unwrap();
     let output = home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     assert!(output.stderr.contains("bring it back, or read every table again"), "{}", output.stderr);
 
     // The way on that it names, which is there for all tables or none.

@@ -158,7 +158,7 @@ fn killed_thirty_six_times_in_every_phase_with_faults() {
             let ended = engine.try_wait().unwrap();
             engine.kill9().unwrap();
             if let Some(exit) = ended {
-                assert_eq!(exit.code, 1, "round {round}, life {life}\n{}", engine.stderr());
+                assert_eq!(exit.code, 3, "round {round}, life {life}\n{}", engine.stderr());
                 assert!(engine.stderr().contains("filtered"), "{}", engine.stderr());
             }
             *phases.entry(phase(rig.sim(), "kill1", ended.is_some(), loaded)).or_default() += 1;

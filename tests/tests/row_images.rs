@@ -36,7 +36,7 @@ fn run_well(rig: &Rig, config: &str) {
 
 #[track_caller]
 fn stops(output: &Output, words: &[&str]) {
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     for word in words {
         assert!(output.stderr.contains(word), "{word:?} is missing in:\n{}", output.stderr);
     }

@@ -123,9 +123,10 @@ fn a_poisoned_table_stops_the_run_where_that_is_asked_for() {
     );
     let Some(mut rig) = Rig::simulated(server, &["sf_s.*"]) else { return };
     rig.sink = "on_poison = \"stop\"".to_owned();
+    rig.top = "log_values = true".to_owned();
     rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("up_sf_s.a"));
     let output = rig.run();
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     assert!(output.stderr.contains("up_sf_s.a") && output.stderr.contains("Reason"), "{}", output.stderr);
     rig.sim().clear_knobs();
     rig.run_well();
@@ -253,7 +254,7 @@ fn delivery_by_label_is_exact_where_two_phases_are_refused() {
     rig.sim().set(Knob::always(Fault::Cloud));
     let output = rig.run();
     // From 4.0 on the cluster's version tells it before anything is made; before, the first load does.
-    let code = if Profile::from_env().release() < Release::V4_0 { 1 } else { 2 };
+    let code = if Profile::from_env().release() < Release::V4_0 { 3 } else { 2 };
     assert_eq!(output.exit.code, code, "{}", output.stderr);
     assert!(output.stderr.contains("delivery = \"label\""), "{}", output.stderr);
     rig.sink = "delivery = \"label\"".to_owned();

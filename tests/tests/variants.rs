@@ -203,9 +203,10 @@ fn zero_dates_stop_become_null_or_the_epoch() {
     };
     let text = |texts: [&str; 2]| Some(texts.map(|t| Some(t.to_owned())).to_vec());
     let mut rig = Rig::new(server, &["va_zero.*"]);
+    rig.top = "log_values = true".to_owned();
     for _ in 0..2 {
         let output = run(&mut rig, "fail");
-        assert_eq!(output.exit.code, 1, "{}", output.stderr);
+        assert_eq!(output.exit.code, 3, "{}", output.stderr);
         for word in ["va_zero.t", "column `d`", "id=7", "on_invalid_date"] {
             assert!(output.stderr.contains(word), "{word}: {}", output.stderr);
         }
@@ -217,7 +218,7 @@ fn zero_dates_stop_become_null_or_the_epoch() {
     // By the stream: first it stops, then it goes on as told, and nothing is missing.
     server.sql("SET sql_mode = ''; INSERT INTO va_zero.t VALUES (2, '2024-02-02', NULL); INSERT INTO va_zero.t VALUES (8, '0000-00-00', '0000-00-00 00:00:00'); INSERT INTO va_zero.t VALUES (3, '2024-03-03', NULL)");
     let output = run(&mut rig, "fail");
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     assert!(output.stderr.contains("on_invalid_date") && output.stderr.contains("id=8"), "{}", output.stderr);
     assert_eq!(rig.row_count("log_va_zero", "t"), 3, "what came before is delivered");
     let output = run(&mut rig, "epoch");

@@ -220,7 +220,7 @@ fn without_the_right_to_see_them_an_unseen_commit_stops_the_run_by_name() {
     assert!(check.stdout.contains(right) || check.stderr.contains(right), "{}{}", check.stdout, check.stderr);
     server.sql("INSERT INTO xa4.other VALUES (1, 1); XA COMMIT 'xa4'");
     let output = rig.run();
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     for words in ["XA COMMIT X'786134',X'',1", "XA PREPARE was not seen", "xa4.", right] {
         assert!(output.stderr.contains(words), "{words}: {}", output.stderr);
     }
@@ -255,7 +255,7 @@ fn a_restart_needs_the_log_from_the_oldest_prepare_on_and_old_ones_are_reported(
     let file = server.position().0;
     server.sql(&format!("PURGE BINARY LOGS TO '{file}'"));
     let output = rig.run();
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     let missing = "has purged binlogs with rows of XA transactions that were still prepared (missing transactions: ";
     assert!(output.stderr.contains(missing), "{}", output.stderr);
     server.sql("XA ROLLBACK 'xa5'");
