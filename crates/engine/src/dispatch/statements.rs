@@ -97,7 +97,9 @@ pub(crate) struct LeftOut {
     pub(crate) gone: bool,
     /// How its targets can follow.
     pub(crate) follow: Follow,
-    /// The statement's text.
+    /// What the statement is to the table.
+    pub(crate) what: String,
+    /// Its text.
     pub(crate) statement: String,
 }
 
@@ -288,7 +290,6 @@ impl Dispatcher {
     fn changed_tables(&self, effect: Effect, text: &str, is_change: bool) -> Result<Vec<LeftOut>, RunError> {
         let way = if is_change { "" } else { NEW_FORM };
         let mut tables = Vec::from_iter(self.with_defaults(effect.defaults, text));
-        let mut said = Vec::new();
         for harm in effect.harms {
             let (database, name) = &harm.table;
             // A restart may begin in front of a statement that a table has followed.
@@ -303,12 +304,18 @@ impl Dispatcher {
                 )));
             }
             let reason = format!("{}: {text:?}. {}", harm.what, way_on(&format!("{database}.{name}"), !is_change));
-            tables.push(LeftOut { table, reason, gone: harm.gone, follow: harm.follow, statement: text.to_owned() });
-            said.push(harm.what);
+            tables.push(LeftOut {
+                table,
+                reason,
+                gone: harm.gone,
+                follow: harm.follow,
+                what: harm.what,
+                statement: text.to_owned(),
+            });
         }
         let lost: Vec<usize> = tables.iter().filter(|t| t.follow == Follow::LeaveOut).map(|t| t.table).collect();
         if !self.may_go_without(&lost) {
-            let what = listed(said.into_iter());
+            let what = listed(tables.into_iter().map(|table| table.what));
             return Err(self.stop_for(
                 StopReason::Statement,
                 format_args!(
@@ -328,7 +335,14 @@ impl Dispatcher {
             *evolution.defaults.get_mut(new.ordinal)? = Some(new.default);
         }
         let (reason, statement) = (text.to_owned(), text.to_owned());
-        Some(LeftOut { table, reason, gone: false, follow: Follow::Evolve(Box::new(evolution)), statement })
+        Some(LeftOut {
+            table,
+            reason,
+            gone: false,
+            follow: Follow::Evolve(Box::new(evolution)),
+            what: String::new(),
+            statement,
+        })
     }
 
     /// Lets the statement wait for these tables until everything before it is committed; without any, passes it.

@@ -54,7 +54,7 @@ impl<B: Backend> Driver<'_, B> {
         let (before, notes) = self.stored_table(left.table)?;
         let mut evolved = match self.plan_evolution(left.table, evolution, &before, notes) {
             Ok(evolved) => evolved,
-            Err(why) => return self.renew_altered(left.table, &format!("{} ({why})", left.statement)),
+            Err(why) => return self.renew_altered(left.table, &format!("{} ({}; {why})", left.statement, left.what)),
         };
         // First, as the next run must meet the statement again if this one ends here.
         for (index, why) in &evolved.waiting {

@@ -65,7 +65,7 @@ impl<B: Backend> Driver<'_, B> {
             match &left.follow {
                 Follow::Evolve(evolution) => self.evolve_table(left, evolution, &behind).await?,
                 Follow::Replace | Follow::Drop => self.renew_replaced(left).await?,
-                Follow::Renew => self.renew_altered(left.table, &left.statement)?,
+                Follow::Renew => self.renew_altered(left.table, &format!("{} ({})", left.statement, left.what))?,
                 Follow::LeaveOut => {
                     for target in self.core.outputs().of_table(left.table) {
                         self.core.outputs_mut().poison(target, StopReason::Statement, left.reason.clone())?;
