@@ -6,7 +6,7 @@ use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::server;
 
-use crate::bed::{Bed, assert_says, beds, plain, report, wait_until};
+use crate::bed::{Bed, assert_says, beds, is_long, plain, report, wait_until};
 
 #[test]
 fn a_target_with_somebody_elses_job_waits_alone() {
@@ -72,6 +72,10 @@ fn rows_that_doris_does_not_take_come_before_the_change() {
         bed.sql("INSERT INTO t VALUES (3, 30, 300); ALTER TABLE t RENAME COLUMN v TO w, RENAME COLUMN w TO v; INSERT INTO t VALUES (4, 40, 400)");
         let mut engine = bed.start();
         wait_until(&mut engine, "refused load", || bed.rig.sim().knobs_fired() > 0);
+        if is_long() {
+            // It is said after ten seconds, and again much later.
+            engine.wait_for_log("a long wait", PATIENCE, |log| log.matches("does not take a load").count() > 1);
+        }
         assert_eq!(bed.columns("t"), "id v w");
         bed.rig.sim().clear_knobs();
         bed.stop_when_equal(engine, &["t"]);

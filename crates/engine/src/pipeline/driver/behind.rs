@@ -10,6 +10,7 @@ use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
+use crate::schema::ddl::Follow;
 use crate::sink::Stuck;
 use crate::sink::spill::lost;
 use crate::sink::target::Target;
@@ -67,10 +68,10 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    /// A statement in the log that changes tables waits until everything in front of it is committed, and the stream with it: not for a
-    /// table alone whose loads are not taken.
+    /// A statement in the log that changes tables waits until everything in front of it is committed, and the stream with it. One that
+    /// needs a person anyway does not wait for a table whose loads are not taken; a schema change does, for as long as they are sent again.
     fn is_waited_for(&mut self, now: Instant) -> Result<(), RunError> {
-        if !self.core.is_held() {
+        if !self.core.held_tables().iter().any(|table| table.follow == Follow::LeaveOut) {
             self.commits.held_since = None;
             return Ok(());
         }
