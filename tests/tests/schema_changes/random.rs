@@ -6,7 +6,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use millstream_tests::server::{self, Server, ServerOptions};
 
-use crate::bed::{Bed, is_long, servers};
+use crate::bed::{Bed, is_long, plain, servers};
 
 /// A column, and a value for it as SQL.
 #[derive(Clone)]
@@ -152,8 +152,11 @@ fn bed<'s>(server: &'s Server, kind: Kind, tables: &[Table]) -> Option<Bed<'s>> 
     let create = |t: &Table| {
         format!("CREATE TABLE {0} (id INT PRIMARY KEY, v INT); INSERT INTO {0} VALUES {1};", t.name, rows.join(","))
     };
-    let mut bed =
-        Bed::new(server, &format!("sc_{kind:?}").to_lowercase(), &tables.iter().map(create).collect::<String>())?;
+    let mut bed = Bed::new(
+        server,
+        &format!("sc_{kind:?}").to_lowercase(),
+        &(plain(&["mark"]) + &tables.iter().map(create).collect::<String>()),
+    )?;
     bed.rig.top = "[schema]\ndrops = \"follow\"\n[[table]]\nmatch = \"*.t0\"\ndrops = \"keep\"\n".to_owned();
     if kind == Kind::PartialRows {
         bed.rig.top += "[[table]]\nmatch = \"*.*\"\nmode = \"upsert\"";
@@ -184,7 +187,10 @@ fn statements(server: &Server, kind: Kind) {
     let image = if kind == Kind::PartialRows { "MINIMAL" } else { "FULL" };
     session.sql(&format!("SET binlog_row_image = {image}; USE {}", bed.database)).unwrap();
     let mut engine = bed.start();
-    for _ in 0..if is_long() { 200 } else { 30 } {
+    for round in 0..if is_long() { 200 } else { 30 } {
+        session.sql(&format!("INSERT INTO mark (id) VALUES ({round} + 3)")).unwrap();
+        // The engine stays within ten statements of the source, so that kills are spread over all of them on a slow machine too.
+        bed.rig.wait_for_rows(&mut engine, &bed.up, "mark", u64::saturating_sub(round, 8));
         for _ in 0..rng.usize(..6) {
             let table = &mut tables[rng.usize(..3)];
             let changed = session.sql(&format!("{}; SELECT ROW_COUNT()", table.change(&mut rng))).unwrap();
