@@ -45,10 +45,11 @@ impl FileBackend {
             file => file.map(|file| file.len()).ok(),
         };
         if length.is_none_or(|bytes| bytes == 0) {
-            Self::begin(dir, &path, length.is_some()).map_err(|e| StoreError::Io {
-                path: path.display().to_string(),
-                action: "created",
-                source: e,
+            let new = dir.join(format!("{FILE}.{}", std::process::id()));
+            Self::begin(dir, &new, &path, length.is_some()).map_err(|e| {
+                // On a full disk every start would leave one more.
+                std::fs::remove_file(&new).ok();
+                failed(&path, "created", e)
             })?;
         }
         Self::checked(Database::create(&path), path, dir)
@@ -87,24 +88,28 @@ impl FileBackend {
         private::create(path)
     }
 
-    /// Makes an empty state file. It is there as a whole or not at all: half of one, which a killed process left, could never be
+    /// Makes an empty state file by way of `new`. It is there as a whole or not at all: half of one, which a killed process left, could never be
     /// opened again. `emptied`: there is a file without a byte, which is replaced by one that remembers it.
-    fn begin(dir: &Path, path: &Path, emptied: bool) -> Result<(), Box<dyn core::error::Error + Send + Sync>> {
-        let new = dir.join(format!("{FILE}.{}", std::process::id()));
-        let db = Database::builder().create_with_backend(redb::backends::FileBackend::new(private::create(&new)?)?)?;
+    fn begin(
+        dir: &Path,
+        new: &Path,
+        path: &Path,
+        emptied: bool,
+    ) -> Result<(), Box<dyn core::error::Error + Send + Sync>> {
+        let db = Database::builder().create_with_backend(redb::backends::FileBackend::new(private::create(new)?)?)?;
         if emptied {
-            Self { path: new.clone(), db, upgrade: None }.write(&[(EMPTIED.to_owned(), "true".to_owned())])?;
-            std::fs::rename(&new, path)?;
+            Self { path: new.to_owned(), db, upgrade: None }.write(&[(EMPTIED.to_owned(), "true".to_owned())])?;
+            std::fs::rename(new, path)?;
             std::fs::File::open(dir)?.sync_all()?;
             return Ok(());
         }
         drop(db);
-        std::fs::File::open(&new)?.sync_all()?;
+        std::fs::File::open(new)?.sync_all()?;
         // Never over a file that another process has begun meanwhile.
-        let linked = std::fs::hard_link(&new, path);
+        let linked = std::fs::hard_link(new, path);
         match linked {
-            Err(_) if !path.exists() => std::fs::rename(&new, path)?,
-            _ => std::fs::remove_file(&new)?,
+            Err(_) if !path.exists() => std::fs::rename(new, path)?,
+            _ => std::fs::remove_file(new)?,
         }
         std::fs::File::open(dir)?.sync_all()?;
         Ok(())

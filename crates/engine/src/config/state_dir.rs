@@ -13,7 +13,8 @@ const OWN_FOLDER: &str = "millstream-state";
 /// The folder that has the state, or will have it. Nothing is changed.
 pub(super) fn working_folder(dir: &Path) -> PathBuf {
     let own = dir.join(OWN_FOLDER);
-    let is_here = dir.join(FILE).exists() && !own.join(FILE).exists();
+    // A directory that this user cannot look into may have one.
+    let is_here = dir.join(FILE).try_exists().unwrap_or(true) && !own.join(FILE).exists();
     if !is_here && (own.exists() || is_shared(dir)) { own } else { dir.to_owned() }
 }
 
