@@ -1,5 +1,6 @@
 //! docs/getting-started.md is walked through as it stands there. Only `cargo` is not asked again: what it would build is built.
 
+use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -45,7 +46,16 @@ fn until(what: &str, mut reached: impl FnMut() -> bool) {
     let end = Instant::now() + Duration::from_secs(120);
     while !reached() {
         assert!(Instant::now() < end, "never came: {what}");
-        std::thread::sleep(Duration::from_millis(20));
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// An engine that ends with the test.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.kill().ok();
     }
 }
 
@@ -58,15 +68,11 @@ fn the_first_pipeline_works_as_it_is_written() {
     let home = DirGuard::temp().unwrap();
     let programs = home.path().join("programs");
     std::fs::create_dir(&programs).unwrap();
-    // `cargo build …` has nothing to do; `cargo run … --example playground -- ROWS` runs it.
-    let cargo = format!(
-        "#!/bin/sh\ncase \"$*\" in\n  'build --release -p millstream-engine') ;;\n  \
-         'run --release -p millstream-tests --example playground -- '*) exec '{}' \"${{8}}\" ;;\n  \
-         *) echo \"the page says something new: cargo $*\" >&2; exit 1 ;;\nesac\n",
-        playground().display()
-    );
-    program(&programs, "cargo", &cargo);
+    program(&programs, "cargo", "#!/bin/sh\n[ \"$*\" = 'build --bin millstream --example playground' ]\n");
     program(&programs, "millstream", &format!("#!/bin/sh\nexec '{}' \"$@\"\n", engine::binary().display()));
+    let examples = home.path().join("target/debug/examples");
+    std::fs::create_dir_all(&examples).unwrap();
+    std::os::unix::fs::symlink(playground(), examples.join("playground")).unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
     let log = home.path().join("log");
     let begin = |text: &str| -> Child {
@@ -79,28 +85,31 @@ fn the_first_pipeline_works_as_it_is_written() {
         command.args(["-euc", &text]).current_dir(home.path()).env("PATH", &path).stdin(Stdio::piped());
         command.stderr(std::fs::File::options().append(true).open(&log).unwrap()).spawn().unwrap()
     };
-    let (mut servers, mut done) = (None, Vec::new());
+    let read = |name: &str| std::fs::read_to_string(home.path().join(name)).unwrap();
+    let (mut servers, mut running, mut answered) = (None::<Child>, None, false);
     for (kind, text) in blocks(&page) {
-        let mut child = begin(&text);
-        match kind.as_str() {
-            "playground" => {
-                let config = home.path().join("millstream.toml");
-                until("the configuration", || {
-                    std::fs::read_to_string(&config).is_ok_and(|c| c.contains("[state]\ndir"))
-                });
-                servers = Some(child);
+        let mut type_it = || writeln!(servers.as_mut().unwrap().stdin.as_mut().unwrap(), "{text}").unwrap();
+        match kind.split_once(' ').unwrap_or((&kind, "")) {
+            ("playground", _) => {
+                servers = Some(begin(&text));
+                until("the playground", || read("log").contains("Ready"));
                 std::fs::rename(&log, home.path().join("playground.log")).unwrap();
             }
-            "until-stopped" => {
-                until("the run", || std::fs::read_to_string(&log).unwrap().contains("running era="));
-                assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
-                assert!(child.wait().unwrap().success(), "{}", std::fs::read_to_string(&log).unwrap());
-            }
-            _ => assert!(child.wait().unwrap().success(), "{text}\n{}", std::fs::read_to_string(&log).unwrap()),
+            ("until-stopped", _) => running = Some(Running(begin(&text))),
+            ("typed", _) => type_it(),
+            ("answers", answer) => until(answer, || {
+                type_it();
+                answered = read("playground.log").contains(answer);
+                answered
+            }),
+            _ => assert!(begin(&text).wait().unwrap().success(), "{text}\n{}", read("log")),
         }
-        done.push(text);
     }
-    assert!(done.len() >= 6, "{done:#?}");
+    assert!(answered);
+    // Ctrl-C.
+    let Running(engine) = &mut running.unwrap();
+    assert!(Command::new("kill").args(["-INT", &engine.id().to_string()]).status().unwrap().success());
+    assert!(engine.wait().unwrap().success() && !read("log").contains("readable by all"), "{}", read("log"));
     // Ctrl-D.
     let mut playground = servers.unwrap();
     drop(playground.stdin.take());
