@@ -1,0 +1,27 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: millstream
+  labels:
+    app.kubernetes.io/name: millstream
+data:
+  millstream.toml: |
+    name = "shop"
+
+    [source]
+    url = "mysql://millstream@mysql:3306"
+    password_file = "/run/secrets/millstream/mysql-password"
+    tables = ["shop.*"]
+
+    [sink]
+    type = "doris"
+    fe = ["http://doris:8030"]
+    sql = "doris:9030"
+    user = "millstream"
+    password_file = "/run/secrets/millstream/doris-password"
+
+    [state]
+    dir = "/var/lib/millstream"
+
+    [http]
+    listen = "0.0.0.0:9870"

@@ -1,0 +1,16 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: millstream
+  labels:
+    app.kubernetes.io/name: millstream
+spec:
+  clusterIP: None
+  # Metrics and the status page matter most while it is not ready.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: millstream
+  ports:
+    - name: http
+      port: 9870
+      targetPort: http

@@ -1,0 +1,9 @@
+apiVersion: v1
+kind: Secret
+metadata:
+  name: millstream
+  labels:
+    app.kubernetes.io/name: millstream
+stringData:
+  mysql-password: a password
+  doris-password: a password
