@@ -4,7 +4,7 @@ use std::path::Path;
 
 use millstream_binlog::event::Checksum;
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, DecoderOptions};
-use millstream_doris_sink::{Batch, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable};
+use millstream_doris_sink::{Batch, EncodeOptions, Mode, Op, RowEncoder, RowMeta, TargetTable};
 
 use crate::delivery::{CommitPermit, EpochRecord, SourceOffset, Step, TableMode, TargetNo, TargetState, TxnId};
 use crate::dispatch::xa_buffer::XaBuffer;
