@@ -10,7 +10,8 @@ use crate::delivery::{Extra, PartialTxn, TargetChange, TargetNo, TargetOffset, T
 use crate::dispatch::{BufferedRow, Dispatcher, Mapped};
 use crate::error::RunError;
 use crate::merge::{Entry, GroupId};
-use crate::sink::schedule::{Close, Schedule};
+use crate::sink::schedule::Schedule;
+use crate::sink::throttle::Close;
 use crate::snapshot::values::select_values;
 
 impl Dispatcher {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use rustc_hash::FxHashMap;
 
 use crate::delivery::TargetNo;
+use crate::sink::throttle::Close;
 
 /// Loads of one database that an epoch has at most, unless single transactions need more, and at least. Doris allows a database 1,000 running
 /// transactions (2.1), and two epochs are on their way at a time.
@@ -15,17 +16,6 @@ pub(crate) const SLOW_PUBLISH: u64 = 4000;
 
 pub(crate) fn millis(time: core::time::Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// Why an epoch is closed, which says whose rows it takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Close {
-    /// Those that would be too old at the next such close.
-    Regular,
-    /// Those that were due, and for which the last epoch had no room.
-    Overflow,
-    /// All: the run ends, or waits for everything to be committed.
-    Flush,
 }
 
 /// The loads of a database in the last minute.

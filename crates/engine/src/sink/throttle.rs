@@ -4,7 +4,17 @@
 use std::collections::BTreeMap;
 
 use crate::delivery::TargetNo;
-use crate::sink::schedule::Close;
+
+/// Why an epoch is closed, which says whose rows it takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Close {
+    /// Those that would be too old at the next such close.
+    Regular,
+    /// Those that were due, and for which the last epoch had no room.
+    Overflow,
+    /// All: the run ends, or waits for everything to be committed.
+    Flush,
+}
 
 /// The first and the greatest interval between two loads of a table that has too many versions (`-235`).
 const FIRST_INTERVAL: u64 = 5_000;

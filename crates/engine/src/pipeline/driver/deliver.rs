@@ -11,8 +11,9 @@ use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::pipeline::driver::Driver;
 use crate::sink::doris::atomic::{Group, Moved};
-use crate::sink::schedule::{Close, Schedule};
+use crate::sink::schedule::Schedule;
 use crate::sink::target::Upload;
+use crate::sink::throttle::Close;
 use crate::sink::{Sink, SinkEvent};
 use crate::status::Phase;
 
