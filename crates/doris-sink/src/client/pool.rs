@@ -18,10 +18,12 @@ const KEPT: usize = 64;
 /// For how long. Servers and proxies close idle connections after 30 s or more, and one that is about to be closed would lose its request.
 const IDLE: Duration = Duration::from_secs(15);
 
+type Io = TokioIo<Box<dyn ByteStream>>;
+
 /// A connection, which makes progress only while it is polled.
 pub(super) struct Link {
     pub(super) sender: http1::SendRequest<Parts>,
-    pub(super) connection: Pin<Box<http1::Connection<TokioIo<Box<dyn ByteStream>>, Parts>>>,
+    pub(super) connection: Pin<Box<http1::Connection<Io, Parts>>>,
 }
 
 impl Link {

@@ -11,8 +11,10 @@ use crate::dispatch::xa_buffer::XaBuffer;
 use crate::dispatch::*;
 use crate::merge::{KeyRange, RecentXaDecisions, Rules, XaCheckpoint, XaTracker};
 use crate::sink::projection::Projection;
+use crate::sink::schedule::Schedule;
 use crate::sink::spill::Away;
 use crate::sink::target::{Target, Writer};
+use crate::sink::throttle::Close;
 use crate::sink::throttle::Throttle;
 
 struct Nothing;
@@ -276,6 +278,10 @@ fn transaction(core: &mut Dispatcher, number: u32, targets: core::ops::Range<usi
     core.event(&event(16, 0, 400, &[0; 8])).unwrap();
 }
 
+fn select(core: &mut Dispatcher, now: u64, close: Close) {
+    core.select_throttled(&Schedule::new(1, 0), close, now);
+}
+
 /// The record of the closed epoch, which goes through at once.
 fn record(core: &mut Dispatcher) -> EpochRecord {
     for upload in core.outputs.take_uploads() {
@@ -303,25 +309,27 @@ fn a_held_target_stays_at_its_place_until_it_is_loaded() {
 
     // Held: the record moves the stream, and says where the target stays.
     transaction(&mut core, 1, 0..1);
-    core.select_throttled(1, false);
+    select(&mut core, 1, Close::Regular);
     assert!(core.close_epoch(None).unwrap());
     let first = record(&mut core);
     assert!(first.loads.is_empty() && first.next != begin);
     let stays = TargetState { ahead: Some(begin.clone()), done: vec![KeyRange::default()], may_hold_more: false };
     assert_eq!(first.targets.iter().map(|c| (&c.previous.ahead, &c.next)).collect::<Vec<_>>(), [(&None, &stays)]);
     // Nothing new comes: no record says it again.
-    core.select_throttled(2, false);
+    select(&mut core, 2, Close::Regular);
     assert!(!core.close_epoch(None).unwrap() && !core.is_clean(false));
     // The stream moves on: the place is known.
     transaction(&mut core, 2, 0..1);
-    core.select_throttled(3, false);
+    select(&mut core, 3, Close::Regular);
     assert!(core.close_epoch(None).unwrap());
     assert!(record(&mut core).targets.is_empty());
 
     // Its time has come (or the run ends): one load with all of it, and then it stands where the stream stands.
-    core.select_throttled(3, true);
+    select(&mut core, 3, Close::Flush);
     assert!(core.close_epoch(None).unwrap());
-    assert_eq!(core.outputs.take_uploads()[0].rows, 2);
+    let upload = core.outputs.take_uploads().remove(0);
+    assert_eq!(upload.rows, 2);
+    core.delivery.precommitted(upload.id, 7, 0);
     let last = record(&mut core);
     let change = &last.targets[0];
     assert_eq!((change.previous.ahead.as_ref(), &change.next.ahead), (Some(&begin), &None));
@@ -342,7 +350,7 @@ fn an_epoch_loads_no_more_targets_than_doris_allows() {
     for (number, expected) in [(2, 400), (3, 800), (4, 1000)] {
         // The first tables never rest.
         transaction(&mut core, number, 0..400);
-        core.select_throttled(0, true);
+        select(&mut core, 0, Close::Flush);
         assert!(core.close_epoch(None).unwrap());
         let record = record(&mut core);
         assert_eq!(record.loads.len(), 400);
@@ -350,7 +358,7 @@ fn an_epoch_loads_no_more_targets_than_doris_allows() {
         assert_eq!(loaded.len(), expected);
     }
     while !core.is_clean(false) {
-        core.select_throttled(0, true);
+        select(&mut core, 0, Close::Flush);
         assert!(core.close_epoch(None).unwrap());
         record(&mut core);
     }

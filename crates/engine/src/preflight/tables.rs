@@ -90,7 +90,8 @@ async fn readable_databases<'c>(
     const NO_SUCH_TABLE: u16 = 1146;
     let mut counts = BTreeMap::<_, usize>::new();
     for (database, _) in tables {
-        *counts.entry(database).or_default() += 1;
+        let count = counts.entry(database).or_default();
+        *count = count.saturating_add(1);
     }
     counts.retain(|_, count| *count > ONE_BY_ONE);
     let mut readable = BTreeSet::new();

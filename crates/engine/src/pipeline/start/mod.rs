@@ -78,7 +78,7 @@ pub(crate) async fn run_once<B: Backend>(
     session.board.starting("writing the state, and emptying what is read anew");
     persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
     session.board.starting("aborting loads that earlier runs left open");
-    let driver = build(known, layout, offset, (store, options, stop), session, carried).await?;
+    let driver = Box::pin(build(known, layout, offset, (store, options, stop), session, carried)).await?;
     let (result, report, paces) = Box::pin(driver.run()).await;
     (carried.total, carried.paces) = (report, paces);
     result
