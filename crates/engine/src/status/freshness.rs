@@ -52,6 +52,10 @@ impl Freshness {
         self.closed = Some(end);
     }
 
+    pub(crate) const fn is_closed(&self) -> bool {
+        self.closed.is_some()
+    }
+
     /// The closed epoch, if there is one, is committed for all targets but these.
     pub(crate) fn settle(&mut self, without: impl Iterator<Item = TargetNo>) {
         let Some(end) = self.closed.take() else { return };

@@ -100,9 +100,14 @@ impl<B: Backend> Driver<'_, B> {
     pub(super) fn report_commits(&mut self) {
         let delivery = self.core.delivery();
         if delivery.is_idle() {
-            let without =
-                self.core.outputs().active().map(|(_, t)| t).filter(|t| !t.out && (t.held || delivery.is_late(t.no)));
-            self.reporter.freshness.settle(without.map(|t| t.no));
+            let freshness = &mut self.reporter.freshness;
+            let without = self.core.outputs().active().map(|(_, t)| t).filter(|t| {
+                // A late load that has arrived since the close is committed by the next epoch.
+                let was_late = t.last.ahead.is_some() && freshness.behind_since(t.no).is_some();
+                !t.out && (t.held || delivery.is_late(t.no) || was_late)
+            });
+            let without: Vec<_> = if freshness.is_closed() { without.map(|t| t.no).collect() } else { Vec::new() };
+            freshness.settle(without.into_iter());
         }
     }
 
