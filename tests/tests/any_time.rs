@@ -110,7 +110,8 @@ fn what_a_table_section_says_holds_for_snapshot_stream_and_target() {
         assert!(good.contains(from), "{from}");
         rig.top = good.replacen(from, to, 1);
         let output = rig.run();
-        assert_eq!(output.exit.code, 2, "{to}: {}", output.stderr);
+        // A column that the condition misses may have been dropped, which ends no run: that is a warning.
+        assert_eq!(output.exit.code, if to.starts_with("kapt") { 0 } else { 2 }, "{to}: {}", output.stderr);
         assert!(output.stderr.contains(want), "{want}: {}", output.stderr);
     }
     rig.top = good.clone();
@@ -300,7 +301,7 @@ fn killed_while_tables_are_added_and_read_again() {
     let mut writers = workload.start(&endpoint, Some(80.0));
     for life in 0..10 {
         let mut engine = rig.spawn();
-        if rng.bool() {
+        if rng.bool() || life == 0 {
             engine.wait_for_log("the stream", PATIENCE, |log| log.contains("running"));
         }
         let table = format!("made_{life}");
@@ -313,6 +314,9 @@ fn killed_while_tables_are_added_and_read_again() {
             ));
             engine.signal("CONT").unwrap();
             tables.push(table);
+            if life == 0 {
+                engine.wait_for_log("the new table", PATIENCE, |log| log.contains("added"));
+            }
         } else {
             // An engine that is starting or was killed: the request may fail, and may be kept.
             command(&rig, &["resync", "--truncate", "any5.stock", "any5.orders"]);

@@ -8,8 +8,10 @@ use millstream_tests::server::{self, Server, ServerOptions, or_skip};
 
 /// Refused before any change.
 const REFUSED: i32 = 2;
-/// Stopped while running.
-const STOPPED: i32 = 1;
+/// A person is needed.
+const STOPPED: i32 = 3;
+/// A passing fault, or done but for quarantined targets.
+const AGAIN: i32 = 1;
 
 /// One message with these words, this exit code, no secret, and none of a program's own troubles.
 #[track_caller]
@@ -122,13 +124,14 @@ fn addresses_and_logins_that_do_not_work() {
          GRANT REPLICATION SLAVE, REPLICATION CLIENT, SELECT ON *.* TO bi_login@'%'",
     );
     let Some(mut rig) = Rig::simulated(server, &["bi_login.*"]) else { return };
+    rig.top = "connect_timeout = \"2s\"".to_owned();
     let url = |password: &str, port: u16| format!("mysql://bi_login:{password}@127.0.0.1:{port}");
     rig.source_url = url("very-wrong", server.port());
     says(&rig.run(), REFUSED, &["127.0.0.1", "Access denied", "check the user and the password in source.url"]);
     rig.source_url = url("very-new", 1);
-    says(&rig.run(), REFUSED, &["127.0.0.1:1", "check the address in source.url"]);
+    says(&rig.run(), AGAIN, &["127.0.0.1:1", "check the address in source.url"]);
     rig.source_url = "mysql://bi_login:very-new@no-such-host.invalid:3306".to_owned();
-    says(&rig.run(), REFUSED, &["no-such-host.invalid", "check the address in source.url"]);
+    says(&rig.run(), AGAIN, &["no-such-host.invalid", "check the address in source.url"]);
     assert!(!rig.home.path().join("state").exists(), "nothing was changed");
     rig.source_url = url("very-new", server.port());
     mended(&rig, server, "bi_login", &["t"]);
@@ -365,12 +368,13 @@ fn doris_refuses() {
     let Some(server) = server::shared() else { return };
     table(server, "bi_doris");
     let Some(mut rig) = Rig::simulated(server, &["bi_doris.*"]) else { return };
+    rig.top = "connect_timeout = \"2s\"".to_owned();
     let good = rig.config();
     let password = format!("{:?}", rig.sim().password());
     says(&run(&rig, &good.replace(&password, "\"very-wrong\"")), REFUSED, &["check sink.user and sink.password"]);
-    says(&run(&rig, &good.replace(&rig.sim().fe_url(), "http://127.0.0.1:1")), REFUSED, &["127.0.0.1:1", "sink.fe"]);
+    says(&run(&rig, &good.replace(&rig.sim().fe_url(), "http://127.0.0.1:1")), AGAIN, &["127.0.0.1:1", "sink.fe"]);
     let sql = rig.sim().sql_addr().to_string();
-    says(&run(&rig, &good.replace(&format!("\"{sql}\""), "\"127.0.0.1:1\"")), REFUSED, &["127.0.0.1:1", "sink.sql"]);
+    says(&run(&rig, &good.replace(&format!("\"{sql}\""), "\"127.0.0.1:1\"")), AGAIN, &["127.0.0.1:1", "sink.sql"]);
 
     // A table that exists and is another one.
     let create = |columns: &str, table: &str, model: &str| {
@@ -587,7 +591,7 @@ fn doris_goes_bad_while_the_engine_runs() {
     rig.sim().sql("DROP TABLE up_bi_quota.t").unwrap();
     server.sql("INSERT INTO bi_quota.t VALUES (4, 40)");
     let output = rig.run();
-    says(&output, STOPPED, &["quarantined", "up_bi_quota.t", "millstream resync"]);
+    says(&output, AGAIN, &["quarantined", "up_bi_quota.t", "millstream resync"]);
     assert!(output.stderr.contains("gone"), "{}", output.stderr);
     assert!(rig.sim().schema("up_bi_quota", "t").is_none());
     assert_eq!(rig.sim().row_count("log_bi_quota", "t"), 4, "the other goes on");

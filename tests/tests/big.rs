@@ -294,7 +294,7 @@ fn rows_of_many_large_columns_arrive_and_a_value_too_long_is_named() {
 
     bed.server.sql("UPDATE big_row.t SET c1 = REPEAT('x', 1048577) WHERE id = 1");
     let output = bed.rig.home.finish(Some(&bed.config()), &["run", "--until", "current"], patience());
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     assert!(
         output.stderr.contains("column `c1`") && output.stderr.contains("string_type_length_soft_limit_bytes"),
         "{}",

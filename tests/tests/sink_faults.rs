@@ -55,7 +55,8 @@ fn a_poisoned_table_is_left_out_and_the_others_go_on() {
         }
     };
     fill(0);
-    let Some(rig) = Rig::simulated(server, &["sf_q.*"]) else { return };
+    let Some(mut rig) = Rig::simulated(server, &["sf_q.*"]) else { return };
+    rig.top = "log_values = true".to_owned();
     rig.run_well();
     rig.assert_exact(&endpoint, "sf_q", &all);
 

@@ -336,7 +336,7 @@ fn empty_tables_one_row_and_rows_of_eight_mebibytes() {
     server.sql("UPDATE va_sizes.wide SET c1 = REPEAT('x', 1048577) WHERE id = 1");
     let output = rig.run();
     assert_eq!(output.exit.code, 1, "{}", output.stderr);
-    for word in ["va_sizes.wide", "c1", "1048576"] {
+    for word in ["va_sizes.wide", "c1", "longer than its column"] {
         assert!(output.stderr.contains(word), "{word}: {}", output.stderr);
     }
 }
@@ -651,9 +651,9 @@ fn tables_without_a_primary_key() {
     }
     // The index goes: nothing may be matched by it any more.
     session.sql("DROP INDEX `c``ode` ON u").unwrap();
-    let output = rig.run();
-    assert_eq!(output.exit.code, 1, "{}", output.stderr);
-    assert!(output.stderr.contains("va_unique.u") && output.stderr.contains("unique index c`ode"), "{}", output.stderr);
+    let output = rig.run_well();
+    assert!(output.stderr.contains("up_va_unique.u is filled anew"), "{}", output.stderr);
+    assert_eq!(rig.row_count("up_va_unique", "u").to_string(), server.value("SELECT COUNT(*) FROM va_unique.u"));
 
     session
         .sql("CREATE DATABASE va_keyless; CREATE TABLE va_keyless.t (a INT UNIQUE, f DOUBLE NOT NULL UNIQUE, v INT)")

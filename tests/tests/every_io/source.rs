@@ -138,6 +138,9 @@ impl Source {
             "SELECT @@GLOBAL.binlog_row_image" => rows(&["i"], &[&[Some("FULL")]]),
             "SELECT @@GLOBAL.lower_case_table_names" => rows(&["c"], &[&[Some("0")]]),
             "SELECT CAST(CAST(1e0 AS JSON) AS CHAR)" => rows(&["d"], &[&[Some("1.0")]]),
+"SHOW BINARY LOGS" => rows(&["Log_name", "File_size"], &[&[Some(binlog::FILE), Some(&state.end.to_string())]]),
+"SELECT             "XA RECOVER" =>timestamp" => rows(&["t"], &[&[None]]),
+_ if sql.starts_with("SHOW") && sql.contains("VARIABLES") => rows(&["Variable_name", "Value"], &[]),
             "XA RECOVER" => rows(&["formatID", "gtrid_length", "bqual_length", "data"], &[]),
             _ if sql.contains("@@GLOBAL.gtid_executed AS executed") => {
                 let names = ["executed", "purged", "mode", "name_case"];

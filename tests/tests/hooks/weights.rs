@@ -83,7 +83,8 @@ fn the_connection_that_weighs_is_cut_at_any_byte() {
         let again = weights(&run);
         run.script.open(at, Action::GoOn);
         run.script.reached(again);
-        assert_eq!(weighed.proxy.stats().cut, cuts + 1, "cut after {bytes} bytes");
+        // The connection that asks for the sizes of tables may be cut, too.
+        assert!(weighed.proxy.stats().cut > cuts, "cut after {bytes} bytes");
         at = again;
     }
     weighed.proxy.pass().unwrap();

@@ -82,7 +82,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
     purge(server, 3);
     engine.signal("CONT").unwrap();
     let output = engine.finish(PATIENCE);
-    assert_eq!(output.exit.code, STOPPED, "{}", output.stderr);
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
     for word in ["has purged binlogs", "(missing what follows ", "resync -c FILE --all --truncate"] {
         assert!(output.stderr.contains(word), "{word:?} is missing in {}", output.stderr);
     }
