@@ -127,7 +127,7 @@ impl Source {
         let rows = |columns: &[&str], rows: &[&[Option<&str>]]| Some(server::result_set(columns, rows));
         let state = self.state();
         let executed = format!("{UUID}:1-{}", state.log.len());
-        if ["SET ", "ROLLBACK", "COMMIT"].iter().any(|word| sql.starts_with(word)) {
+        if ["SET ", "/*!", "ROLLBACK", "COMMIT"].iter().any(|word| sql.starts_with(word)) {
             return None;
         }
         let table = TABLES.iter().find(|table| sql.contains(&hex(table))).copied();
@@ -138,9 +138,11 @@ impl Source {
             "SELECT @@GLOBAL.binlog_row_image" => rows(&["i"], &[&[Some("FULL")]]),
             "SELECT @@GLOBAL.lower_case_table_names" => rows(&["c"], &[&[Some("0")]]),
             "SELECT CAST(CAST(1e0 AS JSON) AS CHAR)" => rows(&["d"], &[&[Some("1.0")]]),
-"SHOW BINARY LOGS" => rows(&["Log_name", "File_size"], &[&[Some(binlog::FILE), Some(&state.end.to_string())]]),
-"SELECT             "XA RECOVER" =>timestamp" => rows(&["t"], &[&[None]]),
-_ if sql.starts_with("SHOW") && sql.contains("VARIABLES") => rows(&["Variable_name", "Value"], &[]),
+            "SHOW BINARY LOGS" => {
+                rows(&["Log_name", "File_size"], &[&[Some(binlog::FILE), Some(&state.end.to_string())]])
+            }
+            "SELECT @@timestamp" => rows(&["t"], &[&[None]]),
+            _ if sql.starts_with("SHOW") && sql.contains("VARIABLES") => rows(&["Variable_name", "Value"], &[]),
             "XA RECOVER" => rows(&["formatID", "gtrid_length", "bqual_length", "data"], &[]),
             _ if sql.contains("@@GLOBAL.gtid_executed AS executed") => {
                 let names = ["executed", "purged", "mode", "name_case"];

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
-const STOPPED: i32 = 1;
+const STOPPED: i32 = 3;
 
 fn table(server: &Server, database: &str) {
     server.sql(&format!(
@@ -82,7 +82,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
     purge(server, 3);
     engine.signal("CONT").unwrap();
     let output = engine.finish(PATIENCE);
-    assert_eq!(output.exit.code, 3, "{}", output.stderr);
+    assert_eq!(output.exit.code, STOPPED, "{}", output.stderr);
     for word in ["has purged binlogs", "(missing what follows ", "resync -c FILE --all --truncate"] {
         assert!(output.stderr.contains(word), "{word:?} is missing in {}", output.stderr);
     }
