@@ -127,7 +127,7 @@ impl Source {
         let rows = |columns: &[&str], rows: &[&[Option<&str>]]| Some(server::result_set(columns, rows));
         let state = self.state();
         let executed = format!("{UUID}:1-{}", state.log.len());
-        if ["SET ", "/*!", "ROLLBACK", "COMMIT"].iter().any(|word| sql.starts_with(word)) {
+        if ["SET ", "ROLLBACK", "COMMIT"].iter().any(|word| sql.starts_with(word)) {
             return None;
         }
         let table = TABLES.iter().find(|table| sql.contains(&hex(table))).copied();
