@@ -451,13 +451,8 @@ fn statements_that_cannot_be_followed_stop_the_run_after_what_came_before() {
             4,
             "what came before is delivered: {statement}"
         );
-        // It stays stopped, and says the same as long as there is a table at all.
-        let again = rig.run();
-        if statement.starts_with("DROP") {
-            says(&again, REFUSED, &["no table to capture"]);
-        } else {
-            says(&again, STOPPED, &all);
-        }
+        // It stays stopped, and says the same.
+        says(&rig.run(), STOPPED, &all);
         assert_eq!(rig.sim().row_count(&format!("log_{database}"), "t"), 4, "{statement}");
         // The way out, as told.
         rig.begin_anew();
