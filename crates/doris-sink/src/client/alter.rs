@@ -7,8 +7,8 @@ use core::time::Duration;
 use millstream_wire::ResultSet;
 use tokio::time::{Instant, sleep};
 
-use super::DorisClient;
 use super::sql::literal;
+use super::{DorisClient, Scope, TableStatement};
 use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
 use crate::retry::Backoff;
@@ -113,6 +113,11 @@ impl SchemaStep {
 
     fn column<'t>(&self, table: &'t ExistingTable) -> Option<&'t ExistingColumn> {
         find(table, self.name())
+    }
+
+    fn scope(&self) -> Scope {
+        let to = if let Self::Rename { to, .. } = self { Some(to.as_str()) } else { None };
+        Scope::Columns([self.name()].into_iter().chain(to).map(str::to_lowercase).collect())
     }
 
     fn is_ascii(&self) -> bool {
@@ -287,7 +292,9 @@ impl DorisClient {
                 // What is not said again would be changed too, which Doris refuses.
                 statement.push_str(&format!(" DEFAULT {}", literal(&default)));
             }
-            let answer = self.sql.create(&what, &statement, !change.is_ascii()).await;
+            let statement =
+                TableStatement { table: format!("{database}.{table}"), sql: statement, scope: change.scope() };
+            let answer = self.change_table(&what, &statement, !change.is_ascii()).await;
             let now = self.newest_job(database, table).await?;
             how = match (now.filter(|now| before.is_none_or(|before| before.id != now.id)), answer) {
                 (None, Ok(_)) => Altered::AtOnce,

@@ -161,6 +161,7 @@ impl DorisClient {
                 tell(&last);
                 sleep(wait).await;
             }
+            self.fence_holds().await?;
             (wait, step) = match step {
                 Step::Send => self.send(load, style, &mut machine, &mut last).await?,
                 Step::Inspect => {
@@ -437,6 +438,7 @@ impl DorisClient {
         let started = Instant::now();
         let mut refusals = 0_u32;
         loop {
+            self.fence_holds().await?;
             let text = match self.operate_once(database, operation, txn).await? {
                 Ok(reply) => {
                     let plain = is_plain_refusal(parse_txn(reply.status.as_u16(), &reply.body));

@@ -4,6 +4,7 @@ mod alter;
 mod body;
 mod catalog;
 mod endpoint;
+mod fence;
 mod http;
 mod load;
 mod marks;
@@ -19,13 +20,14 @@ mod state;
 mod transaction;
 
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 pub use crate::cluster::Cluster;
 pub use alter::{Altered, ColumnChange, SchemaStep};
 pub use body::{LoadBody, Parts, Stored};
 pub use endpoint::Endpoint;
+pub use fence::{Admission, Fence, Scope, TableStatement};
 pub use load::{Load, LoadStyle, Loaded};
 pub use marks::{Numbers, mark_columns};
 pub use names::NameSum;
@@ -64,6 +66,7 @@ pub struct DorisClient {
     unlisted: AtomicBool,
     /// The last loads, each with its transaction.
     seen: Mutex<VecDeque<(u64, Label)>>,
+    fence: Option<Arc<dyn Fence>>,
 }
 
 /// HTTP port of an FE.
@@ -122,6 +125,7 @@ impl DorisClient {
             whole_names: AtomicBool::new(false),
             unlisted: AtomicBool::new(false),
             seen: Mutex::default(),
+            fence: None,
         })
     }
 

@@ -3,9 +3,9 @@
 //! A statement whose answer is lost may be carried out long after. So every table that is to take a place has a name of its own, which one
 //! statement makes and one uses: whatever comes later finds nothing under that name.
 
-use super::DorisClient;
 use super::catalog::name;
 use super::sql::literal;
+use super::{DorisClient, Scope, TableStatement};
 use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
 use crate::table::{Mode, TargetTable, quote_name};
@@ -115,6 +115,10 @@ impl DorisClient {
     /// # Errors
     /// When the SQL port refuses.
     pub async fn replace_table(&self, database: &str, table: &str, by: &str) -> Result<(), SinkError> {
+        self.replace(database, table, by, Scope::NewColumns).await
+    }
+
+    async fn replace(&self, database: &str, table: &str, by: &str, scope: Scope) -> Result<(), SinkError> {
         let what = format!("putting {database}.{by} in the place of {table}");
         if self.describe_table(database, by).await?.is_none() {
             return Ok(());
@@ -125,7 +129,8 @@ impl DorisClient {
             let (table, by) = (name(database, table), quote_name(by));
             format!("ALTER TABLE {table} REPLACE WITH TABLE {by} PROPERTIES(\"swap\" = \"false\")")
         };
-        let answer = self.sql.create(&what, &sql, !sql.is_ascii()).await;
+        let statement = TableStatement { table: format!("{database}.{table}"), sql, scope };
+        let answer = self.change_table(&what, &statement, !statement.sql.is_ascii()).await;
         match answer {
             Err(error) if self.describe_table(database, by).await?.is_some() => Err(error),
             _ => Ok(()),
@@ -140,11 +145,28 @@ impl DorisClient {
     pub async fn empty_table(&self, database: &str, table: &str, mark: &str) -> Result<(), SinkError> {
         let empty = format!("{mark}{:08x}", self.rng().u32(..));
         self.create_like((database, table), &empty, None).await?;
-        for left in self.drop_leftovers(database, mark, &empty).await? {
+        self.swap_in(database, table, mark, &empty).await
+    }
+
+    /// Puts `empty` in the place of `table`, behind everything that earlier tries may still do.
+    pub(super) async fn swap_in(&self, database: &str, table: &str, mark: &str, empty: &str) -> Result<(), SinkError> {
+        for left in self.drop_leftovers(database, mark, empty).await? {
             // Without the right to drop it, it is used up.
-            self.replace_table(database, table, &left).await?;
+            self.replace(database, table, &left, Scope::SingleUse).await?;
         }
-        self.replace_table(database, table, &empty).await
+        self.replace(database, table, empty, Scope::SingleUse).await
+    }
+
+    /// Whether a table has rollups or synchronous materialized views, which no table gets that takes its place.
+    ///
+    /// # Errors
+    /// When the SQL port refuses.
+    pub async fn has_rollups(&self, database: &str, table: &str) -> Result<bool, SinkError> {
+        let all = self
+            .sql
+            .query(&format!("describing {database}.{table}"), &format!("DESC {} ALL", name(database, table)))
+            .await?;
+        Ok((0..all.len()).filter(|row| all.text(*row, "IndexName").is_some_and(|index| !index.is_empty())).count() > 1)
     }
 
     /// Drops the tables whose names begin with `mark`, all `but` one. Gives those that Doris refuses to drop.
@@ -176,7 +198,8 @@ impl DorisClient {
     /// When the SQL port refuses.
     pub async fn drop_table(&self, database: &str, table: &str) -> Result<(), SinkError> {
         let sql = format!("DROP TABLE IF EXISTS {}", name(database, table));
-        self.sql.query(&format!("dropping {database}.{table}"), &sql).await.map(drop)
+        let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: Scope::SingleUse };
+        self.change_table(&format!("dropping {database}.{table}"), &statement, false).await
     }
 }
 

@@ -18,6 +18,8 @@ use crate::txn::{TxnRow, TxnStatus};
 /// The longest a statement may keep silent.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
+pub(super) const UNICODE_NAMES: &str = "SET enable_unicode_name_support = true";
+
 /// `text` as a SQL string literal. (Doris takes backslashes for escapes, as MySQL does.)
 pub(crate) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
@@ -115,7 +117,7 @@ impl SqlPort {
     }
 
     /// Connects to the current FE, or to the next one that can be reached.
-    async fn connect(&self) -> Result<Connection, Error> {
+    pub(super) async fn connect(&self) -> Result<Connection, Error> {
         self.connect_for(READ_TIMEOUT).await
     }
 
@@ -150,7 +152,7 @@ impl SqlPort {
     }
 
     /// The same for a statement, whose database some refusals do not name.
-    fn refused(&self, sql: &str, what: &str, source: Error) -> SinkError {
+    pub(super) fn refused(&self, sql: &str, what: &str, source: Error) -> SinkError {
         let what = format!("{what} ({})", self.server().0);
         let mut passes = false;
         if let Some(error) = source.server_error() {
@@ -204,11 +206,7 @@ impl SqlPort {
     /// Runs a statement that makes something. `beyond`: it has names beyond ASCII, which are taken only after a setting that every
     /// version knows, and every account may change for its session. (It may keep other names out, so it is not always on.)
     pub(crate) async fn create(&self, what: &str, sql: &str, beyond: bool) -> SqlResult<()> {
-        let made = if beyond {
-            self.run_with("SET enable_unicode_name_support = true", sql).await
-        } else {
-            self.run(sql).await
-        };
+        let made = if beyond { self.run_with(UNICODE_NAMES, sql).await } else { self.run(sql).await };
         made.map(drop).map_err(|error| self.refused(sql, what, error))
     }
 

@@ -217,6 +217,13 @@ impl DorisClient {
         replication_num: u16,
         buckets: Option<u32>,
     ) -> Result<(), SinkError> {
+        if self.is_fenced() {
+            // A DROP by its own name could meet the table of a successor.
+            let mark = format!("{}_", table.table);
+            let empty = TargetTable { table: format!("{mark}{:08x}", self.rng().u32(..)), ..table.clone() };
+            self.create_table(&empty, Some(replication_num), buckets).await?;
+            return self.swap_in(&table.database, &table.table, &mark, &empty.table).await;
+        }
         let sql = format!("DROP TABLE IF EXISTS {} FORCE", name(&table.database, &table.table));
         self.sql.query(&format!("dropping {}.{}", table.database, table.table), &sql).await?;
         self.create_table(table, Some(replication_num), buckets).await
