@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use millstream_doris_sink::Label;
+use millstream_doris_sink::classify::AbortOutcome;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::txn::TxnStatus;
 
@@ -92,7 +93,8 @@ pub(crate) async fn recover(
                         }
                     }
                     LoadAction::Abort => {
-                        client.abort(&stored.sink.0, *txn).await.map_err(sink::unanswered)?;
+                        let outcome = client.abort(&stored.sink.0, *txn).await.map_err(sink::unanswered)?;
+                        again |= outcome == AbortOutcome::AlreadyCommitted;
                     }
                 }
             }
