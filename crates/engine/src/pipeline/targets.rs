@@ -27,6 +27,7 @@ use crate::schema::versioned;
 use crate::sink::batcher::Batcher;
 use crate::sink::deferred::Late;
 use crate::sink::doris::atomic::Staging;
+use crate::sink::doris::empty::empty_for_snapshot;
 use crate::sink::evolve::run::{create_beside, rebuild_name};
 use crate::sink::projection::Projection;
 use crate::sink::schedule::millis;
@@ -507,7 +508,7 @@ pub(crate) async fn prepare_targets(
                      it or \"keep\" to write on top of it"
                 )));
             }
-            config::OnExisting::Truncate => client.truncate(database, table).await.map_err(unavailable)?,
+            config::OnExisting::Truncate => empty_for_snapshot(client, database, table).await.map_err(unavailable)?,
             config::OnExisting::Keep if tables.iter().any(|t| t.is_whole() && t.is_source_of(target)) => {
                 return Err(StopReason::TargetHasRows.refused(format!(
                     "{database}.{table} has rows, and its source {}.{} is read in one piece, as no key leads through it: if that is \

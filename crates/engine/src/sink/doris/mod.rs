@@ -2,6 +2,7 @@
 
 pub(crate) mod atomic;
 pub(crate) mod checked;
+pub(crate) mod empty;
 pub(crate) mod finish;
 pub(crate) mod flight;
 pub(crate) mod load;

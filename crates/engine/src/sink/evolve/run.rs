@@ -12,6 +12,7 @@ use crate::checkpoint::{Step, TableNotes};
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::schema::hidden::is_among;
+use crate::sink::doris::empty::{empty, name_hash};
 use crate::sink::doris::replicas::replicas;
 use crate::sink::evolve::columns::SWAPPED;
 use crate::sink::evolve::fit::lost_by_rebuild;
@@ -34,9 +35,7 @@ pub(crate) enum Outcome {
 
 /// How the names of the tables begin that are filled to take the place of `table`.
 fn rebuild_prefix(pipeline: u64, table: &str) -> String {
-    // FNV-1a, as a name has 64 bytes at most, and this must be the same in every release.
-    let hash = table.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |h, b| (h ^ u64::from(b)).wrapping_mul(0x100_0000_01b3));
-    format!("ms_new_{pipeline:016x}_{hash:016x}_")
+    format!("ms_new_{pipeline:016x}_{:016x}_", name_hash(table))
 }
 
 /// A name for such a table. None is used twice: a statement that comes late finds nothing.
@@ -66,15 +65,9 @@ pub(crate) async fn create_beside(
     client.create_successor(place, plan, &own).await
 }
 
-/// Puts an empty table in the place of one of which no load is on its way.
-pub(crate) async fn empty(client: &DorisClient, pipeline: u64, database: &str, table: &str) -> Result<(), SinkError> {
-    client.empty_table(database, table, &rebuild_prefix(pipeline, table).replace("ms_new_", "ms_empty_")).await
-}
-
 /// A target, as a step needs it.
 pub(crate) struct Work {
     pub(crate) client: Arc<DorisClient>,
-    pub(crate) pipeline: u64,
     pub(crate) plan: TargetTable,
     /// The table whose place it is to take.
     pub(crate) place: Option<String>,
@@ -105,7 +98,7 @@ impl Work {
         match (step, step.of_columns(), &self.place) {
             (_, Some(step), _) => drop(client.alter_table((database, table), &step, JOB_PATIENCE).await?),
             (Step::Describe, ..) => return Ok(Outcome::Described(self.columns_of(table).await?)),
-            (Step::Empty, ..) => empty(client, self.pipeline, database, table).await?,
+            (Step::Empty, ..) => empty(client, database, table).await?,
             (Step::Create, _, Some(place)) => return self.create(place).await,
             (Step::Replace, _, Some(place)) => return self.replace(place).await,
             _ => return Ok(Outcome::Refused(format!("the state has a step that cannot be taken: {step:?}"))),

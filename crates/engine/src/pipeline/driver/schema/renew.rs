@@ -7,7 +7,8 @@ use crate::dispatch::LeftOut;
 use crate::error::{RunError, chain};
 use crate::pipeline::driver::Driver;
 use crate::schema::ddl::Follow;
-use crate::sink::evolve::run::{empty, passes};
+use crate::sink::doris::empty::empty;
+use crate::sink::evolve::run::passes;
 
 impl<B: Backend> Driver<'_, B> {
     /// A table is dropped or renamed, or another one has its name.
@@ -31,7 +32,7 @@ impl<B: Backend> Driver<'_, B> {
         let targets = self.core.targets().iter().filter(|t| t.source == table && !t.out && t.mode == TableMode::Upsert);
         let names: Vec<_> = targets.map(|t| (t.database.clone(), self.visible_name(t).to_owned())).collect();
         for (database, name) in names {
-            match empty(&client, self.core.outputs().pipeline(), &database, &name).await {
+            match empty(&client, &database, &name).await {
                 Ok(()) => {}
                 Err(e) if passes(&e) => return Err(RunError::away(chain(&e))),
                 Err(e) => tracing::warn!(

@@ -78,7 +78,7 @@ impl<B: Backend> Driver<'_, B> {
         };
         let work = Work {
             client: client.clone(),
-            pipeline: self.core.outputs().pipeline(),
+
             plan: (**plan).clone(),
             place: self.alters.place(no).cloned(),
             notes: self.stored_table(target.source)?.1,

@@ -1,0 +1,32 @@
+//! Emptying a target so that a statement which Doris carries out late removes no later row.
+
+use millstream_doris_sink::SinkError;
+use millstream_doris_sink::client::{DorisClient, Right};
+
+/// A table's name as a part of other names, which have 64 bytes at most. FNV-1a: it must be the same in every release.
+pub(crate) fn name_hash(table: &str) -> u64 {
+    table.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |h, b| (h ^ u64::from(b)).wrapping_mul(0x100_0000_01b3))
+}
+
+/// Puts an empty table in the place of one of which no load is on its way.
+pub(crate) async fn empty(client: &DorisClient, database: &str, table: &str) -> Result<(), SinkError> {
+    client.empty_table(database, table, &format!("ms_empty_{:016x}_", name_hash(table))).await
+}
+
+/// The same before a table is read anew. An engine that nobody can supersede uses TRUNCATE where that keeps rollups, or is all that its
+/// account may do.
+pub(crate) async fn empty_for_snapshot(client: &DorisClient, database: &str, table: &str) -> Result<(), SinkError> {
+    let has_rollups = client.has_rollups(database, table).await?;
+    if !client.is_fenced()
+        && (has_rollups || client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_some())
+    {
+        return client.truncate(database, table).await;
+    }
+    if has_rollups {
+        tracing::warn!(
+            table = format!("{database}.{table}"),
+            "emptying drops the table's rollups and synchronous views; create them again"
+        );
+    }
+    empty(client, database, table).await
+}
