@@ -14,6 +14,7 @@ const ROOMS: &[&str] = &[
     "verify",
     "dispatch",
     "preflight",
+    "standby",
     "source",
     "sink",
     "snapshot",

@@ -184,10 +184,12 @@ impl core::error::Error for RunError {
 
 impl From<crate::checkpoint::StoreError> for RunError {
     fn from(e: crate::checkpoint::StoreError) -> Self {
-        use crate::checkpoint::StoreError::{Io, Locked, Superseded};
+        use crate::checkpoint::StoreError::{Io, Locked, Moved, Superseded, TakenBy, Unreachable, Unusable};
         let reason = match e {
             Io { .. } | Locked { .. } => StopReason::StateDirectory,
-            Superseded { .. } => StopReason::TakenOver,
+            Superseded { .. } | TakenBy { .. } => StopReason::TakenOver,
+            Unreachable { .. } => return Self::away(e.to_string()),
+            Unusable { .. } | Moved { .. } => return StopReason::StateStore.refused(e.to_string()),
             _ => StopReason::StateDamaged,
         };
         reason.stopped(e.to_string())

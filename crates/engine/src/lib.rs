@@ -27,6 +27,7 @@ pub mod schema;
 pub(crate) mod sink;
 pub mod snapshot;
 pub mod source;
+pub(crate) mod standby;
 pub(crate) mod status;
 pub(crate) mod text;
 #[doc(hidden)]

@@ -127,6 +127,9 @@ reasons! {
     OutputFile "E0306" "the output of JSON lines cannot be used"
         "Nobody reads standard output any more, the disk is full, or the file is not the one that the state knows."
         "Bring the file back or name an empty one; then start again.";
+    StateStore "E0307" "the state is not to be had where the configuration says"
+        "The store of `state.url` refuses the keys or does not keep its conditions, a later release wrote the state, or the state was moved."
+        "The message names the setting. `millstream check` tries the store; `millstream state move` carries a state there and back.";
     TableRefused "E0401" "a table cannot be captured"
         "It has no key that its targets need, a type that is not taken, or settings in `[[table]]` that do not fit it."
         "The message names the setting. `!database.table` in `source.tables` leaves it out.";

@@ -78,6 +78,12 @@ impl FileBackend {
         Ok(backend)
     }
 
+    /// Makes a directory that is this user's alone, for the files of a state that is kept elsewhere.
+    pub(crate) fn prepare(dir: &Path) -> Result<(), StoreError> {
+        Self::check_owner(dir)?;
+        private::create_dir(dir).and_then(|()| private::close(dir)).map_err(|e| failed(dir, "created", e))
+    }
+
     /// Fails if the state in `dir` belongs to another user.
     pub(crate) fn check_owner(dir: &Path) -> Result<(), StoreError> {
         private::is_ours(dir).map_err(|e| failed(dir, "used", e))

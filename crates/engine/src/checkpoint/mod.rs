@@ -8,7 +8,10 @@ mod claim;
 mod file;
 mod gtid_base;
 mod memory;
+pub(crate) mod moving;
 mod remark;
+#[doc(hidden)]
+pub mod remote;
 mod resync;
 mod schema;
 mod state;
@@ -73,6 +76,36 @@ pub enum StoreError {
          FILE --all --truncate`, then `millstream run`)"
     )]
     EraOverflow,
+    /// Another engine has written the state object.
+    #[error("{owner} has taken this pipeline over")]
+    TakenBy {
+        /// Its host and process.
+        owner: String,
+    },
+    /// The object store does not answer.
+    #[error("the state store {place} cannot be reached: {reason}")]
+    Unreachable {
+        /// URL and endpoint.
+        place: String,
+        /// What was met.
+        reason: String,
+    },
+    /// The object store refuses, or its object cannot be gone on from.
+    #[error("the state store {place} cannot be used: {reason}")]
+    Unusable {
+        /// URL and endpoint.
+        place: String,
+        /// Why, and the way out.
+        reason: String,
+    },
+    /// `millstream state move` has carried it elsewhere.
+    #[error(
+        "the state was moved to {to}: name that in [state]; if the move was interrupted, repeat `millstream state move`"
+    )]
+    Moved {
+        /// A URL, or a directory and its host.
+        to: String,
+    },
     /// The file could not be read or written.
     #[error("the state in {path} could not be {action}: {source}")]
     Io {
@@ -124,6 +157,12 @@ pub trait Backend: Send {
     fn write(&mut self, batch: &[(String, String)]) -> Result<(), StoreError> {
         self.apply(batch, &[])
     }
+
+    /// The lease by which the state is held, where other engines can take it over.
+    #[doc(hidden)]
+    fn lease(&self) -> Option<&remote::Lease> {
+        None
+    }
 }
 
 /// Eras must leave room for 44 bits of sequence below the sign.
@@ -135,6 +174,8 @@ const CLAIMS: &str = "claims";
 const NOT_FOLLOWED: &str = "not_followed";
 /// The state file was there without a byte.
 const EMPTIED: &str = "emptied";
+/// Where the state has gone.
+const MOVED: &str = "moved";
 
 /// What a target's value has beside the target: the greatest sequence number that a record has brought it. Versions without marks
 /// neither write nor keep it.
@@ -152,6 +193,9 @@ struct Kept<'t> {
     #[serde(flatten)]
     reached: Reached,
 }
+
+/// A record on its way to being durable.
+pub(crate) type Recording = futures_util::future::BoxFuture<'static, Result<CommitPermit, StoreError>>;
 
 /// The pipeline's state over a backend.
 pub struct Store<B> {
@@ -184,13 +228,20 @@ impl<B: Backend> Store<B> {
         self.backend
     }
 
+    pub(crate) fn lease(&self) -> Option<&remote::Lease> {
+        self.backend.lease()
+    }
+
     /// The state; `None` before the first start.
     ///
     /// # Errors
     /// [`StoreError`].
     pub fn read(&self) -> Result<Option<StoredState>, StoreError> {
         let values = self.backend.read()?;
-        if values.keys().all(|key| key == EMPTIED) {
+        if let Some(to) = values.get(MOVED) {
+            return Err(StoreError::Moved { to: to.clone() });
+        }
+        if values.keys().all(|key| key == EMPTIED || key == Remark::Worker.key()) {
             return Ok(None);
         }
         let mut state = state::read(&values)?;
@@ -519,6 +570,33 @@ impl<B: Backend> Store<B> {
     /// # Errors
     /// [`StoreError::Superseded`] when the writer's era is not the stored one; otherwise [`StoreError`].
     pub fn write_record(&mut self, era: u32, record: &EpochRecord) -> Result<CommitPermit, StoreError> {
+        self.stage_record(era, record)?;
+        if self.lease().is_some() {
+            self.backend.write(&[])?;
+        }
+        Ok(CommitPermit::issue(record.epoch))
+    }
+
+    /// The same without waiting for an object store: the permit comes when the record is durable.
+    pub(crate) fn begin_record(&mut self, era: u32, record: &EpochRecord) -> Result<Recording, StoreError> {
+        self.stage_record(era, record)?;
+        let (written, epoch) = (self.lease().map(remote::Lease::renew), record.epoch);
+        Ok(Box::pin(async move {
+            if let Some(written) = written {
+                written.await?;
+            }
+            Ok(CommitPermit::issue(epoch))
+        }))
+    }
+
+    /// Writes values to a file at once, and to an object store with the next write.
+    fn stage(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
+        let Some(lease) = self.lease() else { return self.backend.apply(batch, remove) };
+        lease.stage(batch, remove);
+        Ok(())
+    }
+
+    fn stage_record(&mut self, era: u32, record: &EpochRecord) -> Result<(), StoreError> {
         self.own(era)?;
         let (mut record, mut bases) = (record.clone(), core::mem::take(&mut self.bases));
         let gtid_base::Changes { mut batch, remove } = bases.shrink(&self.backend, gtid_base::places(&mut record))?;
@@ -534,9 +612,9 @@ impl<B: Backend> Store<B> {
         for change in &record.targets {
             batch.push(self.target_with(change.target, &change.next, brought.get(&change.target).copied())?);
         }
-        self.backend.apply(&batch, &remove)?;
+        self.stage(&batch, &remove)?;
         self.bases = bases;
-        Ok(CommitPermit::issue(record.epoch))
+        Ok(())
     }
 
     fn target_with(
@@ -557,7 +635,7 @@ impl<B: Backend> Store<B> {
         Ok((decode(&key, &text)?, decode::<Reached>(&key, &text)?.last))
     }
 
-    /// Marks the record of `epoch` committed.
+    /// Marks the record of `epoch` committed. To an object store the mark travels with the next record or heartbeat.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -572,7 +650,7 @@ impl<B: Backend> Store<B> {
             });
         }
         record.committed = true;
-        self.backend.write(&[encode(RECORD, &record)?])
+        self.stage(&[encode(RECORD, &record)?], &[])
     }
 
     /// Makes the outcome of a recovery durable: the record is settled, the stream and the targets stand here.

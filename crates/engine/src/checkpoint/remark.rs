@@ -14,11 +14,14 @@ pub(crate) enum Remark {
     SnapshotRows,
     /// Digests of the targets that the last start found fit.
     CheckedTargets,
+    /// With `state.url`: the engine that ran the pipeline last.
+    Worker,
 }
 
 impl Remark {
-    const fn key(self) -> &'static str {
+    pub(super) const fn key(self) -> &'static str {
         match self {
+            Self::Worker => "remark/worker",
             Self::LastStop => "remark/last_stop",
             Self::CheckedTargets => "remark/checked_targets",
             Self::SnapshotRows => "remark/snapshot_rows",
@@ -33,7 +36,7 @@ impl<B: Backend> Store<B> {
     }
 
     pub(crate) fn set_remark<T: Serialize>(&mut self, remark: Remark, value: &T) -> Result<(), StoreError> {
-        self.backend.write(&[encode(remark.key(), value)?])
+        self.stage(&[encode(remark.key(), value)?], &[])
     }
 
     pub(crate) fn clear_remark(&mut self, remark: Remark) -> Result<(), StoreError> {

@@ -185,6 +185,10 @@ pub(crate) fn is_target(key: &str) -> bool {
     key.starts_with(TARGET)
 }
 
+pub(crate) fn is_table(key: &str) -> bool {
+    key.starts_with(TABLE)
+}
+
 // A NUL cannot be part of a name, so two tables never share a key.
 pub(crate) fn table_key(database: &str, table: &str) -> String {
     format!("{TABLE}{database}\0{table}")

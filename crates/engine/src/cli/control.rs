@@ -1,15 +1,20 @@
 //! `millstream status`, `set` and `resync`: asks the engine that runs, or works on the state when none does.
 
+use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::checkpoint::{FileBackend, Remark, Store, StoreError, StoredState};
+use crate::checkpoint::remote::Head;
+use crate::checkpoint::{Backend, FileBackend, MemoryBackend, Remark, Store, StoreError, StoredState};
 use crate::config::Config;
+use crate::config::state_dir::SEAT;
 use crate::control::command::Answer;
 pub(super) use crate::control::command::Command;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status};
 use crate::control::{exchange, request_when_stopped, stored_tables, whole_status};
-use crate::status::{Overview, Phase, Time};
+use crate::standby;
+use crate::status::{Overview, Ownership, Phase, Role, Time};
+use crate::text::rounded;
 
 /// One `NAME=N` of `millstream set`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,13 +53,51 @@ enum Holder<R> {
     Engine(R),
     /// We do: no engine runs.
     Nobody(Box<Store<FileBackend>>),
+    /// It is in an object store, and no engine runs here.
+    Remote(Head),
+}
+
+/// The directory of the engine to ask: of several on this machine the owner's.
+pub(super) fn engine_dir(config: &Config) -> PathBuf {
+    let seats: Vec<PathBuf> = standby::seats(&config.state_dir).filter(|dir| dir.join(SEAT).exists()).collect();
+    let works = |dir: &PathBuf| match exchange(dir, &Command::Overview) {
+        Ok(Some(Answer::Overview(overview))) => Some(overview.ownership.role != Some(Role::Waiting)),
+        _ => None,
+    };
+    let are_several = config.remote_state().is_some() && seats.len() > 1;
+    seats.into_iter().rev().filter(|_| are_several).max_by_key(works).unwrap_or_else(|| config.state_dir.clone())
+}
+
+/// A copy of a state in an object store, and whose it is.
+fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), String> {
+    let seen = head.read(None).map_err(|e| e.to_string())?;
+    let seen = seen.ok_or_else(|| format!("there is no state in {}: this pipeline has not run yet", head.place))?;
+    let header = Some(&seen.header).filter(|header| !header.free);
+    let ownership = Ownership {
+        owner: header.map(|header| header.writer.name.clone()),
+        silent_ms: header.map(|header| rounded(Time::now().since(Time(header.written_at)) * 1e3)),
+        ..Ownership::default()
+    };
+    Ok((head.copy(Some(&seen)).map_err(|e| e.to_string())?, ownership))
+}
+
+/// Fails with the owner's name, if there is one.
+fn nobody_owns<R>(holder: &Holder<R>) -> Result<(), String> {
+    let Holder::Remote(head) = holder else { return Ok(()) };
+    copy(head)?
+        .1
+        .owner
+        .map_or(Ok(()), |owner| Err(format!("no engine runs here: {owner} has the pipeline; give the command there")))
 }
 
 fn hold<R: serde::de::DeserializeOwned>(config: &Config, request: &impl serde::Serialize) -> Result<Holder<R>, String> {
-    let dir = &config.state_dir;
+    let dir = &engine_dir(config);
     for _ in 0..TRIES {
         if let Some(reply) = exchange(dir, request)? {
             return Ok(Holder::Engine(reply));
+        }
+        if let Some(remote) = config.remote_state() {
+            return Head::open(remote).map(Holder::Remote).map_err(|e| e.to_string());
         }
         if !FileBackend::exists(dir) {
             let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.clone());
@@ -69,15 +112,15 @@ fn hold<R: serde::de::DeserializeOwned>(config: &Config, request: &impl serde::S
     Err(format!("an engine has the state in {} and does not answer; try again later", dir.display()))
 }
 
-fn stored(config: &Config, store: &Store<FileBackend>) -> Result<StoredState, String> {
+fn stored(config: &Config, store: &Store<impl Backend>) -> Result<StoredState, String> {
     let state = store.read().map_err(|e| e.to_string())?;
-    let state = state.ok_or_else(|| format!("the state in {} is empty", config.state_dir.display()))?;
+    let state = state.ok_or_else(|| format!("the state in {} is empty", config.state_place()))?;
     if state.name == config.name {
         return Ok(state);
     }
     Err(format!(
         "the state in {} belongs to pipeline \"{}\", the configuration names \"{}\"",
-        config.state_dir.display(),
+        config.state_place(),
         state.name,
         config.name
     ))
@@ -99,6 +142,10 @@ pub fn status(config: &Config) -> Result<Status, String> {
     match hold(config, &Request::Status)? {
         Holder::Engine(Reply::Status(status)) => Ok(*status),
         Holder::Engine(other) => Err(unexpected(other)),
+        Holder::Remote(head) => {
+            let (store, _) = copy(&head)?;
+            whole_status(&store, &stored(config, &store)?).map_err(|e| e.to_string())
+        }
         Holder::Nobody(store) => whole_status(&store, &stored(config, &store)?).map_err(|e| e.to_string()),
     }
 }
@@ -110,13 +157,23 @@ pub(super) fn overview(config: &Config) -> Result<Overview, String> {
         // An engine of an earlier release.
         Holder::Engine(_) => status(config).map(overview_of),
         Holder::Nobody(store) => {
-            let mut detail = stored_tables(&store, &stored(config, &store)?).map_err(|e| e.to_string())?;
+            let mut overview = stored_overview(config, &store)?;
             // What cannot be read proves nothing.
-            detail.verified(crate::verify::state::State::read(&config.state_dir).unwrap_or_default().summaries());
-            let stop = store.remark(Remark::LastStop);
-            Ok(Overview { pipeline: config.name.clone(), stop, detail, ..Overview::default() })
+            overview
+                .detail
+                .verified(crate::verify::state::State::read(&config.state_dir).unwrap_or_default().summaries());
+            Ok(overview)
+        }
+        Holder::Remote(head) => {
+            let (store, ownership) = copy(&head)?;
+            Ok(Overview { ownership, ..stored_overview(config, &store)? })
         }
     }
+}
+
+fn stored_overview(config: &Config, store: &Store<impl Backend>) -> Result<Overview, String> {
+    let detail = stored_tables(store, &stored(config, store)?).map_err(|e| e.to_string())?;
+    Ok(Overview { pipeline: config.name.clone(), stop: store.remark(Remark::LastStop), detail, ..Overview::default() })
 }
 
 fn overview_of(status: Status) -> Overview {
@@ -135,7 +192,7 @@ pub(super) fn tell_engine(config: &Config, command: &Command) -> Result<String, 
     match hold(config, command)? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
         Holder::Engine(other) => Err(unexpected(other)),
-        Holder::Nobody(_) => Err("no engine runs: `millstream run` starts one".to_owned()),
+        other => nobody_owns(&other).and_then(|()| Err("no engine runs: `millstream run` starts one".to_owned())),
     }
 }
 
@@ -154,7 +211,8 @@ pub fn set(config: &Config, settings: &[Setting]) -> Result<String, String> {
     match hold(config, &Request::Set(speed))? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
         Holder::Engine(other) => Err(unexpected(other)),
-        Holder::Nobody(_) => {
+        other => {
+            nobody_owns(&other)?;
             Err("no engine runs: change snapshot.rows_per_second and snapshot.workers in the configuration".to_owned())
         }
     }
@@ -165,12 +223,19 @@ pub fn set(config: &Config, settings: &[Setting]) -> Result<String, String> {
 /// # Errors
 /// Which table cannot be, and why; nothing was asked for then.
 pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
-    let request = Request::Resync(resync);
+    let request = Request::Resync(resync.clone());
     match hold(config, &request)? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
         Holder::Engine(other) => Err(unexpected(other)),
+        Holder::Remote(head) => {
+            copy(&head)?;
+            standby::borrow(&head, |lease| {
+                let mut store = Store::new(lease);
+                let state = stored(config, &store)?;
+                request_when_stopped(config, &mut store, &state, &resync)
+            })
+        }
         Holder::Nobody(mut store) => {
-            let Request::Resync(resync) = request else { return Err(String::new()) };
             let state = stored(config, &store)?;
             request_when_stopped(config, &mut store, &state, &resync)
         }

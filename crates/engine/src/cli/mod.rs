@@ -5,6 +5,7 @@ pub mod control;
 mod generate;
 mod log;
 mod run;
+mod state;
 mod status;
 mod verify;
 
@@ -73,6 +74,9 @@ enum Commands {
     Resync(ResyncArgs),
     /// Prove that the tables in Doris equal their source, while both go on changing
     Verify(verify::VerifyArgs),
+    /// Move the state between a directory and an object store
+    #[command(subcommand)]
+    State(state::StateCommand),
     /// Show, filter or count the events of binlog files or of a server's log
     Binlog(Box<BinlogArgs>),
     /// Say what a code such as E0103 at the end of a message means, and what to do
@@ -98,6 +102,9 @@ impl Program {
             Commands::Status { args, watch } => return status::show(&args, watch),
             Commands::Pause(args) => return args.send(control::Command::Pause),
             Commands::Resume(args) => return args.send(control::Command::Resume),
+            Commands::State(state::StateCommand::Move(args)) => {
+                return print_reply(state::move_state(&load(&args.config)?, args.back));
+            }
             Commands::Explain(args) => return explain(&args),
             Commands::Generate { dir } => return generate::write(&dir).map_err(|e| Failure::new(FAILED, &e)),
         };

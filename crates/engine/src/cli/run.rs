@@ -4,6 +4,7 @@ use core::error::Error as _;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
+use crate::checkpoint::remote::Head;
 use crate::checkpoint::{FileBackend, NotFollowed};
 use crate::cli::{
     FAILED, Failure, LogFormat, NEEDS_A_PERSON, REFUSED, RunArgs, ignore_closed, load, log, runtime, verify,
@@ -32,7 +33,13 @@ struct Skipped {
 
 fn skipped(config: &Config) -> Vec<Skipped> {
     let skipped = |t: NotFollowed| Skipped { table: format!("{}.{}", t.database, t.table), reason: t.reason };
-    FileBackend::not_followed(&config.state_dir).into_iter().map(skipped).collect()
+    let tables = match config.remote_state() {
+        Some(remote) => {
+            Head::open(remote).and_then(|head| head.copy(head.read(None)?.as_ref())?.not_followed()).unwrap_or_default()
+        }
+        None => FileBackend::not_followed(&config.state_dir),
+    };
+    tables.into_iter().map(skipped).collect()
 }
 
 pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
@@ -46,7 +53,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
     let runtime = runtime()?;
     let ended = runtime.block_on(async {
         tokio::spawn(end_by_force(Signals::listen()?, config.operation().shutdown_timeout));
-        Box::pin(pipeline::check_and_run(&config, &options, terminal)).await
+        Box::pin(pipeline::check_and_run(&mut config, &options, terminal)).await
     });
     // A name that is being looked up is not waited for.
     runtime.shutdown_timeout(Duration::from_millis(100));

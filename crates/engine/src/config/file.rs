@@ -17,7 +17,7 @@ use crate::config::section::{Reading, Section};
 use crate::config::table::TableRule;
 use crate::config::{
     Added, Backfill, Changes, Delivery, Drops, OnExisting, OnInvalidDate, OnPoison, Password, Pattern, Reread,
-    SnapshotMode, SslMode, TablePatterns, login, operation,
+    SnapshotMode, SslMode, TablePatterns, login, operation, remote,
 };
 
 /// Budgets below this cannot hold a few packets and buffers.
@@ -174,10 +174,12 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     }
     let databases = top.sections(r, "database").into_iter().map(|s| database(r, s)).collect();
     let mut state = top.section(r, "state");
-    let state_dir = state.string(r, "dir");
+    let is_remote = state.typed("url").is_some();
+    let state_dir = state.string(r, "dir").or_else(|| remote::default_dir(r, name.as_deref()?).filter(|_| is_remote));
+    let remote = remote::read(r, &mut state);
     state.finish(r);
     let auto_format = if let Sink::Doris(doris) = &sink { doris.format.map(|format| format.is_none()) } else { None };
-    let added = Added { auto_format, operation: operation::read(r, &mut top), pacing, warnings: Vec::new() };
+    let added = Added { auto_format, operation: operation::read(r, &mut top), pacing, remote, warnings: Vec::new() };
     top.finish(r);
     RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }
 }

@@ -14,6 +14,7 @@ mod password;
 mod pattern;
 mod position;
 mod regex;
+pub(crate) mod remote;
 mod resolve;
 mod route;
 mod schema;
@@ -73,6 +74,7 @@ pub(crate) struct Added {
     pub(crate) auto_format: Option<bool>,
     pub(crate) operation: Operation,
     pacing: pacing::Pacing,
+    remote: Option<remote::RemoteState>,
     /// What is allowed, and hardly meant.
     pub(crate) warnings: Vec<String>,
 }
@@ -357,6 +359,16 @@ impl Config {
     #[must_use]
     pub const fn operation(&self) -> &Operation {
         &self.routes.added.operation
+    }
+
+    /// `state.url`.
+    pub(crate) const fn remote_state(&self) -> Option<&remote::RemoteState> {
+        self.routes.added.remote.as_ref()
+    }
+
+    /// Where the state is, for messages.
+    pub(crate) fn state_place(&self) -> String {
+        self.remote_state().map_or_else(|| self.state_dir.display().to_string(), ToString::to_string)
     }
 
     /// What the file allows and hardly means, one sentence each.

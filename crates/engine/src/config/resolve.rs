@@ -88,6 +88,9 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
              be, or use \"exactly-once\" or \"label\"",
         );
     }
+    if let (Some(sink), Some(_)) = (&sink, &typed.added.remote) {
+        typed.added.warnings.extend(can_be_taken_over(p, sink));
+    }
     let state_dir = match typed.state_dir {
         Some(dir) if dir.is_empty() => {
             p.push("state.dir", "must not be empty: a directory, such as \"./state\"");
@@ -119,6 +122,24 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
         }),
         _ => Err(ConfigError::new(path, problems.into_vec())),
     }
+}
+
+/// Notes what no standby can go on with, and returns a warning about what it nearly always can.
+fn can_be_taken_over(p: &mut Problems, sink: &Sink) -> Option<String> {
+    match sink {
+        Sink::Jsonl(_) => p.push("state.url", "cannot be used with sink.type = \"jsonl\", whose lines stay on one machine: use state.dir alone"),
+        Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce => p.push(
+            "sink.delivery",
+            "\"at-least-once\" cannot be used with state.url, as a superseded engine could bring deleted rows back: use \
+             \"exactly-once\" or \"label\"",
+        ),
+        Sink::Doris(doris) if doris.delivery == Delivery::Label => {
+            return Some("with delivery = \"label\" every load is written to state.url first, and one that reaches Doris after its label is \
+                 forgotten counts twice: keep the FE's label_num_threshold above the loads of 15 minutes".to_owned());
+        }
+        Sink::Doris(_) => {}
+    }
+    None
 }
 
 fn name(p: &mut Problems, name: Option<String>) -> String {

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 pub(crate) const FILE: &str = "millstream.redb";
 /// The folder of the load log.
 pub(crate) const LOADS: &str = "loads";
+/// With `state.url`: the lock of the directory.
+pub(crate) const SEAT: &str = "engine.lock";
 /// The engine's own folder in a directory that is open to others.
 const OWN_FOLDER: &str = "millstream-state";
 
@@ -14,7 +16,7 @@ const OWN_FOLDER: &str = "millstream-state";
 pub(super) fn working_folder(dir: &Path) -> PathBuf {
     let own = dir.join(OWN_FOLDER);
     // A directory that this user cannot look into may have one.
-    let is_here = dir.join(FILE).try_exists().unwrap_or(true) && !own.join(FILE).exists();
+    let is_here = (dir.join(FILE).try_exists().unwrap_or(true) || dir.join(SEAT).exists()) && !own.join(FILE).exists();
     if !is_here && (own.exists() || is_shared(dir)) { own } else { dir.to_owned() }
 }
 
@@ -36,7 +38,7 @@ pub(crate) fn is_engines(name: &std::ffi::OsStr) -> bool {
     name.starts_with(FILE)
         || name.starts_with("xa-") && name.ends_with(".rows")
         || ["verify.json", "repairs.jsonl", "load-sums.jsonl", "kept-rows.jsonl"].iter().any(|n| name.starts_with(n))
-        || [LOADS, "overflow", "control.sock", "control.new"].contains(&&*name)
+        || [LOADS, SEAT, "overflow", "control.sock", "control.new"].contains(&&*name)
 }
 
 /// Whether a directory holds anything that is not the engine's.

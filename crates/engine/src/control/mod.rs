@@ -183,6 +183,9 @@ async fn converse(mut stream: UnixStream, observer: Observer) -> io::Result<()> 
 }
 
 async fn carry_out(command: Command, observer: &Observer) -> Answer {
+    if let Some(refusal) = observer.board.refusal().filter(|_| !matches!(command, Command::Overview)) {
+        return Answer::Error(refusal);
+    }
     match command {
         Command::Overview => Answer::Overview(Box::new(observer.overview().await)),
         Command::Verify { request } => {
@@ -195,6 +198,7 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
 
 /// A request that is not answered in time is not carried out later: its way back is closed.
 async fn ask_loop<T>(observer: &Observer, request: impl FnOnce(oneshot::Sender<T>) -> Asked) -> Result<T, String> {
+    observer.board.refusal().map_or(Ok(()), Err)?;
     let (reply, answered) = oneshot::channel();
     let asked = async {
         observer.requests.send(request(reply)).await.ok()?;

@@ -9,7 +9,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
-use crate::status::{LinkState, Overview, Phase, Table, Time};
+use crate::status::{LinkState, Overview, Ownership, Phase, Role, Table, Time};
 use crate::text::one_line;
 
 pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -35,7 +35,7 @@ struct Metrics(Overview);
 impl Collector for Metrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = Writer(encoder);
-        [process, delivery, counters, snapshot, tables].iter().try_for_each(|part| part(&self.0, &mut out))
+        [process, ownership, delivery, counters, snapshot, tables].iter().try_for_each(|part| part(&self.0, &mut out))
     }
 }
 
@@ -76,7 +76,7 @@ impl Writer<'_> {
 fn process(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     out.family(Gauge, "build_info", "The version of the program.", "version", [(env!("CARGO_PKG_VERSION"), 1.0)])?;
     out.gauge("start_time_seconds", "When the process started.", of.started.map(|at| at.0))?;
-    let states = [Phase::Starting, Phase::Waiting, Phase::Running, Phase::Paused, Phase::Stopping];
+    let states = [Phase::Starting, Phase::Standby, Phase::Waiting, Phase::Running, Phase::Paused, Phase::Stopping];
     out.family(
         Gauge,
         "state",
@@ -92,8 +92,30 @@ fn process(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     )
 }
 
+fn ownership(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    let Ownership { role, owner, silent_ms, state_write_ms, standbys } = &of.ownership;
+    let seconds = |ms: &Option<u64>| ms.map(|ms| ms as f64 / 1e3);
+    let roles = Role::ALL.map(|(name, is)| (name, (Some(is) == *role).into()));
+    out.family(Gauge, "role", "1 for what this engine is; alone: it works, and nobody is waiting.", "role", roles)?;
+    out.family(
+        Gauge,
+        "owner_info",
+        "The engine that has the pipeline.",
+        "owner",
+        owner.as_deref().map(|owner| (owner, 1.0)),
+    )?;
+    out.gauge("era", "The number of the pipeline's last start.", Some(of.detail.era.into()))?;
+    out.gauge("owner_silence_seconds", "Since the owner last wrote the state object.", seconds(silent_ms))?;
+    out.gauge("state_write_seconds", "How long the last write of the state object took.", seconds(state_write_ms))?;
+    out.gauge(
+        "standbys",
+        "Engines that are waiting and could take over.",
+        standbys.as_ref().map(|all| all.len() as f64),
+    )
+}
+
 fn delivery(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
-    let links = || ["source", "doris"].into_iter().zip(of.links().map(|(_, link)| link));
+    let links = || ["source", "doris", "store"].into_iter().zip(of.links().map(|(_, link)| link));
     let connected = links().map(|(side, link)| (side, (link.state == LinkState::Connected).into()));
     out.family(Gauge, "connected", "1 while the server answers and takes requests.", "side", connected)?;
     let away = links().map(|(side, link)| (side, link.outage(Time::now()).unwrap_or(0.0)));

@@ -16,7 +16,6 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::control::{Connections, Observer};
-use crate::status::Phase;
 use crate::text::one_line;
 
 /// How long a connection may last.
@@ -88,7 +87,7 @@ async fn respond(method: &Method, path: &str, observer: &Observer) -> Response<F
         "/health/live" => health(false, "the loop does not turn"),
         "/health/ready" => {
             let summary = board.summary();
-            health(board.is_alive() && matches!(summary.state, Phase::Running | Phase::Paused), &summary.headline())
+            health(board.is_alive() && summary.is_ready(), &summary.headline())
         }
         _ => {
             (StatusCode::NOT_FOUND, TEXT, "there are /, /status, /metrics, /health/live and /health/ready\n".to_owned())

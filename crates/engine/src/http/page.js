@@ -9,6 +9,7 @@
  * @typedef {{tables_left: number, rows: number, bytes: number, estimated_rows: number, estimated_bytes: number, percent: ?number,
  *   rows_per_second: number, seconds_left: ?number}} Snapshot
  * @typedef {{pipeline: string, state: string, doing: ?string, paused: {stream: boolean, snapshots: boolean}, source: Link, doris: ?Link,
+ *   store: ?Link, owner: ?string, standbys: ?string[],
  *   lag_seconds: ?number, backlog_bytes: ?number, last_commit: ?string, log_retention_seconds: ?number, snapshot: ?Snapshot,
  *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, tables: Table[]}} Status
  * @typedef {{time: number, lag_seconds: ?number, changes: number, snapshot_rows: number, loads: number}} Sample
@@ -20,8 +21,8 @@ const MOST_PROBLEMS = 10;
 /** From the most urgent to the least. */
 const TONES = {
   bad: ["away", "waiting", "quarantined", "refused", "unreachable"],
-  warn: ["paused", "stopping", "unknown"],
-  busy: ["starting", "snapshot", "resync", "requested", "adding"],
+  warn: ["paused", "stopping", "unknown", "none"],
+  busy: ["starting", "standby", "snapshot", "resync", "requested", "adding"],
   good: ["running", "connected", "live"],
 };
 
@@ -109,7 +110,7 @@ function problem(title, reason, wayOut) {
 
 /** @param {Status} status */
 function* problems(status) {
-  for (const [name, link] of Object.entries({ "The source": status.source, Doris: status.doris })) {
+  for (const [name, link] of Object.entries({ "The source": status.source, Doris: status.doris, "The state store": status.store })) {
     if (link?.state !== "away" || !link.since) continue;
     yield problem(`${name} has been away for ${age(link.since)}`, link.reason ?? "", "Bring it back. The pipeline goes on by itself.");
   }
@@ -130,13 +131,15 @@ function* problems(status) {
 }
 
 /** @param {Status} status */
-function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit, source, doris, disk }) {
+function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit, source, doris, disk, owner, standbys }) {
   const all = {
     Lag: lag === null ? "unknown" : span(lag),
     Backlog: backlog === null ? "unknown" : bytes(backlog),
     "Last commit": commit ? `${age(commit)} ago` : "none yet",
     Source: source.state,
     Doris: doris?.state,
+    Owner: owner,
+    Standbys: standbys && String(standbys.length || "none"),
     "Free disk": disk && bytes(disk.free_bytes),
   };
   return Object.entries(all).flatMap(([name, value]) =>

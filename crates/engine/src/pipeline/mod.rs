@@ -9,6 +9,7 @@ mod progress;
 pub(crate) mod quarantine;
 mod ready;
 mod session;
+mod shared;
 pub(crate) mod signals;
 mod start;
 pub(crate) mod targets;
@@ -62,6 +63,12 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
+    /// How long servers are waited for at the start: for ever, unless the run has an end.
+    fn connect_limit(&self, config: &Config) -> Option<Duration> {
+        (self.until.is_some() || config.snapshot.mode == SnapshotMode::Only)
+            .then_some(config.operation().connect_timeout)
+    }
+
     #[cfg(feature = "mutants")]
     const fn rules(&self) -> Rules {
         self.rules
@@ -96,19 +103,28 @@ impl RunOptions {
 /// # Errors
 /// [`RunErrorKind::Refused`] before anything was changed, [`RunErrorKind::Stopped`] after.
 pub async fn run(config: &Config, options: &RunOptions) -> Result<Report, RunError> {
+    if let Some(remote) = config.remote_state() {
+        return Box::pin(shared::run(&mut config.clone(), remote, options, std::io::stderr().is_terminal())).await;
+    }
     let signals = Signals::listen()?;
     let mut store = Store::new(open_state(config).await?);
     watched(config, options, &mut store, signals, std::io::stderr().is_terminal()).await
 }
 
 /// [`run`] behind its preflight, as the command does it. `terminal`: standard error may have a line that is redrawn.
-pub(crate) async fn check_and_run(config: &Config, options: &RunOptions, terminal: bool) -> Result<Report, RunError> {
+pub(crate) async fn check_and_run(
+    config: &mut Config,
+    options: &RunOptions,
+    terminal: bool,
+) -> Result<Report, RunError> {
+    if let Some(remote) = config.remote_state().cloned() {
+        return Box::pin(shared::run(config, &remote, options, terminal)).await;
+    }
     let (signals, dir) = (Signals::listen()?, &config.state_dir);
     let (had_dir, had_file) = (dir.exists(), FileBackend::exists(dir));
     let mut store = Store::new(open_state(config).await?);
     let mut session = RunContext::open(config);
-    let has_end = options.until.is_some() || config.snapshot.mode == SnapshotMode::Only;
-    let limit = has_end.then_some(config.operation().connect_timeout);
+    let limit = options.connect_limit(config);
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
     show_stored(&store, &session.board);
     let work = async {
@@ -125,13 +141,17 @@ pub(crate) async fn check_and_run(config: &Config, options: &RunOptions, termina
                 std::fs::remove_dir(dir).ok();
             }
         }
-        // Where the state cannot be written, the error alone tells it.
-        Err(e) if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) => {
-            store.set_remark(Remark::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
-        }
-        _ => {}
+        Err(e) => remember_stop(&mut store, e),
+        Ok(_) => {}
     }
     ended
+}
+
+/// Keeps why a run has ended, for `status`. Where the state cannot be written, the error alone tells it.
+fn remember_stop<B: Backend>(store: &mut Store<B>, e: &RunError) {
+    if e.reason() != Some(StopReason::OtherPipeline) && matches!(store.read(), Ok(Some(_))) {
+        store.set_remark(Remark::LastStop, &Problem::stop(e.reason(), e.to_string())).ok();
+    }
 }
 
 /// The same with the durable state somewhere else than in a file of `state.dir`. Nobody else may use it meanwhile.
@@ -202,7 +222,7 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
         // Every attempt speaks to the source first.
         Some((Side::Doris, other)) => board.connected(other),
         Some((Side::Source, other)) => board.not_asked(other),
-        None => {}
+        _ => {}
     }
     if let Some((side, _)) = sides {
         board.away(side, Duration::ZERO, &chain(error));

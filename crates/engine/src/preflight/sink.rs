@@ -144,7 +144,7 @@ pub(crate) async fn doris(
     }
     let mut closed = BTreeSet::new();
     for (database, tables) in databases {
-        match rights(&client, database, &tables, doris.is_atomic(database)).await {
+        match rights(&client, database, &tables, doris.is_atomic(database) || config.remote_state().is_some()).await {
             Ok(warning) => found.warnings.extend(warning),
             Err((passes, problem)) => {
                 found.failed(Side::Doris, passes, problem);
@@ -190,18 +190,18 @@ async fn rights(
     client: &DorisClient,
     database: &str,
     tables: &[&str],
-    atomic: bool,
+    drops: bool,
 ) -> Result<Option<String>, (bool, String)> {
     let failed = |e: SinkError| (e.is_retryable(), chain(&e));
     let missing = async |rights: &[Right]| client.missing_grant(database, rights).await.map_err(failed);
     let mut all = vec![Right::Select, Right::Load, Right::Create, Right::Alter];
-    if atomic {
-        // Tables in which rows wait.
+    if drops {
+        // Staging tables, and those that a superseded engine has left.
         all.push(Right::Drop);
     }
     let load = client.may_load(database, tables.first().unwrap_or(&"")).await;
     let Some(grant) = missing(&all).await? else { return load.map(|()| None).map_err(failed) };
-    let mut must_create = atomic || missing(&[Right::Select, Right::Load]).await?.is_some();
+    let mut must_create = drops || missing(&[Right::Select, Right::Load]).await?.is_some();
     for table in tables {
         must_create = must_create || client.describe_table(database, table).await.map_err(failed)?.is_none();
     }

@@ -1,13 +1,16 @@
-//! The state directory and its lock, as `check` sees them from outside of a run.
+//! The state and who has it, as `check` sees them from outside of a run.
 
 use std::path::Path;
 use std::time::Duration;
 
+use crate::checkpoint::remote::{Head, RACES};
 use crate::checkpoint::{Backend as _, FileBackend, MemoryBackend, Store, StoreError};
 use crate::config::Config;
+use crate::config::remote::RemoteState;
 use crate::control::ask;
 use crate::control::protocol::{Reply, Request, Status, TableState};
 use crate::preflight::{Findings, files};
+use crate::standby;
 
 /// How often the lock is tried: commands hold it for a moment, and an engine has it before it has its socket.
 const TRIES: u32 = 20;
@@ -23,6 +26,13 @@ enum Holder {
 
 /// What the state says, and a copy of it where no engine has it.
 pub(super) async fn look(config: &Config) -> (Findings, Option<Store<MemoryBackend>>) {
+    if let Some(remote) = config.remote_state().cloned() {
+        let config = config.clone();
+        let looked = standby::blocking(move || in_store(&config, &remote)).await.and_then(|looked| Ok(looked?));
+        return looked.unwrap_or_else(|e| {
+            (Findings { problems: vec![e.to_string()], running: true, ..Findings::default() }, None)
+        });
+    }
     let dir = std::path::absolute(&config.state_dir).unwrap_or_else(|_| config.state_dir.clone());
     let asked = dir.clone();
     match tokio::task::spawn_blocking(move || holder(&asked)).await.unwrap_or_else(|e| Err(e.to_string())) {
@@ -30,6 +40,26 @@ pub(super) async fn look(config: &Config) -> (Findings, Option<Store<MemoryBacke
         Ok(Holder::Engine(reply)) => (in_use(config, &dir, reply), None),
         Err(problem) => (Findings { problems: vec![problem], ..Findings::default() }, None),
     }
+}
+
+fn in_store(config: &Config, remote: &RemoteState) -> Result<(Findings, Option<Store<MemoryBackend>>), StoreError> {
+    let head = Head::open(remote)?;
+    let (warning, seen) = (standby::check(&head)?, head.read(None)?);
+    let (store, state) = standby::fits(config, &head, seen.as_ref())?;
+    let owner = seen.filter(|seen| !seen.header.free).map(|seen| seen.header.writer.name);
+    let mut found = Findings { running: owner.is_some(), ..Findings::of(&store) };
+    found.warnings.extend(warning);
+    found.problems.extend(files::state_directory(&config.state_dir).err());
+    let fate = match &owner {
+        Some(owner) => format!("{owner} has it; another engine waits"),
+        None => if state.is_some() { "is continued" } else { "a new pipeline" }.to_owned(),
+    };
+    found.lines.push(format!("state    {} ({fate})", head.place));
+    found.lines.push(format!(
+        "         conditional writes held in {RACES} races; lease {}",
+        humantime::format_duration(head.lease)
+    ));
+    Ok((found, owner.is_none().then_some(store)))
 }
 
 fn holder(dir: &Path) -> Result<Holder, String> {

@@ -13,6 +13,7 @@ use crate::config::{Config, Sink};
 use crate::status::freshness::Reached;
 use crate::status::link::{Link, LinkState};
 use crate::status::overview::{Counters, Disk, Overview, Paused, Phase, Tables};
+use crate::status::ownership::{Ownership, Role};
 use crate::status::snapshot::Snapshots;
 use crate::status::time::Time;
 use crate::text::rounded;
@@ -25,18 +26,20 @@ const STALLED: Duration = Duration::from_secs(60);
 /// Seconds for which "caught up" holds without being said again.
 const CAUGHT_UP_SECONDS: f64 = 2.0;
 
-/// One of the two servers.
+/// A server that a run needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Source,
     Doris,
+    Store,
 }
 
 impl Side {
-    const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Source => "the source",
             Self::Doris => "Doris",
+            Self::Store => "the state store",
         }
     }
 }
@@ -98,6 +101,7 @@ impl Notes {
         match side {
             Side::Source => Some(&mut self.overview.source),
             Side::Doris => self.overview.doris.as_mut(),
+            Side::Store => self.overview.store.as_mut(),
         }
     }
 
@@ -113,7 +117,11 @@ pub(crate) struct Board(Arc<Mutex<Notes>>);
 
 impl Board {
     pub(crate) fn new(config: &Config) -> Self {
-        Self::named(&config.name, matches!(config.sink, Sink::Doris(_)), config.state_dir.clone())
+        let board = Self::named(&config.name, matches!(config.sink, Sink::Doris(_)), config.state_dir.clone());
+        let role = Some(if config.remote_state().is_some() { Role::Waiting } else { Role::Alone });
+        board.set_ownership(Ownership { role, ..Ownership::default() });
+        board.notes().overview.store = config.remote_state().map(|_| Link::default());
+        board
     }
 
     pub(crate) fn named(pipeline: &str, has_doris: bool, state_dir: PathBuf) -> Self {
@@ -200,6 +208,27 @@ impl Board {
         notes.snapshots = Snapshots::default();
     }
 
+    pub(crate) fn set_ownership(&self, ownership: Ownership) {
+        self.notes().overview.ownership = ownership;
+    }
+
+    /// The pipeline is not this engine's any more: what its loop has said holds no longer.
+    pub(crate) fn stand_by(&self) {
+        let mut notes = self.notes();
+        (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
+        (notes.overview.state, notes.overview.doing) = (Phase::Standby, None);
+        notes.overview.ownership = Ownership { role: Some(Role::Waiting), ..Ownership::default() };
+    }
+
+    /// Why a standby takes no command.
+    pub(crate) fn refusal(&self) -> Option<String> {
+        let Ownership { role, owner, .. } = &self.notes().overview.ownership;
+        (*role == Some(Role::Waiting)).then(|| match owner {
+            Some(owner) => format!("this engine is waiting: {owner} has the pipeline; give the command there"),
+            None => "this engine does not have the pipeline yet; `millstream status` says why".to_owned(),
+        })
+    }
+
     /// Rows were committed now.
     pub(crate) fn committed(&self) {
         self.notes().overview.last_commit = Some(Time::now());
@@ -233,6 +262,7 @@ impl Board {
     pub(crate) fn tick(&self, now: Time) {
         self.report(Side::Source, now);
         self.report(Side::Doris, now);
+        self.report(Side::Store, now);
         let mut notes = self.notes();
         notes.turned = Instant::now();
         if notes.history.back().is_none_or(|last| (now.0 - last.time).abs() >= SAMPLE_SECONDS) {
@@ -258,7 +288,7 @@ impl Board {
         let lag_seconds = notes.lag(Time::now());
         let behind = || notes.log.bytes_behind(notes.pulse.committed.as_ref()?.position.as_ref()?);
         let state = match notes.overview.state {
-            Phase::Starting | Phase::Running if !notes.overview.away().is_empty() => Phase::Waiting,
+            Phase::Starting | Phase::Running | Phase::Standby if !notes.overview.away().is_empty() => Phase::Waiting,
             Phase::Running if notes.overview.paused.stream => Phase::Paused,
             state => state,
         };

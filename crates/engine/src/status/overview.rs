@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::metrics::{Quarantined, Report};
 use crate::reason::StopReason;
 use crate::status::link::{Link, LinkState};
+use crate::status::ownership::Ownership;
 use crate::status::snapshot::Progress;
 use crate::status::time::Time;
 
@@ -16,6 +17,8 @@ pub(crate) enum Phase {
     #[default]
     Stopped,
     Starting,
+    /// Another engine has the pipeline.
+    Standby,
     /// For a server that is away.
     Waiting,
     Running,
@@ -28,6 +31,7 @@ impl Phase {
         match self {
             Self::Stopped => "stopped",
             Self::Starting => "starting",
+            Self::Standby => "standby",
             Self::Waiting => "waiting",
             Self::Running => "running",
             Self::Paused => "paused",
@@ -209,6 +213,10 @@ pub(crate) struct Overview {
     pub(crate) source: Link,
     /// `None` where the sink is not Doris.
     pub(crate) doris: Option<Link>,
+    /// `None` without `state.url`.
+    pub(crate) store: Option<Link>,
+    #[serde(flatten)]
+    pub(crate) ownership: Ownership,
     /// The age of the source's state that readers see; 0 when nothing is missing.
     pub(crate) lag_seconds: Option<f64>,
     /// Bytes of the source's log behind what is committed.
@@ -228,9 +236,15 @@ pub(crate) struct Overview {
 impl Overview {
     /// The servers by their names in sentences.
     pub(crate) fn links(&self) -> impl Iterator<Item = (&'static str, &Link)> {
-        [("the source", Some(&self.source)), ("Doris", self.doris.as_ref())]
+        [("the source", Some(&self.source)), ("Doris", self.doris.as_ref()), ("the state store", self.store.as_ref())]
             .into_iter()
             .filter_map(|(name, link)| Some((name, link?)))
+    }
+
+    /// Whether it does its job: a standby's is to be able to take over.
+    pub(crate) fn is_ready(&self) -> bool {
+        matches!(self.state, Phase::Running | Phase::Paused)
+            || self.state == Phase::Standby && self.links().all(|(_, link)| link.state == LinkState::Connected)
     }
 
     /// The names of those that are away.

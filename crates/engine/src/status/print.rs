@@ -14,6 +14,9 @@ impl Overview {
     pub(crate) fn headline(&self) -> String {
         let away = self.away();
         match (self.state, &self.doing) {
+            (Phase::Stopped, _) if self.ownership.owner.is_some() => {
+                "no engine runs here; this is the stored state".to_owned()
+            }
             (Phase::Stopped, _) => "no engine runs; this is the stored state".to_owned(),
             (Phase::Waiting, _) if !away.is_empty() => format!("waiting for {}", away.join(" and ")),
             (Phase::Paused, _) => "paused; `millstream resume` lets it go on".to_owned(),
@@ -38,9 +41,13 @@ impl Overview {
             lines.push(format!("stopped  {}: {}{}", at.unwrap_or_default(), stop.reason, code.unwrap_or_default()));
             lines.push(format!("way out  {}", stop.way_out));
         }
+        lines.extend(self.ownership.lines());
         if self.started.is_some() {
             lines.push(format!("source   {}", link(&self.source, now)));
             lines.extend(self.doris.as_ref().map(|doris| format!("Doris    {}", link(doris, now))));
+            lines.extend(self.store.as_ref().map(|store| format!("store    {}", link(store, now))));
+        }
+        if self.started.is_some() && self.state != Phase::Standby {
             let backlog = self.backlog_bytes.map(|backlog| format!(", backlog {}", bytes(backlog)));
             lines.push(format!("lag      {}{}", self.lag(), backlog.unwrap_or_default()));
             let commit = self.last_commit.map_or_else(|| "none since the start".to_owned(), |at| ago(at, now));

@@ -20,6 +20,15 @@ pub(crate) fn path(dir: &Path, name: &str) -> PathBuf {
     dir.join(name)
 }
 
+/// Forgets what was noted of targets that another machine has loaded since. Their rows count as an earlier release's do.
+pub(crate) fn forget(dir: &Path) -> io::Result<()> {
+    [SWEEPS, LOAD_SUMS, KEPT]
+        .iter()
+        .map(|name| path(dir, name))
+        .filter(|path| path.exists())
+        .try_for_each(fs::remove_file)
+}
+
 fn named(path: &Path, e: &io::Error) -> io::Error {
     io::Error::new(e.kind(), format!("{} cannot be written: {e}", path.display()))
 }

@@ -120,7 +120,7 @@ pub(super) fn end_run_with_sweep(config: &mut Config, until: Option<&Until>) -> 
 pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
     let config = load(&args.config)?;
     check_sink(&config)?;
-    let dir = &config.state_dir;
+    let dir = &crate::cli::control::engine_dir(&config);
     let request = if args.stop { Request::Stop(None) } else { Request::Start(args.options()) };
     match ask(dir, &request).map_err(Failure::refused)? {
         Some(Reply::Stopped(true)) => args.say("stopped", "verification stopped"),

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
-use crate::checkpoint::Backend;
-use crate::delivery::{LoadId, Step, TargetNo};
+use crate::checkpoint::{Backend, Recording, StoreError};
+use crate::delivery::{CommitPermit, LoadId, Step, TargetNo};
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::pipeline::driver::Driver;
@@ -25,6 +26,8 @@ pub(super) struct CommitState {
     pub(super) committing: BTreeSet<LoadId>,
     /// It is being asked for the columns of the closed epoch's tables: its record waits.
     pub(super) looking: bool,
+    /// Its record is on its way to an object store.
+    pub(super) recording: Option<Recording>,
     /// Targets with a load that Doris does not take, and its words.
     pub(super) stuck: BTreeMap<TargetNo, Option<String>>,
     /// Since when a statement waits, and the stream with it.
@@ -47,6 +50,7 @@ impl CommitState {
         Self {
             committing: BTreeSet::new(),
             looking: false,
+            recording: None,
             stuck: BTreeMap::new(),
             held_since: None,
             group: None,
@@ -56,6 +60,14 @@ impl CommitState {
             strain: None,
             leftovers_at: now.checked_add(Duration::from_secs(60)).unwrap_or(now),
             precommit_warned: false,
+        }
+    }
+
+    /// Waits for ever when no record is on its way. Cancel-safe.
+    pub(super) async fn permit(&mut self) -> Result<CommitPermit, StoreError> {
+        match &mut self.recording {
+            Some(recording) => recording.await,
+            None => core::future::pending().await,
         }
     }
 }
@@ -208,10 +220,10 @@ impl<B: Backend> Driver<'_, B> {
                     let here = Subject::Record { epoch: record.epoch };
                     self.verifier.recording(&record, &self.core).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
-                    let permit = self.store.write_record(self.era, &record)?;
-                    self.core.delivery_mut().recorded(permit);
-                    self.sink.forget(self.core.delivery().superseded());
-                    self.hooks.at(Point::AfterRecord, here).await?;
+                    self.commits.recording = Some(self.store.begin_record(self.era, &record)?);
+                    if let Some(permit) = self.commits.permit().now_or_never() {
+                        self.recorded(permit?).await?;
+                    }
                 }
                 Step::Commit(loads) => {
                     let mut started = false;
@@ -254,6 +266,14 @@ impl<B: Backend> Driver<'_, B> {
                 _ => return Ok(()),
             }
         }
+    }
+
+    pub(super) async fn recorded(&mut self, permit: CommitPermit) -> Result<(), RunError> {
+        let here = Subject::Record { epoch: permit.epoch() };
+        self.commits.recording = None;
+        self.core.delivery_mut().recorded(permit);
+        self.sink.forget(self.core.delivery().superseded());
+        Ok(self.hooks.at(Point::AfterRecord, here).await?)
     }
 
     pub(crate) async fn is_finished(&mut self) -> Result<bool, RunError> {

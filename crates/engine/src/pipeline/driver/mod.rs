@@ -286,6 +286,7 @@ impl<B: Backend> Driver<'_, B> {
             (table, event) = self.chunks.in_one_piece.next(), if self.chunks.in_one_piece.count() > 0 => {
                 self.on_scan_event(table, event)?;
             }
+            permit = self.commits.permit() => self.recorded(permit?).await?,
             event = self.sink.next(), if self.sink.is_busy() => self.sink_event(event)?,
             outcome = self.workers.next() => self.chunks.outcomes.push_back(outcome),
             answers = self.weigher.next(), if self.weigher.is_busy() => self.on_weights(answers)?,

@@ -142,7 +142,8 @@ pub(crate) async fn build<'r, B: Backend>(
     });
     core.remember(&store.pending_changes()?, &facts.server_uuid);
     let client = doris.clone();
-    let sink = sink(config, &options.hooks, marks, &state, &targets, era).await?;
+    let sink =
+        sink(config, CommitStrategy::of(config, store.lease()), &options.hooks, marks, &state, &targets, era).await?;
     let plan = StreamPlan {
         connect: connect.clone(),
         server_id: config.source.server_id,
@@ -245,6 +246,7 @@ fn goal_of(
 
 async fn sink(
     config: &Config,
+    promise: CommitStrategy,
     hooks: &Hooks,
     marks: Option<Marks>,
     state: &StoredState,
@@ -289,7 +291,6 @@ async fn sink(
                     last.insert(target.target, (target.sink.0.clone(), label));
                 }
             }
-            let promise = CommitStrategy::of(config);
             if let config::Sink::Doris(doris) = &config.sink {
                 tracing::info!(delivery = doris.delivery.describe(), "loading into Doris");
             }

@@ -9,6 +9,7 @@ use crate::source::identity::{SourceFacts, source_facts, unavailable, unread};
 use millstream_binlog::Position;
 use millstream_wire::{ConnectOptions, Connection};
 
+use crate::checkpoint::remote::Lease;
 use crate::checkpoint::{Backend, Step, Store, StoredState};
 use crate::config::{self, Config};
 use crate::error::RunError;
@@ -79,7 +80,7 @@ pub(crate) async fn identify<B: Backend>(
             return Err(hosts.refuse(StopReason::Preflight.stopped(problems.to_string())));
         }
     }
-    let doris = doris_client(config)?;
+    let doris = doris_client(config, store.lease())?;
     let config = as_the_cluster_is(config, doris.as_deref()).await?.with_default_format(store.has_auto_format()?);
     let state = match &doris {
         Some(client) => have_taken_place(store, client, state).await?,
@@ -109,9 +110,13 @@ async fn have_taken_place<B: Backend>(
     Ok(if any { store.read()?.unwrap_or(state) } else { state })
 }
 
-fn doris_client(config: &Config) -> Result<Option<Arc<DorisClient>>, RunError> {
+fn doris_client(config: &Config, lease: Option<&Lease>) -> Result<Option<Arc<DorisClient>>, RunError> {
     let client = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
-    Ok(client.map(Arc::new))
+    let fenced = |client: DorisClient| match lease {
+        Some(lease) => client.fenced_by(Arc::new(lease.clone())),
+        None => client,
+    };
+    Ok(client.map(fenced).map(Arc::new))
 }
 
 /// The configuration with what follows from the cluster's version where nothing else is said.

@@ -93,7 +93,7 @@ pub(crate) async fn lay_out<B: Backend>(
         // Every target is emptied: what is left of the last epoch is aborted before anything is loaded.
         _ if past == StartMode::Dropped => BTreeMap::new(),
         Some(client) => {
-            let spill = LoadLog::new(&config.state_dir);
+            let spill = LoadLog::new(&config.state_dir).shared(store.lease());
             let owned = marks.as_ref().map(Marks::owned).unwrap_or_default();
             recover(state, client, &spill, &options.hooks, (replication_num, &owned), &mut poisoned).await?
         }

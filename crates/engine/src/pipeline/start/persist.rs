@@ -74,7 +74,7 @@ pub(crate) async fn persist<B: Backend>(
         *hold = Hold::Known;
     }
     // Whatever was written ahead is in the tables, or of an epoch that never was.
-    LoadLog::new(&config.state_dir).clear().map_err(|e| {
+    LoadLog::new(&config.state_dir).shared(store.lease()).clear().map_err(|e| {
         StopReason::StateDirectory
             .stopped(format!("{} cannot be cleared: {e}", config.state_dir.display()))
             .with_source(e)

@@ -175,12 +175,16 @@ impl DorisSink {
 }
 
 async fn keep(spill: LoadLog, label: Label, head: Head, body: LoadBody) -> Result<(), RunError> {
-    let kept = tokio::task::spawn_blocking(move || spill.keep(&label.to_string(), &head, &body)).await;
-    kept.unwrap_or_else(|e| Err(std::io::Error::other(e))).map_err(|e| {
+    let failed = |e: std::io::Error| {
         StopReason::StateDirectory
             .stopped(format!("a load cannot be written ahead to the state directory: {e}"))
             .with_source(e)
-    })
+    };
+    let kept = tokio::task::spawn_blocking(move || {
+        spill.keep(&label.to_string(), &head, &body).map_err(failed)?;
+        Ok(spill.upload(&label.to_string())?)
+    });
+    kept.await.map_err(|e| failed(std::io::Error::other(e)))?
 }
 
 /// A load that was written ahead.
@@ -201,6 +205,7 @@ impl Ahead {
         before: Option<&(String, Label)>,
     ) -> Result<Option<u64>, Failed> {
         let what = format!("{}.{}: a load of the last epoch is not taken; it is sent again", self.database, self.table);
+        spill.download(&self.label).map_err(RunError::from)?;
         self.send_telling(client, spill, before, &spoken(what)).await
     }
 

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use millstream_doris_sink::client::LoadBody;
 use serde::{Deserialize, Serialize};
 
-use crate::checkpoint::FileBackend;
+use crate::checkpoint::remote::Lease;
+use crate::checkpoint::{FileBackend, StoreError};
 use crate::config::state_dir::LOADS;
 use crate::sink::spill::Pieces;
 
@@ -31,11 +32,52 @@ pub(crate) struct Head {
 #[derive(Clone, Debug)]
 pub(crate) struct LoadLog {
     folder: PathBuf,
+    /// Where a successor on another machine finds them.
+    lease: Option<Lease>,
 }
 
 impl LoadLog {
     pub(crate) fn new(state_dir: &Path) -> Self {
-        Self { folder: state_dir.join(LOADS) }
+        Self { folder: state_dir.join(LOADS), lease: None }
+    }
+
+    /// The same with a copy of each body beside the state object, if there is one.
+    pub(crate) fn shared(self, lease: Option<&Lease>) -> Self {
+        Self { lease: lease.cloned(), ..self }
+    }
+
+    /// Copies a body that was kept to the object store; durable when it returns.
+    pub(crate) fn upload(&self, label: &str) -> Result<(), StoreError> {
+        let Some(lease) = &self.lease else { return Ok(()) };
+        let body = self.path(label).and_then(std::fs::read).map_err(|e| self.failed("read", e))?;
+        lease.put_load(label, &body.into())
+    }
+
+    /// Brings a body from the object store, if that has it.
+    pub(crate) fn download(&self, label: &str) -> Result<(), StoreError> {
+        let Some(body) = self.lease.as_ref().map(|lease| lease.load(label)).transpose()?.flatten() else {
+            return Ok(());
+        };
+        let write = || {
+            let mut file = FileBackend::create_private(&self.path(label)?)?;
+            file.write_all(&body)?;
+            file.sync_data()?;
+            File::open(&self.folder)?.sync_all()
+        };
+        write().map_err(|e| self.failed("written", e))
+    }
+
+    /// The labels of the bodies on this machine.
+    pub(crate) fn labels(&self) -> impl Iterator<Item = String> {
+        std::fs::read_dir(&self.folder)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|file| file.file_name().into_string().ok())
+    }
+
+    fn failed(&self, action: &'static str, e: io::Error) -> StoreError {
+        StoreError::Io { path: self.folder.display().to_string(), action, source: e.into() }
     }
 
     fn path(&self, label: &str) -> io::Result<PathBuf> {
@@ -75,6 +117,7 @@ impl LoadLog {
 
     /// Forgets one body.
     pub(crate) fn forget(&self, label: &str) {
+        self.lease.iter().for_each(|lease| lease.forget_load(label));
         // What stays is forgotten by the next start.
         if let Ok(path) = self.path(label) {
             let _gone = std::fs::remove_file(path);
@@ -83,6 +126,10 @@ impl LoadLog {
 
     /// Forgets all of them.
     pub(crate) fn clear(&self) -> io::Result<()> {
+        if let Some(lease) = &self.lease {
+            // What cannot be listed now is forgotten by the next start.
+            lease.load_labels().unwrap_or_default().iter().for_each(|label| lease.forget_load(label));
+        }
         match std::fs::remove_dir_all(&self.folder) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e),
             _ => Ok(()),

@@ -23,6 +23,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
+use crate::checkpoint::remote::Lease;
 use crate::checkpoint::{Backend, Store};
 use crate::config::{self, Config};
 use crate::delivery::{CommitPermit, LoadId, TargetNo};
@@ -57,10 +58,10 @@ pub(crate) enum CommitStrategy {
 }
 
 impl CommitStrategy {
-    pub(crate) fn of(config: &Config) -> Self {
+    pub(crate) fn of(config: &Config, lease: Option<&Lease>) -> Self {
         match &config.sink {
             config::Sink::Doris(doris) if doris.delivery == config::Delivery::Label => {
-                Self::Ahead(LoadLog::new(&config.state_dir))
+                Self::Ahead(LoadLog::new(&config.state_dir).shared(lease))
             }
             config::Sink::Doris(doris) if doris.delivery == config::Delivery::AtLeastOnce => {
                 Self::AtLeastOnce(doris.group_commit)

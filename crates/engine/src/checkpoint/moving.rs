@@ -1,0 +1,97 @@
+//! Carrying a state from one backend to another. At no moment can an engine start from both, and a move that was interrupted is finished
+//! by the next one.
+
+use std::collections::BTreeMap;
+
+use crate::checkpoint::{Backend, MOVED, StoreError, state};
+
+/// The id of the last move, in both places.
+const MOVE: &str = "move";
+/// A format that makes releases without moves refuse what is left.
+const LEFT_BEHIND: &str = "1000";
+
+/// Why a state stays where it is.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MoveError {
+    #[error("there is no state to move")]
+    Nothing,
+    #[error("there is another state already")]
+    Taken,
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+fn has_state(values: &BTreeMap<String, String>) -> bool {
+    values.contains_key(state::NAME)
+}
+
+/// Moves the state to `place`, whose backend is `to`. `beside` copies what belongs to it.
+pub(crate) fn carry(
+    from: &mut impl Backend,
+    (to, place): (&mut impl Backend, &str),
+    id: &str,
+    beside: impl FnOnce() -> Result<(), StoreError>,
+) -> Result<(), MoveError> {
+    let (mut values, there) = (from.read()?, to.read()?);
+    let was_begun = values.remove(MOVED).is_some();
+    if !has_state(&values) {
+        return Err(MoveError::Nothing);
+    }
+    let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
+    if !has_state(&there) {
+        beside()?;
+        from.write(&[pair(MOVED, place), pair(MOVE, id)])?;
+        values.extend([pair(MOVE, id)]);
+        let stale: Vec<String> = there.into_keys().filter(|key| !values.contains_key(key)).collect();
+        to.apply(&Vec::from_iter(values.clone()), &stale)?;
+    } else if !was_begun || there.get(MOVE) != values.get(MOVE) {
+        return Err(MoveError::Taken);
+    }
+    values.remove(state::FORMAT);
+    Ok(from.apply(&[pair(state::FORMAT, LEFT_BEHIND)], &Vec::from_iter(values.into_keys()))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicI32, Ordering};
+
+    use super::*;
+    use crate::checkpoint::{MemoryBackend, Store, StoredState};
+
+    /// Writes so many times.
+    struct Mortal<'a>(&'a mut MemoryBackend, &'a AtomicI32);
+
+    impl Backend for Mortal<'_> {
+        fn read(&self) -> Result<BTreeMap<String, String>, StoreError> {
+            self.0.read()
+        }
+
+        fn value(&self, key: &str) -> Result<Option<String>, StoreError> {
+            self.0.value(key)
+        }
+
+        fn apply(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
+            if self.1.fetch_sub(1, Ordering::Relaxed) > 0 {
+                self.0.apply(batch, remove)
+            } else {
+                Err(StoreError::EraOverflow)
+            }
+        }
+    }
+
+    #[test]
+    fn a_move_that_is_killed_leaves_one_state_at_most_and_is_finished_by_the_next() {
+        let state = StoredState::new(1, "uuid".to_owned(), "shop".to_owned());
+        let opens = |backend: &MemoryBackend| Store::new(backend.clone()).read().ok().flatten();
+        let (mut a, mut b) = (MemoryBackend::default(), MemoryBackend::default());
+        a.write(&state::write(&state).unwrap()).unwrap();
+        assert!(matches!(carry(&mut a.clone(), (&mut a, "a"), "0", || Ok(())), Err(MoveError::Taken)));
+        for writes in (0..3).map(AtomicI32::new) {
+            assert!(carry(&mut Mortal(&mut a, &writes), (&mut Mortal(&mut b, &writes), "b"), "1", || Ok(())).is_err());
+            assert!(opens(&a).is_none() || opens(&b).is_none());
+            carry(&mut a, (&mut b, "b"), "2", || Ok(())).unwrap();
+            assert_eq!((opens(&a), opens(&b)), (None, Some(state.clone())));
+            (a, b) = (b, a);
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! A [`Bucket`] of S3, Google Cloud Storage or Azure.
+
+use std::sync::{Arc, LazyLock, mpsc};
+use std::time::Duration;
+
+use bytes::Bytes;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::path::Path;
+use object_store::{
+    Certificate, ClientOptions, Error, GetOptions, ObjectStore, ObjectStoreExt as _, PutMode, RetryConfig,
+    UpdateVersion,
+};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::checkpoint::remote::bucket::{Bucket, Failure, Version};
+use crate::config::remote::{Provider, RemoteState};
+
+/// Callers block, and may be the only thread of their own runtime.
+static RUNTIME: LazyLock<std::io::Result<Runtime>> =
+    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).thread_name("state-store").enable_all().build());
+
+pub(super) struct Cloud {
+    store: Arc<dyn ObjectStore>,
+    prefix: String,
+    /// The time limit of a small request.
+    patience: Duration,
+}
+
+impl Cloud {
+    pub(super) fn open(state: &RemoteState) -> Result<Self, String> {
+        let store =
+            build(state, client_options(state)?).map_err(|e| format!("its keys cannot be used: {}", root_cause(&e)))?;
+        // SeaweedFS lets the loser of a race wait for 2 s.
+        let patience = state.lease.div_f32(3.0).clamp(Duration::from_secs(3), Duration::from_secs(20));
+        Ok(Self { store, prefix: state.prefix.clone(), patience })
+    }
+
+    /// Runs a request that moves so many bytes: it has a second more for each MiB.
+    fn run<T: Send + 'static>(
+        &self,
+        bytes: u64,
+        request: impl Future<Output = Result<T, Error>> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let limit = self.patience.saturating_add(Duration::from_secs(bytes >> 20));
+        let (answer, answered) = mpsc::channel();
+        let runtime = RUNTIME.as_ref().map_err(|e| Failure::Away(e.to_string()))?;
+        runtime.spawn(async move { answer.send(tokio::time::timeout(limit, request).await).ok() });
+        match answered.recv() {
+            Ok(Ok(answer)) => answer.map_err(|e| failure(&e)),
+            _ => Err(Failure::Away(format!("no answer within {} s", limit.as_secs()))),
+        }
+    }
+
+    fn at(&self, name: &str) -> (Arc<dyn ObjectStore>, Path) {
+        (Arc::clone(&self.store), Path::from(format!("{}/{name}", self.prefix)))
+    }
+}
+
+impl Bucket for Cloud {
+    fn get(&self, name: &str, known: Option<&Version>) -> Result<Option<(Bytes, Version)>, Failure> {
+        let (store, path) = self.at(name);
+        let options = GetOptions { if_none_match: known.and_then(|known| known.etag.clone()), ..GetOptions::default() };
+        let found = self.run(0, async move {
+            match store.get_opts(&path, options).await {
+                Err(e @ Error::NotFound { .. })
+                    if !matches!(code(&e.to_string()), "NoSuchBucket" | "ContainerNotFound") =>
+                {
+                    Ok(None)
+                }
+                found => found.map(Some),
+            }
+        })?;
+        let Some(found) = found else { return Ok(None) };
+        let version = Version { etag: found.meta.e_tag.clone(), generation: found.meta.version.clone() };
+        Ok(Some((self.run(found.meta.size, found.bytes())?, version)))
+    }
+
+    fn put(&self, name: &str, seen: Option<&Version>, body: Bytes) -> Result<Version, Failure> {
+        let (store, path) = self.at(name);
+        let update = |seen: Version| PutMode::Update(UpdateVersion { e_tag: seen.etag, version: seen.generation });
+        let mode = seen.cloned().map_or(PutMode::Create, update);
+        let put = self.run(body.len() as u64, async move { store.put_opts(&path, body.into(), mode.into()).await })?;
+        Ok(Version { etag: put.e_tag, generation: put.version })
+    }
+
+    fn delete(&self, name: &str) -> Result<(), Failure> {
+        let (store, path) = self.at(name);
+        self.run(0, async move { store.delete(&path).await })
+    }
+
+    fn list(&self, folder: &str) -> Result<Vec<String>, Failure> {
+        let (store, path) = self.at(folder);
+        let listed = self.run(0, async move { store.list_with_delimiter(Some(&path)).await })?;
+        Ok(listed.objects.iter().filter_map(|object| object.location.filename().map(str::to_owned)).collect())
+    }
+}
+
+fn client_options(state: &RemoteState) -> Result<ClientOptions, String> {
+    let is_plain = state.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
+    // An image has no roots of its own.
+    let public = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
+    let mut roots: Vec<_> = public.filter_map(|root| Certificate::from_der(root).ok()).collect();
+    if let Some(path) = &state.tls_ca {
+        let pem = std::fs::read(path).map_err(|e| format!("state.tls_ca: {path} cannot be read: {e}"))?;
+        let own = Certificate::from_pem_bundle(&pem).ok().filter(|own| !own.is_empty());
+        roots.extend(own.ok_or_else(|| format!("state.tls_ca: {path} has no certificate in PEM form"))?);
+    }
+    let options =
+        ClientOptions::new().with_allow_http(is_plain).with_no_system_certificates(is_plain).with_timeout_disabled();
+    Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
+}
+
+fn build(state: &RemoteState, options: ClientOptions) -> Result<Arc<dyn ObjectStore>, Error> {
+    // A write that the library repeats may be refused because of its own first try.
+    let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+    let keys = state.keys.as_ref().map(|(name, secret)| (name, secret.reveal()));
+    let endpoint = state.endpoint.iter().map(|endpoint| endpoint.trim_end_matches('/'));
+    Ok(match state.provider {
+        Provider::S3 => {
+            let with = |(name, secret)| AmazonS3Builder::new().with_access_key_id(name).with_secret_access_key(secret);
+            let store = state.region.iter().fold(keys.map_or_else(aws_from_env, with), AmazonS3Builder::with_region);
+            let store = endpoint.fold(store, |store, at| store.with_config(AmazonS3ConfigKey::S3Endpoint, at));
+            Arc::new(
+                store
+                    .with_bucket_name(&state.bucket)
+                    .with_disable_bulk_delete(true)
+                    .with_retry(once)
+                    .with_client_options(options)
+                    .build()?,
+            )
+        }
+        Provider::Google => {
+            let with = |(_, secret)| GoogleCloudStorageBuilder::new().with_service_account_key(secret);
+            let store = endpoint.fold(
+                keys.map_or_else(GoogleCloudStorageBuilder::from_env, with),
+                GoogleCloudStorageBuilder::with_base_url,
+            );
+            Arc::new(store.with_bucket_name(&state.bucket).with_retry(once).with_client_options(options).build()?)
+        }
+        Provider::Azure => {
+            let with = |(name, secret)| MicrosoftAzureBuilder::new().with_account(name).with_access_key(secret);
+            let store = endpoint
+                .map(str::to_owned)
+                .fold(keys.map_or_else(MicrosoftAzureBuilder::from_env, with), MicrosoftAzureBuilder::with_endpoint);
+            Arc::new(store.with_container_name(&state.bucket).with_retry(once).with_client_options(options).build()?)
+        }
+    })
+}
+
+/// Without the line breaks that secrets made from files end with: no header can have one.
+fn aws_from_env() -> AmazonS3Builder {
+    let keys = [AmazonS3ConfigKey::AccessKeyId, AmazonS3ConfigKey::SecretAccessKey, AmazonS3ConfigKey::Token];
+    keys.into_iter().fold(AmazonS3Builder::from_env(), |store, key| match store.get_config_value(&key) {
+        Some(value) => store.with_config(key, value.replace(char::is_control, "")),
+        None => store,
+    })
+}
+
+fn root_cause(error: &(dyn core::error::Error + 'static)) -> String {
+    core::iter::successors(Some(error), |error| error.source()).last().map(ToString::to_string).unwrap_or_default()
+}
+
+/// The code in the body of a refusal.
+fn code(text: &str) -> &str {
+    let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next());
+    code.filter(|code| code.len() < 64).unwrap_or_default()
+}
+
+/// Of a refusal only status and code are kept: its body may quote the request, tokens included.
+fn failure(error: &Error) -> Failure {
+    if matches!(error, Error::Precondition { .. } | Error::AlreadyExists { .. } | Error::NotModified { .. }) {
+        return Failure::Condition;
+    }
+    let text = root_cause(error);
+    let Some(status) = text.split_once("status code: ").and_then(|(_, rest)| rest.get(..3)) else {
+        return match text {
+            _ if text.contains("certificate") => Failure::Denied(format!("{text}; name its authority in state.tls_ca")),
+            _ if text.contains("redirect") => {
+                Failure::Denied("the bucket is in another region: set state.region".to_owned())
+            }
+            _ if text.contains("corrupt message") => {
+                Failure::Denied("it speaks no TLS: write http:// in state.endpoint".to_owned())
+            }
+            _ => Failure::Away(text),
+        };
+    };
+    let answer = format!("it answers {status} {}", code(&text)).trim_end().to_owned();
+    let way_out = match status {
+        "400" | "405" if code(&text) != "RequestTimeout" => "check state.endpoint and state.region",
+        "401" | "403" => "check the keys, the clock, and the rights to read, write, list and delete under the prefix",
+        "404" => "create the bucket, or correct state.url",
+        "501" => "it has no conditional writes: use another store",
+        _ => return Failure::Away(answer),
+    };
+    Failure::Denied(format!("{answer}; {way_out}"))
+}

@@ -1,0 +1,164 @@
+//! Reading the state object, and replacing it so that the outcome is known.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use millstream_doris_sink::retry::Backoff;
+
+use crate::checkpoint::remote::bucket::{Bucket, Failure, Version};
+use crate::checkpoint::remote::object::{self, Header, Values};
+use crate::checkpoint::{Backend as _, MemoryBackend, Store, StoreError};
+use crate::config::remote::RemoteState;
+
+/// The object's name under the prefix. It is never removed.
+const STATE: &str = "state";
+
+/// What became of a write that was refused or got no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::exhaustive_enums, reason = "each has its consequence")]
+pub enum Settled {
+    /// It is there.
+    Written,
+    /// Not yet; it may still arrive, and only a write that succeeds rules that out.
+    Again,
+    /// Somebody else has written.
+    Lost,
+}
+
+/// Settles the write `ours`, which was to replace the write `seen`, by the one that is `found` in the object.
+#[must_use]
+pub fn settle(seen: Option<&str>, ours: &str, found: Option<&str>) -> Settled {
+    match found {
+        Some(found) if found == ours => Settled::Written,
+        _ if found == seen => Settled::Again,
+        _ => Settled::Lost,
+    }
+}
+
+/// Why the object was not read or written.
+#[derive(Clone, Debug)]
+pub(super) enum Miss {
+    Store(Failure),
+    TakenBy(String),
+}
+
+/// The object as it was read.
+#[derive(Clone)]
+pub(crate) struct Seen {
+    pub(crate) header: Header,
+    pub(super) version: Version,
+    frames: Bytes,
+}
+
+/// A state in an object store, whoever owns it.
+#[derive(Clone)]
+pub(crate) struct Head {
+    pub(crate) bucket: Arc<dyn Bucket>,
+    /// URL and endpoint, for messages.
+    pub(crate) place: String,
+    pub(crate) lease: Duration,
+}
+
+#[cfg(feature = "remote-state")]
+fn bucket(state: &RemoteState) -> Result<Arc<dyn Bucket>, String> {
+    Ok(Arc::new(crate::checkpoint::remote::cloud::Cloud::open(state)?))
+}
+
+#[cfg(not(feature = "remote-state"))]
+fn bucket(_: &RemoteState) -> Result<Arc<dyn Bucket>, String> {
+    Err("this millstream was built without the feature remote-state: build it with it, or remove state.url".to_owned())
+}
+
+impl Head {
+    /// Nothing is asked yet.
+    pub(crate) fn open(state: &RemoteState) -> Result<Self, StoreError> {
+        let place =
+            state.endpoint.as_ref().map_or_else(|| state.to_string(), |endpoint| format!("{state} at {endpoint}"));
+        match bucket(state) {
+            Ok(bucket) => Ok(Self { bucket, place, lease: state.lease }),
+            Err(reason) => Err(StoreError::Unusable { place, reason }),
+        }
+    }
+
+    /// How often an owner writes at least, and a standby says that it is there.
+    pub(crate) fn heartbeat(&self) -> Duration {
+        self.lease.div_f32(3.0)
+    }
+
+    /// The object as it is now; no bytes are moved if that is `known`.
+    pub(crate) fn read(&self, known: Option<&Seen>) -> Result<Option<Seen>, StoreError> {
+        self.fetch(known).map_err(|failure| self.failed(failure))
+    }
+
+    fn fetch(&self, known: Option<&Seen>) -> Result<Option<Seen>, Failure> {
+        match self.bucket.get(STATE, known.map(|known| &known.version)) {
+            Ok(Some((body, version))) => object::split(&body)
+                .map(|(header, frames)| Some(Seen { header, version, frames }))
+                .map_err(Failure::Denied),
+            Ok(None) => Ok(None),
+            Err(Failure::Condition) if known.is_some() => Ok(known.cloned()),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    pub(super) fn values(&self, seen: Option<&Seen>) -> Result<Values, StoreError> {
+        let values = seen.map(|seen| Values::decode(&seen.frames)).transpose();
+        values.map(Option::unwrap_or_default).map_err(|why| self.failed(Failure::Denied(why)))
+    }
+
+    /// A copy of the state, to look at.
+    pub(crate) fn copy(&self, seen: Option<&Seen>) -> Result<Store<MemoryBackend>, StoreError> {
+        let mut copy = MemoryBackend::default();
+        copy.write(&Vec::from_iter(self.values(seen)?.all().clone()))?;
+        Ok(Store::new(copy))
+    }
+
+    /// Replaces the write `seen` by `body`, whose header names the write `ours`.
+    pub(super) fn replace(&self, seen: Option<&(String, Version)>, ours: &str, body: &Bytes) -> Result<Version, Miss> {
+        let (write, version) = seen.map(|(write, version)| (write.as_str(), version)).unzip();
+        let once = || {
+            let failure = match self.bucket.put(STATE, version, body.clone()) {
+                Ok(version) => return Ok(Ok(version)),
+                Err(failure) => failure,
+            };
+            let found = self.fetch(None)?;
+            match (settle(write, ours, found.as_ref().map(|found| &*found.header.write)), found, failure) {
+                (Settled::Written, Some(found), _) => Ok(Ok(found.version)),
+                // S3 refuses both of two requests that collide.
+                (Settled::Again, _, Failure::Condition) => Err(Failure::Away(Failure::Condition.to_string())),
+                (Settled::Again, _, failure) => Err(failure),
+                (_, Some(found), _) => Ok(Err(Miss::TakenBy(found.header.writer.name))),
+                (_, None, _) => Err(Failure::Denied("the object is gone".to_owned())),
+            }
+        };
+        self.patiently(once).map_err(Miss::Store)?
+    }
+
+    /// Repeats a request while the store is away, for as long as a lease outlasts a heartbeat.
+    pub(super) fn patiently<T>(&self, request: impl Fn() -> Result<T, Failure>) -> Result<T, Failure> {
+        let (began, mut backoff) = (Instant::now(), Backoff::new(Duration::from_millis(20), Duration::from_secs(1)));
+        loop {
+            match request() {
+                Err(Failure::Away(_)) if began.elapsed() < self.lease.saturating_sub(self.heartbeat()) => {}
+                answer => return answer,
+            }
+            std::thread::sleep(backoff.next(&mut fastrand::Rng::new()));
+        }
+    }
+
+    pub(super) fn failed(&self, failure: Failure) -> StoreError {
+        let place = self.place.clone();
+        match failure {
+            Failure::Denied(reason) => StoreError::Unusable { place, reason },
+            other => StoreError::Unreachable { place, reason: other.to_string() },
+        }
+    }
+
+    pub(super) fn missed(&self, miss: Miss) -> StoreError {
+        match miss {
+            Miss::Store(failure) => self.failed(failure),
+            Miss::TakenBy(owner) => StoreError::TakenBy { owner },
+        }
+    }
+}

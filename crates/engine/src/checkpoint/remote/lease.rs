@@ -1,0 +1,271 @@
+//! The state object in its owner's hands: the values in memory, and one thread that writes them.
+//!
+//! Each write replaces the one before on the condition that nothing came between. The first that does not succeed ends the lease for good.
+
+use core::fmt;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use millstream_doris_sink::client::{Admission, Fence, TableStatement};
+use tokio::sync::watch;
+
+use crate::checkpoint::remote::bucket::{Failure, Version};
+use crate::checkpoint::remote::head::{Head, Miss, Seen};
+use crate::checkpoint::remote::object::{Engine, Header, Releases, Values};
+use crate::checkpoint::remote::unanswered::Unanswered;
+use crate::checkpoint::{Backend, StoreError};
+
+/// Leases after which an ALTER without an answer is given up for lost.
+const UNANSWERED_LEASES: u32 = 20;
+
+/// This process's writes, over all of its leases.
+static WRITES: AtomicU64 = AtomicU64::new(0);
+
+/// The ownership of a state in an object store. It lasts until it is released or lost.
+#[derive(Clone)]
+pub struct Lease(Arc<Shared>);
+
+struct Shared {
+    head: Head,
+    owner: Engine,
+    began: Instant,
+    held: Mutex<Held>,
+    /// Both tell of changes in `held`: to threads, and to tasks.
+    threads: Condvar,
+    tasks: watch::Sender<()>,
+}
+
+struct Held {
+    values: Values,
+    unanswered: Unanswered,
+    /// Objects to remove once the values of now are durable.
+    obsolete: Vec<String>,
+    /// Changes are counted: the last one, the last that somebody waits for, and the last that is durable.
+    changed: u64,
+    wanted: u64,
+    written: u64,
+    /// When the last write began that succeeded, and how long it took.
+    last: (Instant, Duration),
+    releasing: bool,
+    end: Option<Result<(), Miss>>,
+}
+
+impl Lease {
+    /// Takes the pipeline, if the object is still as it was `seen`.
+    pub(crate) fn take(head: &Head, owner: &Engine, seen: Option<&Seen>) -> Result<Self, StoreError> {
+        let began = Instant::now();
+        let held = Mutex::new(Held {
+            values: head.values(seen)?,
+            unanswered: Unanswered(seen.map(|seen| seen.header.unanswered.clone()).unwrap_or_default()),
+            obsolete: Vec::new(),
+            changed: 1,
+            wanted: 1,
+            written: 0,
+            last: (began, Duration::ZERO),
+            releasing: false,
+            end: None,
+        });
+        let (head, owner, threads, tasks) = (head.clone(), owner.clone(), Condvar::new(), watch::Sender::new(()));
+        let lease = Self(Arc::new(Shared { head, owner, began, held, threads, tasks }));
+        let (keeper, seen) = (lease.clone(), seen.map(|seen| (seen.header.write.clone(), seen.version.clone())));
+        let thread = std::thread::Builder::new().name("lease".to_owned()).spawn(move || {
+            let end = keeper.keep(seen);
+            keeper.change(|held| held.end = Some(end));
+        });
+        thread.map_err(|e| lease.head().failed(Failure::Away(e.to_string())))?;
+        lease.wait(1).map(|()| lease)
+    }
+
+    fn keep(&self, mut seen: Option<(String, Version)>) -> Result<(), Miss> {
+        loop {
+            let held = self.held();
+            let rest = self.head().heartbeat().saturating_sub(held.last.0.elapsed());
+            let woken = self.0.threads.wait_timeout_while(held, rest, |held| held.wanted <= held.written);
+            let (mut held, _) = woken.unwrap_or_else(PoisonError::into_inner);
+            // A run that was dropped has not released it.
+            held.releasing |= Arc::strong_count(&self.0) == 1;
+            held.unanswered
+                .expire(self.0.began.elapsed().saturating_sub(self.head().lease.saturating_mul(UNANSWERED_LEASES)));
+            let (began, header, change) = (Instant::now(), self.header(&held), held.changed);
+            let body = held.values.encode(&header).map_err(|e| Miss::Store(Failure::Away(e.to_string())))?;
+            let obsolete = core::mem::take(&mut held.obsolete);
+            drop(held);
+            let version = self.head().replace(seen.as_ref(), &header.write, &body)?;
+            self.remove(obsolete);
+            if header.free {
+                return Ok(());
+            }
+            self.change(|held| (held.written, held.last) = (change, (began, began.elapsed())));
+            seen = Some((header.write, version));
+        }
+    }
+
+    fn header(&self, held: &Held) -> Header {
+        Header {
+            releases: Releases::of_this_one(),
+            writer: self.0.owner.clone(),
+            write: format!("{}-{}", self.0.owner.id, WRITES.fetch_add(1, Ordering::Relaxed)),
+            free: held.releasing,
+            lease_ms: u64::try_from(self.head().lease.as_millis()).unwrap_or(u64::MAX),
+            written_at: UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64(),
+            unanswered: held.unanswered.0.clone(),
+        }
+    }
+
+    /// What stays is removed by the next start.
+    fn remove(&self, names: Vec<String>) {
+        if !names.is_empty() {
+            let bucket = Arc::clone(&self.head().bucket);
+            std::thread::Builder::new().spawn(move || names.iter().for_each(|name| drop(bucket.delete(name)))).ok();
+        }
+    }
+
+    fn held(&self) -> MutexGuard<'_, Held> {
+        self.0.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change<T>(&self, act: impl FnOnce(&mut Held) -> T) -> T {
+        let result = act(&mut self.held());
+        self.0.threads.notify_all();
+        self.0.tasks.send_replace(());
+        result
+    }
+
+    /// Asks for the values of now to be written, with `anew` even if they are. Gives the change to wait for.
+    fn flush(&self, anew: bool) -> u64 {
+        self.change(|held| {
+            held.changed = held.changed.saturating_add(anew.into());
+            held.wanted = held.changed;
+            held.wanted
+        })
+    }
+
+    fn outcome(&self, held: &Held, change: u64) -> Option<Result<(), StoreError>> {
+        match &held.end {
+            None => (held.written >= change).then_some(Ok(())),
+            Some(Ok(())) => Some(Err(StoreError::TakenBy { owner: "the next engine".to_owned() })),
+            Some(Err(miss)) => Some(Err(self.head().missed(miss.clone()))),
+        }
+    }
+
+    fn wait(&self, change: u64) -> Result<(), StoreError> {
+        let mut held = self.held();
+        loop {
+            match self.outcome(&held, change) {
+                Some(outcome) => return outcome,
+                None => held = self.0.threads.wait(held).unwrap_or_else(PoisonError::into_inner),
+            }
+        }
+    }
+
+    async fn reached(self, change: u64) -> Result<(), StoreError> {
+        let mut news = self.0.tasks.subscribe();
+        loop {
+            let outcome = self.outcome(&self.held(), change);
+            match outcome {
+                Some(outcome) => return outcome,
+                None => drop(news.changed().await),
+            }
+        }
+    }
+
+    /// Changes values; they travel with the next write.
+    pub(crate) fn stage(&self, batch: &[(String, String)], remove: &[String]) {
+        let mut held = self.held();
+        if held.values.apply(batch, remove) {
+            held.changed = held.changed.saturating_add(1);
+        }
+    }
+
+    /// Begins a write now. If it succeeds, what was staged is durable, and the pipeline was this engine's after this call.
+    pub(crate) fn renew(&self) -> impl Future<Output = Result<(), StoreError>> + use<> {
+        self.clone().reached(self.flush(true))
+    }
+
+    /// Waits for the end of the lease: an error, unless it was released.
+    pub(crate) async fn ended(&self) -> Result<(), StoreError> {
+        let lost = self.clone().reached(u64::MAX).await;
+        if matches!(self.held().end, Some(Ok(()))) { Ok(()) } else { lost }
+    }
+
+    /// Frees the pipeline, so that nobody waits for the lease to run out. Fails if the lease was lost before.
+    pub(crate) fn release(&self) -> Result<(), StoreError> {
+        self.held().releasing = true;
+        let lost = self.wait(self.flush(true));
+        if matches!(self.held().end, Some(Ok(()))) { Ok(()) } else { lost }
+    }
+
+    /// Removes an object behind the next write: until then the stored state may need it, or the pipeline be another engine's.
+    pub(super) fn remove_later(&self, name: String) {
+        self.held().obsolete.push(name);
+    }
+
+    pub(crate) fn head(&self) -> &Head {
+        &self.0.head
+    }
+
+    /// How long ago the last write began, and how long it took.
+    pub(crate) fn last_write(&self) -> (Duration, Duration) {
+        let (began, took) = self.held().last;
+        (began.elapsed(), took)
+    }
+
+    /// Whether no standby can have seen the lease run out.
+    fn is_fresh(&self) -> bool {
+        let held = self.held();
+        held.end.is_none() && !held.releasing && held.last.0.elapsed() < self.head().lease
+    }
+}
+
+impl Backend for Lease {
+    fn read(&self) -> Result<BTreeMap<String, String>, StoreError> {
+        Ok(self.held().values.all().clone())
+    }
+
+    fn value(&self, key: &str) -> Result<Option<String>, StoreError> {
+        Ok(self.held().values.all().get(key).cloned())
+    }
+
+    fn apply(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
+        self.stage(batch, remove);
+        self.wait(self.flush(false))
+    }
+
+    fn lease(&self) -> Option<&Self> {
+        Some(self)
+    }
+}
+
+impl Fence for Lease {
+    fn holds(&self) -> Admission<'_> {
+        Box::pin(async {
+            while !self.is_fresh() {
+                self.renew().await.map_err(|e| e.to_string())?;
+            }
+            Ok(())
+        })
+    }
+
+    fn admit<'a>(&'a self, statement: &'a TableStatement) -> Admission<'a> {
+        Box::pin(async {
+            let admitted = self.held().unanswered.admit(statement, self.0.began.elapsed());
+            let longest = humantime::format_duration(self.head().lease.saturating_mul(UNANSWERED_LEASES));
+            admitted.map_err(|why| format!("{why}; this one waits for up to {longest}"))?;
+            self.renew().await.map_err(|e| e.to_string())?;
+            // The process may have slept while the answer came.
+            self.holds().await
+        })
+    }
+
+    fn answered(&self, statement: &TableStatement) {
+        self.held().unanswered.answered(statement);
+    }
+}
+
+impl fmt::Debug for Lease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Lease({})", self.head().place)
+    }
+}

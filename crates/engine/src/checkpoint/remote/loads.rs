@@ -1,0 +1,36 @@
+//! The load log beside the state object (`delivery = "label"`): a successor sends the same bytes under the same label.
+
+use bytes::Bytes;
+
+use crate::checkpoint::StoreError;
+use crate::checkpoint::remote::bucket::Failure;
+use crate::checkpoint::remote::lease::Lease;
+use crate::config::state_dir::LOADS;
+
+impl Lease {
+    pub(crate) fn put_load(&self, label: &str, body: &Bytes) -> Result<(), StoreError> {
+        let (head, name) = (self.head(), format!("{LOADS}/{label}"));
+        let put = || match head.bucket.put(&name, None, body.clone()) {
+            // An earlier try has arrived, or collides with this one.
+            Err(Failure::Condition) => {
+                head.bucket.get(&name, None)?.map(drop).ok_or_else(|| Failure::Away(Failure::Condition.to_string()))
+            }
+            put => put.map(drop),
+        };
+        head.patiently(put).map_err(|failure| head.failed(failure))
+    }
+
+    pub(crate) fn load(&self, label: &str) -> Result<Option<Bytes>, StoreError> {
+        let head = self.head();
+        let found = head.patiently(|| head.bucket.get(&format!("{LOADS}/{label}"), None));
+        found.map(|found| found.map(|(body, _)| body)).map_err(|failure| head.failed(failure))
+    }
+
+    pub(crate) fn forget_load(&self, label: &str) {
+        self.remove_later(format!("{LOADS}/{label}"));
+    }
+
+    pub(crate) fn load_labels(&self) -> Result<Vec<String>, StoreError> {
+        self.head().bucket.list(LOADS).map_err(|failure| self.head().failed(failure))
+    }
+}

@@ -1,0 +1,100 @@
+//! Whether a store keeps its conditions. Some look first and write later, which only races show.
+
+use std::sync::Barrier;
+
+use bytes::Bytes;
+
+use crate::checkpoint::StoreError;
+use crate::checkpoint::remote::bucket::{Failure, Version};
+use crate::checkpoint::remote::head::Head;
+
+/// Objects that are raced for, each once to create it and once to replace it.
+const OBJECTS: usize = 8;
+/// How many races a check has.
+pub(crate) const RACES: usize = 2 * OBJECTS;
+
+fn broken(how: &str) -> Failure {
+    Failure::Denied(format!(
+        "it does not keep its conditions ({how}), so two engines could both own the pipeline: upgrade it, or use a store that \
+         docs/operations.md names"
+    ))
+}
+
+fn unique() -> Bytes {
+    fastrand::u128(..).to_string().into()
+}
+
+/// Runs `work` on so many threads, from the same moment on.
+fn together<T: Send>(count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
+    let (start, work) = (&Barrier::new(count), &work);
+    std::thread::scope(|scope| {
+        let spawn = |i| {
+            scope.spawn(move || {
+                start.wait();
+                work(i)
+            })
+        };
+        let threads: Vec<_> = (0..count).map(spawn).collect();
+        threads.into_iter().filter_map(|thread| thread.join().ok()).collect()
+    })
+}
+
+impl Head {
+    /// Tries the store on objects of its own, named by `id`, which are removed again. Gives a warning.
+    pub(crate) fn test_conditions(&self, id: &str) -> Result<Option<String>, StoreError> {
+        let tried = together(OBJECTS, |i| {
+            let name = format!("check-{id}-{i}");
+            let tried = self.test_object(&name);
+            self.bucket.delete(&name).ok();
+            tried
+        });
+        let failures = tried.iter().filter_map(|tried| tried.clone().err());
+        if let Some(worst) = failures.max_by_key(|failure| matches!(failure, Failure::Denied(_))) {
+            return Err(self.failed(worst));
+        }
+        let (absent, version) = (format!("check-{id}"), tried.into_iter().flatten().next());
+        Ok(self.bucket.put(&absent, version.as_ref(), unique()).is_ok().then(|| {
+            self.bucket.delete(&absent).ok();
+            format!(
+                "{} replaces an object that is not there: stop every engine before you remove the state",
+                self.place
+            )
+        }))
+    }
+
+    fn test_object(&self, name: &str) -> Result<Version, Failure> {
+        let first = self.patiently(|| self.race(name, None))?;
+        let second = self.patiently(|| self.race(name, Some(&first)))?;
+        for (stale, how) in [
+            (None, "it created an object that was there"),
+            (Some(&first), "it replaced another version than the one named"),
+        ] {
+            match self.patiently(|| self.bucket.put(name, stale, unique())) {
+                Ok(_) => return Err(broken(how)),
+                Err(Failure::Condition) => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(second)
+    }
+
+    /// Two writers name the same version. Gives the next one.
+    fn race(&self, name: &str, seen: Option<&Version>) -> Result<Version, Failure> {
+        let answers = together(2, |_| {
+            let body = unique();
+            self.bucket.put(name, seen, body.clone()).map(|_| body)
+        });
+        let winner = match answers.as_slice() {
+            [Ok(_), Ok(_)] => return Err(broken("two writers won the same race")),
+            [Err(denied @ Failure::Denied(_)), _] => return Err(denied.clone()),
+            _ => answers.iter().flatten().next(),
+        };
+        match (self.patiently(|| self.bucket.get(name, None))?, winner) {
+            (Some((body, version)), _) if Some(&version) != seen && winner.is_none_or(|winner| *winner == body) => {
+                Ok(version)
+            }
+            (_, Some(_)) => Err(broken("it does not show the write that it accepted")),
+            (_, None) => Err(Failure::Away("it takes no conditional write".to_owned())),
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! `millstream state move`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use crate::checkpoint::moving::{MoveError, carry};
+use crate::checkpoint::remote::Head;
+use crate::checkpoint::{FileBackend, Remark, Store, StoreError};
+use crate::config::Config;
+use crate::sink::doris::load_log::LoadLog;
+use crate::standby;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum StateCommand {
+    /// Carry the state from state.dir to state.url, or back. The configuration names both; no engine may run
+    Move(MoveArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct MoveArgs {
+    /// Configuration file (TOML)
+    #[arg(short, long, value_name = "FILE")]
+    pub(super) config: PathBuf,
+    /// From state.url to state.dir
+    #[arg(long)]
+    pub(super) back: bool,
+}
+
+/// Says what was done, or why not.
+pub(super) fn move_state(config: &Config, back: bool) -> Result<String, String> {
+    let remote =
+        config.remote_state().ok_or("the configuration must name both places: add state.url beside state.dir")?;
+    let (dir, url) = (std::path::absolute(&config.state_dir).map_err(|e| e.to_string())?, remote.to_string());
+    let (me, head) =
+        (standby::new_engine().map_err(|e| e.to_string())?, Head::open(remote).map_err(|e| e.to_string())?);
+    let local = format!("{} on {}", dir.display(), me.name.split(' ').next().unwrap_or_default());
+    let (from, to) = if back { (&url, &local) } else { (&local, &url) };
+    let told = |e: MoveError| match e {
+        MoveError::Nothing => {
+            format!("{e} in {from}; {} --back the move goes the other way", if back { "without" } else { "with" })
+        }
+        MoveError::Taken => format!("{e} in {to}: remove the one that is not needed, or name another place"),
+        MoveError::Store(e) => e.to_string(),
+    };
+    let check = || {
+        if !(if back { head.read(None)?.is_some() } else { FileBackend::exists(&dir) }) {
+            return Err(MoveError::Nothing);
+        }
+        if !back {
+            standby::check(&head)?;
+        }
+        FileBackend::check_owner(&dir)?;
+        Ok(())
+    };
+    check().map_err(told)?;
+    standby::borrow(&head, |lease| {
+        let (loads, mut object) = (LoadLog::new(&dir).shared(Some(&lease)), lease.clone());
+        let mut file = FileBackend::open(&dir).map_err(|e| e.to_string())?;
+        if !back {
+            return carry(&mut file, (&mut object, to), &me.id, || {
+                loads.labels().try_for_each(|label| loads.upload(&label))
+            })
+            .map_err(told);
+        }
+        let beside = || {
+            let failed =
+                |e: std::io::Error| StoreError::Io { path: local.clone(), action: "written", source: e.into() };
+            crate::verify::files::forget(&dir).map_err(failed)?;
+            lease.load_labels()?.iter().try_for_each(|label| loads.download(label))
+        };
+        carry(&mut object, (&mut file, to), &me.id, beside).map_err(told)?;
+        Store::new(file).clear_remark(Remark::Worker).map_err(|e| e.to_string())
+    })?;
+    let next = if back {
+        "remove state.url and its keys from the configuration, then start the engine"
+    } else {
+        "start the engines"
+    };
+    Ok(format!("the state is in {to} now: {next}"))
+}

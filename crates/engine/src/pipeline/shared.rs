@@ -1,0 +1,110 @@
+//! A run whose state is in an object store: it waits for the pipeline, works while it has it, and waits again.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::checkpoint::remote::{Head, Lease};
+use crate::checkpoint::{FileBackend, Remark, Store, StoreError};
+use crate::config::Config;
+use crate::config::remote::RemoteState;
+use crate::error::RunError;
+use crate::metrics::Report;
+use crate::pipeline::session::RunContext;
+use crate::pipeline::signals::Signals;
+use crate::pipeline::{RunOptions, attempts, beside, ready, remember_stop};
+use crate::reason::StopReason;
+use crate::standby::{Member, Seat, blocking};
+use crate::status::Side;
+
+/// How long a stop that is overdue waits for the store, to spare a standby the rest of the lease.
+const RELEASE_PATIENCE: Duration = Duration::from_millis(700);
+
+/// Points `config.state_dir` to the directory that this engine has got.
+pub(super) async fn run(
+    config: &mut Config,
+    remote: &RemoteState,
+    options: &RunOptions,
+    terminal: bool,
+) -> Result<Report, RunError> {
+    let (signals, head) = (Signals::listen()?, Head::open(remote)?);
+    let seat = Seat::take(&config.state_dir).map_err(RunError::before_any_change)?;
+    let (given, dir) = (config.clone(), seat.dir.clone());
+    config.state_dir = dir;
+    let session = RunContext::open(config);
+    session.board.starting("trying the state store");
+    let member = Member::new(&given, head, seat, session.board.clone());
+    let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
+    let mut run = Run { config, options, session, member, stop, lease: None };
+    let ended = beside(config, Box::pin(run.terms()), observer, (signals, sender), terminal).await;
+    if let Some(lease) = run.lease {
+        tokio::time::timeout(RELEASE_PATIENCE, blocking(move || lease.release())).await.ok();
+    }
+    ended
+}
+
+struct Run<'r> {
+    config: &'r Config,
+    options: &'r RunOptions,
+    session: RunContext,
+    member: Member,
+    stop: watch::Receiver<bool>,
+    lease: Option<Lease>,
+}
+
+impl Run<'_> {
+    async fn terms(&mut self) -> Result<Report, RunError> {
+        let limit = self.options.connect_limit(self.config);
+        loop {
+            let lease = tokio::select! {
+                biased;
+                _ = self.stop.wait_for(|stop| *stop) => return Ok(Report { guarantee: self.config.guarantee(), ..Report::default() }),
+                lease = self.member.wait(limit) => lease?,
+            };
+            self.lease = Some(lease.clone());
+            let ended = self.work(&lease).await;
+            let released = blocking(move || lease.release()).await?;
+            self.lease = None;
+            match (ended, released) {
+                (Some(ended), Ok(())) | (Some(ended @ Ok(_)), _) => return ended,
+                // What an engine has met that may have been superseded says nothing about the pipeline.
+                (_, Err(e @ StoreError::TakenBy { .. })) => tracing::warn!("{e}: waiting"),
+                (_, Err(e)) if *self.stop.borrow() => {
+                    return Err(StopReason::StoppedInside.stopped(format!("stopped while {e}")));
+                }
+                (_, Err(e)) => self.session.board.away(Side::Store, Duration::ZERO, &e.to_string()),
+                (None, Ok(())) => {}
+            }
+            self.session.board.stand_by();
+        }
+    }
+
+    /// Runs the pipeline; `None`: the lease has ended first, or is to be handed over.
+    async fn work(&mut self, lease: &Lease) -> Option<Result<Report, RunError>> {
+        let Self { config, options, session, member, stop, .. } = self;
+        let mut store = Store::new(lease.clone());
+        let moved_in = move_in(member.seat(), &mut store);
+        let work = async {
+            moved_in?;
+            ready::wait(config, &store, &session.board, options.connect_limit(config), stop.clone()).await?;
+            attempts(config, options, &mut store, session, stop.clone()).await
+        };
+        let ended = tokio::select! {
+            biased;
+            () = member.own(lease) => return None,
+            ended = Box::pin(work) => ended,
+        };
+        Some(ended.inspect_err(|e| remember_stop(&mut store, e)))
+    }
+}
+
+/// Drops the files of `verify` unless the pipeline ran in this directory last.
+fn move_in(seat: &Seat, store: &mut Store<Lease>) -> Result<(), RunError> {
+    let was_here =
+        store.remark::<String>(Remark::Worker).map_or_else(|| FileBackend::exists(&seat.dir), |id| seat.was_of(&id));
+    if !was_here {
+        let failed = |e| StopReason::StateDirectory.stopped(format!("{} cannot be cleared: {e}", seat.dir.display()));
+        crate::verify::files::forget(&seat.dir).map_err(failed)?;
+    }
+    Ok(store.set_remark(Remark::Worker, &seat.engine.id)?)
+}

@@ -1,0 +1,107 @@
+//! Several engines of one pipeline (`state.url`): when a standby takes over, and when the owner lets go.
+//!
+//! Nothing here bears on exactness, which the conditional writes of `checkpoint::remote` keep whoever begins at whichever moment.
+
+mod offline;
+mod owning;
+mod reach;
+mod roster;
+mod seat;
+mod waiting;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+pub(crate) use offline::{borrow, check, fits};
+pub(crate) use seat::{Seat, new_engine, seats};
+
+use crate::checkpoint::remote::{Engine, Head};
+use crate::config::Config;
+use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::status::Board;
+use reach::Reach;
+use roster::{Offer, Roster};
+
+/// This engine among those of its pipeline.
+pub(crate) struct Member {
+    config: Config,
+    head: Head,
+    seat: Seat,
+    board: Board,
+    reach: watch::Receiver<Reach>,
+    /// What it tells the others while it waits, and what they tell.
+    offer: watch::Sender<Option<Offer>>,
+    standbys: watch::Receiver<Vec<Offer>>,
+    /// Whether servers are to be tried.
+    probes: Arc<AtomicBool>,
+    /// The object was there.
+    has_seen: bool,
+    /// It has handed over because of a server that it can connect to: if the others fare no better, it is not worth asking until then.
+    rests_until: Option<Instant>,
+    _services: JoinSet<()>,
+}
+
+impl Member {
+    pub(crate) fn new(config: &Config, head: Head, seat: Seat, board: Board) -> Self {
+        let ((reached, reach), (offer, offered), (listed, standbys)) =
+            (watch::channel(Reach::default()), watch::channel(None), watch::channel(Vec::new()));
+        let (probes, mut services) = (Arc::new(AtomicBool::new(true)), JoinSet::new());
+        services.spawn(reach::serve(config.clone(), head.heartbeat(), Arc::clone(&probes), reached));
+        services.spawn(keep_roster(head.clone(), seat.engine.clone(), offered, listed));
+        Self {
+            config: config.clone(),
+            head,
+            seat,
+            board,
+            reach,
+            offer,
+            standbys,
+            probes,
+            has_seen: false,
+            rests_until: None,
+            _services: services,
+        }
+    }
+
+    pub(crate) const fn seat(&self) -> &Seat {
+        &self.seat
+    }
+
+    fn probe(&self, wanted: bool) {
+        self.probes.store(wanted, Ordering::Relaxed);
+    }
+
+    fn standby_names(&self) -> Vec<String> {
+        self.standbys.borrow().iter().map(|standby| standby.name.clone()).collect()
+    }
+}
+
+async fn keep_roster(
+    head: Head,
+    me: Engine,
+    mut offer: watch::Receiver<Option<Offer>>,
+    standbys: watch::Sender<Vec<Offer>>,
+) {
+    let mut roster = Roster::new(head.clone(), me.id);
+    loop {
+        let offered = offer.borrow_and_update().clone();
+        let Ok((others, back)) = blocking(move || (roster.exchange(offered), roster)).await else { return };
+        roster = back;
+        standbys.send_replace(others);
+        tokio::select! {
+            // Not in step with the others, whose writes would collide with this one's each time.
+            () = sleep(head.heartbeat().mul_f32(0.75 + fastrand::f32() / 4.0)) => {}
+            Ok(()) = offer.changed() => {}
+        }
+    }
+}
+
+/// Asks the store without holding up the task.
+pub(crate) async fn blocking<T: Send + 'static>(request: impl FnOnce() -> T + Send + 'static) -> Result<T, RunError> {
+    tokio::task::spawn_blocking(request).await.map_err(|e| StopReason::Fault.stopped(e.to_string()))
+}

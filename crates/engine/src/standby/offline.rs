@@ -1,0 +1,61 @@
+//! A state in an object store, for commands and for a start that does not own it yet.
+
+use std::time::Instant;
+
+use crate::checkpoint::remote::{Head, Lease, Seen};
+use crate::checkpoint::{FileBackend, MemoryBackend, Store, StoreError, StoredState};
+use crate::config::Config;
+use crate::standby::seat::new_engine;
+
+/// Whether the configuration may go on from the object: a copy of it, and the state that it has.
+pub(crate) fn fits(
+    config: &Config,
+    head: &Head,
+    seen: Option<&Seen>,
+) -> Result<(Store<MemoryBackend>, Option<StoredState>), StoreError> {
+    let (store, dir) = (head.copy(seen)?, &config.state_dir);
+    let reason = match store.read()? {
+        Some(state) if state.name != config.name => {
+            format!(
+                "it belongs to pipeline {:?}, the configuration names {:?}: use another prefix, or the old name",
+                state.name, config.name
+            )
+        }
+        None if FileBackend::exists(dir) => format!(
+            "it has no state, and {} has or had one: carry that over with `millstream state move -c FILE`, or remove the directory to \
+             begin anew",
+            dir.display()
+        ),
+        state => return Ok((store, state)),
+    };
+    Err(StoreError::Unusable { place: head.place.clone(), reason })
+}
+
+/// Tries the store's keys and conditions. Gives a warning.
+pub(crate) fn check(head: &Head) -> Result<Option<String>, StoreError> {
+    head.read(None)?;
+    head.test_conditions(&format!("{:x}-{:016x}", std::process::id(), fastrand::u64(..)))
+}
+
+/// Owns the state for as long as `work` takes, unless an engine has it. One that was killed is waited out.
+pub(crate) fn borrow<T>(head: &Head, work: impl FnOnce(Lease) -> Result<T, String>) -> Result<T, String> {
+    let read = |known| head.read(known).map_err(|e| e.to_string());
+    let (seen, began) = (read(None)?, Instant::now());
+    while let Some(Seen { header, .. }) =
+        seen.as_ref().filter(|seen| !seen.header.free && began.elapsed() < seen.header.lease())
+    {
+        std::thread::sleep(header.lease().div_f32(30.0));
+        if let Some(now) = read(seen.as_ref())?.filter(|now| now.header.write != header.write) {
+            return Err(format!(
+                "{} has the pipeline: give the command there, or stop every engine first",
+                now.header.writer.name
+            ));
+        }
+    }
+    let lease =
+        Lease::take(head, &new_engine().map_err(|e| e.to_string())?, seen.as_ref()).map_err(|e| e.to_string())?;
+    let done = work(lease.clone());
+    // It runs out by itself otherwise.
+    lease.release().ok();
+    done
+}

@@ -1,0 +1,82 @@
+//! The owner: it shows who is waiting, and lets go where a standby would do better.
+
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::checkpoint::remote::Lease;
+use crate::sink::schedule::millis;
+use crate::standby::{Member, blocking};
+use crate::status::{Board, Overview, Ownership, Phase, Role, Side, Time};
+
+const TICK: Duration = Duration::from_millis(100);
+/// Leases for which a server must be away before the pipeline is handed over.
+const OUTAGE_LEASES: u32 = 2;
+/// Leases for which an engine does not ask back for a pipeline whose trouble may be the same on every machine.
+const REST_LEASES: u32 = 40;
+
+impl Member {
+    /// Runs beside the pipeline until the lease has ended, or is to be released for a standby.
+    pub(crate) async fn own(&mut self, lease: &Lease) {
+        let mut watchdog = JoinSet::new();
+        watchdog.spawn(release_when_stuck(self.board.clone(), lease.clone()));
+        loop {
+            let summary = self.board.summary();
+            self.show_owner(lease, &summary);
+            let can_be_relieved = self.standbys.borrow().iter().any(|standby| standby.relieves);
+            // A loop that waits for an answer reports nothing.
+            let is_well = summary.state == Phase::Running
+                && summary.lag_seconds.is_some_and(|lag| lag < self.head.lease.as_secs_f64());
+            self.probe(can_be_relieved && !is_well);
+            if can_be_relieved && let Some(server) = self.cut_off_from(&summary) {
+                tracing::warn!("handing over: {server} is away for this engine, and not for a standby");
+                let rest = self.head.lease.saturating_mul(REST_LEASES);
+                self.rests_until = Instant::now().checked_add(rest).filter(|_| self.reach.borrow().is_fit());
+                return;
+            }
+            if timeout(TICK, lease.ended()).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    fn cut_off_from(&self, summary: &Overview) -> Option<&'static str> {
+        let (reach, patience) = (self.reach.borrow(), self.head.lease.saturating_mul(OUTAGE_LEASES));
+        let reported = summary.links().find(|(_, link)| link.outage(Time::now()) >= Some(patience.as_secs_f64()));
+        let tried = reach.away.first().filter(|_| reach.lasted() >= patience);
+        reported.map(|(name, _)| name).or_else(|| tried.map(|(side, _)| side.name()))
+    }
+
+    fn show_owner(&self, lease: &Lease, before: &Overview) {
+        let ((silent, took), standbys) = (lease.last_write(), self.standby_names());
+        if silent > self.head.heartbeat().saturating_add(Duration::from_secs(4)) {
+            self.board.away(Side::Store, silent, "the state cannot be written");
+        } else {
+            self.board.connected(Side::Store);
+        }
+        let role = if standbys.is_empty() { Role::Alone } else { Role::Active };
+        match (before.ownership.role, role) {
+            (Some(Role::Active), Role::Alone) => tracing::warn!("nobody is waiting: no standby could take over"),
+            (Some(Role::Alone), Role::Active) => tracing::info!(standby = standbys.join(", "), "a standby is ready"),
+            _ => {}
+        }
+        self.board.set_ownership(Ownership {
+            role: Some(role),
+            owner: Some(self.seat.engine.name.clone()),
+            silent_ms: Some(millis(silent)),
+            state_write_ms: Some(millis(took)),
+            standbys: Some(standbys),
+        });
+    }
+}
+
+/// Heartbeats have a thread of their own, and would go on beside a loop that hangs on its disk.
+async fn release_when_stuck(board: Board, lease: Lease) {
+    // Twice, as a process that has slept looks the same at first.
+    let mut was_stuck = false;
+    while !core::mem::replace(&mut was_stuck, !board.is_alive()) || !was_stuck {
+        sleep(Duration::from_secs(2)).await;
+    }
+    blocking(move || lease.release()).await.ok();
+}

@@ -1,0 +1,77 @@
+//! Whether this machine can log in to the source and to Doris. No stream is asked for: that would end the owner's.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::select_ok;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::config::Config;
+use crate::connect::{connect, way_on};
+use crate::error::chain;
+use crate::status::Side;
+
+/// Long enough to get past one front end and one back end that do not answer.
+const PATIENCE: Duration = Duration::from_secs(25);
+
+/// What the last try has found.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reach {
+    /// Since when all servers answer, or not all; `None`: nothing was tried lately.
+    pub(super) since: Option<Instant>,
+    pub(super) away: Vec<(Side, String)>,
+}
+
+impl Reach {
+    pub(super) fn is_fit(&self) -> bool {
+        self.since.is_some() && self.away.is_empty()
+    }
+
+    pub(super) fn lasted(&self) -> Duration {
+        self.since.map(|since| since.elapsed()).unwrap_or_default()
+    }
+}
+
+/// Tries them again and again, while that is `wanted`.
+pub(super) async fn serve(config: Config, pause: Duration, wanted: Arc<AtomicBool>, reach: watch::Sender<Reach>) {
+    loop {
+        if wanted.load(Ordering::Relaxed) {
+            let began = Instant::now();
+            let answers =
+                tokio::join!(timeout(PATIENCE, Box::pin(source(&config))), timeout(PATIENCE, Box::pin(doris(&config))));
+            let trouble = |(side, answer): (Side, Result<_, _>)| {
+                Some((side, answer.map_or_else(|_| Some("no answer".to_owned()), Result::err)?))
+            };
+            let away: Vec<_> =
+                [(Side::Source, answers.0), (Side::Doris, answers.1)].into_iter().filter_map(trouble).collect();
+            reach.send_modify(|reach| {
+                let since = reach.since.filter(|_| reach.away.is_empty() == away.is_empty()).or(Some(began));
+                *reach = Reach { since, away };
+            });
+        } else {
+            reach.send_replace(Reach::default());
+        }
+        sleep(pause).await;
+    }
+}
+
+/// Any of its hosts will do.
+async fn source(config: &Config) -> Result<(), String> {
+    let hosts = config.source.addresses().map(|host| {
+        let options = config.source.connect_options_to(&host);
+        // A task of its own ends its handshake: a server blocks hosts that break many off.
+        let tried = tokio::spawn(async move {
+            connect(&options).await.map_err(|e| format!("{}{}", chain(&e), way_on(&e)))?.close().await;
+            Ok(())
+        });
+        Box::pin(async { tried.await.map_err(|e| e.to_string())? })
+    });
+    select_ok(hosts).await.map(drop)
+}
+
+async fn doris(config: &Config) -> Result<(), String> {
+    let Some(client) = config.doris_client().map_err(|e| chain(&e))? else { return Ok(()) };
+    client.probe().await.map(drop).map_err(|e| chain(&e))
+}

@@ -1,0 +1,81 @@
+//! Who is waiting: one object beside the state, in which each standby that could take over counts up.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use crate::checkpoint::remote::Head;
+
+const OBJECT: &str = "standbys";
+
+/// What a standby says of itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Offer {
+    pub(super) name: String,
+    /// An owner that is cut off from a server may hand over to it.
+    pub(super) relieves: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    #[serde(flatten)]
+    offer: Offer,
+    beat: u64,
+}
+
+/// An entry as it was last read.
+struct Heard {
+    entry: Entry,
+    changed: Instant,
+    /// It was there at the first look and has not changed since: its engine may be long dead.
+    is_doubtful: bool,
+}
+
+/// The standbys as one engine sees them, by its own clock.
+pub(super) struct Roster {
+    head: Head,
+    me: String,
+    beat: u64,
+    heard: BTreeMap<String, Heard>,
+}
+
+impl Roster {
+    pub(super) const fn new(head: Head, me: String) -> Self {
+        Self { head, me, beat: 0, heard: BTreeMap::new() }
+    }
+
+    /// Enters this engine's offer, or withdraws it. Gives those of the others.
+    pub(super) fn exchange(&mut self, offer: Option<Offer>) -> Vec<Offer> {
+        let limit = self.head.lease.max(Duration::from_secs(3));
+        if let Ok(found) = self.head.bucket.get(OBJECT, None) {
+            let (body, version) = found.unzip();
+            let entries: BTreeMap<String, Entry> =
+                body.and_then(|body| serde_json::from_slice(&body).ok()).unwrap_or_default();
+            let was_entered = entries.contains_key(&self.me);
+            self.hear(entries);
+            let own = offer.map(|offer| Entry { offer, beat: self.beat });
+            let alive = self.heard.iter().filter(|(_, heard)| heard.changed.elapsed() < limit);
+            let all: BTreeMap<_, _> =
+                alive.map(|(id, heard)| (id, &heard.entry)).chain(own.iter().map(|own| (&self.me, own))).collect();
+            if let (true, Ok(body)) = (was_entered || own.is_some(), serde_json::to_vec(&all)) {
+                // One beat may be missed.
+                self.head.bucket.put(OBJECT, version.as_ref(), body.into()).ok();
+            }
+        }
+        let alive = self.heard.values().filter(|heard| !heard.is_doubtful && heard.changed.elapsed() < limit);
+        alive.map(|heard| heard.entry.offer.clone()).collect()
+    }
+
+    fn hear(&mut self, entries: BTreeMap<String, Entry>) {
+        let mut before = core::mem::take(&mut self.heard);
+        for (id, entry) in entries.into_iter().filter(|(id, _)| *id != self.me) {
+            let same = before.remove(&id).filter(|heard| heard.entry.beat == entry.beat);
+            self.heard.insert(
+                id,
+                same.unwrap_or_else(|| Heard { entry, changed: Instant::now(), is_doubtful: self.beat == 0 }),
+            );
+        }
+        self.beat = self.beat.saturating_add(1);
+    }
+}

@@ -1,0 +1,65 @@
+//! An engine's directory on its machine, for the control socket and for files that may be lost.
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use crate::checkpoint::remote::Engine;
+use crate::checkpoint::{FileBackend, StoreError};
+use crate::config::state_dir::SEAT;
+use crate::error::RunError;
+use crate::random::random_bits;
+
+/// The directories of engines that have the same `state.dir`.
+pub(crate) fn seats(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    [dir.to_owned()].into_iter().chain((2..=8).map(|n| dir.join(format!("engine-{n}"))))
+}
+
+/// A name and an id for this process.
+pub(crate) fn new_engine() -> Result<Engine, RunError> {
+    let name = format!("{} (pid {})", rustix::system::uname().nodename().to_string_lossy(), std::process::id());
+    Ok(Engine { id: format!("{:016x}", u64::from_be_bytes(random_bits()?)), name })
+}
+
+/// One of them, locked.
+pub(crate) struct Seat {
+    pub(crate) dir: PathBuf,
+    pub(crate) engine: Engine,
+    /// The id of the engine that had it before, and so has ended.
+    predecessor: String,
+    _lock: File,
+}
+
+impl Seat {
+    /// The first one that is free.
+    pub(crate) fn take(state_dir: &Path) -> Result<Self, RunError> {
+        let engine = new_engine()?;
+        for dir in seats(state_dir) {
+            FileBackend::prepare(&dir)?;
+            let failed =
+                |e: io::Error| StoreError::Io { path: dir.display().to_string(), action: "locked", source: e.into() };
+            if let Some((_lock, predecessor)) = lock(&dir, &engine.id).map_err(failed)? {
+                return Ok(Self { dir, engine, predecessor, _lock });
+            }
+        }
+        Err(StoreError::Locked { path: state_dir.display().to_string() }.into())
+    }
+
+    /// Whether an id is this engine's or its predecessor's.
+    pub(crate) fn was_of(&self, id: &str) -> bool {
+        id == self.engine.id || id == self.predecessor
+    }
+}
+
+/// Puts `id` into the lock file, and gives the one that was there.
+fn lock(dir: &Path, id: &str) -> io::Result<Option<(File, String)>> {
+    let file = File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(dir.join(SEAT))?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => return Ok(None),
+        locked => locked?,
+    }
+    let before = io::read_to_string(&file).unwrap_or_default();
+    file.write_all_at(id.as_bytes(), 0)?;
+    Ok(Some((file, before)))
+}

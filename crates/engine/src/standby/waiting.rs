@@ -1,0 +1,161 @@
+//! A standby: it watches the state object, and takes it when it is free or has not changed for a lease.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::checkpoint::StoreError;
+use crate::checkpoint::remote::{Lease, Seen};
+use crate::control::stored_tables;
+use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::sink::schedule::millis;
+use crate::standby::offline::{check, fits};
+use crate::standby::roster::Offer;
+use crate::standby::{Member, blocking};
+use crate::status::{Ownership, Phase, Role, Side};
+use crate::text::span;
+
+/// What a standby has seen.
+struct Watch {
+    seen: Option<Seen>,
+    /// When the object was first read as it is.
+    changed: Instant,
+    /// The last look succeeded.
+    answers: bool,
+    /// When its values were last shown, and the era in them.
+    shown: Option<(Instant, u32)>,
+    /// The owner that the log has named.
+    told: Option<String>,
+}
+
+impl Member {
+    /// Waits until the pipeline is this engine's. `limit`: how long servers are waited for while nobody works.
+    pub(crate) async fn wait(&mut self, limit: Option<Duration>) -> Result<Lease, RunError> {
+        let mut watch = Watch { seen: None, changed: Instant::now(), answers: false, shown: None, told: None };
+        self.probe(true);
+        loop {
+            match self.look(&mut watch).await? {
+                Ok(Some(lease)) => {
+                    self.has_seen = true;
+                    self.offer.send_replace(None);
+                    return Ok(lease);
+                }
+                Ok(None) | Err(StoreError::TakenBy { .. }) => {}
+                Err(e @ StoreError::Unusable { .. }) if !self.has_seen => return Err(e.into()),
+                // Keys that have run out, say, may be mended without this engine.
+                Err(e @ (StoreError::Unreachable { .. } | StoreError::Unusable { .. })) => {
+                    watch.answers = false;
+                    self.board.away(Side::Store, Duration::ZERO, &e.to_string());
+                }
+                Err(e) => return Err(RunError::from(e).before_any_change()),
+            }
+            self.show(&mut watch);
+            let summary = self.board.summary();
+            if let Some(limit) = limit.filter(|limit| watch.changed.elapsed() >= *limit)
+                && let Some(why) = summary.links().find_map(|(_, link)| link.reason.as_ref())
+            {
+                let limit = humantime::format_duration(limit);
+                return Err(
+                    StopReason::Unreachable.stopped(format!("{why}; gave up after connect_timeout = \"{limit}\""))
+                );
+            }
+            sleep(self.head.lease.div_f32(30.0).clamp(Duration::from_millis(100), Duration::from_millis(500))).await;
+        }
+    }
+
+    /// Reads the object, and takes it if that is due.
+    async fn look(&mut self, watch: &mut Watch) -> Result<Result<Option<Lease>, StoreError>, RunError> {
+        let (head, known, is_first) = (self.head.clone(), watch.seen.clone(), !self.has_seen);
+        let read = blocking(move || {
+            if is_first && let Some(warning) = check(&head)? {
+                tracing::warn!("{warning}");
+            }
+            head.read(known.as_ref())
+        });
+        let is_due = read.await?.and_then(|seen| self.judge(watch, seen));
+        if !matches!(is_due, Ok(true)) {
+            return Ok(is_due.map(|_| None));
+        }
+        let (head, me, seen, silent) =
+            (self.head.clone(), self.seat.engine.clone(), watch.seen.clone(), watch.changed.elapsed());
+        let taken = blocking(move || Lease::take(&head, &me, seen.as_ref())).await?;
+        if let (Ok(_), Some(Seen { header, .. })) = (&taken, &watch.seen)
+            && !self.seat.was_of(&header.writer.id)
+        {
+            let why = if header.free {
+                "which has let go".to_owned()
+            } else {
+                format!("silent for {}", span(silent.as_secs_f64()))
+            };
+            tracing::info!("taking over from {}, {why}", header.writer.name);
+        }
+        Ok(taken.map(Some))
+    }
+
+    /// Whether to take the object as it is now.
+    fn judge(&mut self, watch: &mut Watch, seen: Option<Seen>) -> Result<bool, StoreError> {
+        if self.has_seen && seen.is_none() {
+            let reason =
+                "the object is gone: put its latest version back, or restart every engine to begin anew".to_owned();
+            return Err(StoreError::Unusable { place: self.head.place.clone(), reason });
+        }
+        if seen.as_ref().map(|seen| &seen.header.write) != watch.seen.as_ref().map(|seen| &seen.header.write) {
+            watch.changed = Instant::now();
+        }
+        watch.seen = seen;
+        let is_due = self.is_due(watch);
+        if is_due || !watch.answers || watch.shown.is_none_or(|(at, _)| at.elapsed() >= self.head.heartbeat()) {
+            let (store, state) = fits(&self.config, &self.head, watch.seen.as_ref())?;
+            let tables = state.map(|state| stored_tables(&store, &state)).transpose()?.unwrap_or_default();
+            watch.shown = Some((Instant::now(), tables.era));
+            self.board.set_tables(tables);
+        }
+        watch.answers = true;
+        self.has_seen |= watch.seen.is_some();
+        self.board.connected(Side::Store);
+        Ok(is_due)
+    }
+
+    fn is_due(&self, watch: &Watch) -> bool {
+        let Some(Seen { header, .. }) = &watch.seen else { return true };
+        let (is_fit, has_run_out) = (self.reach.borrow().is_fit(), watch.changed.elapsed() >= header.lease());
+        match header.free {
+            // An engine that finds nobody at its start meets the servers as one without a standby does.
+            true if !self.has_seen => true,
+            true => is_fit && (has_run_out || header.writer != self.seat.engine),
+            false => self.seat.was_of(&header.writer.id) || is_fit && has_run_out,
+        }
+    }
+
+    /// Tells the board, the log and the owner.
+    fn show(&self, watch: &mut Watch) {
+        let reach = self.reach.borrow().clone();
+        for side in [Side::Source, Side::Doris].into_iter().filter(|_| reach.since.is_some()) {
+            match reach.away.iter().find(|(of, _)| *of == side) {
+                Some((_, why)) => self.board.away(side, reach.lasted(), why),
+                None => self.board.connected(side),
+            }
+        }
+        // After an outage that all had, the owner gets the time to come back, too.
+        let relieves = reach.lasted() >= self.head.lease && self.rests_until.is_none_or(|end| Instant::now() >= end);
+        let offer = (reach.is_fit() && watch.answers).then(|| Offer { name: self.seat.engine.name.clone(), relieves });
+        let standbys = Some(offer.iter().map(|own| own.name.clone()).chain(self.standby_names()).collect());
+        self.offer.send_if_modified(|told| core::mem::replace(told, offer) != *told);
+        let owner = watch.seen.as_ref().filter(|seen| !seen.header.free).map(|seen| seen.header.writer.name.clone());
+        let doing = owner.as_ref().map(|owner| format!("{owner} has this pipeline"));
+        if let Some(doing) = doing.as_ref().filter(|_| owner != watch.told) {
+            tracing::info!(era = watch.shown.map(|(_, era)| era), "waiting: {doing}");
+        }
+        watch.told.clone_from(&owner);
+        self.board.enter(Phase::Standby, doing);
+        let silent_ms = Some(millis(watch.changed.elapsed()));
+        self.board.set_ownership(Ownership {
+            role: Some(Role::Waiting),
+            owner,
+            silent_ms,
+            state_write_ms: None,
+            standbys,
+        });
+    }
+}

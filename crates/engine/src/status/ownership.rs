@@ -1,0 +1,47 @@
+//! Whose pipeline it is, where several engines share its state.
+
+use serde::{Deserialize, Serialize};
+
+use crate::text::span;
+
+/// What an engine is among those of its pipeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Role {
+    /// It works, and a standby could take over.
+    Active,
+    /// It is a standby.
+    Waiting,
+    /// It works, and nobody is waiting.
+    Alone,
+}
+
+impl Role {
+    pub(crate) const ALL: [(&str, Self); 3] =
+        [("active", Self::Active), ("waiting", Self::Waiting), ("alone", Self::Alone)];
+}
+
+/// All but the role is for a state in an object store.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Ownership {
+    pub(crate) role: Option<Role>,
+    pub(crate) owner: Option<String>,
+    /// Since the owner's last write.
+    pub(crate) silent_ms: Option<u64>,
+    /// How long this engine's last write took.
+    pub(crate) state_write_ms: Option<u64>,
+    /// Those that reach the source and Doris.
+    pub(crate) standbys: Option<Vec<String>>,
+}
+
+impl Ownership {
+    /// For `millstream status`.
+    pub(super) fn lines(&self) -> impl Iterator<Item = String> {
+        let this = if matches!(self.role, Some(Role::Active | Role::Alone)) { ", this engine" } else { "" };
+        let silence = span(self.silent_ms.unwrap_or(0) as f64 / 1e3);
+        let owner = self.owner.as_ref().map(|owner| format!("owner    {owner}{this}; wrote {silence} ago"));
+        let names = |all: &Vec<String>| if all.is_empty() { "nobody is waiting".to_owned() } else { all.join(", ") };
+        owner.into_iter().chain(self.standbys.as_ref().map(|all| format!("standby  {}", names(all))))
+    }
+}
