@@ -49,7 +49,7 @@ fn in_store(config: &Config, remote: &RemoteState) -> Result<(Findings, Option<S
     let owner = seen.filter(|seen| !seen.header.free).map(|seen| seen.header.writer.name);
     let mut found = Findings { running: owner.is_some(), ..Findings::of(&store) };
     found.warnings.extend(warning);
-    found.problems.extend(files::state_directory(&config.state_dir).err());
+    found.problems.extend(files::state_directory(&std::path::absolute(&config.state_dir).unwrap_or_default()).err());
     let fate = match &owner {
         Some(owner) => format!("{owner} has it; another engine waits"),
         None => if state.is_some() { "is continued" } else { "a new pipeline" }.to_owned(),

@@ -47,7 +47,7 @@ impl Roster {
 
     /// Enters this engine's offer, or withdraws it. Gives those of the others.
     pub(super) fn exchange(&mut self, offer: Option<Offer>) -> Vec<Offer> {
-        let limit = self.head.lease.max(Duration::from_secs(3));
+        let limit = self.head.heartbeat().saturating_mul(3).max(Duration::from_secs(3));
         if let Ok(found) = self.head.bucket.get(OBJECT, None) {
             let (body, version) = found.unzip();
             let entries: BTreeMap<String, Entry> =

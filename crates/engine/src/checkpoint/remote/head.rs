@@ -83,7 +83,7 @@ impl Head {
 
     /// How often an owner writes at least, and a standby says that it is there.
     pub(crate) fn heartbeat(&self) -> Duration {
-        self.lease.div_f32(3.0)
+        self.lease.div_f32(3.0).min(Duration::from_secs(5))
     }
 
     /// The object as it is now; no bytes are moved if that is `known`.

@@ -94,7 +94,10 @@ impl Head {
                 Ok(version)
             }
             (_, Some(_)) => Err(broken("it does not show the write that it accepted")),
-            (_, None) => Err(Failure::Away("it takes no conditional write".to_owned())),
+            (_, None) => {
+                let why = answers.iter().filter_map(|answer| answer.as_ref().err()).map(ToString::to_string);
+                Err(Failure::Away(format!("neither of two writers won: {}", why.collect::<Vec<_>>().join("; "))))
+            }
         }
     }
 }
