@@ -10,6 +10,7 @@
 //! steps, requests of a dead engine that arrive late. **Doris**: loads in two phases; a crash may cost loads that were not committed,
 //! and the memory of those that were.
 //!
+//! Two engines on one object store, with requests that arrive late or never: `standby`.
 //! Schema changes have a model of their own, beside their private code: `crates/engine/src/sink/evolve/model_tests.rs`.
 //! Not in either: weights of key text, rows that are not logged whole, quarantined targets.
 //!
@@ -34,6 +35,7 @@ mod flaws;
 mod mutants;
 mod rng;
 mod server;
+mod standby;
 mod stream;
 mod tables;
 mod whole;
