@@ -14,6 +14,7 @@ mod install;
 mod npm;
 mod packages;
 mod port;
+mod seaweed;
 mod session;
 mod template;
 
@@ -26,6 +27,7 @@ pub use error::{StartError, or_skip};
 pub use flavor::Flavor;
 pub use install::Installation;
 pub(crate) use port::PortLease;
+pub use seaweed::Seaweed;
 pub use session::{Endpoint, Session, SessionError};
 
 use millstream_wire::ConnectOptions;
