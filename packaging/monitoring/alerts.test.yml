@@ -104,3 +104,25 @@ tests:
         exp_alerts:
           - exp_labels: { pipeline: shop, table: shop.orders, severity: critical }
             exp_annotations: { summary: "shop: 2 key(s) of shop.orders differ in Doris" }
+  - interval: 1m
+    input_series:
+      - { series: 'millstream_standbys{pipeline="bad"}', values: 0x30 }
+      - { series: 'millstream_owner_silence_seconds{pipeline="bad"}', values: 0+60x30 }
+      - { series: 'millstream_standbys{pipeline="well",instance="owner"}', values: 1x30 }
+      - { series: 'millstream_owner_silence_seconds{pipeline="well",instance="owner"}', values: 2x30 }
+      - { series: 'millstream_standbys{pipeline="well",instance="cut"}', values: 0x30 }
+      - { series: 'millstream_owner_silence_seconds{pipeline="well",instance="cut"}', values: 0+60x30 }
+      - { series: 'millstream_epochs_total{pipeline="well",instance="cut"}', values: 0x30 }
+      - { series: 'millstream_role{pipeline="well",instance="cut",role="waiting"}', values: 1x30 }
+    alert_rule_test:
+      - alertname: MillstreamNobodyWaiting
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { pipeline: bad, severity: warning }
+            exp_annotations: { summary: "Nobody is waiting to take bad over" }
+      - alertname: MillstreamOwnerSilent
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { pipeline: bad, severity: critical }
+            exp_annotations: { summary: "The owner of bad is silent, and nobody takes over" }
+      - { alertname: MillstreamNothingCommitted, eval_time: 30m, exp_alerts: [] }

@@ -20,6 +20,7 @@ groups:
           increase(millstream_epochs_total[15m]) == 0
           unless millstream_replication_lag_seconds < 60
           unless ignoring (state) millstream_state{state="paused"} == 1
+          unless ignoring (role) millstream_role{role="waiting"} == 1
         for: 10m
         labels: { severity: critical }
         annotations:
@@ -58,3 +59,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The state directory of {{ $labels.pipeline }} has {{ $value | humanizePercentage }} of its disk left"
+      - alert: MillstreamNobodyWaiting
+        # Only a pipeline with state.url has this metric.
+        expr: max by (pipeline) (millstream_standbys) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nobody is waiting to take {{ $labels.pipeline }} over"
+      - alert: MillstreamOwnerSilent
+        expr: min by (pipeline) (millstream_owner_silence_seconds) > 120
+        labels: { severity: critical }
+        annotations:
+          summary: "The owner of {{ $labels.pipeline }} is silent, and nobody takes over"
