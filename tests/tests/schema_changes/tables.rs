@@ -44,6 +44,29 @@ fn a_table_that_comes_back_ends_equal() {
 }
 
 #[test]
+fn an_interrupted_full_scan_keeps_the_history_of_the_table_before() {
+    for mut bed in beds("sc_history", &(plain(&["other"]) + "CREATE TABLE t (id INT); INSERT INTO t VALUES (1)")) {
+        bed.sql("GRANT LOCK TABLES ON sc_history.* TO repl@'%'");
+        bed.rig.top = "[[table]]\nmatch = \"*.t\"\nmode = \"append\"".to_owned();
+        bed.rig.snapshot = "chunk_rows = 10\nrows_per_second = 20".to_owned();
+        let mut engine = bed.start();
+        bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 1);
+        bed.sql(&format!(
+            "INSERT INTO t VALUES (2); DROP TABLE t; CREATE TABLE t (id INT) SELECT 3 AS id{}",
+            " UNION ALL SELECT 3".repeat(999)
+        ));
+        bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 3);
+        engine.kill9().unwrap();
+        bed.rig.snapshot.clear();
+        assert_says(&bed.ends_equal(&[]).stderr, &["emptied, but for the history"]);
+        assert_eq!(bed.history("t"), format!("r1 c2{}", " r3".repeat(1000)));
+        bed.command(&["resync", "--truncate", "sc_history.t"]);
+        bed.ends_equal(&[]);
+        assert_eq!(bed.rig.row_count(&bed.log, "t"), 1000);
+    }
+}
+
+#[test]
 fn partitions_come_and_go() {
     let tables = "CREATE TABLE k (id INT PRIMARY KEY) PARTITION BY RANGE (id) (PARTITION p1 VALUES LESS THAN (10)); CREATE TABLE f LIKE k;
                   INSERT INTO k VALUES (1); INSERT INTO f VALUES (1)";

@@ -148,6 +148,9 @@ pub(crate) struct TableNotes {
     pub(crate) keeps_rows: bool,
     /// Append targets lack rows that came with a partition.
     pub(crate) history_lacks_rows: bool,
+    /// Append targets hold the history of an earlier table of this name, which a full scan that begins anew leaves alone: the first
+    /// sequence numbers of this one's rows, and of its changes.
+    pub(crate) history_end: Option<(i64, i64)>,
     /// Columns of the tables in Doris that a rebuild may do without: what they hold is read again under another name, or is to be dropped.
     pub(crate) superseded: Vec<String>,
     /// A place behind a statement. Everything in front of it is in the targets, and may have another schema.
@@ -175,6 +178,7 @@ impl TableNotes {
 
     /// The targets are emptied: what they kept counts no more.
     pub(crate) fn emptied(&mut self) {
+        self.history_end = None;
         self.superseded.append(&mut self.kept_columns);
         self.superseded.append(&mut self.kept_in_history);
         (self.keeps_rows, self.history_lacks_rows, self.last) = (false, false, None);
@@ -313,7 +317,7 @@ impl<B: Backend> Store<B> {
         change: impl FnOnce(&mut TableNotes),
     ) -> Result<(), StoreError> {
         let key = named(NOTES, database, table);
-        let before: TableNotes = self.decoded(&key)?.unwrap_or_default();
+        let before = self.notes((database, table))?;
         let mut notes = before.clone();
         change(&mut notes);
         if notes == before {
@@ -321,6 +325,11 @@ impl<B: Backend> Store<B> {
         }
         self.own(era)?;
         self.apply(&[encode(&key, &notes)?], &[])
+    }
+
+    /// Those of a table that may not be stored yet.
+    pub(crate) fn notes(&self, (database, table): (&str, &str)) -> Result<TableNotes, StoreError> {
+        Ok(self.decoded(&named(NOTES, database, table))?.unwrap_or_default())
     }
 
     /// Forgets the places of earlier statements: the pipeline begins anew, perhaps in another log.

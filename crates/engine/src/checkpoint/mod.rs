@@ -463,6 +463,14 @@ impl<B: Backend> Store<B> {
     /// # Errors
     /// [`StoreError`].
     pub fn request_resync(&mut self, requests: &[ResyncRequest]) -> Result<(), StoreError> {
+        for request in requests.iter().filter(|request| request.truncate) {
+            self.note(self.era()?, (&request.database, &request.table), |notes| notes.history_end = None)?;
+        }
+        self.request_full_scan(requests)
+    }
+
+    /// The same where a full scan was interrupted: nobody has asked for an earlier history to go.
+    pub(crate) fn request_full_scan(&mut self, requests: &[ResyncRequest]) -> Result<(), StoreError> {
         let batch = self.requested(requests)?;
         self.backend.write(&batch)
     }

@@ -232,6 +232,10 @@ impl Batcher {
         self.sequence.next_snapshot_seq()
     }
 
+    pub(crate) const fn sequence(&self) -> &Sequence {
+        &self.sequence
+    }
+
     /// The epoch is to be closed at the next transaction boundary.
     pub(crate) const fn close_soon(&mut self) {
         self.close_soon = true;

@@ -24,7 +24,7 @@ pub(crate) use doris::finish::finish;
 pub(crate) use doris::flight::Stuck;
 pub(crate) use doris::load::Ahead;
 pub(crate) use doris::look::{Changed, Matter, Watched};
-pub(crate) use doris::txn::{Labels, fact, sweep, truncate, unanswered, wait_published};
+pub(crate) use doris::txn::{Labels, fact, sweep, unanswered, wait_published};
 pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
 pub(crate) use jsonl::JsonlSink;
@@ -217,10 +217,5 @@ impl Sink {
     /// A target is about to be emptied, which is durable.
     pub(crate) async fn will_empty<B: Backend>(&mut self, store: &mut Store<B>) -> Result<(), RunError> {
         if let Self::Doris(doris) = self { doris.will_empty(store).await } else { Ok(()) }
-    }
-
-    /// Empties a target table of which nothing is on its way.
-    pub(crate) async fn truncate(&self, database: &str, table: &str) -> Result<(), RunError> {
-        if let Self::Doris(doris) = self { doris.truncate(database, table).await } else { Ok(()) }
     }
 }

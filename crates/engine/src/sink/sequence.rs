@@ -42,6 +42,24 @@ impl Sequence {
         self.number(self.n).map(|_| first)
     }
 
+    /// The next numbers of rows below, and of changes.
+    pub(crate) fn upcoming(&self) -> (i64, i64) {
+        let first = (i64::from(self.era) << SEQUENCE_BITS).saturating_add(1);
+        (first.saturating_add(self.below).saturating_sub(HALF), first.saturating_add(self.n))
+    }
+
+    /// All numbers that were given since these were [upcoming](Self::upcoming), and none that is still to come: ranges with both ends.
+    pub(crate) fn given_since(&self, (row, change): (i64, i64)) -> Vec<(i64, i64)> {
+        let (next_row, next_change) = self.upcoming();
+        let [then, now] = [change, next_change].map(|number| staged_range(number).0);
+        let ranges = [(row, next_row.min(then)), (change, next_row), (change.max(now), next_change)];
+        ranges
+            .into_iter()
+            .filter(|(first, end)| first < end)
+            .map(|(first, end)| (first, end.saturating_sub(1)))
+            .collect()
+    }
+
     fn number(&self, n: i64) -> Result<i64, RunError> {
         if n >= HALF {
             return Err(RunError::away("the sequence numbers of this era are used up: going on with the next era"));
@@ -64,6 +82,20 @@ pub(crate) const fn staged_range(seq: i64) -> (i64, i64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_was_given_since_is_neither_earlier_nor_later() {
+        let take = |sequence: &mut Sequence| [sequence.next_snapshot_seq().unwrap(), sequence.next().unwrap()];
+        let (mut first, mut second) = (Sequence::new(3), Sequence::new(5));
+        let (before, mark) = (take(&mut first), first.upcoming());
+        let mut since = Vec::new();
+        for sequence in [&mut first, &mut second] {
+            since.extend(take(sequence));
+            let ranges = sequence.given_since(mark);
+            let has = |n: &i64| ranges.iter().any(|(first, last)| (first..=last).contains(&n));
+            assert!(since.iter().all(has) && !before.iter().chain(&take(sequence)).any(has), "{ranges:?}");
+        }
+    }
 
     #[test]
     fn sequence_numbers_of_a_later_era_are_greater() {

@@ -274,7 +274,7 @@ impl<B: Backend> Driver<'_, B> {
             return Err(RunError::away(format!("reading a table in one piece was interrupted: {why}")));
         }
         self.chunks.in_one_piece.reading.retain(|reading| !tables.contains(&reading.id));
-        self.store.request_resync(&requests)?;
+        self.store.request_full_scan(&requests)?;
         self.change.request(&requests);
         Ok(())
     }

@@ -15,10 +15,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::NotFollowed;
-use crate::checkpoint::{Again, Backend, ResyncRequest, StoredTarget, TableNotes};
+use crate::checkpoint::{Again, Backend, ResyncRequest, StoredTarget};
 use crate::config::SnapshotMode;
 use crate::control::protocol::{TableState, TableStatus};
-use crate::delivery::{TargetNo, TargetState};
+use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::dispatch::Captured;
 use crate::error::RunError;
 use crate::merge::KeyRange;
@@ -26,6 +26,7 @@ use crate::pipeline::add_table::{PrepareError, Prepared, TableKey};
 use crate::pipeline::driver::Driver;
 use crate::pipeline::quarantine::gone_and_requested;
 use crate::pipeline::targets::output;
+use crate::sink::doris::empty::begin_anew;
 use crate::snapshot::sql::quoted;
 
 /// After which pause a table is prepared again.
@@ -325,12 +326,8 @@ impl<B: Backend> Driver<'_, B> {
             // What is committed must not become visible in a table that was emptied.
             self.sink.wait_visible().await?;
             for target in stored.iter().filter(|t| again.emptied.contains(&t.target)) {
-                let (database, table) = &target.sink;
-                self.sink.truncate(database, table).await?;
-                tracing::info!(table = format!("{database}.{table}"), "emptied");
-            }
-            for request in requests.iter().filter(|r| r.truncate) {
-                self.store.note(self.era, (&request.database, &request.table), TableNotes::emptied)?;
+                let Some(client) = &self.preparer.client else { break };
+                begin_anew(client, self.store, (self.era, self.core.outputs().sequence()), target).await?;
             }
             self.store.emptied(self.era, &again.emptied)?;
         }
@@ -376,7 +373,12 @@ impl<B: Backend> Driver<'_, B> {
                 return Ok(());
             }
         };
-        let Prepared { table, version, collations, notes, renewal, .. } = prepared;
+        let Prepared { table, version, collations, mut notes, renewal, .. } = prepared;
+        let goes_on = |(t, _): &(StoredTarget, _)| {
+            t.mode == TableMode::Append && renewal.as_ref().is_some_and(|r| r.targets.contains(&t.sink))
+        };
+        notes.history_end =
+            (table.is_whole() && targets.iter().any(goes_on)).then(|| self.core.outputs().sequence().upcoming());
         let outputs = self.core.targets();
         if floor > self.era {
             return Err(RunError::away(format!(

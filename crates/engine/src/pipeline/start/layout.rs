@@ -120,7 +120,7 @@ pub(crate) async fn lay_out<B: Backend>(
     }
     let emptied = |t: &&StoredTarget| {
         let asked = |r: &ResyncRequest| r.truncate && r.database == t.source.0 && r.table == t.source.1;
-        t.emptying || state.resync.iter().any(asked)
+        (t.emptying || state.resync.iter().any(asked)) && pending.notes(&t.source.0, &t.source.1).history_end.is_none()
     };
     pending.remade = targets.iter().filter(emptied).map(|t| t.target).collect();
     if let Some(client) = &*doris {

@@ -16,8 +16,10 @@ use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::pipeline::targets::{StartMode, ToCapture};
 use crate::reason::StopReason;
+use crate::sink::doris::empty::begin_anew;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Hold, Marks};
+use crate::sink::sequence::Sequence;
 use crate::sink::{self};
 
 /// Writes it down, and empties what is to be emptied.
@@ -95,8 +97,7 @@ pub(crate) async fn persist<B: Backend>(
         if let Some(client) = &*doris
             && client.describe_table(database, table).await.map_err(sink::unanswered)?.is_some()
         {
-            sink::truncate(client, database, table).await?;
-            tracing::info!(table = format!("{database}.{table}"), "emptied");
+            begin_anew(client, store, (era, &Sequence::new(era)), target).await?;
         }
     }
     for (database, table) in forgotten.iter().filter(|table| !renewed.contains(table)) {
@@ -160,9 +161,7 @@ async fn begin_again<B: Backend>(
             if pending.altering.get(&target.target).is_some_and(|change| change.steps.contains(&Step::Create)) {
                 continue;
             }
-            store.note(era, (&target.source.0, &target.source.1), TableNotes::emptied)?;
-            sink::truncate(client, &target.sink.0, &target.sink.1).await?;
-            tracing::info!(table = format!("{}.{}", target.sink.0, target.sink.1), "emptied");
+            begin_anew(client, store, (era, &Sequence::new(era)), target).await?;
         }
     }
     store.emptied(era, &again.emptied)?;

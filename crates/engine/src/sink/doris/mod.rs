@@ -38,7 +38,7 @@ use load_log::LoadLog;
 use look::{Changed, Matter, Watched};
 use publishing::Publishing;
 use takeover::{Marks, Owned};
-use txn::{Labels, all_visible, is_committed, sweep, truncate};
+use txn::{Labels, all_visible, is_committed, sweep};
 
 /// Loads on their way at the same time, and as many commits.
 const CONCURRENT_LOADS: usize = 8;
@@ -255,11 +255,6 @@ impl DorisSink {
     /// Waits until the last committed load of every target can be read.
     pub(crate) async fn wait_visible(&self) -> Result<(), RunError> {
         all_visible(&self.client, self.publishing.unseen().into_iter()).await
-    }
-
-    /// Empties a target table of which nothing is on its way.
-    pub(crate) async fn truncate(&self, database: &str, table: &str) -> Result<(), RunError> {
-        truncate(&self.client, database, table).await
     }
 
     /// The last load of a target, which the end of the run waits for.

@@ -14,7 +14,6 @@ use crate::checkpoint::{StoredState, StoredTarget};
 use crate::delivery::{LoadId, TargetNo, TxnFact, is_leftover};
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::doris::empty::empty_for_snapshot;
 
 /// The transaction's target in its label; tables have numbers from 1 on.
 pub(crate) const ALL_TARGETS: u32 = 0;
@@ -135,11 +134,6 @@ pub(crate) fn is_committed(table: &str, txn: u64, outcome: CommitOutcome) -> Res
             "{table}: transaction {txn} could not be committed ({other:?}): going back to the last durable record"
         ))),
     }
-}
-
-/// Empties a target table. What goes wrong is tried again from the last durable state, which says that it is to be emptied.
-pub(crate) async fn truncate(client: &DorisClient, database: &str, table: &str) -> Result<(), RunError> {
-    empty_for_snapshot(client, database, table).await.map_err(|e| failed(&format!("emptying {database}.{table}"), e))
 }
 
 /// What Doris knows of a load that the record has as this transaction.
