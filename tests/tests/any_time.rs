@@ -110,8 +110,7 @@ fn what_a_table_section_says_holds_for_snapshot_stream_and_target() {
         assert!(good.contains(from), "{from}");
         rig.top = good.replacen(from, to, 1);
         let output = rig.run();
-        // A column that the condition misses may have been dropped, which ends no run: that is a warning.
-        assert_eq!(output.exit.code, if to.starts_with("kapt") { 0 } else { 2 }, "{to}: {}", output.stderr);
+        assert_eq!(output.exit.code, 2, "{to}: {}", output.stderr);
         assert!(output.stderr.contains(want), "{want}: {}", output.stderr);
     }
     rig.top = good.clone();

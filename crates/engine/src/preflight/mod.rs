@@ -123,6 +123,8 @@ struct Findings {
     trusts_known: bool,
     /// What is to be remembered of them.
     notes: BTreeMap<(String, String), TableNotes>,
+    /// Their columns as the state has them.
+    columns: BTreeMap<(String, String), Vec<String>>,
     /// A column that no table has.
     unnamed: [String; 1],
 }
@@ -132,12 +134,14 @@ impl Findings {
     fn of<B: Backend>(store: &Store<B>) -> Self {
         let state = store.read();
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
+        let tables = state.iter().flatten().flat_map(|state| &state.tables);
+        let columns = tables.map(|t| ((t.schema.database.clone(), t.schema.table.clone()), t.column_names())).collect();
         let known = state.ok().flatten().filter(|state| state.source.is_some()).map(|state| {
             let left_out = state.left_out();
             let followed = state.tables.iter().filter(|t| !left_out.contains(&(&*t.schema.database, &*t.schema.table)));
             followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect()
         });
-        Self { fresh, known, notes: store.pending_changes().unwrap_or_default().notes, ..Self::default() }
+        Self { fresh, known, columns, notes: store.pending_changes().unwrap_or_default().notes, ..Self::default() }
     }
 
     /// A server has failed; `passes`: it may be back soon.
@@ -159,6 +163,13 @@ impl Findings {
 
     fn is_known(&self, database: &str, table: &str) -> bool {
         self.known.as_ref().is_none_or(|known| known.contains(&(database.to_owned(), table.to_owned())))
+    }
+
+    /// Whether a statement may have taken this column from a captured table.
+    fn may_have_lost(&self, database: &str, table: &str, column: &str) -> bool {
+        let key = (database.to_owned(), table.to_owned());
+        let was_altered = self.notes.get(&key).is_some_and(|notes| *notes != TableNotes::default());
+        was_altered || self.columns.get(&key).is_none_or(|columns| crate::schema::hidden::is_among(column, columns))
     }
 
     fn was_tried(&self, database: &str, table: &str) -> bool {

@@ -160,9 +160,15 @@ async fn try_filter(
             Ok(_) => {}
             Err(e) if e.server_error().is_some() && !e.is_access_denied() => {
                 let problem = format!("table: {database}.{name}: where: the source refuses the condition: {e}");
-                match e.server_error().map(|e| e.code) {
-                    // An unknown column.
-                    Some(1054) => found.shape_problem(database, name, problem),
+                // "Unknown column 't.c' in 'where clause'"
+                let unknown = e
+                    .server_error()
+                    .filter(|e| e.code == 1054)
+                    .and_then(|e| e.message.split('\'').nth(1)?.rsplit('.').next());
+                match unknown {
+                    Some(column) if found.may_have_lost(database, name, column) => {
+                        found.shape_problem(database, name, problem)
+                    }
                     _ => found.table_problem(database, name, problem),
                 }
             }
