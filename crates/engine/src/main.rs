@@ -30,10 +30,7 @@ fn panic_hook(info: &PanicHookInfo<'_>) {
     let place = info.location().map(ToString::to_string).unwrap_or_default();
     let text = info.payload_as_str().unwrap_or_default();
     let (code, message) = if place.contains("/redb-") {
-        (
-            NEEDS_A_PERSON,
-            format!("the state is damaged (millstream.redb in the state directory; {text} in {place}); {MEND}"),
-        )
+        (NEEDS_A_PERSON, format!("the state is damaged (millstream.redb in the state directory; {text}); {MEND}"))
     } else {
         (FAILED, format!("a fault of millstream itself ({text} in {place}); please report it. Starting again is safe"))
     };
