@@ -20,7 +20,10 @@ pub(super) const fn is_hashed(ty: DorisType) -> bool {
 
 /// `columns` are those of the load's header.
 pub(super) fn sums(body: &LoadBody, columns: &[(String, DorisType)]) -> io::Result<LoadSums> {
-    let as_sent = columns.iter().all(|(_, ty)| is_hashed(*ty));
+    let runs: Vec<(bool, usize)> = columns
+        .chunk_by(|a, b| is_hashed(a.1) == is_hashed(b.1))
+        .map(|run| (run.iter().all(|(_, ty)| is_hashed(*ty)), run.len()))
+        .collect();
     let has_decimal = columns.iter().any(|(_, ty)| matches!(ty, DorisType::Decimal { .. }));
     let signed_zero = has_decimal.then(|| memchr::memmem::Finder::new(b"\x01-0"));
     let (mut sums, mut line, mut fields) = (LoadSums::default(), Vec::new(), vec![Vec::new(); columns.len()]);
@@ -28,8 +31,8 @@ pub(super) fn sums(body: &LoadBody, columns: &[(String, DorisType)]) -> io::Resu
         let hash = if row.starts_with(b"{") {
             serde_json::Deserializer::from_slice(row).deserialize_map(Object { columns, fields: &mut fields })?;
             hash(fields.iter().map(Vec::as_slice), columns, &mut line)
-        } else if as_sent && signed_zero.as_ref().is_none_or(|zero| zero.find(row).is_none()) {
-            line_hash(row)
+        } else if signed_zero.as_ref().is_none_or(|zero| zero.find(row).is_none()) {
+            line_hash(hashed_fields(row, &runs, &mut line))
         } else {
             hash(csv_fields(row), columns, &mut line)
         };
@@ -37,6 +40,36 @@ pub(super) fn sums(body: &LoadBody, columns: &[(String, DorisType)]) -> io::Resu
         Ok(())
     })?;
     Ok(sums)
+}
+
+/// A row of CSV without the fields that are not hashed. `runs`: whether neighbouring fields are, and how many.
+fn hashed_fields<'r>(row: &'r [u8], runs: &[(bool, usize)], line: &'r mut Vec<u8>) -> &'r [u8] {
+    let Some(((ends_hashed, _), before)) = runs.split_last().filter(|_| runs.len() > 1) else { return row };
+    line.clear();
+    let mut rest = row;
+    for (is_hashed, fields) in before {
+        let (run, behind) = rest.split_at_checked(length_of(rest, *fields)).unwrap_or_default();
+        line.extend_from_slice(if *is_hashed { run } else { &[] });
+        rest = behind;
+    }
+    if *ends_hashed {
+        line.extend_from_slice(rest)
+    } else {
+        line.pop();
+    }
+    line
+}
+
+/// Bytes of the first so many fields with their separators. These are counted in blocks: a search for each costs as much as the hash.
+fn length_of(row: &[u8], mut fields: usize) -> usize {
+    let mut at = 0_usize;
+    for block in row.as_chunks::<16>().0 {
+        let ends = block.iter().fold(0_u8, |ends, b| ends.wrapping_add((*b == CSV_FIELD).into()));
+        let Some(left @ 1..) = fields.checked_sub(ends.into()) else { break };
+        (fields, at) = (left, at.saturating_add(16));
+    }
+    let mut ends = row.iter().enumerate().skip(at).filter(|(_, b)| **b == CSV_FIELD);
+    ends.nth(fields.saturating_sub(1)).map_or(row.len(), |(end, _)| end.saturating_add(1))
 }
 
 fn csv_fields(row: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -151,6 +184,19 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+
+    #[test]
+    fn fields_are_left_out_wherever_they_lie() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for _ in 0..500 {
+            let types =
+                (0..rng.usize(1..12)).map(|i| if i > 0 && rng.bool() { DorisType::Float } else { DorisType::String });
+            let columns: Vec<_> = types.map(|ty| (String::new(), ty)).collect();
+            let row = columns.iter().map(|_| "7".repeat(rng.usize(..20))).collect::<Vec<_>>().join("\x01");
+            let one_by_one = hash(csv_fields(row.as_bytes()), &columns, &mut Vec::new());
+            assert_eq!(sums(&vec![Bytes::from(row + "\x02")].into(), &columns).unwrap().hashes, i64::from(one_by_one));
+        }
+    }
 
     #[test]
     fn both_formats_have_the_same_sums_wherever_their_parts_end() {
