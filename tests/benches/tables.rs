@@ -1,4 +1,4 @@
-//! What a table costs among few and among many, and what one huge event costs: `cargo bench -p millstream-tests --bench tables -- 200 10000`.
+//! What a table costs among few and among many, and what one huge event and a sweep of `verify` cost: `cargo bench -p millstream-tests --bench tables -- 200 10000`.
 //! The engine is the `millstream` binary with its default settings; times of the processor are its own.
 
 use std::time::{Duration, Instant};
@@ -111,6 +111,34 @@ fn huge(server: &Server, kind: &str) {
     }
 }
 
+/// The engine's processor time for a sweep of ten columns, beyond what it takes when idle.
+fn sweep(server: &Server) {
+    server.sql("CREATE DATABASE swept; USE swept; CREATE TABLE t (id INT PRIMARY KEY, a BIGINT, b INT, c DECIMAL(12,2), d DOUBLE, e DATETIME(6),
+         f DATE, g VARCHAR(40), h VARCHAR(80), i TINYINT);
+         INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000)
+         SELECT k.i * 1000 + n.i, RAND() * 1e15, n.i, RAND() * 1e6, RAND(), NOW(6), CURDATE(), UUID(), SHA2(RAND(), 256), 1
+         FROM n, n k WHERE k.i <= 200");
+    let rig = Rig::new(server, &["swept.*"]);
+    let rig = Rig { snapshot: String::new(), flush: "{}".to_owned(), ..rig };
+    let mut engine = start(&rig);
+    engine.wait_for_log("a live table", LIMIT, |log| log.contains("every table is live"));
+    rig.wait_for_rows(&mut engine, "up_swept", "t", 200_000);
+    let before = cpu(&engine);
+    std::thread::sleep(IDLE);
+    let idle = (cpu(&engine) - before) / IDLE.as_secs_f64();
+    for _ in 0..3 {
+        let (before, began) = (cpu(&engine), Instant::now());
+        let output = rig.home.finish(Some(&rig.config()), &["verify", "--rows-per-second", "20000"], LIMIT);
+        assert!(output.exit.success(), "{output:?}");
+        let seconds = began.elapsed().as_secs_f64();
+        let spent = cpu(&engine) - before - idle * seconds;
+        println!(
+            "a sweep of 200,000 rows in {seconds:.1} s: {spent:.0} ms, {:.1} % of a core at 20,000 rows a second",
+            spent / 100.0
+        );
+    }
+}
+
 fn main() {
     let counts: Vec<u32> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
     let flags = ["--innodb-file-per-table=OFF", "--table-definition-cache=20000", "--innodb-buffer-pool-size=512M"];
@@ -119,6 +147,7 @@ fn main() {
     for count in if counts.is_empty() { vec![200, 10_000] } else { counts } {
         tables(&server, count);
     }
+    sweep(&server);
     for kind in ["longtext", "longblob"] {
         huge(&server, kind);
     }

@@ -25,7 +25,7 @@ use rows::{Omitted, Rows};
 
 /// A table has about so many cells, if they are neither too small nor too large then.
 const CELLS: u64 = 100;
-const CELL_ROWS: (u64, u64) = (1000, 100_000);
+const CELL_ROWS: (u64, u64) = (10_000, 100_000);
 /// So many keys are repaired even where they are more than a hundredth of their table.
 const FEW_KEYS: u64 = 100;
 
@@ -73,7 +73,7 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
 /// Where cells end. Any keys would do: these make them about equally large.
 async fn bounds(context: &mut Context, rows: &mut Rows, total: u64, ordered: bool) -> Result<Vec<SinkKey>, Halt> {
     let (cells, least) = match context.options.sample {
-        Some(_) => (CELLS * 10, CELL_ROWS.0 / 100),
+        Some(_) => (CELLS * 10, CELL_ROWS.0 / 1000),
         None => (CELLS, context.at_once(context.link.setup.config.snapshot.chunk_rows.min(CELL_ROWS.0))),
     };
     let size = total.div_ceil(cells).clamp(least, CELL_ROWS.1);
