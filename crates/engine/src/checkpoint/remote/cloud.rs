@@ -112,7 +112,7 @@ fn client_options(state: &RemoteState) -> Result<ClientOptions, String> {
     Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
 }
 
-fn build(state: &RemoteState, options: ClientOptions) -> Result<Arc<dyn ObjectStore>, Error> {
+fn build(state: &RemoteState, options: ClientOptions) -> Result<Arc<dyn ObjectStore>, Box<Error>> {
     // A write that the library repeats may be refused because of its own first try.
     let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
     let keys = state.keys.as_ref().map(|(name, secret)| (name, secret.reveal()));
