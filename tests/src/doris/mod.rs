@@ -448,8 +448,13 @@ impl DorisSim {
 
     /// Takes back every fault, and publishes what one of them held.
     pub fn clear_knobs(&self) {
-        lock(&self.shared.knobs).clear();
+        self.clear_faults();
         self.release_publish();
+    }
+
+    /// Removes all knobs; loads that are held from being published stay so.
+    pub fn clear_faults(&self) {
+        lock(&self.shared.knobs).clear();
     }
 
     /// How often a fault acted.

@@ -16,7 +16,7 @@ fn what_doris_refuses_or_does_not_show_is_not_called_done() {
 
     // Committed, and not visible.
     shop.rig.sim().hold_publish();
-    shop.rig.sim().clear_knobs();
+    shop.rig.sim().clear_faults();
     let committed = shop.status_when(&engine, |s| is_durable(s, &gtid));
     assert!(lag(&committed) > lag(&status), "{committed:#}");
     shop.rig.sim().release_publish();
