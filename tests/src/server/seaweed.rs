@@ -64,7 +64,6 @@ impl Seaweed {
                 .is_ok_and(|output| output.status.success())
         };
         let began = Instant::now();
-        // Conditions need its locks, which begin to work some 15 s after the start.
         while !put(&format!("states/{}", began.elapsed().as_millis()), "x") {
             if began.elapsed() > Duration::from_secs(120) {
                 return Err(StartError::failed(format!(

@@ -11,15 +11,17 @@ fn a_real_store_that_loses_races_is_refused_and_its_mended_version_works() {
     let Some(mut site) = Site::open("sb_seaweed") else { return };
     site.rig.sink = "delivery = \"label\"".to_owned();
     let Some(bad) = or_skip(Seaweed::start("4.09")) else { return };
-    (site.store.port, site.lease) = (bad.port(), "15s");
+    // In its first seconds SeaweedFS may leave racing writers without an answer for 15 s; patience grows with the lease.
+    (site.store.port, site.lease) = (bad.port(), "60s");
     for command in ["check", "run"] {
         site.machine().says(&[command], 2, "does not keep its conditions");
     }
     drop(bad);
     let Some(good) = or_skip(Seaweed::start("4.18")) else { return };
-    (site.store.port, site.lease) = (good.port(), "5s");
+    site.store.port = good.port();
+    site.machine().says(&["check"], 0, "held in 16 races");
+    site.lease = "5s";
     let mut machine = site.machine();
-    machine.says(&["check"], 0, "held in 16 races");
     machine.start();
     site.flows();
     machine.engine().kill9().unwrap();
