@@ -518,6 +518,8 @@ impl<R> Merge<R> {
         };
         match t.ranges.state(key) {
             RangeState::Done(_) if delivered => Verdict::Drop(DropRule::AlreadyDelivered),
+            // Sent again, an old row would undo a later delete that the table's place already counts as delivered.
+            RangeState::Unread if delivered && t.keep_emitting => Verdict::Drop(DropRule::AlreadyDelivered),
             _ if delivered && !self.rules.hold(Broken::DeliveredInDoneOnly) => {
                 Verdict::Drop(DropRule::AlreadyDelivered)
             }

@@ -94,6 +94,14 @@ fn a_transaction_that_is_cut_off_stays_open() {
 }
 
 #[test]
+fn a_table_that_is_read_again_gets_no_delivered_change_twice() {
+    let mut m = Merge::new(set([1]), None, Rules::default());
+    m.add_table(T, &[], true, Some(TargetOffset::boundary(set([1, 2]))));
+    assert_eq!(transaction(&mut m, 2, &[(7, Some(1))]), [Verdict::Drop(DropRule::AlreadyDelivered)]);
+    assert_eq!(transaction(&mut m, 3, &[(7, None)]), [Verdict::Emit]);
+}
+
+#[test]
 fn a_table_ahead_of_the_stream_drops_what_it_has_and_opens_no_chunk() {
     let ahead = TargetOffset { passed: set([1, 2]), partial: Some(PartialTxn { txn: gtid(3), rows: 1 }) };
     let mut m = Merge::new(set([1]), None, Rules::default());

@@ -241,8 +241,10 @@ impl World {
         run.merge.begin(txn);
         if let Event::Row { values, deleted } = event
             && !(is_old && self.holds(Rule::OldRowsAreSkipped))
-            && values.len() == run.table.schema.columns.len()
         {
+            if values.len() != run.table.schema.columns.len() {
+                return Err("a row does not fit the schema".to_owned());
+            }
             let kind = if deleted { ChangeKind::Delete } else { ChangeKind::Put };
             if run.merge.change(GROUP, &key(values[run.table.schema.key[0]]), 0, kind, || (values.clone(), 1))
                 == Verdict::Emit
@@ -447,7 +449,8 @@ impl World {
 #[test]
 fn with_every_rule_the_target_equals_its_source() {
     let histories = if std::env::var_os("MILLSTREAM_LONG").is_some() { 20_000 } else { 500 };
-    for seed in 0..histories {
+    // In 18,246 a restart during a refill meets a row that is delivered, and the next one begins behind its delete.
+    for seed in (0..histories).chain([18_246]) {
         let mut world = World::new(seed, None);
         assert_eq!(world.play(), Ok(()), "seed {seed}: {:?}", world.source.log);
     }
