@@ -178,6 +178,23 @@ impl PacketCodec {
         }
     }
 
+    /// Takes whole packets of one frame from the front of `buf` for as long as `take` says so of each. It gets the packet and where
+    /// it begins in the bytes that are returned. What is out of the ordinary is left to [`decode`](Self::decode).
+    #[inline]
+    pub fn decode_many(&mut self, buf: &mut BytesMut, mut take: impl FnMut(usize, &[u8]) -> bool) -> Bytes {
+        let mut rest: &[u8] = buf;
+        while let (None, Some((&[a, b, c, sequence], behind))) = (&self.joining, rest.split_first_chunk()) {
+            let len = usize::from(a) | usize::from(b) << 8 | usize::from(c) << 16;
+            let Some((packet, next)) = behind.split_at_checked(len) else { break };
+            let ordinary = len < MAX_FRAME && len <= self.limit && (sequence == self.sequence || self.unordered);
+            if !ordinary || !take(buf.len().wrapping_sub(behind.len()), packet) {
+                break;
+            }
+            (self.sequence, self.fresh, self.any_order, rest) = (sequence.wrapping_add(1), false, false, next);
+        }
+        buf.split_to(buf.len().wrapping_sub(rest.len())).freeze()
+    }
+
     /// How many bytes, counted from the front of `buf`, must be there before [`decode`](Self::decode) can make
     /// progress: a hint for sizing reads.
     #[must_use]

@@ -135,6 +135,17 @@ impl BinlogStream {
         }
     }
 
+    /// Takes events that are here already, for as long as `take` says so of each, with one reference count for all of them. It gets
+    /// the event and where it begins in the bytes that are returned. Errors, the end and all events of a semi-synchronous dump are
+    /// left to [`try_next`](Self::try_next).
+    #[inline]
+    pub fn try_many(&mut self, mut take: impl FnMut(usize, &[u8]) -> bool) -> Bytes {
+        if self.reader.is_ended() || self.prefix > 1 || !self.begun {
+            return Bytes::new();
+        }
+        self.channel.buffered_many(|at, packet| matches!(packet, [0, event @ ..] if take(at.wrapping_add(1), event)))
+    }
+
     /// Whether a commit on the source waits for an acknowledgement of the event that was read last. Only with
     /// [`BinlogDump::semi_sync`].
     #[must_use]

@@ -243,6 +243,12 @@ impl Channel {
         packet
     }
 
+    /// See [`PacketCodec::decode_many`].
+    #[inline]
+    pub(super) fn buffered_many(&mut self, take: impl FnMut(usize, &[u8]) -> bool) -> Bytes {
+        if self.broken { Bytes::new() } else { self.codec.decode_many(&mut self.input, take) }
+    }
+
     #[inline]
     fn decode(&mut self) -> Result<Option<Bytes>, Error> {
         loop {

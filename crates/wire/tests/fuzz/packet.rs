@@ -37,6 +37,14 @@ fn decode<'a>(pieces: impl Iterator<Item = &'a [u8]>, limit: usize, commanded: b
     for piece in pieces {
         buf.extend_from_slice(piece);
         loop {
+            // Some are taken many at a time.
+            let mut places = Vec::new();
+            let many = codec.decode_many(&mut buf, |at, packet| {
+                let taken = (packet.len() ^ piece.len()) & 3 != 0;
+                places.extend(taken.then_some(at..at + packet.len()));
+                taken
+            });
+            packets.extend(places.into_iter().map(|place| many.slice(place)));
             match codec.decode(&mut buf) {
                 Ok(Some(packet)) => packets.push(packet),
                 Ok(None) => break,
