@@ -90,7 +90,7 @@ impl EventDecoder {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn header(&self, raw: &[u8]) -> Result<(EventHeader, Place), Error> {
         if raw.len() > self.max_event {
             return Err(Error::limit("an event", self.max_event as u64));
@@ -123,7 +123,7 @@ impl EventDecoder {
 
     /// The body of `raw`, after its last four bytes have been found to be the CRC32 of all before them. With a `prefix` it is that
     /// and `tail` which are summed.
-    #[inline]
+    #[inline(always)]
     fn checked_body<'a>(&self, raw: &'a [u8], tail: &'a [u8], prefix: &[u8], place: Place) -> Result<&'a [u8], Error> {
         let (Some((summed, crc)), true) = (tail.split_last_chunk::<CRC_LEN>(), raw.len() >= EventHeader::LEN + CRC_LEN)
         else {

@@ -54,15 +54,14 @@ impl EventHeader {
 
     #[inline]
     pub(crate) fn parse(r: &mut Reader<'_>) -> Result<Self, ParseError> {
-        let [t0, t1, t2, t3, ty, s0, s1, s2, s3, l0, l1, l2, l3, p0, p1, p2, p3, f0, f1] =
-            r.array::<{ Self::LEN }>("event header")?;
+        let mut r = r.sub(Self::LEN, "event header")?;
         Ok(Self {
-            timestamp: u32::from_le_bytes([t0, t1, t2, t3]),
-            event_type: EventType(ty),
-            server_id: u32::from_le_bytes([s0, s1, s2, s3]),
-            length: u32::from_le_bytes([l0, l1, l2, l3]),
-            log_pos: u32::from_le_bytes([p0, p1, p2, p3]),
-            flags: u16::from_le_bytes([f0, f1]),
+            timestamp: r.u32_le("timestamp")?,
+            event_type: EventType(r.u8("event type")?),
+            server_id: r.u32_le("server id")?,
+            length: r.u32_le("event length")?,
+            log_pos: r.u32_le("log position")?,
+            flags: r.u16_le("event flags")?,
         })
     }
 }

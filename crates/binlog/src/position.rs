@@ -36,7 +36,7 @@ impl PartialOrd for Position {
 
 impl Ord for Position {
     fn cmp(&self, other: &Self) -> Ordering {
-        let files = if self.file == other.file {
+        let files = if Arc::ptr_eq(&self.file, &other.file) || self.file == other.file {
             Ordering::Equal
         } else {
             self.suffix().cmp(&other.suffix()).then_with(|| self.file.cmp(&other.file))
@@ -86,6 +86,7 @@ impl PositionTracker {
     }
 
     /// Moves behind `event`.
+    #[inline]
     pub fn follow(&mut self, event: &Event<'_>) {
         let header = &event.header;
         let offset = &mut self.position.offset;

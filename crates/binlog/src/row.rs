@@ -12,9 +12,11 @@ use crate::value::{ColumnValue, JsonDiffs, read_json, read_value};
 
 mod complete;
 mod gap;
+mod layout;
 
 pub use complete::CompleteError;
 pub use gap::{Gap, Step};
+pub use layout::RowLayout;
 
 /// Which columns an image carries.
 #[derive(Clone, Copy, Debug)]
@@ -37,10 +39,6 @@ impl<'a> ImageShape<'a> {
     #[inline]
     const fn whole(columns: usize) -> Self {
         Self { present: Bitmap::new(&[]), null_bytes: Bitmap::byte_len(columns), full: true }
-    }
-
-    pub(crate) const fn is_full(&self) -> bool {
-        self.full
     }
 }
 

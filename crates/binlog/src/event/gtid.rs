@@ -25,6 +25,7 @@ pub struct GtidEvent {
 
 impl GtidEvent {
     /// Layout of 33 and 34; what follows the logical clock is there only in newer versions.
+    #[inline(always)]
     pub(crate) fn parse(ty: EventType, mut r: Reader<'_>) -> Result<Self, ParseError> {
         let flags = r.u8("gtid flags")?;
         let uuid = Uuid(r.array("gtid uuid")?);

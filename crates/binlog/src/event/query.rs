@@ -25,6 +25,7 @@ pub struct Query<'a> {
 }
 
 impl<'a> Query<'a> {
+    #[inline(always)]
     pub(crate) fn parse(post_header: u8, extra: usize, mut r: Reader<'a>) -> Result<Self, ParseError> {
         let thread_id = r.u32_le("thread_id")?;
         let exec_time = r.u32_le("exec_time")?;

@@ -49,6 +49,7 @@ impl<'a> RowsEvent<'a> {
     /// Last row event of its statement: the table maps before it end here.
     pub const STATEMENT_END: u16 = 1;
 
+    #[inline(always)]
     pub(crate) fn parse(ty: EventType, table_id_len: u8, mut r: Reader<'a>, place: Place) -> Result<Self, ParseError> {
         let (kind, v2) = match ty {
             EventType::WRITE_ROWS => (RowsKind::Write, true),
@@ -107,8 +108,8 @@ impl<'a> RowsEvent<'a> {
     /// Whether every image carries every column (`binlog_row_image=FULL`).
     #[must_use]
     pub fn is_full_image(&self) -> bool {
-        let (before, after) = self.shapes();
-        before.is_full() && after.is_full()
+        let (before, after) = self.present.split_at_checked(Bitmap::byte_len(self.columns)).unwrap_or_default();
+        Bitmap::new(before).is_full(self.columns) && (after.is_empty() || Bitmap::new(after).is_full(self.columns))
     }
 
     /// What before and after images carry; the same where there is only one image.

@@ -31,6 +31,7 @@ impl fmt::Debug for TableMap<'_> {
 }
 
 impl<'a> TableMap<'a> {
+    #[inline(always)]
     pub(crate) fn parse(post_header: u8, mariadb: bool, mut r: Reader<'a>, place: Place) -> Result<Self, ParseError> {
         let table_id = if post_header == 6 { u64::from(r.u32_le("table_id")?) } else { r.u48_le("table_id")? };
         let definition = r.peek();
@@ -92,6 +93,7 @@ impl<'a> TableMap<'a> {
 }
 
 /// `u8 length, text, NUL`.
+#[inline(always)]
 fn name<'a>(r: &mut Reader<'a>, field: &'static str) -> Result<&'a str, ParseError> {
     let n = r.u8(field)?;
     let text = r.str(usize::from(n), field)?;

@@ -54,6 +54,11 @@ impl Intervals {
         if start >= end {
             return false;
         }
+        // As nearly every transaction does.
+        if let Some(mut last) = self.ends.last_entry().filter(|last| *last.get() == start) {
+            last.insert(end);
+            return true;
+        }
         if let Some((s, e)) = self.at_or_before(start)
             && e >= start
         {
@@ -110,7 +115,8 @@ impl Intervals {
     fn at_or_before(&self, number: u64) -> Option<(u64, u64)> {
         #[cfg(test)]
         tests::look();
-        self.ends.range(..=number).next_back().map(|(&s, &e)| (s, e))
+        let last = self.ends.last_key_value().filter(|(start, _)| **start <= number);
+        last.or_else(|| self.ends.range(..=number).next_back()).map(|(&s, &e)| (s, e))
     }
 
     /// The interval with the least start that is not below `number`.

@@ -62,6 +62,9 @@ impl Step {
             0 => return Some((known, rest)),
             1 => rest.split_first().map(|(n, rest)| (usize::from(*n), rest))?,
             2 => rest.split_first_chunk().map(|(n, rest)| (usize::from(u16::from_le_bytes(*n)), rest))?,
+            4 => rest
+                .split_first_chunk()
+                .and_then(|(n, rest)| Some((usize::try_from(u32::from_le_bytes(*n)).ok()?, rest)))?,
             n => {
                 let mut reader = Reader::new(rest);
                 let length = reader.uint_le(usize::from(n), "length").ok()?;

@@ -1,0 +1,63 @@
+//! Where the full images of an event end, by lengths alone.
+
+use millstream_wire::codec::Bitmap;
+
+use super::{Gap, Step};
+use crate::table::TableSchema;
+
+/// Cuts the [data](crate::event::RowsEvent::data) of an event whose images are [full](crate::event::RowsEvent::is_full_image) and not
+/// [partial](crate::event::RowsEvent::is_partial) into these. Unlike [`Rows`](crate::Rows) it looks at no value: whoever reads them
+/// finds those that are malformed.
+#[derive(Clone, Debug)]
+pub struct RowLayout {
+    columns: Vec<Step>,
+    /// Over a row without NULLs.
+    whole: Gap,
+    /// So many columns reach from the first to the last of the key.
+    key_columns: usize,
+    key: Gap,
+}
+
+impl RowLayout {
+    /// `None` if a column is of a rare type ([`Step::over`]), or there is none.
+    #[must_use]
+    pub fn new(schema: &TableSchema) -> Option<Self> {
+        schema.columns.first()?;
+        let columns = schema.columns.iter().map(|column| Step::over(&column.ty)).collect::<Option<_>>()?;
+        let key_columns = schema.key.iter().max().map_or(0, |last| last.saturating_add(1));
+        let (whole, key) = (Gap::over(&schema.columns)?, Gap::over(schema.columns.get(..key_columns)?)?);
+        Some(Self { columns, whole, key_columns, key })
+    }
+
+    #[inline]
+    fn nulls<'a>(&self, image: &'a [u8]) -> Option<(Bitmap<'a>, &'a [u8])> {
+        image.split_at_checked(Bitmap::byte_len(self.columns.len())).map(|(nulls, values)| (Bitmap::new(nulls), values))
+    }
+
+    /// The first image and what follows it; `None` if `data` ends inside of it.
+    #[inline(always)]
+    #[must_use]
+    pub fn split<'a>(&self, data: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
+        let (nulls, values) = self.nulls(data)?;
+        let rest = if nulls.is_clear(self.columns.len()) {
+            self.whole.pass(values)?
+        } else {
+            let mut present = self.columns.iter().zip(nulls.bits()).filter(|(_, is_null)| !is_null);
+            present.try_fold(values, |rest, (step, _)| Some(step.split(rest)?.1))?
+        };
+        data.split_at_checked(data.len().wrapping_sub(rest.len()))
+    }
+
+    /// Whether the table has a key, and two images have the same bytes up to its end. If not, their keys may still be equal.
+    #[inline]
+    #[must_use]
+    pub fn begin_alike(&self, one: &[u8], other: &[u8]) -> bool {
+        let values =
+            |image| self.nulls(image).filter(|(nulls, _)| nulls.is_clear(self.key_columns)).map(|(_, values)| values);
+        let alike = || {
+            let (one, other) = (values(one)?, values(other)?);
+            Some(other.starts_with(one.get(..one.len().wrapping_sub(self.key.pass(one)?.len()))?))
+        };
+        self.key_columns > 0 && alike() == Some(true)
+    }
+}
