@@ -528,14 +528,17 @@ impl Delivery {
     /// The next loads to commit among `loads`: one of each target, and all that are staged.
     fn uncommitted<'l>(&self, loads: impl Iterator<Item = (&'l LoadId, &'l Load)>) -> Vec<(LoadId, u64)> {
         let in_order = self.rules.hold(Broken::CommitInOrder);
-        let mut next: BTreeMap<(TargetNo, u64, u16), (LoadId, u64)> = BTreeMap::new();
+        let mut next = Vec::new();
         for (id, load) in loads.filter(|(_, load)| !load.committed) {
             if let Some((txn, _)) = load.precommitted {
                 let (epoch, part) = if in_order && !load.sealed.staged { (0, 0) } else { (id.epoch, id.part) };
-                next.entry((id.target, epoch, part)).or_insert((*id, txn));
+                next.push(((id.target, epoch, part), (*id, txn)));
             }
         }
-        next.into_values().collect()
+        // Asked after every commit, and nearly always in order already.
+        next.sort_by_key(|(turn, _)| *turn);
+        next.dedup_by_key(|(turn, _)| *turn);
+        next.into_iter().map(|(_, load)| load).collect()
     }
 
     /// Late parts that the last durable record has.

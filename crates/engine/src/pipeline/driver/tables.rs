@@ -192,9 +192,10 @@ impl<B: Backend> Driver<'_, B> {
         }
         let may_add = self.core.may_add_table(self.preparer.config.snapshot.mode == SnapshotMode::Never);
         // What Doris does not take of other tables is waited for while the stream goes on.
-        let altering = self.core.outputs().active().any(|(_, t)| t.altering);
-        let may_change =
-            !altering && !self.core.delivery().has_late() && change.wants_place(self.core.merge().position(), may_add);
+        // Targets are looked at last: this is asked at every turn.
+        let may_change = change.wants_place(self.core.merge().position(), may_add)
+            && !self.core.delivery().has_late()
+            && !self.core.outputs().active().any(|(_, t)| t.altering);
         let staged = self.has_staged_changes();
         self.pausing = !self.ending && (self.core.is_held() || may_change || staged);
     }
