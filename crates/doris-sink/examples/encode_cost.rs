@@ -1,24 +1,29 @@
 //! Encodes the rows of a binlog file again and again, for `.ci/instructions` to count what that costs:
-//! `encode_cost FILE visit|json|csv|auto append|upsert PASSES`. Prints the rows and the bytes of one pass.
+//! `encode_cost FILE find|json|csv|auto|values append|upsert PASSES`. Prints the rows and the bytes of one pass.
 //!
-//! `visit` reads the same values and writes nothing. What a format costs beyond it is the encoding and the batch.
+//! `find` finds the same rows and writes nothing. What a format costs beyond it is decoding values, encoding them, the hash of an
+//! appended row and the batch. `values` is `auto` by the general writer, as rows of a snapshot go.
 
 #![allow(clippy::print_stdout, reason = "its result")]
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::hint::black_box;
+use std::sync::Arc;
 
 use millstream_binlog::event::{EventBody, RowsEvent};
-use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder, RowChange, TableSchema};
-use millstream_doris_sink::{Batch, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable};
+use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder, Row, RowChange, TableSchema};
+use millstream_doris_sink::{
+    Batch, EncodeOptions, Format, ImageEncoder, Lines, Mode, Op, RowEncoder, RowMeta, TargetTable,
+};
 
 type Failure = Box<dyn Error>;
 
-const USAGE: &str = "usage: encode_cost FILE visit|json|csv|auto append|upsert PASSES";
+const USAGE: &str = "usage: encode_cost FILE find|json|csv|auto|values append|upsert PASSES";
 
 struct Table {
-    schema: TableSchema,
+    schema: Arc<TableSchema>,
+    images: Option<ImageEncoder>,
+    lines: Lines,
     encoder: Option<RowEncoder>,
     batch: Batch,
 }
@@ -28,26 +33,34 @@ impl Table {
         let target = TargetTable::plan(&schema, "d", "t", mode)?;
         let options = EncodeOptions::default();
         let encoder = match format {
-            "visit" => None,
+            "find" => None,
             "json" => Some(RowEncoder::new(&schema, &target, &options)),
             "csv" => Some(RowEncoder::new(&schema, &target, &EncodeOptions { format: Format::Csv, ..options })),
-            "auto" => Some(RowEncoder::auto(&schema, &target, &options)),
+            "auto" | "values" => Some(RowEncoder::auto(&schema, &target, &options)),
             _ => return Err(USAGE.into()),
         };
-        Ok(Self { schema, encoder, batch: Batch::new(mode) })
+        let schema = Arc::new(schema);
+        let images = encoder.as_ref().filter(|_| format != "values").map(|rows| ImageEncoder::new(rows, &schema, None));
+        let mut lines = Lines::default();
+        // As the engine does: nothing is moved to make room.
+        images.iter().for_each(|images| lines.make_room(images.rows(), 20_000, 16 << 20));
+        Ok(Self { schema, images, lines, encoder, batch: Batch::new(mode) })
     }
 
     fn push(&mut self, event: &RowsEvent<'_>, meta: &mut RowMeta<'_>) -> Result<(), Failure> {
+        let mut rows = Vec::with_capacity(32);
         for change in event.rows(&self.schema) {
             let (RowChange::Insert(row) | RowChange::Delete(row) | RowChange::Update { after: row, .. }) = change?;
-            (meta.seq, meta.row) = (meta.seq.saturating_add(1), meta.row.saturating_add(1));
-            if let Some(encoder) = &mut self.encoder {
-                self.batch.push(encoder, row.values(), meta)?;
-            } else {
-                row.values().for_each(|(_, value)| {
-                    black_box(value);
-                });
+            rows.push((meta.op, row.as_bytes()));
+        }
+        if let Some(encoder) = &mut self.images {
+            self.lines.push_images(encoder, rows.iter().copied(), meta)?;
+        }
+        for (_, image) in rows {
+            if let (None, Some(encoder)) = (&self.images, &mut self.encoder) {
+                self.batch.push(encoder, Row::of_image(image, &self.schema).values(), meta)?;
             }
+            (meta.seq, meta.row) = (meta.seq.saturating_add(1), meta.row.saturating_add(1));
         }
         Ok(())
     }
@@ -85,6 +98,7 @@ fn main() -> Result<(), Failure> {
             }
         }
     }
+    tables.values_mut().for_each(|table| table.batch.append(std::mem::take(&mut table.lines)));
     let bytes: usize = tables.values().map(|table| table.batch.bytes()).sum();
     println!("{} {}", meta.row, bytes.checked_div(passes).ok_or(USAGE)?);
     Ok(())

@@ -15,6 +15,7 @@ use rustc_hash::FxBuildHasher;
 use crate::encode::{EncodeError, Extent, Format, Op, RowEncoder, RowMeta, ToJson, auto};
 use crate::fields;
 use crate::table::Mode;
+use crate::verify::LoadSums;
 pub use lines::Lines;
 use list::LineList;
 
@@ -109,6 +110,8 @@ pub struct Batch {
     creates: bool,
     /// Set once a row with placeholders has come.
     to_json: Option<ToJson>,
+    /// Append: of the lines that came with their hashes.
+    sums: LoadSums,
     dead: usize,
     dead_bytes: usize,
 }
@@ -137,6 +140,7 @@ pub struct Body {
     pub columns: Option<Box<[usize]>>,
 }
 
+#[inline]
 fn hash(key: &[u8]) -> u32 {
     let mut hasher = FxBuildHasher.build_hasher();
     hasher.write(key);
@@ -169,6 +173,7 @@ impl Batch {
             shapes: Vec::new(),
             creates: false,
             to_json: None,
+            sums: LoadSums::default(),
             dead: 0,
             dead_bytes: 0,
         }
@@ -278,7 +283,7 @@ impl Batch {
         let at = self.lines.len();
         self.lines.push(line);
         if self.mode == Mode::Upsert {
-            self.collapse(at, line);
+            self.collapse(at, &line);
         }
     }
 
@@ -294,18 +299,28 @@ impl Batch {
     /// batch's.
     pub fn append(&mut self, rows: Lines) {
         self.creates |= rows.creates;
-        self.to_json = self.to_json.take().or(rows.to_json);
-        if rows.buf.len() >= SMALL {
-            let mut buf = rows.buf;
+        self.sums = self.sums.plus(rows.encoded.sums.finish());
+        self.to_json = self.to_json.take().or(rows.encoded.to_json);
+        if rows.encoded.text.len() >= SMALL {
+            let mut buf = rows.encoded.text;
             if buf.capacity() > buf.len().saturating_add(buf.len() / 4) {
                 buf.shrink_to_fit();
             }
             let page = self.close(buf);
-            rows.lines.into_iter().for_each(|line| self.add(Line { page, ..line }));
+            let (mut lines, first) = (rows.lines, self.lines.len());
+            lines.iter_mut().for_each(|line| line.page = page);
+            self.lines.extend(&lines);
+            if self.mode == Mode::Upsert {
+                // The table is larger than the processor's caches. In a loop that does nothing else it fetches several places at once.
+                let known = |line: &&Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash).is_some();
+                let new = lines.len().saturating_sub(lines.iter().filter(known).count());
+                self.by_key.reserve(new, Slot::spread);
+                (first..).zip(&lines).for_each(|(at, line)| self.collapse(at, line));
+            }
             return;
         }
         for line in &rows.lines {
-            let (page, start) = self.write(rows.buf.get(line.start..line.end).unwrap_or_default());
+            let (page, start) = self.write(rows.encoded.text.get(line.start..line.end).unwrap_or_default());
             let moved = |place: usize| place.saturating_sub(line.start).saturating_add(start);
             let (key_start, key_end) = (moved(line.key_start), moved(line.key_end));
             self.add(Line { start, end: moved(line.end), key_start, key_end, page, ..*line });
@@ -357,11 +372,11 @@ impl Batch {
     }
 
     /// Makes `line` (at `at`) or the line of the same key that is there already the only one alive.
-    fn collapse(&mut self, at: usize, line: Line) {
+    #[inline]
+    fn collapse(&mut self, at: usize, line: &Line) {
         let Self { pages, lines, by_key, .. } = self;
         let key_of = |line: &Line| pages.get(index(line.page))?.get(line.key_start..line.key_end);
-        let key = key_of(&line);
-        let same = |slot: &Slot| slot.hash == line.hash && lines.get(index(slot.line)).and_then(key_of) == key;
+        let same = |slot: &Slot| slot.hash == line.hash && lines.get(index(slot.line)).and_then(key_of) == key_of(line);
         let loser = match by_key.entry(spread(line.hash), same, Slot::spread) {
             hashbrown::hash_table::Entry::Vacant(place) => {
                 place.insert(Slot { hash: line.hash, line: number(at) });
@@ -423,6 +438,19 @@ impl Batch {
         self.creates
     }
 
+    /// What `verify` keeps of an append load, if every row was hashed on its way here.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sums(&self) -> Option<LoadSums> {
+        (usize::try_from(self.sums.rows) == Ok(self.rows())).then_some(self.sums)
+    }
+
+    /// The next rows may be hashed by other columns than those that are here.
+    #[doc(hidden)]
+    pub fn forget_sums(&mut self) {
+        self.sums = LoadSums::default();
+    }
+
     /// Whether nothing was pushed.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
@@ -477,9 +505,11 @@ impl Batch {
 
     /// Live rows of a shape, and their least and greatest sequence numbers.
     fn extent(&self, shape: u32) -> Option<(u64, (i64, i64))> {
-        let live = || self.lines.iter().filter(|line| line.live && line.shape == shape);
-        let range = (live().map(|line| line.seq).min()?, live().map(|line| line.seq).max()?);
-        Some((u64::try_from(live().count()).unwrap_or(u64::MAX), range))
+        let live = self.lines.iter().filter(|line| line.live && line.shape == shape);
+        let extent = live.fold((0_u64, (i64::MAX, i64::MIN)), |(rows, (least, most)), line| {
+            (rows.wrapping_add(1), (least.min(line.seq), most.max(line.seq)))
+        });
+        (extent.0 > 0).then_some(extent)
     }
 
     /// [`bodies`](Self::bodies) of rows that all have all of their columns.

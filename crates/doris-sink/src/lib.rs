@@ -33,7 +33,9 @@ pub use batch::{Batch, BatchRow, Body, Lines, Pushed};
 pub use classify::{AbortOutcome, CommitOutcome};
 pub use client::{ClientOptions, DorisClient, Load, LoadStyle, Loaded};
 pub use cluster::Cluster;
-pub use encode::{Binary, EncodeError, EncodeOptions, Extent, Format, InvalidDate, KeySpan, Op, RowEncoder, RowMeta};
+pub use encode::{
+    Binary, EncodeError, EncodeOptions, Extent, Format, ImageEncoder, InvalidDate, KeySpan, Op, RowEncoder, RowMeta,
+};
 pub use error::{Domain, SinkError};
 pub use jsonl::EventEncoder;
 pub use label::Label;

@@ -1,24 +1,34 @@
 use millstream_binlog::ColumnValue;
 
 use super::{Line, hash};
-use crate::encode::{EncodeError, Op, RowEncoder, RowMeta, ToJson};
+use crate::encode::{EncodeError, Encoded, ImageEncoder, KeySpan, Op, RowEncoder, RowMeta};
 
 /// Whole rows of one target that are encoded apart from its batch, by another thread for example: [`Batch::append`] takes them.
 ///
 /// [`Batch::append`]: super::Batch::append
 #[derive(Debug, Default)]
 pub struct Lines {
-    pub(super) buf: Vec<u8>,
+    pub(super) encoded: Encoded,
     pub(super) lines: Vec<Line>,
     pub(super) creates: bool,
-    pub(super) to_json: Option<ToJson>,
 }
 
 impl Lines {
     /// Makes room for so many more rows, whose images have about so many bytes.
     pub fn make_room(&mut self, encoder: &RowEncoder, rows: usize, bytes: usize) {
-        self.buf.reserve(encoder.room(rows, bytes));
+        self.reserve(rows, encoder.room(rows, bytes));
+    }
+
+    /// The same where it is known how many bytes their lines will have.
+    pub fn reserve(&mut self, rows: usize, bytes: usize) {
+        self.encoded.text.reserve(bytes);
         self.lines.reserve(rows);
+    }
+
+    /// Bytes of all lines.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.encoded.text.len()
     }
 
     /// Encodes one row behind the others.
@@ -31,21 +41,45 @@ impl Lines {
         values: impl IntoIterator<Item = (usize, ColumnValue<'a>), IntoIter: Clone>,
         meta: &RowMeta<'_>,
     ) -> Result<(), EncodeError> {
-        let start = self.buf.len();
-        let key = encoder.waiting(&mut self.to_json, |encoder| encoder.encode(values, meta, &mut self.buf))?;
+        let start = self.encoded.text.len();
+        let key = encoder
+            .waiting(&mut self.encoded.to_json, |encoder| encoder.encode(values, meta, &mut self.encoded.text))?;
         self.creates |= matches!(meta.op, Op::Create | Op::Read);
-        self.lines.push(Line {
-            start,
-            end: self.buf.len(),
-            key_start: key.start,
-            key_end: key.end,
-            seq: meta.seq,
-            page: 0,
-            shape: 0,
-            hash: hash(self.buf.get(key.range()).unwrap_or_default()),
-            live: true,
-            deleted: meta.op == Op::Delete,
-        });
+        self.lines.push(line(&self.encoded.text, meta, start, key));
         Ok(())
+    }
+
+    /// Encodes whole row images of one event, as [`Row::as_bytes`](millstream_binlog::Row::as_bytes) gives them. They are numbered
+    /// from `first.seq` and `first.row` on.
+    ///
+    /// # Errors
+    /// As [`RowEncoder::encode`]; the rows before that one are added.
+    pub fn push_images<'i>(
+        &mut self,
+        encoder: &mut ImageEncoder,
+        images: impl IntoIterator<Item = (Op, &'i [u8])>,
+        first: &RowMeta<'_>,
+    ) -> Result<(), EncodeError> {
+        encoder.encode(images.into_iter(), *first, &mut self.encoded, |buf, meta, start, key| {
+            self.creates |= matches!(meta.op, Op::Create | Op::Read);
+            self.lines.push(line(buf, meta, start, key));
+        })
+    }
+}
+
+/// The last line of `buf`.
+#[inline]
+fn line(buf: &[u8], meta: &RowMeta<'_>, start: usize, key: KeySpan) -> Line {
+    Line {
+        start,
+        end: buf.len(),
+        key_start: key.start,
+        key_end: key.end,
+        seq: meta.seq,
+        page: 0,
+        shape: 0,
+        hash: buf.get(key.range()).filter(|key| !key.is_empty()).map_or(0, hash),
+        live: true,
+        deleted: meta.op == Op::Delete,
     }
 }

@@ -24,6 +24,16 @@ impl LineList {
         }
     }
 
+    pub(super) fn extend(&mut self, mut lines: &[Line]) {
+        while let Some((first, rest)) = lines.split_first() {
+            self.push(*first);
+            let Some(last) = self.blocks.last_mut() else { return };
+            let (fitting, rest) = rest.split_at(rest.len().min(BLOCK.saturating_sub(last.len())));
+            last.extend_from_slice(fitting);
+            lines = rest;
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         let whole = self.blocks.len().saturating_sub(1).saturating_mul(BLOCK);
         self.blocks.last().map_or(0, |last| whole.saturating_add(last.len()))

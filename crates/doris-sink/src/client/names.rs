@@ -9,9 +9,7 @@ use millstream_wire::ResultSet;
 use super::DorisClient;
 use super::sql::literal;
 use crate::error::SinkError;
-
-/// The seed of Doris' `MURMUR_HASH3_32`.
-const SEED: u32 = 104_729;
+use crate::verify::line_hash;
 
 /// What the names of a table's columns come to, in any order. Tables with equal sums have columns of the same names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -26,23 +24,9 @@ impl NameSum {
     pub fn of<'n>(names: impl IntoIterator<Item = &'n str>) -> Self {
         names.into_iter().fold(Self { columns: 0, hashes: 0 }, |sum, name| Self {
             columns: sum.columns.saturating_add(1),
-            hashes: sum.hashes.saturating_add(i64::from(hash(name.as_bytes()))),
+            hashes: sum.hashes.saturating_add(i64::from(line_hash(name.as_bytes()))),
         })
     }
-}
-
-/// `MURMUR_HASH3_32` of one text.
-fn hash(text: &[u8]) -> i32 {
-    let scramble = |part: u32| part.wrapping_mul(0xcc9e_2d51).rotate_left(15).wrapping_mul(0x1b87_3593);
-    let (words, rest) = text.as_chunks::<4>();
-    let mut h = words.iter().fold(SEED, |h, word| {
-        (h ^ scramble(u32::from_le_bytes(*word))).rotate_left(13).wrapping_mul(5).wrapping_add(0xe654_6b64)
-    });
-    h ^= scramble(rest.iter().rev().fold(0, |part, byte| (part << 8) | u32::from(*byte)));
-    h ^= u32::try_from(text.len()).unwrap_or(u32::MAX);
-    h = (h ^ (h >> 16)).wrapping_mul(0x85eb_ca6b);
-    h = (h ^ (h >> 13)).wrapping_mul(0xc2b2_ae35);
-    (h ^ (h >> 16)).cast_signed()
 }
 
 /// The statement that asks for the sums of these tables.
@@ -116,7 +100,7 @@ mod tests {
     #[test]
     fn names_are_hashed_as_doris_does() {
         // The manual's example, and a check value of the algorithm's other lengths.
-        assert_eq!(hash(b"hello"), 1_321_743_225);
+        assert_eq!(line_hash(b"hello"), 1_321_743_225);
         let (ab, ba) = (NameSum::of(["a", "größe"]), NameSum::of(["größe", "a"]));
         assert_eq!(ab, ba);
         for other in [&["a"][..], &["a", "grösse"], &["a", "größe", "b"], &["A", "größe"], &[]] {

@@ -64,9 +64,8 @@ impl ToJson {
 
     /// Appends the whole lines of `rows` to `out`. Gives what is left of a line that has no end yet.
     pub fn convert<'r>(&self, rows: &'r [u8], out: &mut Vec<u8>) -> &'r [u8] {
-        let mut lines = rows.split(|b| *b == LINE);
-        let rest = lines.next_back().unwrap_or_default();
-        lines.for_each(|line| self.line(line, out));
+        let (lines, rest) = rows.split_at(rows.iter().rposition(|b| *b == LINE).map_or(0, |end| end.saturating_add(1)));
+        self.converting().push(lines, out);
         rest
     }
 
@@ -76,22 +75,81 @@ impl ToJson {
         bytes.contains(&LINE)
     }
 
-    fn line(&self, line: &[u8], out: &mut Vec<u8>) {
-        out.push(b'{');
-        let present = self.0.iter().zip(line.split(|b| *b == COLUMN)).filter(|(_, field)| *field != [ABSENT]);
-        for (i, (label, field)) in present.enumerate() {
-            label.push_behind(out, i > 0);
-            push_value(field, out);
-        }
-        out.extend_from_slice(b"}\n");
+    /// As [`convert`](Self::convert), for rows that come in pieces of any size.
+    #[must_use]
+    pub fn converting(&self) -> Converting<'_> {
+        Converting { labels: &self.0, field: 0, follows: false, head: Vec::new(), in_string: false }
     }
 }
 
-fn push_value(field: &[u8], out: &mut Vec<u8>) {
-    if field == NULL {
-        return out.extend_from_slice(b"null");
+/// A conversion that is under way: [`ToJson::converting`].
+#[derive(Debug)]
+pub struct Converting<'t> {
+    labels: &'t [Label],
+    field: usize,
+    /// The line has a field before this one.
+    follows: bool,
+    /// The field's first bytes, until they tell that it is neither NULL nor absent.
+    head: Vec<u8>,
+    in_string: bool,
+}
+
+impl Converting<'_> {
+    /// Converts the next bytes of the rows.
+    pub fn push(&mut self, piece: &[u8], out: &mut Vec<u8>) {
+        for run in piece.split_inclusive(|b| matches!(*b, COLUMN | LINE)) {
+            match run {
+                [text @ .., end @ (COLUMN | LINE)] => {
+                    self.text(text, out);
+                    self.end_field(*end, out);
+                }
+                text => self.text(text, out),
+            }
+        }
     }
-    out.push(b'"');
+
+    fn text(&mut self, text: &[u8], out: &mut Vec<u8>) {
+        if !self.in_string && self.head.len().saturating_add(text.len()) <= NULL.len() {
+            return self.head.extend_from_slice(text);
+        }
+        self.begin_string(out);
+        push_resolved(text, out);
+    }
+
+    fn label(&mut self, out: &mut Vec<u8>) {
+        let follows = core::mem::replace(&mut self.follows, true);
+        out.extend((!follows).then_some(b'{'));
+        self.labels.get(self.field).into_iter().for_each(|label| label.push_behind(out, follows));
+    }
+
+    fn begin_string(&mut self, out: &mut Vec<u8>) {
+        if !core::mem::replace(&mut self.in_string, true) {
+            self.label(out);
+            out.push(b'"');
+            push_resolved(&self.head, out);
+            self.head.clear();
+        }
+    }
+
+    fn end_field(&mut self, end: u8, out: &mut Vec<u8>) {
+        if self.head == NULL {
+            self.label(out);
+            out.extend_from_slice(b"null");
+        } else if self.head != [ABSENT] {
+            self.begin_string(out);
+            out.push(b'"');
+        }
+        self.head.clear();
+        (self.field, self.in_string) = (self.field.saturating_add(1), false);
+        if end == LINE {
+            out.extend_from_slice(b"}\n");
+            (self.field, self.follows) = (0, false);
+        }
+    }
+}
+
+/// Appends the inside of a string, with what its placeholders stand for.
+fn push_resolved(field: &[u8], out: &mut Vec<u8>) {
     for run in field.split_inclusive(|b| *b > ABSENT) {
         let (text, escape) = match run {
             [text @ .., FOR_COLUMN] => (text, "\\u0001"),
@@ -102,5 +160,4 @@ fn push_value(field: &[u8], out: &mut Vec<u8>) {
         push_escaped(out, text);
         out.extend_from_slice(escape.as_bytes());
     }
-    out.push(b'"');
 }

@@ -79,6 +79,14 @@ impl EncodeError {
         Self(Box::new(Inner { table: table.to_owned(), column: column.to_owned(), key, fault }))
     }
 
+    #[cold]
+    pub(crate) fn replacing(mut self, fault: Fault, by: Fault) -> Self {
+        if self.0.fault == fault {
+            self.0.fault = by;
+        }
+        self
+    }
+
     /// The source column.
     #[must_use]
     pub fn column(&self) -> &str {

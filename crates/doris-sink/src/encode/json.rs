@@ -13,6 +13,7 @@ use super::temporal::push_utc;
 use super::value::{push_null, push_text};
 use super::{EncodeError, EncodeOptions, Fault, Format, Op, Quoting, RowMeta, ValuePlan, push_json_string};
 use crate::table::{Meta, Mode, Source, TargetTable, quote_name};
+use crate::verify::is_hashed;
 
 /// What is kept of the buffer for conversions.
 const SCRATCH: usize = 64 << 10;
@@ -49,9 +50,11 @@ impl KeySpan {
 }
 
 #[derive(Clone, Debug)]
-struct ColumnPlan {
-    label: Label,
-    value: ValuePlan,
+pub(super) struct ColumnPlan {
+    pub(super) label: Label,
+    pub(super) value: ValuePlan,
+    /// It is part of the hash that `verify` keeps of an appended row.
+    pub(super) hashed: bool,
     /// Place in the key, if it is a key column written apart.
     key_part: Option<usize>,
     /// It is the last column of a key that is written as it comes.
@@ -62,7 +65,7 @@ struct ColumnPlan {
 /// that was worked out for the table: threads have one each.
 #[derive(Debug)]
 pub struct RowEncoder {
-    plan: Arc<RowPlan>,
+    pub(super) plan: Arc<RowPlan>,
     scratch: Scratch,
     /// Append: where the last row came from.
     origin: Origin,
@@ -109,14 +112,14 @@ impl Clone for RowEncoder {
 
 /// How the rows of one table are written for one target.
 #[derive(Debug)]
-struct RowPlan {
+pub(super) struct RowPlan {
     table: String,
     names: Vec<String>,
     /// The source's key, for error messages.
-    key: Vec<usize>,
+    pub(super) key: Vec<usize>,
     /// By source ordinal.
-    columns: Vec<ColumnPlan>,
-    mode: Mode,
+    pub(super) columns: Vec<ColumnPlan>,
+    pub(super) mode: Mode,
     /// Upsert: the key is the first so many columns of the source, in order, and is written as they come. Otherwise the
     /// key columns are set aside and written last.
     key_prefix: Option<usize>,
@@ -125,10 +128,10 @@ struct RowPlan {
     sequence_label: Label,
     /// Append: the labels of the change's own columns, and of those that [`Origin`] has.
     change_labels: Vec<(Meta, Label)>,
-    origin_labels: Vec<(Meta, Label)>,
-    csv: bool,
+    pub(super) origin_labels: Vec<(Meta, Label)>,
+    pub(super) csv: bool,
     /// Set where the format is automatic.
-    to_json: Option<ToJson>,
+    pub(super) to_json: Option<ToJson>,
     /// Bytes of a line beside those of its values.
     frame: usize,
 }
@@ -244,11 +247,54 @@ impl RowEncoder {
         })
     }
 
+    /// As [`encode`](Self::encode) of an encoder of JSON, for a row of which `fields` are ordinals and fields of CSV in their order.
+    #[inline(never)]
+    pub(super) fn encode_fields<'f>(
+        &mut self,
+        fields: impl Iterator<Item = (usize, &'f [u8])>,
+        meta: &RowMeta<'_>,
+        out: &mut Vec<u8>,
+    ) -> KeySpan {
+        // Only CSV can refuse an origin.
+        self.begin_line(meta, out).ok();
+        let (plan, start) = (&*self.plan, out.len());
+        let key = if plan.mode == Mode::Upsert { plan.key.as_slice() } else { &[] };
+        let (mut span, mut follows) = (KeySpan { start, end: start }, plan.mode == Mode::Append);
+        for (ordinal, column, field) in fields.filter_map(|(at, field)| Some((at, plan.columns.get(at)?, field))) {
+            if key.first() == Some(&ordinal) {
+                span.start = out.len().wrapping_add(follows.into());
+            }
+            column.label.push_behind(out, core::mem::replace(&mut follows, true));
+            column.value.write_field(out, field);
+            if key.last() == Some(&ordinal) {
+                span.end = out.len();
+            }
+        }
+        plan.end_line(meta, out);
+        span
+    }
+
+    /// Appends what stands before the columns.
+    pub(super) fn begin_line(&mut self, meta: &RowMeta<'_>, out: &mut Vec<u8>) -> Result<(), (usize, Fault)> {
+        match self.plan.mode {
+            Mode::Upsert => self.plan.begin_upserted(meta, out),
+            Mode::Append => self.plan.begin_appended(meta, self.origin.of(&self.plan, meta, &mut self.scratch)?, out),
+        }
+        Ok(())
+    }
+
     /// The value of the `columns` header of this encoder's loads: the fields in the order in which they are written. Of JSON
     /// that order does not matter, and it is the table's.
     #[must_use]
     pub fn columns_header(&self, target: &TargetTable) -> String {
         self.plan.columns_header(target)
+    }
+
+    /// The names of the fields of a row of CSV, whatever the format is: `verify` hashes them in this order.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn csv_fields<'t>(&'t self, target: &'t TargetTable) -> Vec<&'t str> {
+        self.plan.csv_fields(target)
     }
 }
 
@@ -265,6 +311,7 @@ impl RowPlan {
             ColumnPlan {
                 label: Label::new(&column.name),
                 value: ValuePlan::new(column, doris_type, nullable, Quoting::Wide, options),
+                hashed: doris_type.is_some_and(is_hashed),
                 ends_key: key_prefix == Some(ordinal.saturating_add(1)),
                 key_part: if apart { schema.key.iter().position(|key| *key == ordinal) } else { None },
             }
@@ -307,7 +354,7 @@ impl RowPlan {
 
     /// What is wrong with the value of a column, in the row `values`.
     #[cold]
-    fn error<'a>(
+    pub(super) fn error<'a>(
         &self,
         ordinal: usize,
         values: impl Iterator<Item = (usize, ColumnValue<'a>)>,
@@ -412,8 +459,7 @@ impl RowPlan {
         out: &mut Vec<u8>,
         scratch: &mut Scratch,
     ) -> Result<KeySpan, (usize, Fault)> {
-        let delete = if meta.op == Op::Delete { b'1' } else { b'0' };
-        out.push(if self.csv { delete } else { b'{' });
+        self.begin_upserted(meta, out);
         let start = out.len();
         let mut span = KeySpan { start, end: start };
         let mut apart = None;
@@ -445,11 +491,7 @@ impl RowPlan {
             }
             span.end = out.len();
         }
-        if self.csv {
-            end_csv(meta, out);
-        } else {
-            self.hidden(meta, out);
-        }
+        self.end_line(meta, out);
         Ok(span)
     }
 
@@ -461,6 +503,33 @@ impl RowPlan {
         out: &mut Vec<u8>,
         scratch: &mut Scratch,
     ) -> Result<KeySpan, (usize, Fault)> {
+        self.begin_appended(meta, origin, out);
+        self.each(
+            values,
+            #[cfg_attr(not(debug_assertions), inline(always))]
+            |plan, value| self.field(plan, out, scratch, value, true),
+        )?;
+        self.end_line(meta, out);
+        Ok(KeySpan { start: out.len(), end: out.len() })
+    }
+
+    #[inline]
+    fn begin_upserted(&self, meta: &RowMeta<'_>, out: &mut Vec<u8>) {
+        let delete = if meta.op == Op::Delete { b'1' } else { b'0' };
+        out.push(if self.csv { delete } else { b'{' });
+    }
+
+    #[inline]
+    pub(super) fn end_line(&self, meta: &RowMeta<'_>, out: &mut Vec<u8>) {
+        match self.mode {
+            _ if self.csv => end_csv(meta, out),
+            Mode::Upsert => self.hidden(meta, out),
+            Mode::Append => out.extend_from_slice(b"}\n"),
+        }
+    }
+
+    /// The change's own columns.
+    fn begin_appended(&self, meta: &RowMeta<'_>, origin: &[u8], out: &mut Vec<u8>) {
         if self.csv {
             // The letter comes first and the sequence number last.
             let mut letter = [0; 4];
@@ -468,25 +537,14 @@ impl RowPlan {
             out.extend_from_slice(origin);
             out.push(csv::COLUMN);
             push_unsigned(out, meta.row.into());
-        } else {
-            out.push(b'{');
-            for (i, (which, label)) in self.change_labels.iter().enumerate() {
-                label.push_behind(out, i > 0);
-                write_meta(out, *which, meta);
-            }
-            out.extend_from_slice(origin);
+            return;
         }
-        self.each(
-            values,
-            #[cfg_attr(not(debug_assertions), inline(always))]
-            |plan, value| self.field(plan, out, scratch, value, true),
-        )?;
-        if self.csv {
-            end_csv(meta, out);
-        } else {
-            out.extend_from_slice(b"}\n");
+        out.push(b'{');
+        for (i, (which, label)) in self.change_labels.iter().enumerate() {
+            label.push_behind(out, i > 0);
+            write_meta(out, *which, meta);
         }
-        Ok(KeySpan { start: out.len(), end: out.len() })
+        out.extend_from_slice(origin);
     }
 
     /// Hands every column to `write`; the first error counts, and so does a column that is not there.
@@ -545,7 +603,7 @@ impl RowPlan {
     }
 
     /// The source's columns in the order of a row of CSV.
-    fn csv_order(&self) -> impl Iterator<Item = usize> {
+    pub(super) fn csv_order(&self) -> impl Iterator<Item = usize> {
         let apart = |ordinal: &usize| self.columns.get(*ordinal).is_some_and(|plan| plan.key_part.is_some());
         (0..self.names.len()).filter(move |ordinal| !apart(ordinal)).chain(self.key.iter().copied().filter(apart))
     }
@@ -668,7 +726,7 @@ fn push_commit_time(out: &mut Vec<u8>, meta: &RowMeta<'_>) -> bool {
 }
 
 /// One of the fields that [`Origin`] has.
-fn write_meta_csv(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) -> Result<(), Fault> {
+pub(super) fn write_meta_csv(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) -> Result<(), Fault> {
     match (which, meta.gtid) {
         (Meta::File, _) => return push_text::<true>(out, meta.file.as_bytes()),
         (Meta::Gtid, Some(gtid)) => return push_text::<true>(out, gtid.as_bytes()),

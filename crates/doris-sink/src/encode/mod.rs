@@ -1,20 +1,26 @@
 //! Rows as the bytes of a load: CSV or JSON by line, written straight from borrowed values into the batch's buffer.
 //!
-//! The same writer serves rows of the binlog and rows of a `SELECT`: a value gives the same bytes on both ways.
+//! The same writer serves rows of the binlog and rows of a `SELECT`: a value gives the same bytes on both ways. `image` is a
+//! shorter way to those bytes for the common rows of the binlog.
 
 pub(crate) mod auto;
 mod csv;
 mod error;
 mod escape;
+mod image;
 mod json;
 mod label;
+mod pieces;
 mod temporal;
 mod value;
 
-pub use auto::ToJson;
+pub use auto::{Converting, ToJson};
 pub use error::EncodeError;
+pub use image::ImageEncoder;
 pub use json::{Extent, KeySpan, RowEncoder};
+pub use pieces::PiecedRow;
 
+pub(crate) use image::Encoded;
 pub(crate) use json::key_text;
 
 pub(crate) use error::Fault;

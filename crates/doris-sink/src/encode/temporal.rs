@@ -25,7 +25,7 @@ static PAIRS: [[u8; 2]; 256] = {
 
 /// The digits of a number below 100.
 #[inline(always)]
-fn two(n: u32) -> [u8; 2] {
+pub(super) fn two(n: u32) -> [u8; 2] {
     PAIRS.get(usize::from(n.to_le_bytes()[0])).copied().unwrap_or_default()
 }
 

@@ -28,7 +28,7 @@ const MAX_INFLATED: usize = 1 << 30;
 
 /// What a column's values are, resolved once per table.
 #[derive(Clone, Debug)]
-enum Kind {
+pub(super) enum Kind {
     Int {
         quoted: bool,
     },
@@ -70,13 +70,13 @@ enum Kind {
 /// How one column is written.
 #[derive(Clone, Debug)]
 pub(crate) struct ValuePlan {
-    kind: Kind,
-    nullable: bool,
+    pub(super) kind: Kind,
+    pub(super) nullable: bool,
     /// Longest text, in bytes of UTF-8.
-    limit: u32,
+    pub(super) limit: u32,
     invalid_date: InvalidDate,
     /// Bytes as base64.
-    base64: bool,
+    pub(super) base64: bool,
 }
 
 /// Appends the text of a document. That of a large one is written apart first, as its length is not known before.
@@ -89,6 +89,11 @@ fn write_document<'a>(
     if document.bytes.len() < LARGE {
         return write(&document, out).map_err(|_| Fault::Malformed);
     }
+    // One that has the buffer to itself is not copied.
+    if out.is_empty() {
+        out.reserve(document.bytes.len().saturating_add(document.bytes.len() / 2));
+        return write(&document, out).map_err(|_| Fault::Malformed);
+    }
     scratch.clear();
     write(&document, scratch).map_err(|_| Fault::Malformed)?;
     make_room(out, scratch.len().saturating_add(1));
@@ -98,8 +103,8 @@ fn write_document<'a>(
 
 /// A label of an ENUM or a SET.
 #[derive(Clone, Debug)]
-struct Member {
-    text: Box<[u8]>,
+pub(super) struct Member {
+    pub(super) text: Box<[u8]>,
     /// For the inside of a JSON string.
     escaped: Box<[u8]>,
 }
@@ -316,6 +321,24 @@ impl ValuePlan {
         }
     }
 
+    /// Appends as a JSON value what [`write_csv`](Self::write_csv) has written.
+    #[inline]
+    pub(super) fn write_field(&self, out: &mut Vec<u8>, field: &[u8]) {
+        match self.kind {
+            _ if field == csv::NULL => push_null::<false>(out),
+            Kind::Text | Kind::Json | Kind::Enum { .. } | Kind::Set { .. } => push_json_text(out, field),
+            _ => quoted_if::<false>(self.is_quoted(), out, |out| out.extend_from_slice(field)),
+        }
+    }
+
+    /// Whether its values are strings in JSON.
+    pub(super) const fn is_quoted(&self) -> bool {
+        !matches!(
+            self.kind,
+            Kind::Int { quoted: false } | Kind::Bit { quoted: false } | Kind::Year | Kind::Float | Kind::Double
+        )
+    }
+
     /// A value that the column takes, whatever it is: of a row that is deleted.
     pub(crate) fn write_anything<const CSV: bool>(&self, out: &mut Vec<u8>) {
         let (text, is_quoted) = match &self.kind {
@@ -355,7 +378,7 @@ impl ValuePlan {
         Ok(())
     }
 
-    fn fits(&self, len: usize) -> Result<(), Fault> {
+    pub(super) fn fits(&self, len: usize) -> Result<(), Fault> {
         match u32::try_from(len) {
             Ok(n) if n <= self.limit => Ok(()),
             _ => Err(Fault::TooLong { len, limit: self.limit }),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use millstream_wire::Connection;
 
 use super::dialect::printed;
+use super::line_hash::LoadSums;
 use super::{Dialect, Layout, RowHash, RowText, SinkKey, SinkRange, Sums};
 use crate::client::DorisClient;
 use crate::error::{Kind, SinkError};
@@ -39,15 +40,6 @@ pub struct StoredRow<V> {
     pub seq: Option<i64>,
     /// Its text, or the hash of that.
     pub value: V,
-}
-
-/// Rows of an append target.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LoadSums {
-    /// How many.
-    pub rows: u64,
-    /// The sum of their [hashes](super::line_hash).
-    pub hashes: i64,
 }
 
 /// What an append target has in a range of sequence numbers.

@@ -1,0 +1,222 @@
+//! What is done for each column, chosen once for a table.
+
+use core::ops::Range;
+
+use fearless_simd::Simd;
+use millstream_binlog::{Charset, Column, ColumnType};
+
+use super::json;
+use super::number::{self, DecimalShape};
+use super::temporal::{self, Fraction};
+use super::text::{self, ShortLabel};
+use super::window::Window;
+use crate::encode::value::{Kind, Member, ValuePlan};
+
+/// A value that has its length before it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Counted {
+    length_bytes: u8,
+    /// The bits of four bytes that are the length.
+    mask: u32,
+    /// The most that both source and target allow.
+    longest: u32,
+}
+
+impl Counted {
+    fn of(ty: &ColumnType, limit: u32) -> Option<Self> {
+        let (length_bytes, longest) = match *ty {
+            ColumnType::Char { max_bytes: max }
+            | ColumnType::VarChar { max_bytes: max }
+            | ColumnType::Binary { bytes: max }
+            | ColumnType::VarBinary { max_bytes: max } => (if max < 256 { 1 } else { 2 }, max.min(limit)),
+            ColumnType::Text { length_bytes: n @ 1..=4 } | ColumnType::Blob { length_bytes: n @ 1..=4 } => (n, limit),
+            ColumnType::Json => (4, limit),
+            _ => return None,
+        };
+        Some(Self { length_bytes, mask: u32::MAX >> (32 - 8 * length_bytes), longest: longest.min(MAX_IMAGE as u32) })
+    }
+
+    #[inline(always)]
+    fn read(&self, image: &Window, from: usize) -> Option<Range<usize>> {
+        let (start, length) = (from + usize::from(self.length_bytes), u32::from_le_bytes(image.get(from)) & self.mask);
+        (length <= self.longest).then(|| start..start + length as usize)
+    }
+}
+
+/// Bytes of the largest image that goes the short way.
+pub(super) const MAX_IMAGE: usize = 16 << 10;
+
+/// How a column's value gets from an image into its line.
+#[derive(Clone, Debug)]
+#[repr(u8)]
+pub(super) enum Field {
+    Signed {
+        bytes: u8,
+    },
+    Unsigned {
+        bytes: u8,
+    },
+    Bit {
+        bytes: u8,
+    },
+    Year,
+    Float,
+    Double,
+    Decimal(DecimalShape),
+    Date,
+    Time(Fraction),
+    DateTime(Fraction),
+    Timestamp(Fraction),
+    Text {
+        counted: Counted,
+        charset: Charset,
+        limit: u32,
+    },
+    Hex {
+        counted: Counted,
+        shortest: u32,
+    },
+    Json {
+        counted: Counted,
+        limit: u32,
+    },
+    Enum {
+        bytes: u8,
+        labels: Box<[ShortLabel]>,
+    },
+    Set {
+        bytes: u8,
+        labels: Box<[ShortLabel]>,
+    },
+    /// By the general writer, or not at all.
+    Other,
+}
+
+impl Field {
+    /// `column` is as the log has it, which need not be what `plan` was made for.
+    pub(super) fn new(column: &Column, plan: &ValuePlan) -> Option<Self> {
+        use ColumnType as T;
+        let int = |unsigned: bool, bytes| if unsigned { Self::Unsigned { bytes } } else { Self::Signed { bytes } };
+        let short = |labels: &[Member]| labels.iter().map(|label| ShortLabel::new(&label.text)).collect::<Option<_>>();
+        let (limit, charset) = (plan.limit, column.charset);
+        Some(match (&column.ty, &plan.kind) {
+            (T::TinyInt { unsigned }, Kind::Int { .. }) => int(*unsigned, 1),
+            (T::SmallInt { unsigned }, Kind::Int { .. }) => int(*unsigned, 2),
+            (T::MediumInt { unsigned }, Kind::Int { .. }) => int(*unsigned, 3),
+            (T::Int { unsigned }, Kind::Int { .. }) => int(*unsigned, 4),
+            (T::BigInt { unsigned }, Kind::Int { .. }) => int(*unsigned, 8),
+            (T::Bit { bits: bits @ 1..=64 }, Kind::Bit { .. }) => Self::Bit { bytes: bits.div_ceil(8) },
+            (T::Year, Kind::Year) => Self::Year,
+            (T::Float, Kind::Float) => Self::Float,
+            (T::Double, Kind::Double) => Self::Double,
+            (T::Decimal { precision, scale }, Kind::Decimal) => Self::Decimal(DecimalShape::new(*precision, *scale)?),
+            (T::Date, Kind::Date) => Self::Date,
+            (T::Time { fsp }, Kind::Time { fsp: shown }) if fsp == shown => Self::Time(Fraction::new(*fsp)?),
+            (T::DateTime { fsp }, Kind::DateTime { fsp: shown }) if fsp == shown => {
+                Self::DateTime(Fraction::new(*fsp)?)
+            }
+            (T::Timestamp { fsp }, Kind::Timestamp { fsp: shown }) if fsp == shown => {
+                Self::Timestamp(Fraction::new(*fsp)?)
+            }
+            (T::Char { .. } | T::VarChar { .. } | T::Text { .. }, Kind::Text) if charset.has_ascii() => {
+                Self::Text { counted: Counted::of(&column.ty, limit)?, charset, limit }
+            }
+            (T::Binary { .. } | T::VarBinary { .. } | T::Blob { .. }, Kind::Binary { pad }) if !plan.base64 => {
+                let shortest = u32::try_from(*pad).ok()?;
+                let longest = if shortest > 0 { shortest.min(limit / 2) } else { limit / 2 };
+                Self::Hex { counted: Counted::of(&column.ty, longest)?, shortest }
+            }
+            (T::Json, Kind::Json) => Self::Json { counted: Counted::of(&column.ty, u32::MAX)?, limit },
+            (T::Enum { bytes: bytes @ 1..=2, .. }, Kind::Enum { labels }) => {
+                Self::Enum { bytes: *bytes, labels: short(labels)? }
+            }
+            (T::Set { bytes: bytes @ 1..=8, .. }, Kind::Set { labels }) => {
+                Self::Set { bytes: *bytes, labels: short(labels)? }
+            }
+            _ => return None,
+        })
+    }
+
+    /// Writes the value at `from`; gives the places behind it in the image and in the line. `unchecked` becomes the place of the
+    /// line's first text that may not be UTF-8.
+    #[inline(always)]
+    pub(super) fn write<S: Simd>(
+        &self,
+        simd: S,
+        image: &Window,
+        from: usize,
+        out: &mut Window,
+        at: usize,
+        unchecked: &mut usize,
+    ) -> Option<(usize, usize)> {
+        let behind = |bytes: u8| from + usize::from(bytes);
+        let fraction = |fraction: Fraction, bytes: u8, out: &mut Window, at| {
+            Some((behind(bytes + fraction.bytes), fraction.write(image, behind(bytes), out, at)?))
+        };
+        Some(match self {
+            Self::Signed { bytes } => {
+                let excess = 64 - 8 * bytes;
+                (behind(*bytes), number::signed(out, at, i64::from_le_bytes(image.get(from)) << excess >> excess))
+            }
+            Self::Unsigned { bytes } => (behind(*bytes), number::unsigned(out, at, image.little(from, *bytes))),
+            Self::Bit { bytes } => (behind(*bytes), number::unsigned(out, at, image.big(from, *bytes))),
+            Self::Year => (behind(1), number::unsigned(out, at, u64::from(image.byte(from).checked_sub(1)?) + 1901)),
+            Self::Float => (behind(4), number::float(out, at, f32::from_le_bytes(image.get(from)))?),
+            Self::Double => (behind(8), number::double(out, at, f64::from_le_bytes(image.get(from)))?),
+            Self::Decimal(shape) => (behind(shape.bytes), shape.write(image, from, out, at)?),
+            Self::Date => (behind(3), temporal::date(out, at, image.little(from, 3) as u32)?),
+            Self::Time(digits) => {
+                let at = temporal::time(out, at, image.big(from, 3) as u32)?;
+                fraction(*digits, 3, out, at)?
+            }
+            Self::DateTime(digits) => {
+                let at = temporal::datetime(out, at, image.big(from, 5))?;
+                fraction(*digits, 5, out, at)?
+            }
+            Self::Timestamp(digits) => {
+                let at = temporal::utc(out, at, u32::from_be_bytes(image.get(from)))?;
+                fraction(*digits, 4, out, at)?
+            }
+            Self::Text { counted, charset, limit } => {
+                let text = counted.read(image, from)?;
+                let copied = (text.end, at + (text.end - text.start));
+                if text.end - text.start == 2 && image.get(text.start) == *b"\\N" {
+                    return None;
+                }
+                let is_ascii = text::copy(simd, image, text.clone(), out, at)?;
+                match charset {
+                    Charset::Utf8mb4 | Charset::Utf8mb3 => {
+                        *unchecked = (at | usize::from(is_ascii).wrapping_neg()).min(*unchecked);
+                        copied
+                    }
+                    _ if is_ascii => copied,
+                    Charset::Latin1 => {
+                        (text.end, text::latin1(simd, image, text, out, at).filter(|end| end - at <= *limit as usize)?)
+                    }
+                    _ => return None,
+                }
+            }
+            Self::Hex { counted, shortest } => {
+                let bytes = counted.read(image, from).filter(|bytes| bytes.end - bytes.start >= *shortest as usize)?;
+                (bytes.end, text::hex(simd, image, bytes, out, at))
+            }
+            Self::Json { counted, limit } => {
+                let bytes = counted.read(image, from)?;
+                *unchecked = at.min(*unchecked);
+                (bytes.end, json::document(simd, image, bytes, out, at).filter(|end| end - at <= *limit as usize)?)
+            }
+            Self::Enum { bytes, labels } => {
+                (behind(*bytes), labels.get((image.little(from, *bytes) as usize).wrapping_sub(1))?.write(out, at))
+            }
+            Self::Set { bytes, labels } => {
+                let (mut bits, mut next, mut end) = (image.little(from, *bytes), at, at);
+                while bits != 0 {
+                    end = labels.get(bits.trailing_zeros() as usize)?.write(out, next);
+                    (bits, next) = (bits & (bits - 1), end + 1);
+                }
+                (behind(*bytes), end)
+            }
+            Self::Other => return None,
+        })
+    }
+}

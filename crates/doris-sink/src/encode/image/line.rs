@@ -1,0 +1,247 @@
+//! One image as one line of CSV.
+
+use core::ops::Range;
+use std::sync::Arc;
+
+use fearless_simd::Simd;
+use millstream_binlog::TableSchema;
+
+use super::field::{Field, MAX_IMAGE};
+use super::window::{SIZE, Window};
+use super::{number, temporal};
+use crate::encode::csv::{self, COLUMN, LINE};
+use crate::encode::json::RowPlan;
+use crate::encode::{KeySpan, Op, RowMeta};
+use crate::table::{Meta, Mode};
+use crate::verify::LineSums;
+
+/// Where a thread writes its lines.
+pub(super) struct Desk {
+    image: Window,
+    line: Window,
+    /// Where each *part* of the line begins, and where the last one ends. Part 0 is what stands before the columns; each of the
+    /// source's columns is one, with the separator before it; the last is the sequence number.
+    starts: Vec<usize>,
+    /// For the general writer.
+    value: Vec<u8>,
+    scratch: Vec<u8>,
+}
+
+impl Desk {
+    pub(super) fn new() -> Box<Self> {
+        Box::new(Self {
+            image: Window::new(),
+            line: Window::new(),
+            starts: Vec::new(),
+            value: Vec::new(),
+            scratch: Vec::new(),
+        })
+    }
+
+    #[inline(always)]
+    fn place(&self, parts: &Range<usize>) -> Option<Range<usize>> {
+        Some(*self.starts.get(parts.start)?..*self.starts.get(parts.end)?)
+    }
+
+    #[inline(always)]
+    fn length(&self, runs: &[Range<usize>]) -> usize {
+        runs.iter().map_while(|run| self.place(run)).map(|place| place.end - place.start).sum()
+    }
+
+    #[inline(always)]
+    fn copy(&self, runs: &[Range<usize>], out: &mut Vec<u8>) {
+        for text in runs.iter().map_while(|run| self.line.slice(self.place(run)?)) {
+            out.extend_from_slice(text);
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Step {
+    field: Field,
+    /// The column's place in the bitmap of NULLs.
+    null_byte: u16,
+    null_bit: u8,
+    /// The target has the column, and takes NULL in it.
+    takes_null: bool,
+    ordinal: u16,
+    /// Its ordinal as the target knows it.
+    shown: Option<u16>,
+}
+
+/// How the images of one table become lines of one target.
+#[derive(Debug)]
+pub(super) struct LinePlan {
+    schema: Arc<TableSchema>,
+    rows: Arc<RowPlan>,
+    steps: Vec<Step>,
+    /// The target's columns in the order of a line: ordinal and part.
+    columns: Vec<(usize, usize)>,
+    /// Runs of parts: all that are sent, in their order; those before the key, of the key, and of the hash.
+    sent: Vec<Range<usize>>,
+    before_key: Vec<Range<usize>>,
+    key: Vec<Range<usize>>,
+    hashed: Vec<Range<usize>>,
+}
+
+/// Parts that follow each other, as ranges.
+fn runs(parts: &[usize]) -> Vec<Range<usize>> {
+    parts.chunk_by(|a, b| a + 1 == *b).filter_map(|run| Some(*run.first()?..run.last()? + 1)).collect()
+}
+
+impl LinePlan {
+    /// `shown` gives the target's ordinal of a column of `schema`. `None` unless these are all of the target's, in order.
+    pub(super) fn new(
+        schema: &Arc<TableSchema>,
+        rows: &Arc<RowPlan>,
+        shown: impl Fn(usize) -> Option<usize>,
+    ) -> Option<Self> {
+        let (mut steps, mut part_of) = (Vec::new(), Vec::new());
+        for (ordinal, column) in (0..u16::try_from(schema.columns.len()).ok()?).zip(&schema.columns) {
+            let (null_byte, null_bit) = (ordinal / 8, 1 << (ordinal % 8));
+            let mut step = Step { field: Field::Other, null_byte, null_bit, takes_null: false, ordinal, shown: None };
+            if let Some(shown) = shown(ordinal.into()) {
+                let plan = &rows.columns.get(shown).filter(|_| shown == part_of.len())?.value;
+                step.field = Field::new(column, plan).unwrap_or(Field::Other);
+                (step.takes_null, step.shown) = (plan.nullable, Some(shown as u16));
+                part_of.push(usize::from(ordinal) + 1);
+            }
+            steps.push(step);
+        }
+        let parts = |columns: &mut dyn Iterator<Item = usize>| {
+            columns.map(|n| part_of.get(n).copied()).collect::<Option<Vec<_>>>()
+        };
+        let framed = |parts: Vec<usize>| [vec![0], parts, vec![steps.len() + 1]].concat();
+        let sent = framed(parts(&mut rows.csv_order())?);
+        let hashed =
+            framed(parts(&mut rows.csv_order().filter(|n| rows.columns.get(*n).is_some_and(|plan| plan.hashed)))?);
+        let (key, before_key) = match rows.mode {
+            Mode::Append => Default::default(),
+            Mode::Upsert => {
+                let key = parts(&mut rows.key.iter().copied())?;
+                (runs(&key), runs(sent.split(|part| key.contains(part)).next()?))
+            }
+        };
+        let columns = rows.csv_order().zip(sent.iter().copied().skip(1)).collect();
+        let (schema, rows) = (Arc::clone(schema), Arc::clone(rows));
+        Some(Self { schema, rows, steps, columns, sent: runs(&sent), before_key, key, hashed: runs(&hashed) })
+    }
+
+    /// Writes what all lines of an event begin with, behind the byte that tells the operation. Gives its end.
+    pub(super) fn begin(&self, desk: &mut Desk, meta: &RowMeta<'_>) -> Option<usize> {
+        desk.starts.resize(self.steps.len() + 3, 0);
+        let (out, mut at) = (&mut desk.line, 1);
+        if self.rows.mode == Mode::Upsert {
+            return Some(at);
+        }
+        for (which, _) in &self.rows.origin_labels {
+            at = out.put(at, [COLUMN]);
+            at = match (which, meta.gtid, meta.file, meta.ts_micros) {
+                (Meta::Gtid, Some(text), ..) | (Meta::File, _, text, _) => {
+                    csv::is_plain(text.as_bytes()).then_some(())?;
+                    out.put_slice(at, text.as_bytes()).filter(|end| *end < MAX_IMAGE)?
+                }
+                (Meta::Pos, ..) => number::unsigned(out, at, meta.pos),
+                (Meta::Ts, .., Some(micros)) => {
+                    let at = temporal::utc(out, at, u32::try_from(micros / 1_000_000).ok()?)?;
+                    let at = out.put(at, *b".");
+                    number::six(out, at, (micros % 1_000_000) as u32)
+                }
+                _ => out.put(at, *b"\\N"),
+            };
+        }
+        Some(out.put(at, [COLUMN]))
+    }
+
+    /// Writes the parts of a line behind what [`begin`](Self::begin) wrote. After `None` that is lost, too.
+    #[inline(always)]
+    pub(super) fn write<S: Simd>(
+        &self,
+        simd: S,
+        desk: &mut Desk,
+        mut at: usize,
+        bytes: &[u8],
+        meta: &RowMeta<'_>,
+    ) -> Option<()> {
+        if bytes.len() > MAX_IMAGE {
+            return None;
+        }
+        let Desk { image, line: out, starts, value, scratch } = desk;
+        image.put_slice(0, bytes)?;
+        if self.rows.mode == Mode::Upsert {
+            out.put(0, [b'0' + u8::from(meta.op == Op::Delete)]);
+        } else {
+            out.put(0, [meta.op.letter() as u8]);
+            at = number::unsigned(out, at, meta.row.into());
+        }
+        let [_, columns @ .., sequence, end] = starts.as_mut_slice() else { return None };
+        let (mut from, mut unchecked) = (self.steps.len().div_ceil(8), usize::MAX);
+        for (step, start) in self.steps.iter().zip(columns) {
+            *start = at;
+            at = out.put(at, [COLUMN]);
+            if image.byte(step.null_byte.into()) & step.null_bit == 0 {
+                (from, at) = match step.field.write(simd, image, from, out, at, &mut unchecked) {
+                    Some(behind) => behind,
+                    None => (self.general(step, bytes, from, value, scratch)?, out.put_slice(at, value)?),
+                };
+            } else if step.takes_null {
+                at = out.put(at, *b"\\N");
+            } else if step.shown.is_some() {
+                return None;
+            }
+        }
+        *sequence = at;
+        at = out.put(at, [COLUMN]);
+        *end = number::signed(out, at, meta.seq);
+        // Separators and quotes are ASCII, so the line is UTF-8 if and only if each of its texts is.
+        let is_text = unchecked == usize::MAX || simdutf8::basic::from_utf8(out.slice(unchecked..at)?).is_ok();
+        // A value that was begun in the first half and given up has not wrapped around.
+        (is_text && from == bytes.len() && *end < SIZE / 2).then_some(())
+    }
+
+    /// Has the general writer put a value into `text`. Gives the place behind it in the image.
+    #[cold]
+    fn general(
+        &self,
+        step: &Step,
+        image: &[u8],
+        from: usize,
+        text: &mut Vec<u8>,
+        scratch: &mut Vec<u8>,
+    ) -> Option<usize> {
+        let (value, rest) = self.schema.columns.get(usize::from(step.ordinal))?.read(image.get(from..)?)?;
+        text.clear();
+        if let Some(shown) = step.shown {
+            let written = self.rows.columns.get(usize::from(shown))?.value.write_csv(text, scratch, value);
+            // A compressed value may have any size.
+            if text.capacity().max(scratch.capacity()) > SIZE {
+                (*text, *scratch) = Default::default();
+                return None;
+            }
+            written.ok()?;
+        }
+        Some(image.len() - rest.len())
+    }
+
+    /// Appends the line that was written.
+    #[inline(always)]
+    pub(super) fn send(&self, desk: &Desk, out: &mut Vec<u8>) -> KeySpan {
+        let start = out.len() + desk.length(&self.before_key);
+        desk.copy(&self.sent, out);
+        out.push(LINE);
+        KeySpan { start, end: start + desk.length(&self.key) }
+    }
+
+    /// The columns of the line that was written, with their ordinals.
+    #[inline]
+    pub(super) fn fields<'d>(&self, desk: &'d Desk) -> impl Iterator<Item = (usize, &'d [u8])> {
+        let field = |part: usize| desk.line.slice(desk.place(&(part..part + 1))?)?.get(1..);
+        self.columns.iter().map(move |(ordinal, part)| (*ordinal, field(*part).unwrap_or_default()))
+    }
+
+    /// Adds the line that was written to the sums of an append target.
+    #[inline(always)]
+    pub(super) fn hash(&self, desk: &Desk, sums: &mut LineSums) {
+        sums.add(|text| desk.copy(&self.hashed, text));
+    }
+}

@@ -1,0 +1,147 @@
+//! The short way from a whole row image of the binlog to its line of CSV, without values in between. A line of JSON is
+//! made of that one's fields.
+//!
+//! It decides nothing. Wherever a function here gives `None`, for what is rare, large or wrong, the general writer takes the value or
+//! the row, and its bytes and errors are those that count: `tests/image` holds the two together.
+
+#![allow(
+    clippy::arithmetic_side_effects,
+    clippy::cast_possible_truncation,
+    reason = "places are sums of a few thousand lengths below 2^20, and numbers are bit fields or remainders"
+)]
+
+mod field;
+mod json;
+mod line;
+mod number;
+mod temporal;
+mod text;
+mod window;
+
+use core::cell::Cell;
+use std::sync::Arc;
+
+use fearless_simd::{Level, dispatch};
+use millstream_binlog::{Row, TableSchema};
+
+use super::{EncodeError, Fault, KeySpan, Op, RowEncoder, RowMeta, ToJson};
+use crate::table::Mode;
+use crate::verify::LineSums;
+use line::{Desk, LinePlan};
+
+thread_local! {
+    static DESK: Cell<Option<Box<Desk>>> = const { Cell::new(None) };
+}
+
+/// An encoder of whole row images as they lie in the binlog, for [`Lines::push_images`](crate::Lines::push_images). It writes the
+/// bytes that its [`RowEncoder`] does, in less time. A clone shares all that was worked out for the table.
+#[derive(Clone, Debug)]
+pub struct ImageEncoder {
+    rows: RowEncoder,
+    table: Arc<Table>,
+}
+
+#[derive(Debug)]
+struct Table {
+    schema: Arc<TableSchema>,
+    /// The target's ordinal of each column.
+    shown: Vec<Option<usize>>,
+    line: Option<LinePlan>,
+}
+
+/// Lines, and what is known of all of them.
+#[derive(Debug, Default)]
+pub(crate) struct Encoded {
+    pub(crate) text: Vec<u8>,
+    pub(crate) to_json: Option<ToJson>,
+    /// Append: of those that went the short way.
+    pub(crate) sums: LineSums,
+}
+
+impl ImageEncoder {
+    /// For images of `schema`. Where `rows` was made for fewer columns, `ordinals` says which of those each column is.
+    #[must_use]
+    pub fn new(rows: &RowEncoder, schema: &Arc<TableSchema>, ordinals: Option<&[Option<usize>]>) -> Self {
+        let shown = ordinals.map_or_else(|| (0..schema.columns.len()).map(Some).collect(), <[_]>::to_vec);
+        let line = LinePlan::new(schema, &rows.plan, |ordinal| *shown.get(ordinal)?);
+        Self { rows: rows.clone(), table: Arc::new(Table { schema: Arc::clone(schema), shown, line }) }
+    }
+
+    /// Whether it was made of this very schema, and of this encoder or a clone of it.
+    #[inline]
+    #[must_use]
+    pub fn is_of(&self, rows: &RowEncoder, schema: &Arc<TableSchema>) -> bool {
+        Arc::ptr_eq(&self.rows.plan, &rows.plan) && Arc::ptr_eq(&self.table.schema, schema)
+    }
+
+    /// The encoder of values.
+    #[must_use]
+    pub const fn rows(&self) -> &RowEncoder {
+        &self.rows
+    }
+
+    /// Appends a line for each image of an event, and tells `took` where it begins and where its key is.
+    #[inline]
+    pub(crate) fn encode<'i>(
+        &mut self,
+        images: impl Iterator<Item = (Op, &'i [u8])>,
+        mut meta: RowMeta<'_>,
+        out: &mut Encoded,
+        mut took: impl FnMut(&[u8], &RowMeta<'_>, usize, KeySpan),
+    ) -> Result<(), EncodeError> {
+        let (mut desk, mut begun) = (DESK.take().unwrap_or_else(Desk::new), None);
+        for (op, image) in images {
+            meta.op = op;
+            let start = out.text.len();
+            let key = match self.short(&mut desk, &mut begun, image, &meta, out) {
+                Some(key) => key,
+                None => {
+                    self.rows.waiting(&mut out.to_json, |rows| self.table.general(rows, image, &meta, &mut out.text))?
+                }
+            };
+            took(&out.text, &meta, start, key);
+            (meta.seq, meta.row) = (meta.seq.saturating_add(1), meta.row.saturating_add(1));
+        }
+        DESK.set(Some(desk));
+        Ok(())
+    }
+
+    /// `begun`: how much of the desk's line is that of every row of this event.
+    fn short(
+        &mut self,
+        desk: &mut Desk,
+        begun: &mut Option<usize>,
+        image: &[u8],
+        meta: &RowMeta<'_>,
+        out: &mut Encoded,
+    ) -> Option<KeySpan> {
+        let line = self.table.line.as_ref()?;
+        let at = begun.take().or_else(|| line.begin(desk, meta))?;
+        dispatch!(Level::new(), simd => line.write(simd, desk, at, image, meta))?;
+        *begun = Some(at);
+        if self.rows.plan.mode == Mode::Append {
+            line.hash(desk, &mut out.sums);
+        }
+        Some(if self.rows.plan.csv {
+            line.send(desk, &mut out.text)
+        } else {
+            self.rows.encode_fields(line.fields(desk), meta, &mut out.text)
+        })
+    }
+}
+
+impl Table {
+    #[inline(never)]
+    fn general(
+        &self,
+        rows: &mut RowEncoder,
+        image: &[u8],
+        meta: &RowMeta<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<KeySpan, EncodeError> {
+        let values = Row::of_image(image, &self.schema).values();
+        let shown = values.filter_map(|(ordinal, value)| Some(((*self.shown.get(ordinal)?)?, value)));
+        // An image has all of its columns: its values end early at one that cannot be read.
+        rows.encode(shown, meta, out).map_err(|e| e.replacing(Fault::Absent, Fault::Malformed))
+    }
+}

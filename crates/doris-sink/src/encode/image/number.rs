@@ -1,0 +1,175 @@
+//! Integers, decimals and floats.
+
+use super::window::Window;
+
+const BILLION: u64 = 1_000_000_000;
+
+/// The numbers below 1,000 with three digits; and without leading zeros, their length in the last byte.
+#[allow(clippy::indexing_slicing, reason = "the compiler would see a wrong one")]
+static DIGITS: [[[u8; 4]; 1024]; 2] = {
+    let (mut all, mut n) = ([[[0; 4]; 1024]; 2], 0);
+    while n < 1000 {
+        let [a, b, c] = [b'0' + (n / 100) as u8, b'0' + (n / 10 % 10) as u8, b'0' + (n % 10) as u8];
+        all[0][n] = [a, b, c, 0];
+        all[1][n] = match n {
+            0..10 => [c, 0, 0, 1],
+            10..100 => [b, c, 0, 2],
+            _ => [a, b, c, 3],
+        };
+        n += 1;
+    }
+    all
+};
+
+#[inline(always)]
+fn three(out: &mut Window, at: usize, n: u32) -> usize {
+    out.put(at, DIGITS[0].get(n as usize % 1024).copied().unwrap_or_default()) - 1
+}
+
+#[inline(always)]
+fn up_to_three(out: &mut Window, at: usize, n: u32) -> usize {
+    let digits = DIGITS[1].get(n as usize % 1024).unwrap_or(&[0; 4]);
+    out.put(at, *digits);
+    at + usize::from(digits[3])
+}
+
+#[inline(always)]
+pub(super) fn six(out: &mut Window, at: usize, n: u32) -> usize {
+    let at = three(out, at, n / 1000);
+    three(out, at, n % 1000)
+}
+
+#[inline(always)]
+fn nine(out: &mut Window, at: usize, n: u32) -> usize {
+    let at = three(out, at, n / 1_000_000);
+    six(out, at, n % 1_000_000)
+}
+
+#[inline(always)]
+fn up_to_nine(out: &mut Window, at: usize, n: u32) -> usize {
+    if n < 1000 {
+        up_to_three(out, at, n)
+    } else if n < 1_000_000 {
+        let at = up_to_three(out, at, n / 1000);
+        three(out, at, n % 1000)
+    } else {
+        let at = up_to_three(out, at, n / 1_000_000);
+        six(out, at, n % 1_000_000)
+    }
+}
+
+#[inline(always)]
+pub(super) fn unsigned(out: &mut Window, at: usize, n: u64) -> usize {
+    if n < BILLION { up_to_nine(out, at, n as u32) } else { large(out, at, n) }
+}
+
+fn large(out: &mut Window, at: usize, n: u64) -> usize {
+    let at = match n / BILLION {
+        high @ ..BILLION => up_to_nine(out, at, high as u32),
+        high => {
+            let at = up_to_three(out, at, (high / BILLION) as u32);
+            nine(out, at, (high % BILLION) as u32)
+        }
+    };
+    nine(out, at, (n % BILLION) as u32)
+}
+
+/// Without a branch, which would be guessed wrong half of the time.
+#[inline(always)]
+pub(super) fn sign(out: &mut Window, at: usize, negative: bool) -> usize {
+    out.put(at, *b"-");
+    at + usize::from(negative)
+}
+
+#[inline(always)]
+pub(super) fn signed(out: &mut Window, at: usize, n: i64) -> usize {
+    let at = sign(out, at, n < 0);
+    unsigned(out, at, n.unsigned_abs())
+}
+
+/// A DOUBLE of the sizes that columns and JSON documents both show without an exponent.
+pub(super) fn double(out: &mut Window, at: usize, n: f64) -> Option<usize> {
+    let size = n.abs();
+    // Prices and measures: no two numbers of up to 15 digits are the same DOUBLE, so such digits are the shortest.
+    if size < 1e12 {
+        let thousandths = (size * 1e3 + 0.5) as i64;
+        if thousandths as f64 / 1e3 == size {
+            let (whole, fraction) = (thousandths.cast_unsigned() / 1000, (thousandths.cast_unsigned() % 1000) as u32);
+            let at = sign(out, at, n.is_sign_negative());
+            let at = unsigned(out, at, whole);
+            let at = out.put(at, *b".");
+            let zeros = usize::from(fraction.is_multiple_of(10)) + usize::from(fraction.is_multiple_of(100));
+            return Some(three(out, at, fraction) - zeros);
+        }
+    }
+    (1e-4..1e15).contains(&size).then(|| out.put_slice(at, zmij::Buffer::new().format_finite(n).as_bytes()))?
+}
+
+/// A FLOAT whose text has no plus.
+pub(super) fn float(out: &mut Window, at: usize, n: f32) -> Option<usize> {
+    (n.abs() < 1e9).then(|| out.put_slice(at, zmij::Buffer::new().format_finite(n).as_bytes()))?
+}
+
+/// The groups of digits of a packed DECIMAL that has digits before its point.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DecimalShape {
+    /// The first group has 1 to 9 digits.
+    first_bytes: u8,
+    first_limit: u32,
+    /// Further groups of nine digits, before and after the point.
+    whole: u8,
+    fraction: u8,
+    /// The last group has 0 to 8 digits; the factor makes nine of them.
+    last_digits: u8,
+    last_bytes: u8,
+    last_factor: u32,
+    pub(super) bytes: u8,
+}
+
+impl DecimalShape {
+    pub(super) fn new(precision: u8, scale: u8) -> Option<Self> {
+        let more = precision.checked_sub(scale)?.checked_sub(1).filter(|_| precision <= 65 && scale <= 30)?;
+        let (first_digits, whole, fraction, last_digits) = (more % 9 + 1, more / 9, scale / 9, scale % 9);
+        let [first_bytes, last_bytes] = [first_digits, last_digits].map(|digits| digits.div_ceil(2).min(4));
+        let [first_limit, last_factor] = [first_digits, 9 - last_digits].map(|digits| 10_u32.pow(digits.into()));
+        let bytes = first_bytes + 4 * (whole + fraction) + last_bytes;
+        Some(Self { first_bytes, first_limit, whole, fraction, last_digits, last_bytes, last_factor, bytes })
+    }
+
+    #[inline(always)]
+    pub(super) fn write(&self, image: &Window, from: usize, out: &mut Window, at: usize) -> Option<usize> {
+        let negative = image.byte(from) < 0x80;
+        let group = |from| u32::from_be_bytes(image.get(from)) ^ u32::from(negative).wrapping_neg();
+        // The greatest group tells in the end whether all are valid, and whether all are zero.
+        let mut greatest = (group(from) ^ 1 << 31) >> (32 - 8 * self.first_bytes);
+        if greatest >= self.first_limit {
+            return None;
+        }
+        let mut from = from + usize::from(self.first_bytes);
+        let point = from + 4 * usize::from(self.whole);
+        while greatest == 0 && from < point {
+            (greatest, from) = (group(from), from + 4);
+        }
+        let mut at = sign(out, at, negative);
+        at = up_to_nine(out, at, greatest);
+        while from < point {
+            (greatest, at, from) = (greatest.max(group(from)), nine(out, at, group(from)), from + 4);
+        }
+        if self.fraction | self.last_digits != 0 {
+            at = out.put(at, *b".");
+        }
+        for _ in 0..self.fraction {
+            (greatest, at, from) = (greatest.max(group(from)), nine(out, at, group(from)), from + 4);
+        }
+        if self.last_digits > 0 {
+            let last = (group(from) >> (32 - 8 * self.last_bytes)).checked_mul(self.last_factor)?;
+            if self.last_digits <= 3 {
+                three(out, at, last / 1_000_000)
+            } else {
+                nine(out, at, last)
+            };
+            (greatest, at) = (greatest.max(last), at + usize::from(self.last_digits));
+        }
+        (u64::from(greatest) < BILLION && greatest >= u32::from(negative)).then_some(at)
+    }
+}

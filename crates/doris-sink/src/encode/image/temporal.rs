@@ -1,0 +1,94 @@
+//! Dates and times.
+
+use super::number::six;
+use super::window::Window;
+use crate::encode::temporal::two;
+
+/// The fraction of a second of a column.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Fraction {
+    digits: u8,
+    pub(super) bytes: u8,
+    /// Microseconds of one unit.
+    unit: u16,
+}
+
+impl Fraction {
+    pub(super) fn new(digits: u8) -> Option<Self> {
+        let bytes = digits.div_ceil(2);
+        Some(Self { digits, bytes, unit: *[0, 10_000, 100, 1].get(usize::from(bytes))? })
+    }
+
+    #[inline(always)]
+    pub(super) fn write(self, image: &Window, from: usize, out: &mut Window, at: usize) -> Option<usize> {
+        if self.digits == 0 {
+            return Some(at);
+        }
+        let micros = image.big(from, self.bytes) as u32 * u32::from(self.unit);
+        let at = out.put(at, *b".");
+        six(out, at, micros);
+        (micros < 1_000_000).then_some(at + usize::from(self.digits))
+    }
+}
+
+/// Three numbers below 100.
+#[inline(always)]
+fn triple([a, b, c]: [u32; 3], between: u8) -> [u8; 8] {
+    let pair = |n| u64::from(u16::from_le_bytes(two(n)));
+    (pair(a) | pair(b) << 24 | pair(c) << 48 | (u64::from(between) * (1 << 16 | 1 << 40))).to_le_bytes()
+}
+
+#[inline(always)]
+fn any_day(out: &mut Window, at: usize, [year, month, day]: [u32; 3]) -> usize {
+    let at = out.put(at, two(year / 100));
+    out.put(at, triple([year % 100, month, day], b'-'))
+}
+
+/// A day that every year has.
+#[inline(always)]
+fn day(out: &mut Window, at: usize, date @ [year, month, day]: [u32; 3]) -> Option<usize> {
+    const DAYS: [u8; 16] = [0, 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31, 0, 0, 0];
+    (year <= 9999 && day.wrapping_sub(1) < u32::from(*DAYS.get(month as usize)?)).then(|| any_day(out, at, date))
+}
+
+/// Hours, 6 bits of minutes, 6 of seconds.
+#[inline(always)]
+fn clock(out: &mut Window, at: usize, packed: u32, hours: u32) -> Option<usize> {
+    let parts @ [hour, minute, second] = [packed >> 12, packed >> 6 & 63, packed & 63];
+    (hour < hours && minute < 60 && second < 60).then(|| out.put(at, triple(parts, b':')))
+}
+
+#[inline(always)]
+pub(super) fn date(out: &mut Window, at: usize, packed: u32) -> Option<usize> {
+    day(out, at, [packed >> 9, packed >> 5 & 15, packed & 31])
+}
+
+/// A TIME from 0 to 100 hours.
+#[inline(always)]
+pub(super) fn time(out: &mut Window, at: usize, packed: u32) -> Option<usize> {
+    clock(out, at, packed ^ 0x80_0000, 100)
+}
+
+#[inline(always)]
+pub(super) fn datetime(out: &mut Window, at: usize, packed: u64) -> Option<usize> {
+    let months = ((packed ^ 0x80_0000_0000) >> 22) as u32;
+    let at = day(out, at, [months / 13, months % 13, packed as u32 >> 17 & 31])?;
+    let at = out.put(at, *b" ");
+    clock(out, at, packed as u32 & 0x1_ffff, 24)
+}
+
+/// Seconds since 1970, up to the year 2099: until then every fourth year is a leap year.
+#[inline(always)]
+pub(super) fn utc(out: &mut Window, at: usize, seconds: u32) -> Option<usize> {
+    if !(1..4_102_444_800).contains(&seconds) {
+        return None;
+    }
+    // Counted from 1 March 1968, a leap day is the last of its year.
+    let (quarters, clock) = (4 * (seconds / 86_400 + 671) + 3, seconds % 86_400);
+    let (year, fifths) = (1968 + quarters / 1461, quarters % 1461 / 4 * 5 + 2);
+    let (month, day) = (fifths / 153 + 3, fifths % 153 / 5 + 1);
+    let next = u32::from(month > 12);
+    let at = any_day(out, at, [year + next, month - 12 * next, day]);
+    let at = out.put(at, *b" ");
+    Some(out.put(at, triple([clock / 3600, clock / 60 % 60, clock % 60], b':')))
+}

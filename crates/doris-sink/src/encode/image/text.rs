@@ -1,0 +1,132 @@
+//! Texts and bytes, many at a time.
+
+use core::ops::Range;
+use std::sync::LazyLock;
+
+use fearless_simd::prelude::*;
+use fearless_simd::{mask8x16, u8x16, u8x32};
+use millstream_binlog::Charset;
+
+use super::window::Window;
+use crate::encode::csv;
+
+/// Copies a text unless it may have a separator. Whether it is ASCII.
+#[inline(always)]
+pub(super) fn copy<S: Simd>(
+    simd: S,
+    image: &Window,
+    text: Range<usize>,
+    out: &mut Window,
+    mut at: usize,
+) -> Option<bool> {
+    let (mut from, mut all_low, mut all_high) = (text.start, 0, 0);
+    loop {
+        let lanes = u8x32::load_array(simd, image.get(from));
+        at = out.put(at, lanes.to_array());
+        let (low, high) = (lanes.simd_le(csv::LINE).to_bitmask(), lanes.cast_signed().simd_lt(0).to_bitmask());
+        if text.end - from <= 32 {
+            let own = !(u64::MAX << (text.end - from));
+            return (all_low | low & own == 0).then_some(all_high | high & own == 0);
+        }
+        (from, all_low, all_high) = (from + 32, all_low | low, all_high | high);
+    }
+}
+
+/// Copies a text; `replace` writes the bytes that are `special`.
+#[inline(always)]
+pub(super) fn copy_replacing<S: Simd>(
+    simd: S,
+    image: &Window,
+    text: Range<usize>,
+    out: &mut Window,
+    mut at: usize,
+    special: impl Fn(u8x16<S>) -> mask8x16<S>,
+    replace: impl Fn(&mut Window, usize, u8) -> Option<usize>,
+) -> Option<usize> {
+    let mut from = text.start;
+    loop {
+        let lanes = u8x16::load_array(simd, image.get(from));
+        out.put(at, lanes.to_array());
+        let plain = (special(lanes).to_bitmask() | 1 << 16).trailing_zeros() as usize;
+        if from + plain >= text.end {
+            return Some(at + (text.end - from));
+        }
+        (from, at) = (from + plain, at + plain);
+        if plain < 16 {
+            (from, at) = (from + 1, replace(out, at, image.byte(from))?);
+        }
+    }
+}
+
+/// The upper half of latin1 as UTF-8, the length in the last byte.
+static LATIN1: LazyLock<[Option<[u8; 4]>; 128]> = LazyLock::new(|| {
+    core::array::from_fn(|n| {
+        let mut text = Vec::new();
+        Charset::Latin1.decode(&[0x80 | n as u8], &mut text).ok()?;
+        match *text {
+            [a, b] => Some([a, b, 0, 2]),
+            [a, b, c] => Some([a, b, c, 3]),
+            _ => None,
+        }
+    })
+});
+
+#[inline(always)]
+pub(super) fn latin1<S: Simd>(
+    simd: S,
+    image: &Window,
+    text: Range<usize>,
+    out: &mut Window,
+    at: usize,
+) -> Option<usize> {
+    let table = &*LATIN1;
+    let convert = |out: &mut Window, at, byte| {
+        let letter = (*table.get(usize::from(byte & 0x7f_u8))?)?;
+        out.put(at, letter);
+        Some(at + usize::from(letter[3]))
+    };
+    copy_replacing(
+        simd,
+        image,
+        text,
+        out,
+        at,
+        #[inline(always)]
+        |lanes| lanes.cast_signed().simd_lt(0),
+        convert,
+    )
+}
+
+#[inline(always)]
+pub(super) fn hex<S: Simd>(simd: S, image: &Window, bytes: Range<usize>, out: &mut Window, mut at: usize) -> usize {
+    let digits = u8x16::load_array(simd, *b"0123456789abcdef");
+    let (end, mut from) = (at + 2 * (bytes.end - bytes.start), bytes.start);
+    while at < end {
+        let lanes = u8x16::load_array(simd, image.get(from));
+        let (first, second) = digits.swizzle_dyn(lanes >> 4).interleave(digits.swizzle_dyn(lanes & 15));
+        at = out.put(at, first.to_array());
+        at = out.put(at, second.to_array());
+        from += 16;
+    }
+    end
+}
+
+/// A short label of an ENUM or a SET with a comma behind it, its own length in the last byte.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ShortLabel([u8; 32]);
+
+impl ShortLabel {
+    pub(super) fn new(text: &[u8]) -> Option<Self> {
+        let mut block = [b','; 32];
+        block[..30].get_mut(..text.len())?.copy_from_slice(text);
+        block[31] = text.len() as u8;
+        csv::check(text).ok().map(|()| Self(block))
+    }
+
+    /// Gives the place of the comma.
+    #[inline(always)]
+    pub(super) fn write(&self, out: &mut Window, at: usize) -> usize {
+        out.put(at, self.0);
+        at + usize::from(self.0[31])
+    }
+}

@@ -1,0 +1,63 @@
+//! A buffer that is read and written in blocks of fixed sizes, without a check or a call for any of them.
+
+use core::ops::Range;
+
+/// Places wrap around at this size, which is what spares the checks.
+pub(super) const SIZE: usize = 1 << 16;
+/// The largest block.
+const BLOCK: usize = 64;
+
+/// A block may reach beyond its value: the next value overwrites the excess. Whoever fills a window looks once, at the end, whether
+/// it has wrapped around.
+pub(super) struct Window([u8; SIZE + BLOCK]);
+
+impl Window {
+    pub(super) const fn new() -> Self {
+        Self([0; SIZE + BLOCK])
+    }
+
+    #[inline(always)]
+    pub(super) fn get<const N: usize>(&self, at: usize) -> [u8; N] {
+        const { assert!(N <= BLOCK) };
+        self.0.get(at % SIZE..).and_then(<[u8]>::first_chunk).copied().unwrap_or([0; N])
+    }
+
+    #[inline(always)]
+    pub(super) fn byte(&self, at: usize) -> u8 {
+        self.get::<1>(at)[0]
+    }
+
+    /// An unsigned number of 1 to 8 bytes, little endian.
+    #[inline(always)]
+    pub(super) fn little(&self, at: usize, bytes: u8) -> u64 {
+        u64::from_le_bytes(self.get(at)) & u64::MAX >> (64 - 8 * bytes)
+    }
+
+    /// The same, big endian.
+    #[inline(always)]
+    pub(super) fn big(&self, at: usize, bytes: u8) -> u64 {
+        u64::from_be_bytes(self.get(at)) >> (64 - 8 * bytes)
+    }
+
+    /// Gives the place behind the block, as all writers here do.
+    #[inline(always)]
+    pub(super) fn put<const N: usize>(&mut self, at: usize, block: [u8; N]) -> usize {
+        const { assert!(N <= BLOCK) };
+        if let Some(room) = self.0.get_mut(at % SIZE..).and_then(<[u8]>::first_chunk_mut) {
+            *room = block;
+        }
+        at + N
+    }
+
+    #[inline(always)]
+    pub(super) fn put_slice(&mut self, at: usize, bytes: &[u8]) -> Option<usize> {
+        self.0.get_mut(at..at + bytes.len())?.copy_from_slice(bytes);
+        Some(at + bytes.len())
+    }
+
+    /// `None` where the window has wrapped around.
+    #[inline(always)]
+    pub(super) fn slice(&self, range: Range<usize>) -> Option<&[u8]> {
+        self.0.first_chunk::<SIZE>()?.get(range)
+    }
+}
