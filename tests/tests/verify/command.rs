@@ -87,6 +87,38 @@ fn an_append_target_holds_each_load_and_nothing_else() {
     assert_has(&bed.says("run --until current --verify", 0), &["103 rows not compared"]);
 }
 
+/// Rows of the stream are hashed as they are encoded, huge ones on their way to a file, and others from their load's bytes.
+#[test]
+fn rows_of_every_size_arrive_in_order_and_are_proved_in_every_format() {
+    for format in ["auto", "json", "csv"] {
+        let database = format!("sizes_{format}");
+        let Some((server, mut rig)) = rig(&database, 1) else { return };
+        rig.sink = format!("format = \"{format}\"");
+        let sql = |statements: &str| server.sql(&format!("SET NAMES utf8mb4; USE {database}; {statements}"));
+        sql("ALTER TABLE t ADD d DOUBLE FIRST, ADD a LONGTEXT, ADD b LONGTEXT, ADD c LONGTEXT, ADD l LONGTEXT CHARSET latin1,
+             ADD j JSON, ADD x LONGBLOB");
+        let bed = Bed::start(rig, "");
+        let end = if format == "csv" { "''" } else { "CHAR(1 USING utf8mb4)" };
+        let huge = format!(
+            "a = REPEAT('ab€', 200000), b = a, c = CONCAT(a, {end}), l = REPEAT('café', 100000), j = JSON_ARRAY(a), x = REPEAT('z', 9999)"
+        );
+        let small = |first: u32| {
+            let rows: Vec<String> = (first..first + 20).map(|id| format!("({id}, '\"é', {id} / 7)")).collect();
+            format!("INSERT INTO t (id, v, d) VALUES {};", rows.join(", "))
+        };
+        for (statements, rows, changes) in [
+            (small(10), 21, 21),
+            (format!("BEGIN; {} UPDATE t SET {huge} WHERE id = 30; {} COMMIT", small(30), small(50)), 61, 62),
+            ("UPDATE t SET a = NULL, b = '', c = '', j = NULL WHERE id = 30".to_owned(), 61, 63),
+        ] {
+            sql(&statements);
+            let results = bed.verify("", 0);
+            let equal = ["up", "log"].map(|mode| results.target(&format!("{mode}_{database}.t"))["equal"].as_u64());
+            assert_eq!(equal, [Some(rows), Some(changes)], "{format}: {results:?}");
+        }
+    }
+}
+
 #[test]
 fn a_migration_copies_proves_and_ends() {
     let Some((_, rig)) = rig("migration", 1200) else { return };

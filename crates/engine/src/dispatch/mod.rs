@@ -41,9 +41,10 @@ use crate::reason::StopReason;
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::Unseen;
 use crate::sink::batcher::Batcher;
-use crate::sink::encoder_pool::Origin;
+use crate::sink::encoder_job::Origin;
 use crate::snapshot::pool::TableReader;
-use crate::source::{RawEvent, unwanted};
+use crate::source::events::EventRef;
+use crate::source::unwanted;
 
 /// Table maps that are kept at most.
 const TABLE_MAPS: usize = 10_000;
@@ -128,7 +129,7 @@ enum Mapped {
 /// The open transaction.
 struct Transaction {
     /// What its rows say of where they come from.
-    origin: Arc<Origin>,
+    origin: Origin,
     /// A BEGIN came: it ends by XID, COMMIT, ROLLBACK or XA PREPARE, not with its first statement.
     begun: bool,
     /// It was judged before a restart, and comes again for the sake of what it says of XA.
@@ -372,7 +373,7 @@ impl Dispatcher {
                     *now = (*now).max(*before);
                 }
             }
-            self.again = Some((t.origin.txn.clone(), judged));
+            self.again = Some((t.origin.txn, judged));
             self.ordinals = vec![0; self.tables.len()];
         }
     }
@@ -393,49 +394,49 @@ impl Dispatcher {
     }
 
     /// One event of the stream.
-    pub(crate) fn handle_event(&mut self, raw: RawEvent) -> Result<Flow, RunError> {
-        match raw {
-            RawEvent::Logged(raw) => self.event(&raw),
-            RawEvent::Inner(raw) => self.inner_event(&raw),
-            RawEvent::Broken(e) => Err(self.broken(e)),
-        }
-    }
-
-    /// One event that lies in the log itself.
-    pub(crate) fn event(&mut self, raw: &Bytes) -> Result<Flow, RunError> {
-        let event = match self.decoder.decode(raw) {
-            Ok(event) => event,
-            Err(e) => {
-                let header = unwanted::skipped(raw).ok_or_else(|| self.broken(e))?;
-                self.at.follow(&Event { header, body: EventBody::Ignored { rule: "unwanted" } });
-                self.count(|report| &mut report.filtered_events);
-                return Ok(self.flow());
-            }
+    #[inline(always)]
+    pub(crate) fn handle_event(
+        &mut self,
+        raw: Result<EventRef<'_>, millstream_binlog::Error>,
+    ) -> Result<Flow, RunError> {
+        let raw = raw.map_err(|e| self.broken(e))?;
+        let decoded = if raw.inner { self.decoder.decode_inner(raw.bytes) } else { self.decoder.decode(raw.bytes) };
+        // By reference: an event is large.
+        let event = match decoded {
+            Ok(ref event) => event,
+            Err(e) => return self.undecoded(raw, e),
         };
-        self.at.follow(&event);
-        self.process(raw, &event, false)
-    }
-
-    /// One event out of a compressed transaction, which lies in the log as a whole.
-    fn inner_event(&mut self, raw: &Bytes) -> Result<Flow, RunError> {
-        let event = self.decoder.decode_inner(raw).map_err(|e| self.broken(e))?;
-        self.process(raw, &event, true)
-    }
-
-    fn process(&mut self, raw: &Bytes, event: &Event<'_>, inner: bool) -> Result<Flow, RunError> {
-        if !self.buffer_xa_event(raw, event, inner)? {
-            self.inflate_and_apply(event, raw)?;
-            self.hold_unweighed(raw, inner);
+        // A compressed transaction lies in the log as a whole.
+        if !raw.inner {
+            self.at.follow(event);
+        }
+        if !(self.xa.is_open() && self.buffer_xa_event(&raw.share(), event, raw.inner)?) {
+            self.inflate_and_apply(event, raw.buffer)?;
+            self.hold_unweighed(raw);
         }
         self.advance();
         Ok(self.flow())
     }
 
+    /// An event that cannot be decoded is broken, unless the stream has kept its head alone.
+    #[cold]
+    fn undecoded(&mut self, raw: EventRef<'_>, e: millstream_binlog::Error) -> Result<Flow, RunError> {
+        let header = unwanted::skipped(raw.bytes).filter(|_| !raw.inner).ok_or_else(|| self.broken(e))?;
+        self.at.follow(&Event { header, body: EventBody::Ignored { rule: "unwanted" } });
+        self.count(|report| &mut report.filtered_events);
+        Ok(self.flow())
+    }
+
     /// An event, which lies in `raw`, whose body may be packed.
+    #[inline]
     fn inflate_and_apply(&mut self, event: &Event<'_>, raw: &Bytes) -> Result<(), RunError> {
-        if !matches!(event.body, EventBody::CompressedQuery(_) | EventBody::CompressedRows(_)) {
-            return self.apply(event, raw);
+        match event.body {
+            EventBody::CompressedQuery(_) | EventBody::CompressedRows(_) => self.apply_packed(event, raw),
+            _ => self.apply(event, raw),
         }
+    }
+
+    fn apply_packed(&mut self, event: &Event<'_>, raw: &Bytes) -> Result<(), RunError> {
         if let EventBody::CompressedRows(rows) = event.body
             && self.is_ignored(rows.table_id())
         {
@@ -464,9 +465,9 @@ impl Dispatcher {
         self.weights.is_waiting() || self.statements.is_waiting()
     }
 
-    fn hold_unweighed(&mut self, raw: &Bytes, inner: bool) {
+    fn hold_unweighed(&mut self, raw: EventRef<'_>) {
         if self.is_waiting() {
-            self.unweighed = Some(PendingEvent { raw: raw.clone(), inner });
+            self.unweighed = Some(PendingEvent { raw: raw.share(), inner: raw.inner });
         }
     }
 
@@ -476,7 +477,7 @@ impl Dispatcher {
             let event = if inner { self.decoder.decode_inner(&raw) } else { self.decoder.decode_again(&raw) };
             let event = event.map_err(|e| self.broken(e))?;
             self.inflate_and_apply(&event, &raw)?;
-            self.hold_unweighed(&raw, inner);
+            self.hold_unweighed(EventRef::whole(&raw, inner));
         } else if self.xa.is_replaying() {
             self.replay()?;
         }

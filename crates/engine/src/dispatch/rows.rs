@@ -14,9 +14,10 @@ use crate::key::{KeyCodec, KeyError, WeighedPart};
 use crate::merge::{ChangeKind, DeferPolicy, Verdict};
 use crate::reason::StopReason;
 use crate::schema::versioned;
-use crate::sink::encoder_pool::{Change, LARGE_EVENT, same_key};
+use crate::sink::encoder_job::{Change, same_key};
+use crate::sink::encoder_pool::LARGE_EVENT;
 use crate::sink::target::Target;
-use crate::source::RawEvent;
+use crate::source::events::EventRef;
 
 impl Dispatcher {
     pub(crate) fn table_map(&mut self, map: &TableMap<'_>) -> Result<(), RunError> {
@@ -90,10 +91,10 @@ impl Dispatcher {
     }
 
     pub(crate) fn rows(&mut self, rows: &RowsEvent<'_>, raw: &Bytes) -> Result<(), RunError> {
-        if self.is_ignored(rows.table_id) {
-            return Ok(());
-        }
         let Some(Mapped::Captured { table, schema, .. }) = self.maps.get(&rows.table_id) else {
+            if self.is_ignored(rows.table_id) {
+                return Ok(());
+            }
             return Err(self.stop("rows of a table that was not named before"));
         };
         let (table, schema) = (*table, Arc::clone(schema));
@@ -161,7 +162,7 @@ impl Dispatcher {
         raw: &Bytes,
     ) -> Result<(), RunError> {
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
-        let count = self.outputs.read_rows(rows, schema, row_end).map_err(|e| self.broken(e))?;
+        let count = self.outputs.read_rows(rows, table, schema, row_end).map_err(|e| self.broken(e))?;
         let (Some(captured), Some(ordinal), Some(open)) =
             (self.tables.get(table), self.ordinals.get_mut(table), &self.transaction)
         else {
@@ -174,18 +175,18 @@ impl Dispatcher {
         }
         let at = self.at.position();
         let change = Change {
-            data: rows.share(raw),
-            schema: Arc::clone(schema),
-            origin: Arc::clone(&open.origin),
-            file: Arc::clone(&at.file),
-            pos: at.offset,
+            data: rows.data(),
+            buffer: raw,
+            schema,
+            origin: &open.origin,
+            at,
             seq: self.outputs.next_seqs(count)?,
             row: *ordinal,
         };
         *ordinal = ordinal.saturating_add(count);
         self.report.changes_in = self.report.changes_in.saturating_add(u64::from(count));
         self.report.changes_emitted = self.report.changes_emitted.saturating_add(u64::from(count));
-        self.outputs.encode(change, captured.groups.iter().flat_map(|g| &g.targets));
+        self.outputs.encode(&change, captured.groups.iter().flat_map(|g| &g.targets));
         Ok(())
     }
 
@@ -253,12 +254,8 @@ impl Dispatcher {
 
     /// Wants the weights of an event that comes behind one that waits, so that many are asked at once. What cannot be told
     /// yet (its table is not named, it is compressed) is asked when its turn comes.
-    pub(crate) fn look_ahead(&mut self, raw: &RawEvent) {
-        let event = match raw {
-            RawEvent::Logged(raw) => self.decoder.decode_again(raw),
-            RawEvent::Inner(raw) => self.decoder.decode_inner(raw),
-            RawEvent::Broken(_) => return,
-        };
+    pub(crate) fn look_ahead(&mut self, raw: EventRef<'_>) {
+        let event = if raw.inner { self.decoder.decode_inner(raw.bytes) } else { self.decoder.decode_again(raw.bytes) };
         let Ok(Event { body: EventBody::Rows(rows), .. }) = event else { return };
         let Some(Mapped::Captured { table, schema, .. }) = self.maps.get(&rows.table_id) else { return };
         let (table, schema) = (*table, Arc::clone(schema));
@@ -369,8 +366,12 @@ impl Dispatcher {
                             let at = merge.place(group.id, TargetOffset::boundary(merge.judged().clone()));
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
                         }
-                        outputs.expect(*target, image.size());
-                        outputs.emit(*target, &meta, was, now)?;
+                        if whole.is_none() && outputs.is_huge(*target, image.size()) {
+                            outputs.emit_huge(*target, &meta, image.values().collect())?;
+                        } else {
+                            outputs.expect(*target, image.size());
+                            outputs.emit(*target, &meta, was, now)?;
+                        }
                         if outputs.batch_bytes(*target) >= outputs.load_limit(*target) {
                             let partial = PartialTxn { txn: open.origin.txn.clone(), rows: number.saturating_add(1) };
                             let at = TargetOffset { passed: merge.judged().clone(), partial: Some(partial) };

@@ -426,10 +426,11 @@ impl Dispatcher {
 
     /// What the catalog has to be asked before the stream can go on.
     pub(crate) fn take_question(&mut self) -> Option<Question> {
-        self.statements.asked.take()
+        self.statements.asked.take_if(|_| true)
     }
 
     /// A statement that perhaps needs no change of any target.
+    #[inline(always)]
     pub(crate) fn take_proposed(&self) -> Option<LeftOut> {
         if let Some(Proposal::Made(left)) = &self.statements.proposal { Some(left.clone()) } else { None }
     }

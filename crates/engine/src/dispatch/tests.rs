@@ -30,6 +30,12 @@ impl Wanted for Nothing {
 }
 
 /// A core that captures no table, of a source with GTIDs.
+impl Dispatcher {
+    fn event(&mut self, raw: &Bytes) -> Result<Flow, RunError> {
+        self.handle_event(Ok(EventRef::whole(raw, false)))
+    }
+}
+
 fn core() -> Dispatcher {
     core_at(SourceOffset::default())
 }

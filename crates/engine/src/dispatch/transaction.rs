@@ -1,7 +1,6 @@
 //! Where transactions begin and end, and the statements between rows.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use millstream_binlog::event::Query;
 use millstream_binlog::{Gtid, Tsid};
@@ -12,7 +11,7 @@ use crate::dispatch::{Dispatcher, TABLE_MAPS, Transaction};
 use crate::error::RunError;
 use crate::merge::Xid;
 use crate::schema::ddl::{self, Classified, Statement};
-use crate::sink::encoder_pool::Origin;
+use crate::sink::encoder_job::Origin;
 
 /// The captured tables by name.
 pub(crate) struct Names {
@@ -38,19 +37,19 @@ impl Names {
 #[derive(Default)]
 pub(crate) struct GtidText {
     last: Option<Tsid>,
-    /// Of the last one, up to its number.
-    prefix: String,
+    /// The text of the last one, and where its number begins.
     text: String,
+    number_at: usize,
 }
 
 impl GtidText {
     pub(crate) fn of(&mut self, gtid: Gtid) -> Box<str> {
         if self.last != Some(gtid.tsid) {
-            self.prefix = gtid.to_string();
-            self.prefix.truncate(self.prefix.rfind(':').map_or(0, |at| at.saturating_add(1)));
+            self.text = gtid.to_string();
+            self.number_at = self.text.rfind(':').map_or(0, |at| at.saturating_add(1));
             self.last = Some(gtid.tsid);
         }
-        self.prefix.clone_into(&mut self.text);
+        self.text.truncate(self.number_at);
         self.text.push_str(itoa::Buffer::new().format(gtid.gno));
         self.text.as_str().into()
     }
@@ -86,7 +85,7 @@ impl Dispatcher {
         if !known {
             self.merge.begin(id.clone());
         }
-        let origin = Arc::new(Origin { txn: id, gtid, ts_micros });
+        let origin = Origin { txn: id, gtid, ts_micros };
         self.transaction = Some(Transaction { origin, begun: false, known, alter: None });
         Ok(())
     }
@@ -109,9 +108,8 @@ impl Dispatcher {
         self.report.transactions = self.report.transactions.saturating_add(1);
         self.activity.commit(&self.ordinals, transaction.origin.ts_micros);
         let was_ahead = self.merge.is_any_ahead();
-        let position = self.position();
-        self.xa.book.passed(&position);
-        self.merge.commit(position);
+        self.xa.book.passed(self.at.position());
+        self.merge.commit_at(self.at.position());
         if was_ahead && !core::mem::replace(&mut self.ahead_are_dirty, true) {
             for target in self.outputs.targets_mut() {
                 target.dirty |= target.last.ahead.is_some();
@@ -120,21 +118,22 @@ impl Dispatcher {
         Ok(())
     }
 
+    #[inline]
     pub(crate) fn advance(&mut self) {
         if self.transaction.is_none() && !self.is_held() {
-            let position = self.position();
-            self.xa.book.passed(&position);
-            self.merge.advance(position);
+            self.xa.book.passed(self.at.position());
+            self.merge.advance_to(self.at.position());
         }
     }
 
     pub(crate) fn query(&mut self, query: &Query<'_>) -> Result<(), RunError> {
-        let sql = ddl::statement_text(query);
         // As the server begins nearly every transaction.
-        let statement = match query.sql {
-            b"BEGIN" => Statement::Plain(Classified::Begin),
-            _ => ddl::read(&sql, query.status.sql_mode().unwrap_or(0), self.statements.is_mariadb()),
-        };
+        if let (b"BEGIN", Some(t)) = (query.sql, &mut self.transaction) {
+            t.begun = true;
+            return Ok(());
+        }
+        let sql = ddl::statement_text(query);
+        let statement = ddl::read(&sql, query.status.sql_mode().unwrap_or(0), self.statements.is_mariadb());
         match &statement {
             Statement::Plain(Classified::Begin) => {
                 if let Some(t) = &mut self.transaction {

@@ -16,6 +16,7 @@ use crate::error::{RESYNC_HINT, RunError};
 use crate::merge::GroupId;
 use crate::merge::{Decision, RecentXaDecisions, XaCheckpoint, XaCommit, XaPlaces, XaTracker, Xid};
 use crate::reason::StopReason;
+use crate::source::events::EventRef;
 
 /// Bytes of the checksum behind an event.
 const CHECKSUM: usize = 4;
@@ -245,10 +246,13 @@ impl Dispatcher {
         rows: &RowsEvent<'_>,
     ) -> Result<(), RunError> {
         let Xa { kept, replay, logged_late, .. } = &mut self.xa;
+        if !*logged_late || kept.is_empty() {
+            return Ok(());
+        }
         let own = replay.as_ref().and_then(|replay| replay.xid.as_ref());
         let mut others =
             kept.iter_mut().filter(|(xid, kept)| Some(*xid) != own && kept.tables.contains(&table)).peekable();
-        if !*logged_late || others.peek().is_none() {
+        if others.peek().is_none() {
             return Ok(());
         }
         match all_known_by(table, schema, rows) {
@@ -389,7 +393,7 @@ impl Dispatcher {
             };
             let event = self.decoder.decode_inner(&raw).map_err(|e| self.broken(e))?;
             self.inflate_and_apply(&event, &raw)?;
-            self.hold_unweighed(&raw, true);
+            self.hold_unweighed(EventRef::whole(&raw, true));
             if self.is_waiting() || self.outputs.has_uploads() {
                 break;
             }

@@ -443,7 +443,12 @@ impl<R> Merge<R> {
 
     /// Bytes that held changes take.
     #[must_use]
+    #[inline]
     pub fn held_bytes(&self) -> usize {
+        // Asked for every event.
+        if self.chunks.is_empty() {
+            return 0;
+        }
         self.chunks.values().fold(0, |sum, c| sum.saturating_add(c.held_bytes))
     }
 
@@ -594,10 +599,14 @@ impl<R> Merge<R> {
 
     /// The transaction ends at `position`.
     pub fn commit(&mut self, position: Position) {
+        self.commit_at(&position);
+    }
+
+    pub(crate) fn commit_at(&mut self, position: &Position) {
         if let Some(txn) = self.current.take() {
-            self.judged.pass(&txn, &position);
+            self.judged.pass(&txn, position);
         }
-        self.advance(position);
+        self.advance_to(position);
         if self.index.ahead.is_empty() {
             return;
         }
@@ -651,8 +660,15 @@ impl<R> Merge<R> {
 
     /// The stream has passed `position` without a transaction (rotate, heartbeat, a skipped group).
     pub fn advance(&mut self, position: Position) {
-        if self.position.as_ref().is_none_or(|at| *at < position) {
-            self.position = Some(position);
+        self.advance_to(&position);
+    }
+
+    #[inline]
+    pub(crate) fn advance_to(&mut self, position: &Position) {
+        match &mut self.position {
+            Some(at) if std::sync::Arc::ptr_eq(&at.file, &position.file) => at.offset = at.offset.max(position.offset),
+            Some(at) if *at >= *position => {}
+            at => *at = Some(position.clone()),
         }
     }
 

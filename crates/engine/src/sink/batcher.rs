@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use millstream_binlog::event::RowsEvent;
 use millstream_binlog::{ColumnValue, TableSchema};
@@ -14,10 +15,11 @@ use crate::error::{RESYNC_HINT, RunError};
 use crate::key::KeyRange;
 use crate::reason::StopReason;
 use crate::sink::deferred::MEMORY_LIMIT;
-use crate::sink::encoder_pool::{Change, Encoding, Written};
+use crate::sink::encoder_job::{Change, Written};
+use crate::sink::encoder_pool::Encoding;
 use crate::sink::projection::shown;
 use crate::sink::sequence::Sequence;
-use crate::sink::spill::{MOST_ROWS, SpillFile, grows_when_sealed, lost};
+use crate::sink::spill::{Away, MOST_ROWS, SpillFile, grows_when_sealed, lost};
 use crate::sink::target::{Target, Upload, Writer};
 use crate::sink::targets::Targets;
 use crate::sink::verify::LoadCounter;
@@ -108,6 +110,9 @@ pub(crate) struct Batcher {
 
 /// Rows of so many bytes are worth a look at their size before they are written.
 const LARGE_ROW: usize = 256 << 10;
+
+/// And from so many on they are written to a file instead of their batch.
+const HUGE_ROW: usize = 4 << 20;
 
 /// What a run counts of its loads.
 pub(crate) struct Counts {
@@ -276,10 +281,11 @@ impl Batcher {
     pub(crate) fn read_rows(
         &mut self,
         rows: &RowsEvent<'_>,
-        schema: &TableSchema,
+        table: usize,
+        schema: &Arc<TableSchema>,
         row_end: Option<usize>,
     ) -> Result<u32, millstream_binlog::Error> {
-        self.encoding.read(rows, schema, row_end)
+        self.encoding.read(rows, table, schema, row_end)
     }
 
     /// Whether so much is being encoded that it is to be waited for.
@@ -401,6 +407,30 @@ impl Batcher {
         }
     }
 
+    /// Whether a whole row of so many bytes goes by [`emit_huge`](Self::emit_huge).
+    pub(crate) fn is_huge(&self, target: usize, bytes: usize) -> bool {
+        bytes >= HUGE_ROW && self.takes_lines(target)
+    }
+
+    /// Writes a change to the file, behind what waits of its target.
+    pub(crate) fn emit_huge(
+        &mut self,
+        target: usize,
+        meta: &RowMeta<'_>,
+        row: Vec<(usize, ColumnValue<'_>)>,
+    ) -> Result<(), RunError> {
+        self.join_encoders()?;
+        self.put_away(target)?;
+        let Some(t) = self.targets.get_mut(target).filter(|t| !t.out) else { return Ok(()) };
+        let Writer::Doris { encoder, .. } = &mut t.writer else { return Ok(()) };
+        self.emitted = true;
+        t.created |= meta.op == Op::Create;
+        let values: Vec<_> = shown(&t.shown, row.into_iter()).collect();
+        let put =
+            self.overflow.put_pieces(meta.seq, &mut t.away, |write| encoder.encode_in_pieces(&values, meta, write));
+        put.map_err(lost)?.or_else(|e| self.refused_row(target, &e, &place(meta)))
+    }
+
     fn refusal(&self, e: &EncodeError, place: &str) -> String {
         if self.logs_values() {
             e.to_string()
@@ -428,11 +458,11 @@ impl Batcher {
 
     /// Writes the rows that [`read_rows`](Self::read_rows) read last to targets that [take lines](Self::takes_lines), beside
     /// everything else. Whatever is done with a batch waits for the rows on their way into it.
-    pub(crate) fn encode<'g>(&mut self, change: Change, targets: impl Iterator<Item = &'g usize>) {
+    pub(crate) fn encode<'g>(&mut self, change: &Change<'_>, targets: impl Iterator<Item = &'g usize>) {
         self.emitted = true;
         let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| !t.out) {
             Some(Target { writer: Writer::Doris { encoder, .. }, shown, .. }) => {
-                Some((*index, &**encoder, shown.ordinals.as_ref()))
+                Some((*index, &**encoder, shown.ordinals.as_deref()))
             }
             _ => None,
         });
@@ -523,7 +553,10 @@ impl Batcher {
     pub(crate) fn set_encoder(&mut self, target: usize, fresh: Target) {
         let Some(t) = self.targets.get_mut(target) else { return };
         match (&mut t.writer, fresh.writer) {
-            (Writer::Doris { encoder, plan, .. }, Writer::Doris { encoder: now, plan: planned, .. }) => {
+            (Writer::Doris { encoder, plan, batch }, Writer::Doris { encoder: now, plan: planned, .. }) => {
+                batch.forget_sums();
+                t.away.forget_sums();
+                t.late.loads.iter_mut().for_each(Away::forget_sums);
                 (*encoder, *plan) = (now, planned);
             }
             (writer, now) => *writer = now,
@@ -619,8 +652,16 @@ impl Batcher {
         if self.targets.get(target).filter(may).is_none() || few_loads && !behind {
             return Ok(false);
         }
+        self.put_away(target)
+    }
+
+    /// Moves a target's batch to the file; `false` if it has none.
+    fn put_away(&mut self, target: usize) -> Result<bool, RunError> {
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
         let Writer::Doris { batch, .. } = &mut t.writer else { return Ok(false) };
+        if batch.is_empty() {
+            return Ok(false);
+        }
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
         t.created |= full.creates();
@@ -646,6 +687,8 @@ impl Batcher {
         if core::mem::take(&mut t.below) {
             t.late.rows_in = Some(delivery.filling());
         }
+        let huge = if t.pace.is_behind() { 0 } else { t.away.huge };
+        let sums = full.sums().zip(t.away.sums()).map(|(here, away)| here.plus(away));
         let bodies: Vec<Cut> = if t.away.is_empty() && !grows_when_sealed(&full) {
             full.bodies().into_iter().map(Cut::from).collect()
         } else {
@@ -694,7 +737,7 @@ impl Batcher {
                 }
                 body => body,
             };
-            self.uploads.push(Upload { id, target, label, columns, body: body_of, rows: body.rows });
+            self.uploads.push(Upload { id, target, label, columns, body: body_of, rows: body.rows, sums, huge });
         }
         self.rows_sent = self.rows_sent.saturating_add(kept);
         self.rows_collapsed = self.rows_collapsed.saturating_add(pushed.saturating_sub(kept));

@@ -4,182 +4,24 @@
 //! The judging only counts such rows, and takes what is done as it goes. It never waits for an idle thread: of what nobody has
 //! begun it encodes the rest itself when it needs the batches, and some of it when too much waits.
 
-use core::ops::Range;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
 use millstream_binlog::event::RowsEvent;
-use millstream_binlog::{Row, RowChange, TableSchema};
-use millstream_doris_sink::{EncodeError, Lines, Op, RowEncoder, RowMeta};
+use millstream_binlog::{RowLayout, TableSchema};
+use millstream_doris_sink::{ImageEncoder, RowEncoder};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::delivery::TxnId;
-use crate::schema::versioned;
-use crate::sink::projection::ProjectedRow;
+use crate::sink::encoder_job::{Change, Job, Written};
 
 /// Bytes of row images that are worth another thread.
-const JOB_BYTES: usize = 128 * 1024;
+const JOB_BYTES: usize = 240 * 1024;
+/// Bytes of buffers that a job may keep alive: among many events that nobody wants, a few rows lie in each.
+const JOB_HELD: usize = 1 << 20;
 /// Events with more bytes than this are encoded where they are judged: loads are cut between their rows.
 pub(crate) const LARGE_EVENT: usize = 256 * 1024;
 /// So many jobs may be on their way, done or not: a thread that does not get on holds up those behind its own.
 const MOST_AHEAD: usize = 16;
-
-/// What all rows of a transaction say of it.
-#[derive(Debug)]
-pub(crate) struct Origin {
-    pub(crate) txn: TxnId,
-    /// Its GTID as text.
-    pub(crate) gtid: Option<Box<str>>,
-    pub(crate) ts_micros: Option<u64>,
-}
-
-/// An event whose rows were [read](Encoding::read), and what they say of themselves.
-#[derive(Debug)]
-pub(crate) struct Change {
-    /// The event's images.
-    pub(crate) data: Bytes,
-    pub(crate) schema: Arc<TableSchema>,
-    pub(crate) origin: Arc<Origin>,
-    pub(crate) file: Arc<str>,
-    pub(crate) pos: u64,
-    /// Of the first change.
-    pub(crate) seq: i64,
-    /// Of the first change, in its transaction.
-    pub(crate) row: u32,
-}
-
-/// The rows of one target in a job.
-#[derive(Debug)]
-pub(crate) struct Written {
-    pub(crate) target: usize,
-    encoder: RowEncoder,
-    ordinals: Option<Arc<[Option<usize>]>>,
-    /// Row changes, and bytes of their events, that go to it.
-    rows: usize,
-    bytes: usize,
-    pub(crate) lines: Lines,
-    /// The first row that has no faithful form; none behind it was written.
-    pub(crate) failed: Option<(TxnId, EncodeError)>,
-}
-
-/// Where in its event a row lies that is to be written.
-#[derive(Clone, Copy, Debug)]
-struct Image {
-    op: Op,
-    start: u32,
-    end: u32,
-}
-
-impl Image {
-    fn range(self) -> Range<usize> {
-        let place = |n| usize::try_from(n).unwrap_or(usize::MAX);
-        place(self.start)..place(self.end)
-    }
-}
-
-/// Events whose rows are encoded together.
-#[derive(Debug, Default)]
-struct Job {
-    /// Each with how many of `images` and of `targets` are its own.
-    changes: Vec<(Change, usize, usize)>,
-    images: Vec<Image>,
-    /// So many of them belong to `changes`; those of an event that was read and not pushed do not.
-    pushed: usize,
-    /// Places in `written`.
-    targets: Vec<usize>,
-    written: Vec<Written>,
-    bytes: usize,
-    /// Row changes that another thread than the judging encoded.
-    beside: u64,
-}
-
-/// Without a key a row is known by all of its values, so that one which changes is another one.
-pub(crate) fn same_key(schema: &TableSchema, before: &Row<'_, '_>, after: &Row<'_, '_>) -> bool {
-    match schema.key.as_slice() {
-        [] => false,
-        // As nearly all keys are.
-        [0] if before.is_full() && after.is_full() => before.values().next() == after.values().next(),
-        key => key.iter().all(|i| before.value(*i) == after.value(*i)),
-    }
-}
-
-impl Job {
-    /// Takes the places of the rows that are to be written of an event; how many. Targets take one image of a row change: a change
-    /// of the key is two.
-    fn read(
-        &mut self,
-        rows: &RowsEvent<'_>,
-        schema: &TableSchema,
-        row_end: Option<usize>,
-    ) -> Result<u32, millstream_binlog::Error> {
-        self.images.truncate(self.pushed);
-        let base = rows.data().as_ptr().addr();
-        let place = |address: usize| u32::try_from(address.saturating_sub(base)).unwrap_or(u32::MAX);
-        let mut push = |op, row: &Row<'_, '_>| {
-            let image = row.as_bytes().as_ptr_range();
-            self.images.push(Image { op, start: place(image.start.addr()), end: place(image.end.addr()) });
-        };
-        for change in rows.rows(schema) {
-            let Some(change) = versioned::current(change?, row_end) else { continue };
-            match &change {
-                RowChange::Insert(row) => push(Op::Create, row),
-                RowChange::Delete(row) => push(Op::Delete, row),
-                RowChange::Update { before, after } if same_key(schema, before, after) => push(Op::Update, after),
-                RowChange::Update { before, after } => {
-                    push(Op::Delete, before);
-                    push(Op::Create, after);
-                }
-            }
-        }
-        Ok(u32::try_from(self.images.len().saturating_sub(self.pushed)).unwrap_or(u32::MAX))
-    }
-
-    /// Encodes its rows; how many.
-    fn run(&mut self) -> u64 {
-        for to in &mut self.written {
-            to.lines.make_room(&to.encoder, to.rows, to.bytes);
-        }
-        let (mut images, mut targets) = (self.images.as_slice(), self.targets.as_slice());
-        for (change, rows, to) in self.changes.drain(..) {
-            let (own, others) = images.split_at_checked(rows).unwrap_or_default();
-            images = others;
-            let (own_targets, others) = targets.split_at_checked(to).unwrap_or_default();
-            targets = others;
-            let (mut seq, mut row) = (change.seq, change.row);
-            for image in own {
-                let values = Row::of_image(change.data.get(image.range()).unwrap_or_default(), &change.schema).values();
-                let meta = RowMeta {
-                    seq,
-                    op: image.op,
-                    gtid: change.origin.gtid.as_deref(),
-                    file: &change.file,
-                    pos: change.pos,
-                    row,
-                    ts_micros: change.origin.ts_micros,
-                };
-                for target in own_targets {
-                    let Some(to) = self.written.get_mut(*target).filter(|to| to.failed.is_none()) else { continue };
-                    let values = ProjectedRow { row: values.clone(), ordinals: to.ordinals.as_deref() };
-                    if let Err(e) = to.lines.push(&mut to.encoder, values, &meta) {
-                        to.failed = Some((change.origin.txn.clone(), e));
-                    }
-                }
-                (seq, row) = (seq.saturating_add(1), row.saturating_add(1));
-            }
-        }
-        u64::try_from(self.pushed).unwrap_or(u64::MAX)
-    }
-
-    /// Its memory, for another one.
-    fn emptied(mut self) -> Self {
-        self.changes.clear();
-        self.images.clear();
-        self.targets.clear();
-        self.written.clear();
-        Self { pushed: 0, bytes: 0, beside: 0, ..self }
-    }
-}
 
 /// Jobs that wait, and those that are done.
 #[derive(Debug, Default)]
@@ -231,12 +73,37 @@ impl Shared {
     }
 }
 
+/// What a list has at a place; made anew unless it `fits`.
+#[inline]
+#[allow(clippy::indexing_slicing, reason = "the list has just grown to it")]
+fn cached<T>(list: &mut Vec<Option<T>>, at: usize, fits: impl FnOnce(&T) -> bool, make: impl FnOnce() -> T) -> &mut T {
+    if list.len() <= at {
+        list.resize_with(at.saturating_add(1), || None);
+    }
+    if !list[at].as_ref().is_some_and(fits) {
+        list[at] = None;
+    }
+    list[at].get_or_insert_with(make)
+}
+
+/// What is kept of a target from one job to the next.
+#[derive(Debug)]
+struct LastJob {
+    encoder: ImageEncoder,
+    /// In the job's list of targets.
+    place: usize,
+    growth: Option<usize>,
+}
+
 /// The rows that are being encoded.
 #[derive(Debug)]
 pub(crate) struct Encoding {
     shared: Arc<Shared>,
     filling: Job,
     spare: Vec<Job>,
+    /// By table, for the schema of its last event.
+    layouts: Vec<Option<(Arc<TableSchema>, Option<RowLayout>)>>,
+    targets: Vec<Option<LastJob>>,
     /// Of the next job.
     number: usize,
     /// Jobs before this one were taken.
@@ -253,12 +120,15 @@ impl Encoding {
         let threads = Handle::try_current().ok().filter(|handle| handle.runtime_flavor() == RuntimeFlavor::MultiThread);
         let helpers = threads.map(|handle| {
             let workers = handle.metrics().num_workers();
-            (handle, workers)
+            // The judging has a core of its own.
+            (handle, workers.saturating_sub(1).max(1))
         });
         Self {
             shared: Arc::default(),
             filling: Job::default(),
             spare: Vec::new(),
+            layouts: Vec::new(),
+            targets: Vec::new(),
             number: 0,
             taken: 0,
             helpers,
@@ -271,47 +141,42 @@ impl Encoding {
     ///
     /// # Errors
     /// As [`RowsEvent::rows`]; nothing is taken then.
+    #[inline]
     pub(crate) fn read(
         &mut self,
         rows: &RowsEvent<'_>,
-        schema: &TableSchema,
+        table: usize,
+        schema: &Arc<TableSchema>,
         row_end: Option<usize>,
     ) -> Result<u32, millstream_binlog::Error> {
-        self.filling.read(rows, schema, row_end)
+        let make = || (Arc::clone(schema), RowLayout::new(schema));
+        let (_, layout) = cached(&mut self.layouts, table, |(of, _)| Arc::ptr_eq(of, schema), make);
+        self.filling.read(rows, schema, layout.as_ref(), row_end)
     }
 
     /// Takes the rows that were read last, for these targets.
     pub(crate) fn push<'t>(
         &mut self,
-        change: Change,
-        targets: impl Iterator<Item = (usize, &'t RowEncoder, Option<&'t Arc<[Option<usize>]>>)>,
+        change: &Change<'_>,
+        targets: impl Iterator<Item = (usize, &'t RowEncoder, Option<&'t [Option<usize>]>)>,
     ) {
-        let bytes = change.data.len();
-        let Job { changes, images, pushed, targets: places, written, .. } = &mut self.filling;
-        let count = images.len().saturating_sub(*pushed);
-        *pushed = images.len();
-        let before = places.len();
-        for (target, encoder, ordinals) in targets {
-            let place = written.iter().rposition(|to| to.target == target).unwrap_or_else(|| {
-                written.push(Written {
-                    target,
-                    encoder: encoder.clone(),
-                    ordinals: ordinals.cloned(),
-                    rows: 0,
-                    bytes: 0,
-                    lines: Lines::default(),
-                    failed: None,
-                });
-                written.len().saturating_sub(1)
-            });
-            if let Some(to) = written.get_mut(place) {
-                (to.rows, to.bytes) = (to.rows.saturating_add(count), to.bytes.saturating_add(bytes));
+        let task = self.filling.keep(change);
+        targets.for_each(|(target, rows, ordinals)| {
+            let make = || LastJob {
+                encoder: ImageEncoder::new(rows, change.schema, ordinals),
+                place: usize::MAX,
+                growth: None,
+            };
+            let LastJob { encoder, place, growth } =
+                cached(&mut self.targets, target, |last| last.encoder.is_of(rows, change.schema), make);
+            let written = &mut self.filling.written;
+            if written.get(*place).is_none_or(|to| to.target != target) {
+                *place = written.len();
+                written.push(Written::new(target, encoder.clone(), *growth));
             }
-            places.push(place);
-        }
-        changes.push((change, count, places.len().saturating_sub(before)));
-        self.filling.bytes = self.filling.bytes.saturating_add(bytes);
-        if self.filling.bytes >= JOB_BYTES {
+            self.filling.assign(&task, *place);
+        });
+        if self.filling.bytes >= JOB_BYTES || self.filling.held >= JOB_HELD {
             self.submit(true);
         }
     }
@@ -347,7 +212,7 @@ impl Encoding {
 
     /// Whether rows are on their way.
     pub(crate) const fn is_busy(&self) -> bool {
-        self.number > self.taken || !self.filling.changes.is_empty()
+        self.number > self.taken || !self.filling.is_empty()
     }
 
     /// Whether so much is on its way that it is to be waited for.
@@ -372,6 +237,11 @@ impl Encoding {
 
     fn take(&mut self, mut job: Job, all: &mut Vec<Written>) {
         self.beside = self.beside.saturating_add(job.beside);
+        for written in &job.written {
+            if let Some(Some(last)) = self.targets.get_mut(written.target) {
+                last.growth = written.growth();
+            }
+        }
         all.append(&mut job.written);
         self.spare.push(job.emptied());
     }
@@ -401,9 +271,12 @@ mod tests {
     use bytes::Bytes;
     use millstream_binlog::event::{Checksum, EventBody};
     use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, DecoderOptions, EventDecoder, Position};
-    use millstream_doris_sink::{Batch, EncodeOptions, Mode, TargetTable};
+    use millstream_doris_sink::{Batch, EncodeOptions, Mode, Op, RowMeta, TargetTable};
 
     use super::*;
+    use crate::delivery::TxnId;
+    use crate::sink::encoder_job::Origin;
+    use crate::sink::projection::ProjectedRow;
 
     const UPDATE: u8 = 31;
 
@@ -435,11 +308,28 @@ mod tests {
         Arc::new(TableSchema { database: "d".into(), table: "t".into(), columns, key: vec![0] })
     }
 
-    /// An event's images, the first change of the transaction at `pos`.
-    fn change(data: Bytes, schema: &Arc<TableSchema>, pos: u64) -> Change {
-        let origin = Origin { txn: TxnId::At(Position::new("b", pos)), gtid: None, ts_micros: None };
-        let (schema, origin) = (Arc::clone(schema), Arc::new(origin));
-        Change { data, schema, origin, file: "b".into(), pos: 4, seq: 1, row: 0 }
+    /// Reads an event of the transaction at 70 that lies in `buffer`, and pushes it for a target of each encoder. How many changes.
+    fn push(
+        encoding: &mut Encoding,
+        (raw, buffer): (&[u8], &Bytes),
+        schema: &Arc<TableSchema>,
+        seq: i64,
+        encoders: &[RowEncoder],
+    ) -> usize {
+        let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
+        let EventBody::Rows(rows) = EventDecoder::new(options).decode(raw).unwrap().body else { panic!("{raw:?}") };
+        // One that was read in vain leaves nothing behind.
+        encoding.read(&rows, 0, schema, None).unwrap();
+        let count = encoding.read(&rows, 0, schema, None).unwrap();
+        let origin = Origin { txn: TxnId::At(Position::new("b", 70)), gtid: None, ts_micros: None };
+        let change =
+            Change { data: rows.data(), buffer, schema, origin: &origin, at: &Position::new("b", 4), seq, row: 0 };
+        encoding.push(&change, encoders.iter().enumerate().map(|(at, encoder)| (at, encoder, None)));
+        count.try_into().unwrap()
+    }
+
+    fn encoder(schema: &TableSchema, mode: Mode) -> RowEncoder {
+        RowEncoder::auto(schema, &TargetTable::plan(schema, "d", "t", mode).unwrap(), &EncodeOptions::default())
     }
 
     /// An event, with what its rows are to a target: operation, key, value.
@@ -472,12 +362,7 @@ mod tests {
     /// What comes into the batches of an upsert and of an append target.
     fn encoded(history: &[Logged], encoding: &mut Encoding) -> [Vec<u8>; 2] {
         let schema = schema();
-        let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
-        let mut decoder = EventDecoder::new(options);
-        let encoders = [Mode::Upsert, Mode::Append].map(|mode| {
-            let target = TargetTable::plan(&schema, "d", "t", mode).unwrap();
-            RowEncoder::new(&schema, &target, &EncodeOptions::default())
-        });
+        let encoders = [Mode::Upsert, Mode::Append].map(|mode| encoder(&schema, mode));
         let mut batches = [Mode::Upsert, Mode::Append].map(Batch::new);
         let mut take = |all: Vec<Written>| {
             for written in all {
@@ -487,14 +372,10 @@ mod tests {
         };
         let mut seq = 1;
         for (number, (raw, changes)) in history.iter().enumerate() {
-            let EventBody::Rows(rows) = decoder.decode(raw).unwrap().body else { panic!("{raw:?}") };
-            let changes = u32::try_from(changes.len()).unwrap();
-            // One that was read in vain leaves nothing behind.
-            encoding.read(&rows, &schema, None).unwrap();
-            assert_eq!(encoding.read(&rows, &schema, None).unwrap(), changes);
-            let change = Change { seq, ..change(rows.share(raw), &schema, 4) };
-            encoding.push(change, encoders.iter().enumerate().map(|(at, encoder)| (at, encoder, None)));
-            seq += i64::from(changes);
+            // Some do not lie in their buffer, as those that MariaDB has packed.
+            let buffer = if number % 5 == 0 { &Bytes::new() } else { raw };
+            assert_eq!(push(encoding, (raw, buffer), &schema, seq, &encoders), changes.len());
+            seq += i64::try_from(changes.len()).unwrap();
             if number % 50 == 49 {
                 take(encoding.take_done());
             }
@@ -512,8 +393,7 @@ mod tests {
         let history = history();
         let schema = schema();
         let one_by_one = [Mode::Upsert, Mode::Append].map(|mode| {
-            let target = TargetTable::plan(&schema, "d", "t", mode).unwrap();
-            let mut encoder = RowEncoder::new(&schema, &target, &EncodeOptions::default());
+            let mut encoder = encoder(&schema, mode);
             let (mut batch, mut seq) = (Batch::new(mode), 0);
             for (row, (op, key, value)) in history.iter().flat_map(|(_, changes)| (0..).zip(changes)) {
                 seq += 1;
@@ -539,18 +419,13 @@ mod tests {
     fn other_threads_take_what_waits() {
         let history = history();
         let schema = schema();
-        let target = TargetTable::plan(&schema, "d", "t", Mode::Append).unwrap();
-        let encoder = RowEncoder::new(&schema, &target, &EncodeOptions::default());
+        let encoder = encoder(&schema, Mode::Append);
         let threads = tokio::runtime::Builder::new_multi_thread().worker_threads(4).build().unwrap();
         let _inside = threads.enter();
         let mut encoding = Encoding::new();
-        let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
-        let mut decoder = EventDecoder::new(options);
         let mut pushed = 0;
         for (raw, changes) in &history {
-            let EventBody::Rows(rows) = decoder.decode(raw).unwrap().body else { panic!("{raw:?}") };
-            encoding.read(&rows, &schema, None).unwrap();
-            encoding.push(change(rows.share(raw), &schema, 4), [(0, &encoder, None)].into_iter());
+            push(&mut encoding, (raw, raw), &schema, 1, core::slice::from_ref(&encoder));
             encoding.submit(false);
             pushed += changes.len();
         }
@@ -562,6 +437,32 @@ mod tests {
         let written = encoding.take_done();
         assert_eq!((written.len(), encoding.take_beside()), (history.len(), u64::try_from(pushed).unwrap()));
         assert!(!encoding.is_busy());
+    }
+
+    #[test]
+    fn a_few_rows_among_many_events_do_not_keep_all_of_these() {
+        let (schema, mut encoding, raw) = (schema(), Encoding::new(), event(30, &[(1, 1)]));
+        let encoders = [encoder(&schema, Mode::Upsert)];
+        let buffers: Vec<Bytes> = (0..50).map(|_| [&raw[..], &vec![0; 256 << 10]].concat().into()).collect();
+        for buffer in &buffers {
+            push(&mut encoding, (&buffer[..raw.len()], buffer), &schema, 1, &encoders);
+        }
+        assert!(buffers.iter().filter(|buffer| !buffer.is_unique()).count() < 4);
+    }
+
+    #[test]
+    fn rows_go_by_the_schema_and_the_encoder_of_their_event() {
+        let (signed, mut unsigned, mut encoding, raw) = (schema(), schema(), Encoding::new(), event(30, &[(1, -1)]));
+        Arc::make_mut(&mut unsigned).columns[1].ty = ColumnType::Int { unsigned: true };
+        let (upsert, append) = ([encoder(&signed, Mode::Upsert)], [encoder(&signed, Mode::Append)]);
+        for (schema, encoders) in [(&signed, &upsert), (&unsigned, &upsert), (&unsigned, &append)] {
+            push(&mut encoding, (&raw, &raw), schema, 7, encoders);
+        }
+        let mut batch = Batch::new(Mode::Append);
+        encoding.finish().unwrap().into_iter().for_each(|written| batch.append(written.lines));
+        let text =
+            String::from_utf8(batch.seal().unwrap().parts.concat()).unwrap().replace('\x01', " ").replace('\x02', ";");
+        assert_eq!(text, "0 1 -1 7;0 1 4294967295 7;c \\N b 4 \\N 0 1 4294967295 7;");
     }
 
     /// The encoder goes by `fold`, whoever names a row's key by `next`.
@@ -580,21 +481,16 @@ mod tests {
     #[test]
     fn a_row_without_a_form_ends_its_target_and_names_its_transaction() {
         let mut schema = schema();
-        let target = TargetTable::plan(&schema, "d", "t", Mode::Upsert).unwrap();
-        let encoder = RowEncoder::new(&schema, &target, &EncodeOptions::default());
+        let encoder = encoder(&schema, Mode::Upsert);
         // The values are read as another type than the encoder was made for.
         Arc::make_mut(&mut schema).columns[1].ty = ColumnType::Float;
         let raw = event(30, &[(1, 1), (2, 2)]);
-        let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
-        let mut decoder = EventDecoder::new(options);
-        let EventBody::Rows(rows) = decoder.decode(&raw).unwrap().body else { panic!("{raw:?}") };
         let txn = TxnId::At(Position::new("b", 70));
         let mut encoding = Encoding::new();
-        encoding.read(&rows, &schema, None).unwrap();
-        encoding.push(change(rows.share(&raw), &schema, 70), [(5, &encoder, None)].into_iter());
+        push(&mut encoding, (&raw, &raw), &schema, 1, &[encoder]);
         let written = encoding.finish().unwrap();
         let failed = written[0].failed.as_ref().unwrap();
-        assert_eq!((written.len(), written[0].target, &failed.0), (1, 5, &txn));
+        assert_eq!((written.len(), written[0].target, &failed.0), (1, 0, &txn));
         assert!(failed.1.to_string().contains("k=1"), "{}", failed.1);
     }
 }

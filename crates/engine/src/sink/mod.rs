@@ -3,6 +3,7 @@
 pub(crate) mod batcher;
 pub(crate) mod deferred;
 pub(crate) mod doris;
+pub(crate) mod encoder_job;
 pub(crate) mod encoder_pool;
 pub(crate) mod event;
 pub(crate) mod evolve;

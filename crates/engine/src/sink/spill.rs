@@ -11,8 +11,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use millstream_doris_sink::client::{LoadBody, Stored};
-use millstream_doris_sink::encode::ToJson;
-use millstream_doris_sink::{Batch, BatchRow, Mode};
+use millstream_doris_sink::encode::{PiecedRow, ToJson};
+use millstream_doris_sink::verify::LoadSums;
+use millstream_doris_sink::{Batch, BatchRow, EncodeError, Mode};
 use rustc_hash::FxHashMap;
 
 use crate::error::RunError;
@@ -168,6 +169,8 @@ pub(crate) struct Away {
     parts: Vec<Part>,
     /// Bytes of their lines.
     bytes: usize,
+    /// Of these, those of rows that came in pieces.
+    pub(crate) huge: usize,
     rows: u64,
     /// Rows that were pushed, replaced ones included.
     pushed: u64,
@@ -175,6 +178,8 @@ pub(crate) struct Away {
     seq: Option<(i64, i64)>,
     /// Set where CSV cannot carry one of the rows.
     to_json: Option<ToJson>,
+    /// Append: of the rows that came with their hashes.
+    sums: LoadSums,
 }
 
 impl Away {
@@ -188,6 +193,15 @@ impl Away {
 
     pub(crate) const fn rows(&self) -> u64 {
         self.rows
+    }
+
+    /// As [`Batch::sums`].
+    pub(crate) fn sums(&self) -> Option<LoadSums> {
+        (self.sums.rows == self.rows).then_some(self.sums)
+    }
+
+    pub(crate) fn forget_sums(&mut self) {
+        self.sums = LoadSums::default();
     }
 
     pub(crate) const fn pushed(&self) -> u64 {
@@ -262,8 +276,43 @@ impl SpillFile {
         away.bytes = away.bytes.saturating_add(usize::try_from(lines.length).unwrap_or(usize::MAX));
         away.pushed = away.pushed.saturating_add(u64::try_from(batch.rows()).unwrap_or(u64::MAX));
         away.to_json = away.to_json.take().or_else(|| batch.needs_json().cloned());
+        away.sums = away.sums.plus(batch.sums().unwrap_or_default());
         away.parts.push(Part { lines, keys });
         Ok(())
+    }
+
+    /// Puts one row there, which `encode` writes piece by piece. One that it refuses is not part of `away`.
+    pub(crate) fn put_pieces(
+        &mut self,
+        seq: i64,
+        away: &mut Away,
+        encode: impl FnOnce(&mut dyn FnMut(&[u8])) -> Result<PiecedRow, EncodeError>,
+    ) -> io::Result<Result<(), EncodeError>> {
+        let mut encoded = None;
+        let lines = self.write(|out| {
+            let mut written = Ok(());
+            encoded = Some(encode(&mut |piece| {
+                if written.is_ok() {
+                    written = out.write_all(piece);
+                }
+            }));
+            written
+        })?;
+        let row = match encoded.ok_or(io::ErrorKind::WriteZero)? {
+            Ok(row) => row,
+            Err(refusal) => return Ok(Err(refusal)),
+        };
+        let length = u32::try_from(lines.length).map_err(io::Error::other)?;
+        let key = RowKey { length, ..Self::key_of(&self.hashers, &BatchRow { line: &[], key: &row.key, seq })? };
+        let keys = self.write(|out| out.write_all(&key.to_bytes()))?;
+        (away.rows, away.pushed) = (away.rows.saturating_add(1), away.pushed.saturating_add(1));
+        away.seq = Some(wider(away.seq, seq));
+        let bytes = usize::try_from(length).unwrap_or(usize::MAX);
+        (away.bytes, away.huge) = (away.bytes.saturating_add(bytes), away.huge.saturating_add(bytes));
+        away.to_json = away.to_json.take().or(row.to_json);
+        away.sums = away.sums.plus(row.sums.unwrap_or_default());
+        away.parts.push(Part { lines, keys });
+        Ok(Ok(()))
     }
 
     /// Everything as one load, with the last row of each key; `None` without rows.
@@ -276,16 +325,12 @@ impl SpillFile {
 
     /// The same rows as JSON, a part at a time.
     fn converted(&mut self, body: &LoadBody, to_json: &ToJson) -> io::Result<LoadBody> {
-        let (mut rows, mut json) = (Vec::new(), Vec::new());
+        let (mut converting, mut json) = (to_json.converting(), Vec::new());
         let piece = self.write(|out| {
             for part in body.parts() {
-                let part = part?;
-                rows.extend_from_slice(&part);
-                if ToJson::ends_a_line(&part) {
-                    json.clear();
-                    rows = to_json.convert(&rows, &mut json).to_vec();
-                    out.write_all(&json)?;
-                }
+                json.clear();
+                converting.push(&part?, &mut json);
+                out.write_all(&json)?;
             }
             Ok(())
         })?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::jsonl::EventEncoder;
+use millstream_doris_sink::verify::LoadSums;
 use millstream_doris_sink::{Batch, Format, Label, RowEncoder, TargetTable};
 
 use crate::delivery::{LoadId, TableMode, TargetNo, TargetState, sink_mode};
@@ -27,9 +28,18 @@ pub(crate) struct Upload {
     pub(crate) columns: Option<String>,
     pub(crate) body: LoadBody,
     pub(crate) rows: u64,
+    /// Append: what `verify` keeps of it, unless that must be read from its body.
+    pub(crate) sums: Option<LoadSums>,
+    /// Bytes of its huge rows, which lie in a file.
+    pub(crate) huge: usize,
 }
 
 impl Upload {
+    /// What it takes of the output's share of memory. Huge rows count, too: else a slow Doris would fill the disk with them.
+    pub(crate) fn weight(&self) -> usize {
+        self.body.memory().saturating_add(self.huge)
+    }
+
     /// The format of its body.
     pub(crate) fn format(&self) -> Result<Format, RunError> {
         Ok(Format::of(&self.body.parts().next().transpose().map_err(lost)?.unwrap_or_default()))

@@ -1,5 +1,6 @@
 //! Reading the binlog stream from the source.
 
+pub(crate) mod events;
 pub(crate) mod failover;
 pub(crate) mod identity;
 mod payload;
@@ -7,6 +8,7 @@ mod reader;
 mod scan;
 pub(crate) mod unwanted;
 
-pub use payload::RawEvent;
+pub use events::RawEvent;
+pub(crate) use reader::ReadAhead;
 pub use reader::{Batch, SourceReader, StreamEnd, StreamPlan};
 pub use scan::{ScanError, file_created, gtids_at};

@@ -3,9 +3,10 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use bytes::Bytes;
 use millstream_binlog::event::{Checksum, EventBody, PayloadPlace, PayloadReader};
-use millstream_binlog::{DecoderOptions, Error, EventDecoder, EventType};
+use millstream_binlog::{DecoderOptions, EventDecoder, EventType};
+
+use crate::source::events::Events;
 
 /// The server's own limit of an event's bytes.
 const MAX_EVENT: usize = 1 << 30;
@@ -13,28 +14,6 @@ const MAX_EVENT: usize = 1 << 30;
 const MAX_PAYLOAD: u64 = u64::MAX;
 /// Where an event's header has the event's type.
 const TYPE_AT: usize = 4;
-
-/// An event of the stream, not decoded.
-#[derive(Debug)]
-#[allow(clippy::exhaustive_enums, reason = "whoever reads the stream must handle all three")]
-pub enum RawEvent {
-    /// As it came: header, body and checksum.
-    Logged(Bytes),
-    /// Out of the compressed transaction before it: header and body.
-    Inner(Bytes),
-    /// The compressed transaction before it cannot be opened, or not further.
-    Broken(Error),
-}
-
-impl RawEvent {
-    /// Bytes of the event.
-    pub(crate) fn size(&self) -> usize {
-        match self {
-            Self::Logged(bytes) | Self::Inner(bytes) => bytes.len(),
-            Self::Broken(_) => 0,
-        }
-    }
-}
 
 /// Opens payloads. Clones share the contexts of decompression, which cost more to make than a small transaction to open.
 #[derive(Clone, Debug)]
@@ -53,6 +32,7 @@ impl PayloadDecompressor {
 
     /// Takes note of an event in its turn. For a compressed transaction: how many bytes it says that its events have. What is
     /// broken is left to whoever judges the event.
+    #[inline]
     pub(crate) fn packed(&mut self, raw: &[u8]) -> Option<u64> {
         match raw.get(TYPE_AT).map(|ty| EventType(*ty)) {
             Some(EventType::FORMAT_DESCRIPTION) => {
@@ -68,50 +48,44 @@ impl PayloadDecompressor {
         }
     }
 
-    /// The events, those of each compressed transaction behind it.
-    pub(crate) fn open_all(&self, events: Vec<RawEvent>) -> Vec<RawEvent> {
-        let mut reader = self.reader();
-        let mut opened = Vec::with_capacity(events.len().saturating_mul(4));
-        for event in events {
-            let packed = match &event {
-                RawEvent::Logged(raw) if raw.get(TYPE_AT) == Some(&EventType::TRANSACTION_PAYLOAD.0) => {
-                    Some(raw.clone())
-                }
-                _ => None,
-            };
-            opened.push(event);
-            if let Some(raw) = packed {
-                self.open(&mut reader, &raw, None, usize::MAX, &mut opened);
+    /// The events, those of each compressed transaction behind it. These say that they have so many `bytes`.
+    pub(crate) fn open_all(&self, events: Events, bytes: usize) -> Events {
+        let (mut reader, mut buffer) = (self.reader(), Vec::with_capacity(bytes));
+        let mut opened = events.expanded(|raw, out| {
+            if raw.get(TYPE_AT) == Some(&EventType::TRANSACTION_PAYLOAD.0) {
+                self.open(&mut reader, raw, None, usize::MAX, &mut buffer, out);
             }
-        }
+        });
+        opened.supply(buffer.into());
         self.give_back(reader);
         opened
     }
 
-    /// Opens a compressed transaction from `place` on, until `out` has grown by `limit` bytes. Where it goes on, or `None` at
-    /// its end.
+    /// Opens a compressed transaction from `place` on, until `buffer` has `limit` bytes; it is to be supplied to `out` then. Where
+    /// it goes on, or `None` at its end.
     pub(crate) fn open(
         &self,
         reader: &mut PayloadReader,
         raw: &[u8],
         place: Option<PayloadPlace>,
         limit: usize,
-        out: &mut Vec<RawEvent>,
+        buffer: &mut Vec<u8>,
+        out: &mut Events,
     ) -> Option<PayloadPlace> {
         let EventBody::TransactionPayload(payload) = self.decoder.decode_again(raw).ok()?.body else { return None };
         let events = match place {
             Some(place) => Ok(reader.resume(&payload, place)),
             None => reader.open(&payload),
         };
-        let mut size = 0usize;
         let broken = match events {
             Err(e) => e,
             Ok(mut events) => loop {
-                match events.next_event() {
+                match events.next_borrowed() {
                     Ok(Some(inner)) => {
-                        size = size.saturating_add(inner.len());
-                        out.push(RawEvent::Inner(inner));
-                        if size >= limit {
+                        let start = buffer.len();
+                        buffer.extend_from_slice(inner);
+                        out.announce(start..buffer.len(), true);
+                        if buffer.len() >= limit {
                             return Some(events.pause());
                         }
                     }
@@ -120,7 +94,7 @@ impl PayloadDecompressor {
                 }
             },
         };
-        out.push(RawEvent::Broken(broken));
+        out.push_broken(broken);
         None
     }
 
@@ -136,7 +110,10 @@ impl PayloadDecompressor {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use bytes::Bytes;
+
     use super::*;
+    use crate::source::RawEvent;
 
     /// An event of the log, with room for a checksum that nobody looks at here.
     pub(crate) fn logged(ty: u8, body: &[u8]) -> Bytes {
@@ -159,13 +136,19 @@ pub(super) mod tests {
         logged(40, &[&head, events].concat())
     }
 
-    fn shown(events: &[RawEvent]) -> String {
+    fn of(all: &[Bytes]) -> Events {
+        let mut events = Events::default();
+        all.iter().for_each(|event| events.push(event.clone()));
+        events
+    }
+
+    fn shown(events: Events) -> String {
         let letter = |event: &RawEvent| match event {
             RawEvent::Logged(raw) => format!("L{} ", raw[4]),
             RawEvent::Inner(raw) => format!("I{} ", raw[4]),
             RawEvent::Broken(_) => "broken ".to_owned(),
         };
-        events.iter().map(letter).collect()
+        events.into_raw().iter().map(letter).collect()
     }
 
     #[test]
@@ -175,16 +158,16 @@ pub(super) mod tests {
         let whole = payload(&inner, size);
         let mut opener = PayloadDecompressor::new();
         assert_eq!((opener.packed(&whole), opener.packed(&logged(33, &[0; 25]))), (Some(size.into()), None));
-        let events = opener.open_all(
-            [logged(33, &[0; 25]), whole.clone(), logged(33, &[0; 25]), whole.clone()].map(RawEvent::Logged).into(),
-        );
-        assert_eq!(shown(&events), "L33 L40 I2 I19 I16 L33 L40 I2 I19 I16 ");
+        let events =
+            opener.open_all(of(&[logged(33, &[0; 25]), whole.clone(), logged(33, &[0; 25]), whole.clone()]), 0);
+        assert_eq!(shown(events), "L33 L40 I2 I19 I16 L33 L40 I2 I19 I16 ");
 
         let (mut reader, mut place, mut parts) = (opener.reader(), None, Vec::new());
         loop {
-            let mut part = Vec::new();
-            place = opener.open(&mut reader, &whole, place, 30, &mut part);
-            parts.push(shown(&part));
+            let (mut part, mut buffer) = (Events::default(), Vec::new());
+            place = opener.open(&mut reader, &whole, place, 30, &mut buffer, &mut part);
+            part.supply(buffer.into());
+            parts.push(shown(part));
             if place.is_none() {
                 break;
             }
@@ -202,8 +185,8 @@ pub(super) mod tests {
             (&inner[..], size + 1, "L40 I2 I16 broken L33 "),
             (&inner[..5], size, "L40 broken L33 "),
         ] {
-            let events = opener.open_all([payload(events, said), logged(33, &[0; 25])].map(RawEvent::Logged).into());
-            assert_eq!(shown(&events), want);
+            let events = opener.open_all(of(&[payload(events, said), logged(33, &[0; 25])]), 0);
+            assert_eq!(shown(events), want);
         }
     }
 }

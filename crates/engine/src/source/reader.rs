@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millstream_wire::{BinlogDump, ConnectOptions, Connection, DumpStart, Error, LargePackets};
+use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, Connection, DumpStart, Error, LargePackets};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 use crate::delivery::SourceOffset;
 use crate::snapshot::ReadError;
 use crate::snapshot::reader::server_identity;
-use crate::source::payload::{PayloadDecompressor, RawEvent};
+use crate::source::events::{Events, RawEvent};
+use crate::source::payload::PayloadDecompressor;
 use crate::source::unwanted::Unwanted;
 
 /// Bytes per unit of the budget.
@@ -19,6 +20,8 @@ const UNIT: usize = 1024;
 const BATCH_BYTES: usize = 256 * 1024;
 /// And at this many events.
 const BATCH_EVENTS: usize = 4096;
+/// Batches that wait, for each thread that may open them. Many more would leave the processor's caches before they are judged.
+const BATCHES_AHEAD: usize = 4;
 
 /// A compressed transaction of more bytes than this, once it is opened, is opened in parts.
 const LARGE: u64 = 1024 * 1024;
@@ -44,11 +47,14 @@ pub struct Batch {
     _memory: OwnedSemaphorePermit,
 }
 
+/// A [`Batch`] as the engine takes it.
+pub(crate) type ReadAhead = (Events, OwnedSemaphorePermit);
+
 /// What comes next.
 enum Ahead {
-    Ready(Batch),
+    Ready(ReadAhead),
     /// Its compressed transactions are being opened.
-    Opening(JoinHandle<Batch>),
+    Opening(JoinHandle<ReadAhead>),
     End(StreamEnd),
 }
 
@@ -69,7 +75,7 @@ pub enum StreamEnd {
 pub struct SourceReader {
     batches: mpsc::Receiver<Ahead>,
     /// The next batch, while it is being opened.
-    opening: Option<JoinHandle<Batch>>,
+    opening: Option<JoinHandle<ReadAhead>>,
     task: JoinHandle<()>,
 }
 
@@ -94,7 +100,8 @@ impl SourceReader {
         memory: usize,
         unwanted: Option<Unwanted>,
     ) -> Self {
-        let (sender, batches) = mpsc::channel(64);
+        let workers = tokio::runtime::Handle::current().metrics().num_workers();
+        let (sender, batches) = mpsc::channel(workers.saturating_mul(BATCHES_AHEAD));
         let units = (memory / UNIT).clamp(1, Semaphore::MAX_PERMITS);
         let mut plan = plan;
         // Smaller ones are read ahead of the budget. Of the others the next one comes when this one is judged: rows of prepared XA
@@ -112,6 +119,11 @@ impl SourceReader {
 
     /// The next batch; `None` once the end was told. Cancel-safe.
     pub async fn next(&mut self) -> Option<Result<Batch, StreamEnd>> {
+        Some(self.next_events().await?.map(|(events, memory)| Batch { events: events.into_raw(), _memory: memory }))
+    }
+
+    /// The same for the engine.
+    pub(crate) async fn next_events(&mut self) -> Option<Result<ReadAhead, StreamEnd>> {
         loop {
             if let Some(opening) = &mut self.opening {
                 let opened = opening.await;
@@ -172,20 +184,10 @@ impl BatchSender {
         loop {
             let next = stream.next_skipping(|head| unwanted.as_ref().is_some_and(|unwanted| unwanted.is(head)));
             let Some(first) = next.await.map_err(StreamEnd::Wire)? else { return Ok(()) };
-            let mut gathered = Gathered { events: Vec::with_capacity(expected), ..Gathered::default() };
+            let mut gathered = Gathered { events: Events::with_capacity(expected), ..Gathered::default() };
             gathered.push(first, &mut opener);
-            let mut end = Ok(());
-            while !gathered.is_full() {
-                match stream.try_next() {
-                    Ok(Some(event)) => gathered.push(event, &mut opener),
-                    Ok(None) => break,
-                    Err(e) => {
-                        // What came before it may say why.
-                        end = Err(StreamEnd::Wire(e));
-                        break;
-                    }
-                }
-            }
+            // What came before an error may say why.
+            let end = gathered.fill(&mut stream, &mut opener).map_err(StreamEnd::Wire);
             expected = gathered.events.len();
             if let Some(unwanted) = &mut unwanted {
                 unwanted.follow(&gathered.events);
@@ -198,11 +200,11 @@ impl BatchSender {
     }
 
     async fn pass_on(&self, gathered: Gathered, opener: &PayloadDecompressor) -> Result<(), Gone> {
-        let Gathered { events, bytes, packed, large } = gathered;
-        if packed {
+        let Gathered { events, bytes, opened, large } = gathered;
+        if let Some(opened) = opened {
             let memory = self.memory(bytes).await?;
             let opener = opener.clone();
-            let opening = tokio::spawn(async move { Batch { events: opener.open_all(events), _memory: memory } });
+            let opening = tokio::spawn(async move { (opener.open_all(events, opened), memory) });
             self.send(Ahead::Opening(opening)).await?;
         } else if !events.is_empty() {
             self.ready(events).await?;
@@ -210,9 +212,12 @@ impl BatchSender {
         let Some(raw) = large else { return Ok(()) };
         // Its parts are opened as they are wanted.
         let (mut reader, mut place) = (opener.reader(), None);
-        let mut part = vec![RawEvent::Logged(raw.clone())];
+        let mut part = Events::default();
+        part.push(raw.clone());
         loop {
-            place = opener.open(&mut reader, &raw, place, BATCH_BYTES, &mut part);
+            let mut buffer = Vec::with_capacity(BATCH_BYTES + BATCH_BYTES / 16);
+            place = opener.open(&mut reader, &raw, place, BATCH_BYTES, &mut buffer, &mut part);
+            part.supply(buffer.into());
             self.ready(core::mem::take(&mut part)).await?;
             if place.is_none() {
                 opener.give_back(reader);
@@ -221,9 +226,9 @@ impl BatchSender {
         }
     }
 
-    async fn ready(&self, events: Vec<RawEvent>) -> Result<(), Gone> {
-        let memory = self.memory(events.iter().fold(0, |sum, event| sum.saturating_add(event.size()))).await?;
-        self.send(Ahead::Ready(Batch { events, _memory: memory })).await
+    async fn ready(&self, events: Events) -> Result<(), Gone> {
+        let memory = self.memory(events.bytes()).await?;
+        self.send(Ahead::Ready((events, memory))).await
     }
 
     /// Waits for room. In the order of the stream, so that what is judged next always has its own.
@@ -240,26 +245,49 @@ impl BatchSender {
 /// Events that come as one batch.
 #[derive(Default)]
 struct Gathered {
-    events: Vec<RawEvent>,
+    events: Events,
     /// As large as they will be.
     bytes: usize,
-    /// There are compressed transactions among them.
-    packed: bool,
+    /// Bytes of the compressed transactions among them once they are opened, if there are any.
+    opened: Option<usize>,
     /// The last event is a compressed transaction that is opened in parts.
     large: Option<Bytes>,
 }
 
 impl Gathered {
-    fn push(&mut self, event: Bytes, opener: &mut PayloadDecompressor) {
-        let packed = opener.packed(&event);
-        if packed.is_some_and(|size| size > LARGE) {
-            self.large = Some(event);
-            return;
+    /// Takes what the stream has without waiting, as far as there is room.
+    fn fill(&mut self, stream: &mut BinlogStream, opener: &mut PayloadDecompressor) -> Result<(), Error> {
+        loop {
+            let buffer = stream.try_many(|at, event| {
+                let taken = !self.is_full() && self.count(event, opener);
+                if taken {
+                    self.events.announce(at..at.wrapping_add(event.len()), false);
+                }
+                taken
+            });
+            self.events.supply(buffer);
+            if self.is_full() {
+                return Ok(());
+            }
+            let Some(event) = stream.try_next()? else { return Ok(()) };
+            self.push(event, opener);
         }
-        let opened = packed.and_then(|size| usize::try_from(size).ok()).unwrap_or(0);
-        self.bytes = self.bytes.saturating_add(event.len()).saturating_add(opened);
-        self.packed |= packed.is_some();
-        self.events.push(RawEvent::Logged(event));
+    }
+
+    fn push(&mut self, event: Bytes, opener: &mut PayloadDecompressor) {
+        if self.count(&event, opener) { self.events.push(event) } else { self.large = Some(event) }
+    }
+
+    /// `false` for a large compressed transaction, which is not counted.
+    #[inline]
+    fn count(&mut self, event: &[u8], opener: &mut PayloadDecompressor) -> bool {
+        if let Some(size) = opener.packed(event) {
+            let Some(size) = usize::try_from(size).ok().filter(|_| size <= LARGE) else { return false };
+            self.opened = Some(self.opened.unwrap_or(0).saturating_add(size));
+            self.bytes = self.bytes.saturating_add(size);
+        }
+        self.bytes = self.bytes.saturating_add(event.len());
+        true
     }
 
     fn is_full(&self) -> bool {
@@ -277,9 +305,9 @@ mod tests {
         let mut opener = PayloadDecompressor::new();
         let mut gathered = Gathered::default();
         gathered.push(logged(33, &[0; 25]), &mut opener);
-        assert!(!gathered.packed && !gathered.is_full());
+        assert!(gathered.opened.is_none() && !gathered.is_full());
         gathered.push(payload(&[0; 100], 200_000), &mut opener);
-        assert!(gathered.packed && !gathered.is_full() && gathered.bytes > 200_000);
+        assert!(gathered.opened == Some(200_000) && !gathered.is_full() && gathered.bytes > 200_000);
         gathered.push(payload(&[0; 100], 100_000), &mut opener);
         assert!(gathered.is_full() && gathered.large.is_none());
 

@@ -7,7 +7,7 @@ use millstream_binlog::{EventHeader, EventType};
 use millstream_wire::BinlogStream;
 
 use crate::config::{NameCase, TablePatterns};
-use crate::source::payload::RawEvent;
+use crate::source::events::Events;
 
 /// Bytes of the common header, and of a table's id behind it.
 const HEADER: usize = EventHeader::LEN;
@@ -56,14 +56,11 @@ impl Unwanted {
     }
 
     /// Takes note of events in their turn.
-    pub(super) fn follow(&mut self, events: &[RawEvent]) {
-        let maps = events.iter().rev().filter_map(|event| match event {
-            // Both names are within these bytes.
-            RawEvent::Logged(raw) if event_type(raw) == Some(EventType::TABLE_MAP) => {
-                raw.get(HEADER..raw.len().min(600))
-            }
-            _ => None,
-        });
+    pub(super) fn follow(&mut self, events: &Events) {
+        let maps =
+            events.iter().rev().map(|event| event.bytes).filter(|raw| event_type(raw) == Some(EventType::TABLE_MAP));
+        // Both names are within these bytes.
+        let maps = maps.filter_map(|raw| raw.get(HEADER..raw.len().min(600)));
         for (at, map) in maps.take(MAPS).enumerate() {
             self.maps.insert(at, map.to_vec());
         }

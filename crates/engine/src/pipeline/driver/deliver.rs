@@ -1,9 +1,10 @@
 //! From a batch to what is visible: loads on their way, and an epoch's record, commits and mark.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::{Backend, Recording, StoreError};
@@ -23,7 +24,7 @@ const LATE_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Loads and commits on their way.
 pub(super) struct CommitState {
-    pub(super) committing: BTreeSet<LoadId>,
+    pub(super) committing: FxHashSet<LoadId>,
     /// It is being asked for the columns of the closed epoch's tables: its record waits.
     pub(super) looking: bool,
     /// Its record is on its way to an object store.
@@ -48,7 +49,7 @@ pub(super) struct CommitState {
 impl CommitState {
     pub(super) fn new(now: Instant, schedule: Schedule) -> Self {
         Self {
-            committing: BTreeSet::new(),
+            committing: FxHashSet::default(),
             looking: false,
             recording: None,
             stuck: BTreeMap::new(),
@@ -125,7 +126,7 @@ impl<B: Backend> Driver<'_, B> {
     pub(crate) fn send_uploads(&mut self) {
         let new = self.core.outputs_mut().take_uploads();
         for upload in &new {
-            self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_add(upload.body.memory());
+            self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_add(upload.weight());
         }
         let waiting = core::mem::take(&mut self.commits.waiting_uploads);
         // Rows that are changed in part must find the rows that earlier epochs brought.

@@ -51,6 +51,7 @@ use tables::Changes;
 
 use crate::checkpoint::{Backend, PendingChanges, Remark, Store};
 use crate::delivery::{PrecommitAge, SourceOffset};
+use crate::source::events::Events;
 use crate::source::unwanted::Unwanted;
 use crate::source::{SourceReader, StreamPlan};
 use xa::XaTimers;
@@ -330,7 +331,7 @@ impl<B: Backend> Driver<'_, B> {
             self.core.collect_encoded()?;
         }
         if self.stream.backlog.is_empty() && !self.core.is_paused() {
-            self.stream.batch = None;
+            (self.stream.backlog, self.stream.memory) = Default::default();
         }
         judged
     }
@@ -340,7 +341,7 @@ impl<B: Backend> Driver<'_, B> {
             let next = if self.core.is_paused() {
                 self.core.resume()
             } else {
-                let Some(raw) = self.stream.backlog.pop_front() else { break };
+                let Some(raw) = self.stream.backlog.pop() else { break };
                 self.core.handle_event(raw)
             };
             let flow = match next {
@@ -349,7 +350,7 @@ impl<B: Backend> Driver<'_, B> {
                     // What came before it is delivered first.
                     self.stopped = Some(e);
                     self.ending = true;
-                    self.stream.backlog.clear();
+                    self.stream.backlog = Events::default();
                     break;
                 }
                 Err(e) => return Err(e.in_transaction(self.core.open_transaction())),

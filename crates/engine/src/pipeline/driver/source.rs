@@ -1,9 +1,9 @@
 //! The stream of the source: what comes of it, and what follows when it is lost.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use millstream_doris_sink::retry::Backoff;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use crate::checkpoint::Backend;
@@ -11,13 +11,14 @@ use crate::connect::way_on;
 use crate::error::{KEEP_LONGER, RESYNC_HINT, RunError, chain};
 use crate::pipeline::driver::{Driver, stream_decoder};
 use crate::reason::StopReason;
-use crate::source::{Batch, RawEvent, SourceReader, StreamEnd};
+use crate::source::events::Events;
+use crate::source::{ReadAhead, SourceReader, StreamEnd};
 use crate::status::Side;
 
 /// What comes next; waits for ever without a stream. Cancel-safe.
-pub(crate) async fn next_batch(source: &mut Option<SourceReader>) -> Option<Result<Batch, StreamEnd>> {
+pub(crate) async fn next_batch(source: &mut Option<SourceReader>) -> Option<Result<ReadAhead, StreamEnd>> {
     match source {
-        Some(source) => source.next().await,
+        Some(source) => source.next_events().await,
         None => core::future::pending().await,
     }
 }
@@ -29,9 +30,9 @@ pub(super) struct StreamState {
     /// Since when nothing has come.
     pub(super) lost_at: Option<Instant>,
     pub(super) backoff: Backoff,
-    /// Events of the current batch that are not judged yet; the batch keeps their share of the budget.
-    pub(super) backlog: VecDeque<RawEvent>,
-    pub(super) batch: Option<Batch>,
+    /// Events of the current batch that are not judged yet, and its share of the budget.
+    pub(super) backlog: Events,
+    pub(super) memory: Option<OwnedSemaphorePermit>,
 }
 
 impl StreamState {
@@ -41,22 +42,21 @@ impl StreamState {
             reconnect_at: Some(now),
             lost_at: None,
             backoff: Backoff::new(Duration::from_millis(100), Duration::from_secs(5)),
-            backlog: VecDeque::new(),
-            batch: None,
+            backlog: Events::default(),
+            memory: None,
         }
     }
 }
 
 impl<B: Backend> Driver<'_, B> {
-    pub(crate) async fn batch(&mut self, batch: Option<Result<Batch, StreamEnd>>) -> Result<(), RunError> {
+    pub(crate) async fn batch(&mut self, batch: Option<Result<ReadAhead, StreamEnd>>) -> Result<(), RunError> {
         match batch {
-            Some(Ok(mut batch)) => {
+            Some(Ok((events, memory))) => {
                 self.heard();
                 self.stream.backoff.reset();
                 self.stream.lost_at = None;
                 // Nothing is left of the one before.
-                self.stream.backlog = core::mem::take(&mut batch.events).into();
-                self.stream.batch = Some(batch);
+                (self.stream.backlog, self.stream.memory) = (events, Some(memory));
                 Ok(())
             }
             Some(Err(StreamEnd::OtherServer(uuid))) => Err(RunError::away(format!(

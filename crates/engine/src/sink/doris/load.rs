@@ -47,7 +47,7 @@ impl DorisSink {
         let flights = self.flights.clone();
         let task = self.tasks.spawn(async move {
             let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
-            let memory = upload.body.memory();
+            let memory = upload.weight();
             if let CommitStrategy::Ahead(spill) = promise {
                 let here = Subject::Load { load: upload.id, database: &database, table: &table };
                 let result = async {
@@ -102,18 +102,17 @@ impl DorisSink {
         target: &Target,
         mut park: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
     ) -> Result<usize, RunError> {
-        let ours =
-            self.uploads.iter().filter(|(id, (_, upload))| id.target == target.no && upload.body.memory() > PARKED);
+        let ours = self.uploads.iter().filter(|(id, (_, upload))| id.target == target.no && upload.weight() > PARKED);
         let ours: Vec<LoadId> = ours.map(|(id, _)| *id).collect();
         let mut freed = 0_usize;
         for id in ours {
             let Some((task, upload)) = self.uploads.remove(&id) else { continue };
             // What Doris has of it by now is found under its label, and aborted.
             task.abort();
-            let before = upload.body.memory();
+            let before = upload.weight();
             let body = park(upload.body)?;
             freed = freed.saturating_add(before.saturating_sub(body.memory()));
-            self.upload(target, Upload { body, ..upload });
+            self.upload(target, Upload { body, huge: 0, ..upload });
         }
         Ok(freed)
     }
@@ -126,7 +125,7 @@ impl DorisSink {
         let flights = self.flights.clone();
         self.tasks.spawn(async move {
             let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
-            let memory = upload.body.memory();
+            let memory = upload.weight();
             let way = flights.begin(upload.id, upload.body.size(), slots.acquire_owned().await.ok());
             let load = Load {
                 database: &database,

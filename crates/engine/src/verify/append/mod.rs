@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use millstream_doris_sink::DorisType;
 use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::verify::LoadedRows;
+use millstream_doris_sink::verify::is_hashed;
 
 pub(crate) use journal::JournalReader;
 use journal::{History, Load};
@@ -77,7 +78,7 @@ pub(crate) async fn sweep(context: &mut Context, described: Described, reader: &
 
 impl AppendSweep<'_> {
     fn begin(&self, cells: &[Cell]) {
-        let unhashed = self.described.subject.plan.columns.iter().filter(|column| !sum::is_hashed(column.doris_type));
+        let unhashed = self.described.subject.plan.columns.iter().filter(|column| !is_hashed(column.doris_type));
         self.context.progress.with(|outcome, cursor| {
             cursor.form = Some(self.described.form);
             cursor.expected = cells.iter().fold(cursor.read, |rows, cell| rows.saturating_add(cell.all.rows));

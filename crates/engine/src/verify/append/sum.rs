@@ -6,19 +6,14 @@ use std::io;
 
 use millstream_doris_sink::DorisType;
 use millstream_doris_sink::client::LoadBody;
-use millstream_doris_sink::verify::{LoadSums, line_hash, plain_decimal};
+use millstream_doris_sink::verify::{LoadSums, is_hashed, line_hash, plain_decimal};
 use serde::de::{DeserializeSeed, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 const CSV_FIELD: u8 = 1;
 const CSV_ROW: u8 = 2;
 
-/// Whether values of the type are hashed: how Doris prints the others depends on its version.
-pub(super) const fn is_hashed(ty: DorisType) -> bool {
-    !matches!(ty, DorisType::Float | DorisType::Double)
-}
-
-/// `columns` are those of the load's header.
+/// `columns` are in the order of a row of CSV.
 pub(super) fn sums(body: &LoadBody, columns: &[(String, DorisType)]) -> io::Result<LoadSums> {
     let runs: Vec<(bool, usize)> = columns
         .chunk_by(|a, b| is_hashed(a.1) == is_hashed(b.1))
@@ -36,7 +31,7 @@ pub(super) fn sums(body: &LoadBody, columns: &[(String, DorisType)]) -> io::Resu
         } else {
             hash(csv_fields(row), columns, &mut line)
         };
-        sums = LoadSums { rows: sums.rows.saturating_add(1), hashes: sums.hashes.wrapping_add(hash.into()) };
+        sums = sums.plus(LoadSums { rows: 1, hashes: hash.into() });
         Ok(())
     })?;
     Ok(sums)

@@ -6,9 +6,8 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use millstream_doris_sink::table::quote_name;
-use millstream_doris_sink::verify::LoadSums;
-use millstream_doris_sink::{DorisType, TargetTable};
+use millstream_doris_sink::verify::{LoadSums, is_hashed};
+use millstream_doris_sink::{DorisType, RowEncoder, TargetTable};
 use tokio::task::JoinHandle;
 
 use crate::delivery::{EpochRecord, LoadId, TableMode, TargetNo};
@@ -32,7 +31,7 @@ pub(crate) struct JournalWriter {
     lines: Vec<u8>,
     shapes: BTreeSet<u64>,
     /// Loads that no record has yet, each with its shape.
-    summing: BTreeMap<LoadId, (u64, JoinHandle<io::Result<LoadSums>>)>,
+    summing: BTreeMap<LoadId, (u64, Summing)>,
     /// Those that are not committed, each with its shape and its first sequence number.
     recorded: BTreeMap<LoadId, (u64, i64)>,
     /// Targets of which no range is Done, as the journal knows.
@@ -43,15 +42,16 @@ fn name(target: &Target) -> String {
     format!("{}.{}", target.database, target.table)
 }
 
-/// The columns of a table in the order of a load's header.
-fn columns(plan: &TargetTable, header: &str) -> Arc<[(String, DorisType)]> {
-    let by_name: BTreeMap<String, _> = plan.columns.iter().map(|column| (quote_name(&column.name), column)).collect();
-    let mut quoted = false;
-    let names = header.split(|c| {
-        quoted ^= c == '`';
-        c == ',' && !quoted
-    });
-    names.filter_map(|name| by_name.get(name.trim())).map(|column| (column.name.clone(), column.doris_type)).collect()
+/// The columns of a table in the order of a row of CSV.
+fn columns(plan: &TargetTable, encoder: &RowEncoder) -> Arc<[(String, DorisType)]> {
+    let types: BTreeMap<&str, _> = plan.columns.iter().map(|column| (&*column.name, column.doris_type)).collect();
+    encoder.csv_fields(plan).into_iter().filter_map(|name| Some((name.to_owned(), *types.get(name)?))).collect()
+}
+
+enum Summing {
+    Done(LoadSums),
+    /// From the load's body.
+    Running(JoinHandle<io::Result<LoadSums>>),
 }
 
 impl JournalWriter {
@@ -66,18 +66,20 @@ impl JournalWriter {
         self.lines.push(b'\n');
     }
 
-    /// A load was cut: it is summed beside its upload.
+    /// A load was cut: unless its rows were hashed as they were encoded, it is summed beside its upload.
     pub(crate) fn sealed(&mut self, target: &Target, upload: &Upload) {
-        let (TableMode::Append, Writer::Doris { plan, .. }) = (target.mode, &target.writer) else { return };
-        let columns = columns(plan, &target.columns);
+        let (TableMode::Append, Writer::Doris { plan, encoder, .. }) = (target.mode, &target.writer) else { return };
+        let columns = columns(plan, encoder);
         let id = files::fingerprint(&(name(target), &columns));
         if self.shapes.insert(id) {
-            let hashed = columns.iter().filter(|(_, ty)| sum::is_hashed(*ty));
+            let hashed = columns.iter().filter(|(_, ty)| is_hashed(*ty));
             let columns = hashed.map(|(name, ty)| (name.clone(), ty.to_string())).collect();
             self.push(&Line::Shape(id, Shape { target: name(target), columns }));
         }
         let body = upload.body.clone();
-        self.summing.insert(upload.id, (id, tokio::task::spawn_blocking(move || sum::sums(&body, &columns))));
+        let read = move || sum::sums(&body, &columns);
+        let summing = upload.sums.map_or_else(|| Summing::Running(tokio::task::spawn_blocking(read)), Summing::Done);
+        self.summing.insert(upload.id, (id, summing));
     }
 
     /// Before a record is written: makes the sums of its loads durable.
@@ -96,7 +98,11 @@ impl JournalWriter {
         }
         for load in &record.loads {
             let Some((shape, summing)) = self.summing.remove(&load.id) else { continue };
-            let sums = summing.await.ok().and_then(Result::ok).filter(|sums| sums.rows == load.rows);
+            let sums = match summing {
+                Summing::Done(sums) => Some(sums),
+                Summing::Running(task) => task.await.ok().and_then(Result::ok),
+            };
+            let sums = sums.filter(|sums| sums.rows == load.rows);
             self.push(&Line::Load(shape, load.seq, load.rows, sums.map(|sums| sums.hashes)));
             self.recorded.insert(load.id, (shape, load.seq.0));
         }

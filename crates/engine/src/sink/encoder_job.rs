@@ -1,0 +1,318 @@
+//! Events whose rows are encoded together, by any thread.
+//!
+//! A job shares buffers and encoders, not single events: reference counts that two threads raise and lower for each event cost more
+//! than its rows.
+
+use core::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use millstream_binlog::event::{RowsEvent, RowsKind};
+use millstream_binlog::{Position, Row, RowChange, RowLayout, TableSchema};
+use millstream_doris_sink::{EncodeError, ImageEncoder, Lines, Op, RowMeta};
+
+use crate::delivery::TxnId;
+use crate::schema::versioned;
+
+/// What all rows of a transaction say of it.
+#[derive(Debug)]
+pub(crate) struct Origin {
+    pub(crate) txn: TxnId,
+    /// Its GTID as text.
+    pub(crate) gtid: Option<Box<str>>,
+    pub(crate) ts_micros: Option<u64>,
+}
+
+/// An event whose rows were [read](Job::read), and what they say of themselves.
+#[derive(Debug)]
+pub(crate) struct Change<'c> {
+    /// The event's images. They are copied unless they lie in `buffer`.
+    pub(crate) data: &'c [u8],
+    pub(crate) buffer: &'c Bytes,
+    pub(crate) schema: &'c Arc<TableSchema>,
+    pub(crate) origin: &'c Origin,
+    pub(crate) at: &'c Position,
+    /// Of the first change.
+    pub(crate) seq: i64,
+    /// Of the first change, in its transaction.
+    pub(crate) row: u32,
+}
+
+/// The rows of one target in a job.
+#[derive(Debug)]
+pub(crate) struct Written {
+    pub(crate) target: usize,
+    encoder: ImageEncoder,
+    /// Row changes, and bytes of their images, that go to it.
+    rows: usize,
+    bytes: usize,
+    /// The [growth](Self::growth) of the target's last rows.
+    expected: Option<usize>,
+    pub(crate) lines: Lines,
+    /// The first row that has no faithful form; none behind it was written.
+    pub(crate) failed: Option<(TxnId, EncodeError)>,
+}
+
+impl Written {
+    pub(super) fn new(target: usize, encoder: ImageEncoder, expected: Option<usize>) -> Self {
+        Self { target, encoder, rows: 0, bytes: 0, expected, lines: Lines::default(), failed: None }
+    }
+
+    /// Bytes of lines for 64 bytes of images, if there were enough to tell.
+    pub(super) fn growth(&self) -> Option<usize> {
+        self.lines.bytes().saturating_mul(64).checked_div(self.bytes).filter(|_| self.rows >= 16)
+    }
+
+    /// With too little room the lines are copied twice: to grow, and to shrink.
+    fn make_room(&mut self) {
+        match self.expected {
+            // A thirtieth more; and not any multiple, as this job's rows may be quite other ones.
+            Some(growth) => self.lines.reserve(self.rows, self.bytes.saturating_mul(growth.min(16 * 64)) / 62),
+            None => self.lines.make_room(self.encoder.rows(), self.rows, self.bytes),
+        }
+    }
+}
+
+/// A place or a number within a job, which is far smaller than 4 GiB.
+fn number(n: usize) -> u32 {
+    u32::try_from(n).unwrap_or(u32::MAX)
+}
+
+fn index(n: u32) -> usize {
+    usize::try_from(n).unwrap_or(usize::MAX)
+}
+
+/// Where in its event a row lies that is to be written.
+#[derive(Clone, Copy, Debug)]
+struct Image {
+    op: Op,
+    start: u32,
+    bytes: u32,
+}
+
+impl Image {
+    fn new(op: Op, image: &[u8], data: &[u8]) -> Self {
+        Self { op, start: number(image.as_ptr().addr().wrapping_sub(data.as_ptr().addr())), bytes: number(image.len()) }
+    }
+
+    fn of(self, data: &[u8]) -> (Op, &[u8]) {
+        (self.op, data.get(index(self.start)..index(self.start).wrapping_add(index(self.bytes))).unwrap_or_default())
+    }
+}
+
+/// The rows of an event for one target, by places in the job's lists.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Task {
+    written: u32,
+    transaction: u32,
+    file: u32,
+    buffer: u32,
+    /// Where the event's images begin in it.
+    data: u32,
+    images: (u32, u32),
+    row: u32,
+    seq: i64,
+    pos: u64,
+}
+
+impl Task {
+    fn images(&self) -> Range<usize> {
+        index(self.images.0)..index(self.images.1)
+    }
+}
+
+/// An [`Origin`] whose text is in [`Job::gtids`].
+#[derive(Debug)]
+struct Transaction {
+    txn: TxnId,
+    gtid: Option<Range<usize>>,
+    ts_micros: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Job {
+    tasks: Vec<Task>,
+    images: Vec<Image>,
+    /// So many of them belong to tasks; those of an event that was read and not kept do not.
+    kept: usize,
+    transactions: Vec<Transaction>,
+    gtids: String,
+    files: Vec<Arc<str>>,
+    buffers: Vec<Bytes>,
+    pub(super) written: Vec<Written>,
+    /// Bytes of its events' images, and of the buffers that these keep alive.
+    pub(super) bytes: usize,
+    pub(super) held: usize,
+    /// Row changes that another thread than the judging encoded.
+    pub(super) beside: u64,
+}
+
+/// Without a key a row is known by all of its values, so that one which changes is another one.
+pub(crate) fn same_key(schema: &TableSchema, before: &Row<'_, '_>, after: &Row<'_, '_>) -> bool {
+    match schema.key.as_slice() {
+        [] => false,
+        // As nearly all keys are.
+        [0] if before.is_full() && after.is_full() => before.values().next() == after.values().next(),
+        key => key.iter().all(|i| before.value(*i) == after.value(*i)),
+    }
+}
+
+/// Where `part` begins in `buffer`.
+fn place_in(buffer: &[u8], part: &[u8]) -> Option<usize> {
+    let start = part.as_ptr().addr().checked_sub(buffer.as_ptr().addr())?;
+    (start.checked_add(part.len())? <= buffer.len()).then_some(start)
+}
+
+impl Job {
+    /// Takes the places of the rows that are to be written of an event; how many. Targets take one image of a row change: a change
+    /// of the key is two.
+    #[inline]
+    pub(super) fn read(
+        &mut self,
+        rows: &RowsEvent<'_>,
+        schema: &TableSchema,
+        layout: Option<&RowLayout>,
+        row_end: Option<usize>,
+    ) -> Result<u32, millstream_binlog::Error> {
+        let layout = layout.filter(|_| row_end.is_none() && rows.columns == schema.columns.len());
+        if layout.and_then(|layout| self.read_lengths(rows, schema, layout)).is_none() {
+            self.read_values(rows, schema, row_end)?;
+        }
+        Ok(number(self.images.len().saturating_sub(self.kept)))
+    }
+
+    /// `None` leaves it to [`read_values`](Self::read_values) to say what is wrong.
+    fn read_lengths(&mut self, rows: &RowsEvent<'_>, schema: &TableSchema, layout: &RowLayout) -> Option<()> {
+        self.images.truncate(self.kept);
+        let mut rest = rows.data();
+        while !rest.is_empty() {
+            let (image, after);
+            (image, rest) = layout.split(rest)?;
+            match rows.kind {
+                RowsKind::Write => self.images.push(Image::new(Op::Create, image, rows.data())),
+                RowsKind::Delete => self.images.push(Image::new(Op::Delete, image, rows.data())),
+                RowsKind::Update => {
+                    (after, rest) = layout.split(rest)?;
+                    let same = layout.begin_alike(image, after)
+                        || same_key(schema, &Row::of_image(image, schema), &Row::of_image(after, schema));
+                    self.update(same, image, after, rows.data());
+                }
+            }
+        }
+        Some(())
+    }
+
+    fn read_values(
+        &mut self,
+        rows: &RowsEvent<'_>,
+        schema: &TableSchema,
+        row_end: Option<usize>,
+    ) -> Result<(), millstream_binlog::Error> {
+        self.images.truncate(self.kept);
+        for change in rows.rows(schema) {
+            match versioned::current(change?, row_end) {
+                Some(RowChange::Insert(row)) => self.images.push(Image::new(Op::Create, row.as_bytes(), rows.data())),
+                Some(RowChange::Delete(row)) => self.images.push(Image::new(Op::Delete, row.as_bytes(), rows.data())),
+                Some(RowChange::Update { before, after }) => {
+                    self.update(same_key(schema, &before, &after), before.as_bytes(), after.as_bytes(), rows.data());
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn update(&mut self, same_key: bool, before: &[u8], after: &[u8], data: &[u8]) {
+        if !same_key {
+            self.images.push(Image::new(Op::Delete, before, data));
+        }
+        self.images.push(Image::new(if same_key { Op::Update } else { Op::Create }, after, data));
+    }
+
+    /// Keeps the rows that were read last. The task is to be [assigned](Self::assign) to each of their targets.
+    #[inline]
+    pub(super) fn keep(&mut self, change: &Change<'_>) -> Task {
+        let Change { data, buffer, origin, at, seq, row, .. } = *change;
+        let start = self.buffers.last().and_then(|last| place_in(last, data)).unwrap_or_else(|| {
+            let start = place_in(buffer, data);
+            let buffer = if start.is_some() { buffer.clone() } else { Bytes::copy_from_slice(data) };
+            self.held = self.held.saturating_add(buffer.len());
+            self.buffers.push(buffer);
+            start.unwrap_or(0)
+        });
+        if self.files.last().is_none_or(|last| !Arc::ptr_eq(last, &at.file)) {
+            self.files.push(Arc::clone(&at.file));
+        }
+        if self.transactions.last().is_none_or(|last| last.ts_micros != origin.ts_micros || last.txn != origin.txn) {
+            let gtid = origin.gtid.as_deref().map(|text| {
+                let start = self.gtids.len();
+                self.gtids.push_str(text);
+                start..self.gtids.len()
+            });
+            self.transactions.push(Transaction { txn: origin.txn.clone(), gtid, ts_micros: origin.ts_micros });
+        }
+        self.bytes = self.bytes.saturating_add(data.len());
+        let images = (number(core::mem::replace(&mut self.kept, self.images.len())), number(self.images.len()));
+        let last = |length: usize| number(length.wrapping_sub(1));
+        let (transaction, file, buffer) =
+            (last(self.transactions.len()), last(self.files.len()), last(self.buffers.len()));
+        Task { written: 0, transaction, file, buffer, data: number(start), images, row, seq, pos: at.offset }
+    }
+
+    /// `written` is a place in [`Self::written`].
+    #[inline]
+    pub(super) fn assign(&mut self, task: &Task, written: usize) {
+        if let (Some(to), Some(images)) = (self.written.get_mut(written), self.images.get(task.images())) {
+            to.rows = to.rows.saturating_add(images.len());
+            to.bytes = images.iter().fold(to.bytes, |sum, image| sum.saturating_add(index(image.bytes)));
+        }
+        self.tasks.push(Task { written: number(written), ..*task });
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.buffers.is_empty()
+    }
+
+    /// Encodes its rows; how many.
+    #[allow(
+        clippy::indexing_slicing,
+        clippy::string_slice,
+        reason = "places that `keep` made; to pass over one would lose rows"
+    )]
+    pub(super) fn run(&mut self) -> u64 {
+        self.written.iter_mut().for_each(Written::make_room);
+        for task in &self.tasks {
+            let (to, of) = (&mut self.written[index(task.written)], &self.transactions[index(task.transaction)]);
+            let data = &self.buffers[index(task.buffer)][index(task.data)..];
+            let first = RowMeta {
+                seq: task.seq,
+                op: Op::Create,
+                gtid: of.gtid.clone().map(|text| &self.gtids[text]),
+                file: &self.files[index(task.file)],
+                pos: task.pos,
+                row: task.row,
+                ts_micros: of.ts_micros,
+            };
+            let images = self.images[task.images()].iter().map(|image| image.of(data));
+            if to.failed.is_none()
+                && let Err(e) = to.lines.push_images(&mut to.encoder, images, &first)
+            {
+                to.failed = Some((of.txn.clone(), e));
+            }
+        }
+        self.buffers.clear();
+        u64::try_from(self.kept).unwrap_or(u64::MAX)
+    }
+
+    /// Its memory, for another one.
+    pub(super) fn emptied(mut self) -> Self {
+        self.tasks.clear();
+        self.images.clear();
+        self.transactions.clear();
+        self.gtids.clear();
+        self.files.clear();
+        self.written.clear();
+        Self { kept: 0, bytes: 0, held: 0, beside: 0, ..self }
+    }
+}

@@ -1,0 +1,155 @@
+//! Events that are not decoded yet. They lie in a few shared buffers: a reference count for each would cost more than reading it.
+
+use core::ops::Range;
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use millstream_binlog::Error;
+
+/// An event of the stream, not decoded.
+#[derive(Debug)]
+#[allow(clippy::exhaustive_enums, reason = "whoever reads the stream must handle all three")]
+pub enum RawEvent {
+    /// As it came: header, body and checksum.
+    Logged(Bytes),
+    /// Out of the compressed transaction before it: header and body.
+    Inner(Bytes),
+    /// The compressed transaction before it cannot be opened, or not further.
+    Broken(Error),
+}
+
+/// One event of [`Events`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EventRef<'e> {
+    pub(crate) bytes: &'e [u8],
+    /// What it lies in.
+    pub(crate) buffer: &'e Bytes,
+    /// Out of a compressed transaction: without a checksum.
+    pub(crate) inner: bool,
+}
+
+impl<'e> EventRef<'e> {
+    /// One that has its buffer to itself.
+    pub(crate) fn whole(buffer: &'e Bytes, inner: bool) -> Self {
+        Self { bytes: buffer, buffer, inner }
+    }
+
+    /// Its bytes, to keep.
+    pub(crate) fn share(self) -> Bytes {
+        self.buffer.slice_ref(self.bytes)
+    }
+}
+
+/// Where an event lies. No buffer comes near to 4 GiB: the greatest event has one.
+#[derive(Clone, Copy, Debug)]
+struct Span {
+    buffer: u32,
+    start: u32,
+    end: u32,
+    inner: bool,
+}
+
+/// In the place of an error.
+const BROKEN: Span = Span { buffer: u32::MAX, start: 0, end: 0, inner: true };
+
+impl Span {
+    #[inline]
+    fn of(self, buffers: &[Bytes]) -> Option<EventRef<'_>> {
+        let [buffer, start, end] =
+            [self.buffer, self.start, self.end].map(|n| usize::try_from(n).unwrap_or(usize::MAX));
+        let buffer = buffers.get(buffer)?;
+        Some(EventRef { bytes: buffer.get(start..end).unwrap_or_default(), buffer, inner: self.inner })
+    }
+}
+
+/// Events in the stream's order, those of each compressed transaction behind it.
+#[derive(Debug, Default)]
+pub(crate) struct Events {
+    buffers: Vec<Bytes>,
+    spans: Vec<Span>,
+    /// So many were taken.
+    taken: usize,
+    /// Why compressed transactions cannot be opened.
+    errors: VecDeque<Error>,
+}
+
+impl Events {
+    pub(super) fn with_capacity(events: usize) -> Self {
+        Self { spans: Vec::with_capacity(events), ..Self::default() }
+    }
+
+    /// An event of the log with a buffer of its own.
+    pub(super) fn push(&mut self, event: Bytes) {
+        self.announce(0..event.len(), false);
+        self.supply(event);
+    }
+
+    /// An event in the buffer that is [supplied](Self::supply) next.
+    #[inline]
+    pub(super) fn announce(&mut self, place: Range<usize>, inner: bool) {
+        let [buffer, start, end] =
+            [self.buffers.len(), place.start, place.end].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
+        self.spans.push(Span { buffer, start, end, inner });
+    }
+
+    pub(super) fn supply(&mut self, buffer: Bytes) {
+        self.buffers.push(buffer);
+    }
+
+    pub(super) fn push_broken(&mut self, error: Error) {
+        self.spans.push(BROKEN);
+        self.errors.push_back(error);
+    }
+
+    /// The same events, with what `add` puts behind each of them.
+    pub(super) fn expanded(self, mut add: impl FnMut(&[u8], &mut Self)) -> Self {
+        let mut all = Self {
+            buffers: self.buffers.clone(),
+            errors: self.errors,
+            ..Self::with_capacity(self.spans.len().saturating_mul(4))
+        };
+        for span in self.spans {
+            all.spans.push(span);
+            span.of(&self.buffers).into_iter().for_each(|event| add(event.bytes, &mut all));
+        }
+        all
+    }
+
+    /// How many are left.
+    pub(crate) const fn len(&self) -> usize {
+        self.spans.len().saturating_sub(self.taken)
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Bytes of all buffers.
+    pub(super) fn bytes(&self) -> usize {
+        self.buffers.iter().map(Bytes::len).sum()
+    }
+
+    /// Those that are left, without errors.
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = EventRef<'_>> {
+        self.spans.get(self.taken..).unwrap_or_default().iter().filter_map(|span| span.of(&self.buffers))
+    }
+
+    /// Takes the next one.
+    #[inline(always)]
+    pub(crate) fn pop(&mut self) -> Option<Result<EventRef<'_>, Error>> {
+        let span = self.spans.get(self.taken)?;
+        self.taken = self.taken.wrapping_add(1);
+        match span.of(&self.buffers) {
+            Some(event) => Some(Ok(event)),
+            None => self.errors.pop_front().map(Err),
+        }
+    }
+
+    /// Each with a reference count of its own.
+    pub(super) fn into_raw(mut self) -> Vec<RawEvent> {
+        let raw = |event: EventRef<'_>| {
+            if event.inner { RawEvent::Inner(event.share()) } else { RawEvent::Logged(event.share()) }
+        };
+        core::iter::from_fn(|| Some(self.pop()?.map_or_else(RawEvent::Broken, raw))).collect()
+    }
+}
