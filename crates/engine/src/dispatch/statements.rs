@@ -426,7 +426,7 @@ impl Dispatcher {
 
     /// What the catalog has to be asked before the stream can go on.
     pub(crate) fn take_question(&mut self) -> Option<Question> {
-        self.statements.asked.take_if(|_| true)
+        self.statements.asked.take()
     }
 
     /// A statement that perhaps needs no change of any target.

@@ -29,13 +29,13 @@ impl Wanted for Nothing {
     }
 }
 
-/// A core that captures no table, of a source with GTIDs.
 impl Dispatcher {
     fn event(&mut self, raw: &Bytes) -> Result<Flow, RunError> {
         self.handle_event(Ok(EventRef::whole(raw, false)))
     }
 }
 
+/// A core that captures no table, of a source with GTIDs.
 fn core() -> Dispatcher {
     core_at(SourceOffset::default())
 }

@@ -19,7 +19,7 @@ use crate::sink::encoder_job::{Change, Written};
 use crate::sink::encoder_pool::Encoding;
 use crate::sink::projection::shown;
 use crate::sink::sequence::Sequence;
-use crate::sink::spill::{Away, MOST_ROWS, SpillFile, grows_when_sealed, lost};
+use crate::sink::spill::{MOST_ROWS, SpillFile, grows_when_sealed, lost};
 use crate::sink::target::{Target, Upload, Writer};
 use crate::sink::targets::Targets;
 use crate::sink::verify::LoadCounter;
@@ -556,7 +556,6 @@ impl Batcher {
             (Writer::Doris { encoder, plan, batch }, Writer::Doris { encoder: now, plan: planned, .. }) => {
                 batch.forget_sums();
                 t.away.forget_sums();
-                t.late.loads.iter_mut().for_each(Away::forget_sums);
                 (*encoder, *plan) = (now, planned);
             }
             (writer, now) => *writer = now,

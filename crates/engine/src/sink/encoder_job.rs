@@ -14,6 +14,9 @@ use millstream_doris_sink::{EncodeError, ImageEncoder, Lines, Op, RowMeta};
 use crate::delivery::TxnId;
 use crate::schema::versioned;
 
+/// Bytes that an event of a [`BinlogStream`](millstream_wire::BinlogStream) keeps alive.
+const READ_BUFFER: usize = 256 * 1024;
+
 /// What all rows of a transaction say of it.
 #[derive(Debug)]
 pub(crate) struct Origin {
@@ -237,7 +240,11 @@ impl Job {
         let start = self.buffers.last().and_then(|last| place_in(last, data)).unwrap_or_else(|| {
             let start = place_in(buffer, data);
             let buffer = if start.is_some() { buffer.clone() } else { Bytes::copy_from_slice(data) };
-            self.held = self.held.saturating_add(buffer.len());
+            // It is part of what the stream reads into, and keeps all of that: anew, unless the last one lies shortly before it.
+            let end = |buffer: &Bytes| buffer.as_ptr_range().end.addr();
+            let distance = self.buffers.last().map_or(usize::MAX, |last| end(&buffer).wrapping_sub(end(last)));
+            let around = if start.is_some() { distance.min(READ_BUFFER) } else { 0 };
+            self.held = self.held.saturating_add(buffer.len().max(around));
             self.buffers.push(buffer);
             start.unwrap_or(0)
         });

@@ -445,7 +445,7 @@ mod tests {
         let encoders = [encoder(&schema, Mode::Upsert)];
         let buffers: Vec<Bytes> = (0..50).map(|_| [&raw[..], &vec![0; 256 << 10]].concat().into()).collect();
         for buffer in &buffers {
-            push(&mut encoding, (&buffer[..raw.len()], buffer), &schema, 1, &encoders);
+            push(&mut encoding, (&buffer[..raw.len()], &buffer.slice(..100)), &schema, 1, &encoders);
         }
         assert!(buffers.iter().filter(|buffer| !buffer.is_unique()).count() < 4);
     }
