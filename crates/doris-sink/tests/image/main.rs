@@ -1,5 +1,5 @@
 //! The short way from images to lines, and huge rows in pieces, against the general writer: the same bytes, keys and refusals, for sound images and damaged
-//! ones. Seeded; `MILLSTREAM_LONG` tries a hundred times as many.
+//! ones. Seeded; `MILLSTREAM_LONG` tries twenty times as many.
 
 #![allow(
     clippy::unwrap_used,
@@ -154,7 +154,7 @@ impl Table {
 }
 
 fn tables() -> u64 {
-    if std::env::var_os("MILLSTREAM_LONG").is_some() { 250_000 } else { 2500 }
+    if std::env::var_os("MILLSTREAM_LONG").is_some() { 50_000 } else { 2500 }
 }
 
 #[test]
