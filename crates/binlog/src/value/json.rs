@@ -93,14 +93,18 @@ impl JsonBinary<'_> {
     }
 }
 
+/// More text than an honest document has: one byte becomes at most seven (`\\u0000`), or a small entry of three bytes `false, `.
+pub(super) const fn text_limit(document: &[u8]) -> usize {
+    document.len().saturating_mul(8).saturating_add(1024)
+}
+
 fn write_document<const NESTED: bool>(bytes: &[u8], out: &mut Vec<u8>) -> Result<(), ParseError> {
     let Some((&first, body)) = bytes.split_first() else {
         out.extend_from_slice(b"null");
         return Ok(());
     };
     let start = out.len();
-    // One byte becomes at most seven (\\u0000) or a small entry of three bytes `false, `.
-    let budget = start.saturating_add(bytes.len().saturating_mul(8)).saturating_add(1024);
+    let budget = start.saturating_add(text_limit(bytes));
     let done = Value::new(first, body).and_then(|value| write_value::<NESTED>(value, 0, budget, out));
     if done.is_err() {
         out.truncate(start);
@@ -150,7 +154,7 @@ fn looks_whole(number: &[u8]) -> bool {
 }
 
 /// Calls itself for what is inside, at most [`MAX_DEPTH`] times.
-fn write_value<const NESTED: bool>(
+pub(super) fn write_value<const NESTED: bool>(
     value: Value<'_>,
     depth: usize,
     budget: usize,
@@ -350,6 +354,8 @@ fn write_opaque<const NESTED: bool>(field_type: u8, mut r: Reader<'_>, out: &mut
         }
         _ => {}
     }
+    // It may be huge, and a vector that doubles is copied each time.
+    out.reserve(r.peek().len().saturating_mul(7) / 5);
     push_quote::<NESTED>(out);
     out.extend_from_slice(b"base64:type");
     out.extend_from_slice(itoa::Buffer::new().format(field_type).as_bytes());

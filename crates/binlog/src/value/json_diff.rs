@@ -125,6 +125,9 @@ impl<'a> JsonDiffs<'a> {
                 return Err(JsonDiffError::Rejected { diff: i });
             }
         }
+        // It may be huge, and a vector that grows is copied. A little more is for the rest of its row.
+        let size = document.bytes.len().saturating_add(self.bytes.len());
+        out.reserve(size.saturating_add(size / 8));
         Ok(root.write(&budget, out)?)
     }
 

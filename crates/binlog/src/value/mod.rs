@@ -9,6 +9,7 @@ mod json;
 mod json_diff;
 mod json_dom;
 mod json_path;
+mod json_pieces;
 mod number;
 mod old_temporal;
 mod read;

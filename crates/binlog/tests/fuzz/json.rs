@@ -9,6 +9,13 @@ pub(crate) fn run(data: &[u8]) {
     let mut out = b"kept".to_vec();
     let done = JsonBinary { bytes: data }.write_to(&mut out);
     let text = out.strip_prefix(b"kept").unwrap();
+    for size in [1, 5, 64] {
+        let mut pieces = Vec::new();
+        let in_pieces = JsonBinary { bytes: data }.write_in_pieces(size, &mut |piece| pieces.push(piece.to_vec()));
+        assert_eq!(in_pieces.is_ok(), done.is_ok());
+        assert!(pieces.iter().all(|piece| std::str::from_utf8(piece).is_ok() && piece != b"\\N"));
+        assert!(done.is_err() || pieces.concat() == text);
+    }
     if done.is_err() {
         assert!(text.is_empty());
         return;
