@@ -168,8 +168,8 @@ impl PayloadReader {
         self.buffer.get(self.start..self.end).unwrap_or_default()
     }
 
-    /// Free memory behind what waits, of which `need` bytes are wanted. The buffer at most doubles: it grows as bytes come
-    /// out, never by what a length claims.
+    /// Free memory behind what waits, of which `need` bytes are wanted. The buffer grows as bytes come out, at most
+    /// fourfold, never by what a length claims.
     fn room(&mut self, need: usize) -> &mut [u8] {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -177,7 +177,11 @@ impl PayloadReader {
             self.start = 0;
         }
         if self.end == self.buffer.len() {
-            let size = self.buffer.len().saturating_mul(2).min(need.saturating_add(STEP)).max(STEP);
+            // Counted down from the end, so that the last and largest move is that of a quarter.
+            let mut size = if self.end < STEP { STEP } else { need.saturating_add(STEP) };
+            while size / 4 > self.end.max(STEP) {
+                size /= 4;
+            }
             self.buffer.reserve_exact(size.saturating_sub(self.end));
             self.buffer.resize(size, 0);
         }
@@ -189,6 +193,16 @@ impl PayloadReader {
         let from = self.start;
         self.start = self.start.saturating_add(n).min(self.end);
         self.buffer.get(from..self.start).unwrap_or_default()
+    }
+
+    /// The same without a copy of these bytes: the buffer goes with them.
+    fn give_away(&mut self, n: usize) -> Bytes {
+        let from = self.start;
+        self.take(n);
+        let rest = self.waiting().to_vec();
+        let taken = from..self.start;
+        (self.start, self.end, self.shared) = (0, rest.len(), Bytes::new());
+        Bytes::from(core::mem::replace(&mut self.buffer, rest)).slice(taken)
     }
 }
 
@@ -220,14 +234,37 @@ impl PayloadEvents<'_, '_> {
         Ok(Some(self.reader.take(length)))
     }
 
-    /// The same event to keep. Events that were opened together share their memory.
+    /// The same event to keep. Events that were opened together share their memory; one of more than a MiB is not copied.
     pub fn next_event(&mut self) -> Result<Option<Bytes>, Error> {
         let Some(length) = self.await_event()? else { return Ok(None) };
+        if length > KEEP {
+            return Ok(Some(self.reader.give_away(length)));
+        }
         if self.reader.shared.len() < length {
             self.reader.shared = Bytes::copy_from_slice(self.reader.waiting());
         }
         self.reader.take(length);
         Ok(Some(self.reader.shared.split_to(length)))
+    }
+
+    /// The first `n` bytes of the next event and of what follows it, fewer at the end. No more than these need be opened for that.
+    pub fn peek(&mut self, n: usize) -> Result<&[u8], Error> {
+        self.fill(n)?;
+        let waiting = self.reader.waiting();
+        Ok(waiting.get(..n).unwrap_or(waiting))
+    }
+
+    /// Passes over the next event, of which no more than a step is in memory at a time. `false` at the end.
+    pub fn skip_event(&mut self) -> Result<bool, Error> {
+        let Some(mut left) = self.next_length()? else { return Ok(false) };
+        self.reader.shared.clear();
+        while left > 0 {
+            if !self.fill(1)? {
+                return Err(self.cut("inner event"));
+            }
+            left = left.saturating_sub(self.reader.take(left).len());
+        }
+        Ok(true)
     }
 
     /// Opens more until a whole event waits, and gives its length. `None` at the end.
@@ -245,6 +282,16 @@ impl PayloadEvents<'_, '_> {
 
     /// The same where not all of the event waits yet.
     fn open_event(&mut self) -> Result<Option<usize>, Error> {
+        let Some(length) = self.next_length()? else { return Ok(None) };
+        if self.fill(length)? { Ok(Some(length)) } else { Err(self.cut("inner event")) }
+    }
+
+    fn cut(&self, field: &'static str) -> Error {
+        self.payload.place.malformed(Reader::new(self.reader.waiting()).error(field, ParseErrorKind::BadLength))
+    }
+
+    /// Opens more until the next event's header waits, and gives the length that it states. `None` at the end.
+    fn next_length(&mut self) -> Result<Option<usize>, Error> {
         let place = self.payload.place;
         if !self.fill(1)? {
             if self.payload.uncompressed_size.is_some_and(|n| n != self.opened) {
@@ -253,11 +300,8 @@ impl PayloadEvents<'_, '_> {
             }
             return Ok(None);
         }
-        let cut = |reader: &PayloadReader, field| {
-            place.malformed(Reader::new(reader.waiting()).error(field, ParseErrorKind::BadLength))
-        };
         if !self.fill(EventHeader::LEN)? {
-            return Err(cut(self.reader, "inner event header"));
+            return Err(self.cut("inner event header"));
         }
         let header = EventHeader::parse(&mut Reader::new(self.reader.waiting())).map_err(|e| place.malformed(e))?;
         let length = usize::try_from(header.length).unwrap_or(usize::MAX);
@@ -267,9 +311,6 @@ impl PayloadEvents<'_, '_> {
         }
         if length > self.reader.max_event {
             return Err(Error::limit("an event inside a payload", self.reader.max_event as u64));
-        }
-        if !self.fill(length)? {
-            return Err(cut(self.reader, "inner event"));
         }
         Ok(Some(length))
     }

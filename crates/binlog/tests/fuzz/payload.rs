@@ -54,4 +54,18 @@ pub(crate) fn run(data: &[u8]) {
         }
     }
     assert!(whole.opened() <= MAX_PAYLOAD + STEP);
+
+    // Events that are passed over end where those that are read do.
+    let [reading, skipping] = &mut readers;
+    let (mut reading, mut skipping) = (reading.open(&payload).unwrap(), skipping.open(&payload).unwrap());
+    loop {
+        let head = skipping.peek(19).map(<[u8]>::to_vec);
+        let skipped = head.and_then(|head| Ok(skipping.skip_event()?.then_some(head)));
+        // Steps end elsewhere, so one of them may meet a fault some events before the other.
+        let (Ok(event), Ok(skipped)) = (reading.next_borrowed(), skipped) else { return };
+        assert_eq!(event.map(|event| &event[..19]), skipped.as_deref());
+        if event.is_none() {
+            return;
+        }
+    }
 }
