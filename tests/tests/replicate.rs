@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use millstream_tests::rig::Rig;
-use millstream_tests::server;
+use millstream_tests::server::{self, Server, ServerOptions};
 use millstream_tests::workload::Workload;
 
 #[test]
@@ -40,4 +40,20 @@ fn an_engine_killed_again_and_again_delivers_every_change_once() {
     writers.stop();
     rig.run_well();
     rig.assert_exact(&endpoint, "rep2", &Workload::TABLES);
+}
+
+/// They are read ahead together, so each must be opened as its own file has it.
+#[test]
+fn compressed_transactions_arrive_from_files_with_and_without_checksums() {
+    let Some(server) = server::or_skip(Server::start(ServerOptions::new())) else { return };
+    server.sql("CREATE DATABASE rep3; CREATE TABLE rep3.t (id INT AUTO_INCREMENT PRIMARY KEY, v TEXT)");
+    let rig = Rig::new(&server, &["rep3.*"]);
+    rig.run_well();
+    let file = |checksum| {
+        format!("INSERT INTO rep3.t (v) VALUES (REPEAT('x', 1000)); SET GLOBAL binlog_checksum = {checksum};")
+    };
+    server
+        .sql(&format!("SET binlog_transaction_compression = ON; {}", ["NONE", "CRC32"].map(file).concat().repeat(10)));
+    rig.run_well();
+    rig.assert_exact(&server.endpoint(), "rep3", &["t"]);
 }

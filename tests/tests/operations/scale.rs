@@ -29,7 +29,8 @@ fn a_large_event_of_another_table_is_not_kept() {
         "CREATE DATABASE ops_other; CREATE TABLE ops_other.t (n INT PRIMARY KEY, v LONGBLOB); \
          INSERT INTO ops_other.t VALUES (1, REPEAT('x', 24 << 20)); \
          XA START 'large'; UPDATE a SET v = 'y'; UPDATE ops_other.t SET n = 2; UPDATE b SET v = 'y'; XA END 'large'; XA PREPARE 'large'; \
-         XA COMMIT 'large'",
+         XA COMMIT 'large'; SET binlog_transaction_compression = ON; \
+         BEGIN; UPDATE a SET v = 'z'; UPDATE ops_other.t SET n = 3; UPDATE b SET v = 'z'; COMMIT",
     );
     let peak = shop.rig.run_well().peak_rss;
     assert!(peak < before + (20 << 20), "{before} bytes without an event of 48 MiB, {peak} with it");

@@ -400,7 +400,11 @@ impl Dispatcher {
         raw: Result<EventRef<'_>, millstream_binlog::Error>,
     ) -> Result<Flow, RunError> {
         let raw = raw.map_err(|e| self.broken(e))?;
-        let decoded = if raw.inner { self.decoder.decode_inner(raw.bytes) } else { self.decoder.decode(raw.bytes) };
+        let decoded = match raw {
+            EventRef { inner: true, .. } => self.decoder.decode_inner(raw.bytes),
+            EventRef { checked: true, .. } => self.decoder.decode_again(raw.bytes),
+            _ => self.decoder.decode(raw.bytes),
+        };
         // By reference: an event is large.
         let event = match decoded {
             Ok(ref event) => event,
@@ -421,8 +425,10 @@ impl Dispatcher {
     /// An event that cannot be decoded is broken, unless the stream has kept its head alone.
     #[cold]
     fn undecoded(&mut self, raw: EventRef<'_>, e: millstream_binlog::Error) -> Result<Flow, RunError> {
-        let header = unwanted::skipped(raw.bytes).filter(|_| !raw.inner).ok_or_else(|| self.broken(e))?;
-        self.at.follow(&Event { header, body: EventBody::Ignored { rule: "unwanted" } });
+        let header = unwanted::skipped(raw.bytes).ok_or_else(|| self.broken(e))?;
+        if !raw.inner {
+            self.at.follow(&Event { header, body: EventBody::Ignored { rule: "unwanted" } });
+        }
         self.count(|report| &mut report.filtered_events);
         Ok(self.flow())
     }

@@ -277,6 +277,11 @@ impl Job {
         self.tasks.push(Task { written: number(written), ..*task });
     }
 
+    /// One buffer alone is alive anyway, while its events are judged.
+    pub(super) const fn has_several_buffers(&self) -> bool {
+        self.buffers.len() > 1
+    }
+
     pub(super) const fn is_empty(&self) -> bool {
         self.buffers.is_empty()
     }

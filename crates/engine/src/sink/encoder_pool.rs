@@ -176,7 +176,7 @@ impl Encoding {
             }
             self.filling.assign(&task, *place);
         });
-        if self.filling.bytes >= JOB_BYTES || self.filling.held >= JOB_HELD {
+        if self.filling.bytes >= JOB_BYTES || self.filling.held >= JOB_HELD && self.filling.has_several_buffers() {
             self.submit(true);
         }
     }

@@ -26,12 +26,14 @@ pub(crate) struct EventRef<'e> {
     pub(crate) buffer: &'e Bytes,
     /// Out of a compressed transaction: without a checksum.
     pub(crate) inner: bool,
+    /// Its checksum was found right already.
+    pub(crate) checked: bool,
 }
 
 impl<'e> EventRef<'e> {
     /// One that has its buffer to itself.
     pub(crate) fn whole(buffer: &'e Bytes, inner: bool) -> Self {
-        Self { bytes: buffer, buffer, inner }
+        Self { bytes: buffer, buffer, inner, checked: false }
     }
 
     /// Its bytes, to keep.
@@ -47,10 +49,11 @@ struct Span {
     start: u32,
     end: u32,
     inner: bool,
+    checked: bool,
 }
 
 /// In the place of an error.
-const BROKEN: Span = Span { buffer: u32::MAX, start: 0, end: 0, inner: true };
+const BROKEN: Span = Span { buffer: u32::MAX, start: 0, end: 0, inner: true, checked: false };
 
 impl Span {
     #[inline]
@@ -58,7 +61,12 @@ impl Span {
         let [buffer, start, end] =
             [self.buffer, self.start, self.end].map(|n| usize::try_from(n).unwrap_or(usize::MAX));
         let buffer = buffers.get(buffer)?;
-        Some(EventRef { bytes: buffer.get(start..end).unwrap_or_default(), buffer, inner: self.inner })
+        Some(EventRef {
+            bytes: buffer.get(start..end).unwrap_or_default(),
+            buffer,
+            inner: self.inner,
+            checked: self.checked,
+        })
     }
 }
 
@@ -89,7 +97,7 @@ impl Events {
     pub(super) fn announce(&mut self, place: Range<usize>, inner: bool) {
         let [buffer, start, end] =
             [self.buffers.len(), place.start, place.end].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
-        self.spans.push(Span { buffer, start, end, inner });
+        self.spans.push(Span { buffer, start, end, inner, checked: false });
     }
 
     pub(super) fn supply(&mut self, buffer: Bytes) {
@@ -101,16 +109,19 @@ impl Events {
         self.errors.push_back(error);
     }
 
-    /// The same events, with what `add` puts behind each of them.
-    pub(super) fn expanded(self, mut add: impl FnMut(&[u8], &mut Self)) -> Self {
+    /// The same events, with what `add` puts behind each of them. It says whether it has checked that one.
+    pub(super) fn expanded(self, mut add: impl FnMut(&[u8], &mut Self) -> bool) -> Self {
         let mut all = Self {
             buffers: self.buffers.clone(),
             errors: self.errors,
             ..Self::with_capacity(self.spans.len().saturating_mul(4))
         };
         for span in self.spans {
+            let at = all.spans.len();
             all.spans.push(span);
-            span.of(&self.buffers).into_iter().for_each(|event| add(event.bytes, &mut all));
+            if span.of(&self.buffers).is_some_and(|event| add(event.bytes, &mut all)) {
+                all.spans.get_mut(at).into_iter().for_each(|span| span.checked = true);
+            }
         }
         all
     }

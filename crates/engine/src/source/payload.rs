@@ -3,8 +3,9 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use millstream_binlog::event::{Checksum, EventBody, PayloadPlace, PayloadReader};
-use millstream_binlog::{DecoderOptions, EventDecoder, EventType};
+use millstream_binlog::event::{Checksum, Event, EventBody, PayloadPlace, PayloadReader, TransactionPayload};
+use millstream_binlog::{DecoderOptions, Error, EventDecoder, EventHeader, EventType};
+use millstream_wire::BinlogStream;
 
 use crate::source::events::Events;
 
@@ -14,6 +15,38 @@ const MAX_EVENT: usize = 1 << 30;
 const MAX_PAYLOAD: u64 = u64::MAX;
 /// Where an event's header has the event's type.
 const TYPE_AT: usize = 4;
+/// An event of more bytes is not copied out of its transaction.
+const LARGE_EVENT: u32 = 1 << 20;
+
+/// Puts an event of a compressed transaction into `buffer`, which is to be supplied to `out` next.
+#[inline]
+fn copy(inner: &[u8], buffer: &mut Vec<u8>, out: &mut Events) {
+    let start = buffer.len();
+    buffer.extend_from_slice(inner);
+    out.announce(start..buffer.len(), true);
+}
+
+/// The same for all events of a small transaction, with one copy.
+#[inline]
+fn copy_all(
+    reader: &mut PayloadReader,
+    payload: &TransactionPayload<'_>,
+    buffer: &mut Vec<u8>,
+    out: &mut Events,
+) -> Result<(), Error> {
+    let (mut events, mut start) = (reader.open(payload)?, buffer.len());
+    buffer.extend_from_slice(events.peek(usize::try_from(payload.uncompressed_size.unwrap_or(0)).unwrap_or(0))?);
+    while let Some(inner) = events.next_borrowed()? {
+        let end = start.wrapping_add(inner.len());
+        if end > buffer.len() {
+            // More than it has said: that is an error at its end.
+            buffer.truncate(start);
+            buffer.extend_from_slice(inner);
+        }
+        out.announce(core::mem::replace(&mut start, end)..end, true);
+    }
+    Ok(())
+}
 
 /// Opens payloads. Clones share the contexts of decompression, which cost more to make than a small transaction to open.
 #[derive(Clone, Debug)]
@@ -48,28 +81,36 @@ impl PayloadDecompressor {
         }
     }
 
-    /// The events, those of each compressed transaction behind it. These say that they have so many `bytes`.
-    pub(crate) fn open_all(&self, events: Events, bytes: usize) -> Events {
+    /// The events, those of each compressed transaction behind it. These say that they have so many `bytes`. It must know what was
+    /// known before the first event: a file with or without checksums may begin among them.
+    pub(crate) fn open_all(mut self, events: Events, bytes: usize) -> Events {
         let (mut reader, mut buffer) = (self.reader(), Vec::with_capacity(bytes));
         let mut opened = events.expanded(|raw, out| {
-            if raw.get(TYPE_AT) == Some(&EventType::TRANSACTION_PAYLOAD.0) {
-                self.open(&mut reader, raw, None, usize::MAX, &mut buffer, out);
+            let ty = raw.get(TYPE_AT).map(|ty| EventType(*ty));
+            if !matches!(ty, Some(EventType::TRANSACTION_PAYLOAD | EventType::FORMAT_DESCRIPTION)) {
+                return false;
             }
+            // Its checksum is computed here, where its bytes are needed anyway.
+            let Ok(Event { body: EventBody::TransactionPayload(payload), .. }) = &self.decoder.decode(raw) else {
+                return false;
+            };
+            copy_all(&mut reader, payload, &mut buffer, out).unwrap_or_else(|e| out.push_broken(e));
+            true
         });
         opened.supply(buffer.into());
         self.give_back(reader);
         opened
     }
 
-    /// Opens a compressed transaction from `place` on, until `buffer` has `limit` bytes; it is to be supplied to `out` then. Where
-    /// it goes on, or `None` at its end.
-    pub(crate) fn open(
+    /// Opens about `limit` bytes of a large compressed transaction, from `place` on. Where it goes on, or `None` at its end. Of a
+    /// large event that `is_unwanted` the head alone is kept; the events before it are in an earlier part.
+    pub(crate) fn open_part(
         &self,
         reader: &mut PayloadReader,
         raw: &[u8],
         place: Option<PayloadPlace>,
         limit: usize,
-        buffer: &mut Vec<u8>,
+        is_unwanted: impl Fn(&[u8]) -> bool,
         out: &mut Events,
     ) -> Option<PayloadPlace> {
         let EventBody::TransactionPayload(payload) = self.decoder.decode_again(raw).ok()?.body else { return None };
@@ -77,25 +118,30 @@ impl PayloadDecompressor {
             Some(place) => Ok(reader.resume(&payload, place)),
             None => reader.open(&payload),
         };
-        let broken = match events {
-            Err(e) => e,
-            Ok(mut events) => loop {
-                match events.next_borrowed() {
-                    Ok(Some(inner)) => {
-                        let start = buffer.len();
-                        buffer.extend_from_slice(inner);
-                        out.announce(start..buffer.len(), true);
-                        if buffer.len() >= limit {
-                            return Some(events.pause());
-                        }
-                    }
-                    Ok(None) => return None,
-                    Err(e) => break e,
+        let mut buffer = Vec::with_capacity(limit.saturating_add(limit / 16));
+        let next = events.and_then(|mut events| {
+            while buffer.len() < limit {
+                let head = events.peek(BinlogStream::HEAD)?;
+                if EventHeader::of(head).is_none_or(|header| header.length <= LARGE_EVENT) {
+                    let Some(inner) = events.next_borrowed()? else { return Ok(None) };
+                    copy(inner, &mut buffer, out);
+                } else if !buffer.is_empty() {
+                    break;
+                } else if is_unwanted(head) {
+                    let head = head.to_vec();
+                    events.skip_event()?;
+                    copy(&head, &mut buffer, out);
+                } else {
+                    let Some(inner) = events.next_event()? else { return Ok(None) };
+                    out.announce(0..inner.len(), true);
+                    out.supply(inner);
+                    break;
                 }
-            },
-        };
-        out.push_broken(broken);
-        None
+            }
+            Ok(Some(events.pause()))
+        });
+        out.supply(buffer.into());
+        next.map_err(|e| out.push_broken(e)).ok()?
     }
 
     pub(crate) fn reader(&self) -> PayloadReader {
@@ -115,9 +161,11 @@ pub(super) mod tests {
     use super::*;
     use crate::source::RawEvent;
 
-    /// An event of the log, with room for a checksum that nobody looks at here.
+    /// An event of the log, with its checksum.
     pub(crate) fn logged(ty: u8, body: &[u8]) -> Bytes {
-        event(ty, &[body, &[0; 4]].concat())
+        let raw = event(ty, &[body, &[0; 4]].concat());
+        let summed = &raw[..raw.len().saturating_sub(4)];
+        [summed, &crc32fast::hash(summed).to_le_bytes()].concat().into()
     }
 
     fn event(ty: u8, body: &[u8]) -> Bytes {
@@ -162,17 +210,46 @@ pub(super) mod tests {
             opener.open_all(of(&[logged(33, &[0; 25]), whole.clone(), logged(33, &[0; 25]), whole.clone()]), 0);
         assert_eq!(shown(events), "L33 L40 I2 I19 I16 L33 L40 I2 I19 I16 ");
 
+        assert_eq!(parts(&whole, 30).into_iter().map(shown).collect::<Vec<_>>(), ["I2 I19 ", "I16 "]);
+    }
+
+    /// Deletes are not wanted.
+    fn parts(raw: &[u8], limit: usize) -> Vec<Events> {
+        let opener = PayloadDecompressor::new();
         let (mut reader, mut place, mut parts) = (opener.reader(), None, Vec::new());
         loop {
-            let (mut part, mut buffer) = (Events::default(), Vec::new());
-            place = opener.open(&mut reader, &whole, place, 30, &mut buffer, &mut part);
-            part.supply(buffer.into());
-            parts.push(shown(part));
+            let mut part = Events::default();
+            place = opener.open_part(&mut reader, raw, place, limit, |head| head[TYPE_AT] == 32, &mut part);
+            parts.push(part);
             if place.is_none() {
-                break;
+                return parts;
             }
         }
-        assert_eq!(parts, ["I2 I19 ", "I16 "]);
+    }
+
+    #[test]
+    fn a_large_event_is_a_part_of_its_own_and_of_an_unwanted_one_the_head_is_left() {
+        let body: Vec<u8> = (0..=250).cycle().take(3 << 20).collect();
+        let all = [event(2, b"BEGIN"), event(30, &body), event(32, b"small"), event(32, &body), event(16, &[0; 8])];
+        let inner = all.concat();
+        let size = u32::try_from(inner.len()).unwrap();
+        let bytes = |part: &Events| part.iter().map(|event| event.bytes.to_vec()).collect::<Vec<_>>();
+        let found: Vec<_> = parts(&payload(&inner, size), 1000).iter().map(bytes).collect();
+        assert!(found == [vec![&*all[0]], vec![&*all[1]], vec![&*all[2]], vec![&all[3][..32], &*all[4]]]);
+        for (end, want) in [(1 << 20, "I2 |broken "), (5 << 20, "I2 |I30 |I32 |broken ")] {
+            let cut = parts(&payload(&inner[..end], size), 1000);
+            assert_eq!(cut.into_iter().map(shown).collect::<Vec<_>>().join("|"), want);
+        }
+    }
+
+    #[test]
+    fn a_payload_with_a_wrong_checksum_is_left_to_the_judging() {
+        let sound = payload(&event(16, &[0; 8]), 27);
+        let mut damaged = sound.to_vec();
+        damaged[sound.len() - 5] ^= 1;
+        let events = PayloadDecompressor::new().open_all(of(&[sound, damaged.into(), logged(33, &[0; 25])]), 0);
+        let found: Vec<_> = events.iter().map(|event| (event.bytes[TYPE_AT], event.checked)).collect();
+        assert_eq!(found, [(40, true), (16, false), (40, false), (33, false)]);
     }
 
     #[test]
@@ -183,9 +260,10 @@ pub(super) mod tests {
         for (events, said, want) in [
             (&inner[..inner.len() - 1], size, "L40 I2 broken L33 "),
             (&inner[..], size + 1, "L40 I2 I16 broken L33 "),
+            (&inner[..], size - 9, "L40 I2 I16 broken L33 "),
             (&inner[..5], size, "L40 broken L33 "),
         ] {
-            let events = opener.open_all(of(&[payload(events, said), logged(33, &[0; 25])]), 0);
+            let events = opener.clone().open_all(of(&[payload(events, said), logged(33, &[0; 25])]), 0);
             assert_eq!(shown(events), want);
         }
     }

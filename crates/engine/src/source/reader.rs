@@ -18,6 +18,9 @@ use crate::source::unwanted::Unwanted;
 const UNIT: usize = 1024;
 /// A batch ends at this many bytes.
 const BATCH_BYTES: usize = 256 * 1024;
+/// One with compressed transactions at this many, opened ones included: it takes four times as long for each byte of the log, and
+/// while one thread is held up with it the others would run out of work.
+const PACKED_BATCH_BYTES: usize = 640 * 1024;
 /// And at this many events.
 const BATCH_EVENTS: usize = 4096;
 /// Batches that wait, for each thread that may open them. Many more would leave the processor's caches before they are judged.
@@ -185,6 +188,7 @@ impl BatchSender {
             let next = stream.next_skipping(|head| unwanted.as_ref().is_some_and(|unwanted| unwanted.is(head)));
             let Some(first) = next.await.map_err(StreamEnd::Wire)? else { return Ok(()) };
             let mut gathered = Gathered { events: Events::with_capacity(expected), ..Gathered::default() };
+            let before = opener.clone();
             gathered.push(first, &mut opener);
             // What came before an error may say why.
             let end = gathered.fill(&mut stream, &mut opener).map_err(StreamEnd::Wire);
@@ -192,19 +196,25 @@ impl BatchSender {
             if let Some(unwanted) = &mut unwanted {
                 unwanted.follow(&gathered.events);
             }
-            if self.pass_on(gathered, &opener).await.is_err() {
+            if self.pass_on(gathered, before, &opener, &mut unwanted).await.is_err() {
                 return Ok(());
             }
             end?;
         }
     }
 
-    async fn pass_on(&self, gathered: Gathered, opener: &PayloadDecompressor) -> Result<(), Gone> {
+    /// `before` and `opener`: as the events' first and last one have found it.
+    async fn pass_on(
+        &self,
+        gathered: Gathered,
+        before: PayloadDecompressor,
+        opener: &PayloadDecompressor,
+        unwanted: &mut Option<Unwanted>,
+    ) -> Result<(), Gone> {
         let Gathered { events, bytes, opened, large } = gathered;
         if let Some(opened) = opened {
             let memory = self.memory(bytes).await?;
-            let opener = opener.clone();
-            let opening = tokio::spawn(async move { (opener.open_all(events, opened), memory) });
+            let opening = tokio::spawn(async move { (before.open_all(events, opened), memory) });
             self.send(Ahead::Opening(opening)).await?;
         } else if !events.is_empty() {
             self.ready(events).await?;
@@ -215,9 +225,11 @@ impl BatchSender {
         let mut part = Events::default();
         part.push(raw.clone());
         loop {
-            let mut buffer = Vec::with_capacity(BATCH_BYTES + BATCH_BYTES / 16);
-            place = opener.open(&mut reader, &raw, place, BATCH_BYTES, &mut buffer, &mut part);
-            part.supply(buffer.into());
+            let is_unwanted = |head: &[u8]| unwanted.as_ref().is_some_and(|unwanted| unwanted.is(head));
+            place = opener.open_part(&mut reader, &raw, place, BATCH_BYTES, is_unwanted, &mut part);
+            if let Some(unwanted) = unwanted {
+                unwanted.follow(&part);
+            }
             self.ready(core::mem::take(&mut part)).await?;
             if place.is_none() {
                 opener.give_back(reader);
@@ -291,7 +303,8 @@ impl Gathered {
     }
 
     fn is_full(&self) -> bool {
-        self.large.is_some() || self.bytes >= BATCH_BYTES || self.events.len() >= BATCH_EVENTS
+        let limit = if self.opened.is_some() { PACKED_BATCH_BYTES } else { BATCH_BYTES };
+        self.large.is_some() || self.bytes >= limit || self.events.len() >= BATCH_EVENTS
     }
 }
 
@@ -308,7 +321,7 @@ mod tests {
         assert!(gathered.opened.is_none() && !gathered.is_full());
         gathered.push(payload(&[0; 100], 200_000), &mut opener);
         assert!(gathered.opened == Some(200_000) && !gathered.is_full() && gathered.bytes > 200_000);
-        gathered.push(payload(&[0; 100], 100_000), &mut opener);
+        gathered.push(payload(&[0; 100], 500_000), &mut opener);
         assert!(gathered.is_full() && gathered.large.is_none());
 
         let mut gathered = Gathered::default();
