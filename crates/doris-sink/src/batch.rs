@@ -343,10 +343,19 @@ impl Batch {
 
     /// The line of the same key that is alive.
     fn live_line(&self, line: &Line) -> Option<Line> {
-        let key = self.key(line);
+        self.find(self.key(line), line.hash)
+    }
+
+    fn find(&self, key: &[u8], hash: u32) -> Option<Line> {
         let line_of = |slot: &Slot| self.lines.get(index(slot.line));
-        let same = |slot: &Slot| slot.hash == line.hash && line_of(slot).is_some_and(|other| self.key(other) == key);
-        self.by_key.find(spread(line.hash), same).and_then(line_of).copied()
+        let same = |slot: &Slot| slot.hash == hash && line_of(slot).is_some_and(|other| self.key(other) == key);
+        self.by_key.find(spread(hash), same).and_then(line_of).copied()
+    }
+
+    /// Upsert: whether a row with this [key](BatchRow::key) was pushed.
+    #[must_use]
+    pub fn has_key(&self, key: &[u8]) -> bool {
+        self.find(key, hash(key)).is_some()
     }
 
     /// Replaces the last line that was written, `new`, by `old` with the columns of `new`.

@@ -63,7 +63,43 @@ impl EventEncoder {
     where
         R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
     {
-        let start = out.len();
+        let (start, mut scratch) = (out.len(), core::mem::take(&mut self.scratch));
+        let written = self.event(before, after, meta, out, |plan, out, value| plan.write(out, &mut scratch, value));
+        self.scratch = scratch;
+        written.inspect_err(|_| out.truncate(start))
+    }
+
+    /// Hands the same event to `write`, a few KiB at a time.
+    ///
+    /// # Errors
+    /// As [`encode`](Self::encode). What was written is to be thrown away.
+    pub fn encode_in_pieces<'a, R>(
+        &self,
+        before: Option<R>,
+        after: Option<R>,
+        meta: &RowMeta<'_>,
+        write: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), EncodeError>
+    where
+        R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
+    {
+        let mut rest = Vec::new();
+        self.event(before, after, meta, &mut rest, |plan, out, value| plan.write_in_pieces(out, value, write))?;
+        write(&rest);
+        Ok(())
+    }
+
+    fn event<'a, R>(
+        &self,
+        before: Option<R>,
+        after: Option<R>,
+        meta: &RowMeta<'_>,
+        out: &mut Vec<u8>,
+        mut write: impl FnMut(&ValuePlan, &mut Vec<u8>, ColumnValue<'a>) -> Result<(), Fault>,
+    ) -> Result<(), EncodeError>
+    where
+        R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
+    {
         out.extend_from_slice(b"{\"op\":");
         push_json_string(out, meta.op.letter().encode_utf8(&mut [0; 4]));
         out.extend_from_slice(&self.names_json);
@@ -74,8 +110,7 @@ impl EventEncoder {
                 continue;
             };
             let again = row.clone();
-            if let Err((ordinal, fault)) = self.row(row, out) {
-                out.truncate(start);
+            if let Err((ordinal, fault)) = self.row(row, out, &mut write) {
                 let key = key_text(&self.key, &self.names, |i| self.columns.get(i).map(|(_, plan)| plan), again);
                 let column = self.names.get(ordinal).map_or("", String::as_str);
                 return Err(EncodeError::new(&self.table, column, key, fault));
@@ -106,9 +141,10 @@ impl EventEncoder {
     }
 
     fn row<'a>(
-        &mut self,
+        &self,
         row: impl Iterator<Item = (usize, ColumnValue<'a>)>,
         out: &mut Vec<u8>,
+        write: &mut impl FnMut(&ValuePlan, &mut Vec<u8>, ColumnValue<'a>) -> Result<(), Fault>,
     ) -> Result<(), (usize, Fault)> {
         out.push(b'{');
         let mut next = 0_usize;
@@ -121,7 +157,7 @@ impl EventEncoder {
                 out.push(b',');
             }
             out.extend_from_slice(label);
-            plan.write(out, &mut self.scratch, value).map_err(|fault| (ordinal, fault))?;
+            write(plan, out, value).map_err(|fault| (ordinal, fault))?;
             next = next.saturating_add(1);
         }
         if plans.next().is_some() {

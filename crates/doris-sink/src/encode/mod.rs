@@ -13,6 +13,7 @@ mod label;
 mod pieces;
 mod temporal;
 mod value;
+mod value_pieces;
 
 pub use auto::{Converting, ToJson};
 pub use error::EncodeError;

@@ -3,16 +3,13 @@
 use millstream_binlog::ColumnValue;
 use millstream_binlog::value::{push_signed, push_unsigned};
 
-use super::auto::put_placeholders;
+use super::auto::{ABSENT, put_placeholders};
 use super::escape::push_escaped;
 use super::json::{ColumnPlan, RowPlan, write_meta_csv};
-use super::value::{Kind, ValuePlan};
-use super::{EncodeError, Fault, RowEncoder, RowMeta, ToJson, csv};
+use super::value_pieces::{PIECE, Piece};
+use super::{EncodeError, Extent, Fault, Op, RowEncoder, RowMeta, ToJson, csv};
 use crate::table::Mode;
 use crate::verify::{LineHasher, LoadSums};
-
-/// Bytes of a value that are written at a time. A multiple of three, for base64.
-const PIECE: usize = 3 << 10;
 
 /// What a [`Batch`](crate::Batch) would know of a row that was [written in pieces](RowEncoder::encode_in_pieces).
 #[derive(Debug)]
@@ -22,32 +19,10 @@ pub struct PiecedRow {
     pub key: Vec<u8>,
     /// As [`Batch::needs_json`](crate::Batch::needs_json).
     pub to_json: Option<ToJson>,
+    /// As [`RowEncoder::encode_present`] gives it.
+    pub extent: Extent,
     #[doc(hidden)]
     pub sums: Option<LoadSums>,
-}
-
-/// The first piece of a value, and the rest. No piece of a text is so short that it could be taken for `\N`.
-fn split<'a>(value: ColumnValue<'a>, plan: &ValuePlan) -> Option<(ColumnValue<'a>, ColumnValue<'a>)> {
-    let at = |bytes: &'a [u8], at| bytes.split_at_checked(at).filter(|(_, rest)| rest.len() > 2);
-    match (value, &plan.kind) {
-        (ColumnValue::Bytes(bytes), Kind::Binary { pad: 0 }) => {
-            at(bytes, PIECE).map(|(a, b)| (ColumnValue::Bytes(a), ColumnValue::Bytes(b)))
-        }
-        (ColumnValue::Geometry(bytes), _) => {
-            at(bytes, PIECE).map(|(a, b)| (ColumnValue::Geometry(a), ColumnValue::Geometry(b)))
-        }
-        (ColumnValue::Text { bytes, charset }, _) => {
-            let begins_a_letter = |byte: &u8| match charset.max_char_bytes() {
-                1 => true,
-                _ if charset.is_utf8() => byte & 0xc0 != 0x80,
-                // No other set has these inside of a letter.
-                _ => charset.has_ascii() && *byte < b'0',
-            };
-            let (a, b) = at(bytes, PIECE.saturating_add(bytes.get(PIECE..)?.iter().position(begins_a_letter)?))?;
-            Some((ColumnValue::Text { bytes: a, charset }, ColumnValue::Text { bytes: b, charset }))
-        }
-        _ => None,
-    }
 }
 
 struct Writer<'w> {
@@ -68,32 +43,48 @@ impl Writer<'_> {
     fn column(&mut self, column: &ColumnPlan, value: ColumnValue<'_>, whole: bool) -> Result<(), Fault> {
         let mut quote = &b""[..];
         self.hash(if column.hashed { &[csv::COLUMN] } else { &[] });
-        let (mut rest, mut text, mut scratch, mut length) = (Some(value), Vec::new(), Vec::new(), 0_usize);
-        let was_split = split(value, &column.value).is_some();
-        while let Some(value) = rest {
-            let piece;
-            (piece, rest) = split(value, &column.value).map_or((value, None), |(piece, rest)| (piece, Some(rest)));
-            text.clear();
-            let written = column.value.write_csv(&mut text, &mut scratch, piece);
-            self.hash(if column.hashed { &text } else { &[] });
-            let is_null = written.is_ok() && text == csv::NULL;
-            if quote.is_empty() && !self.plan.csv && !is_null && column.value.is_quoted() {
+        column.value.pieces(value, &mut |piece| {
+            let text: &[u8] = match &piece {
+                Piece::Null => csv::NULL,
+                Piece::Plain(text) => text,
+                Piece::Awkward(text) => text,
+            };
+            self.hash(if column.hashed { text } else { &[] });
+            if quote.is_empty() && !self.plan.csv && !matches!(piece, Piece::Null) && column.value.is_quoted() {
                 quote = b"\"";
                 self.line.extend_from_slice(quote);
             }
-            match written {
-                Err(Fault::NotCsv) if self.plan.to_json.is_some() => {
-                    put_placeholders(&mut text);
-                    self.to_json.clone_from(&self.plan.to_json);
+            let text: &[u8] = match piece {
+                Piece::Null if self.plan.csv => csv::NULL,
+                Piece::Null => b"null",
+                Piece::Plain(text) => text,
+                Piece::Awkward(text) if self.plan.csv => {
+                    self.need_json(Fault::NotCsv)?;
+                    put_placeholders(text);
+                    text
                 }
-                Err(Fault::NotCsv) if !self.plan.csv => {}
-                written => written?,
-            }
-            length = length.saturating_add(text.len());
-            self.text(if is_null && !self.plan.csv { b"null" } else { &text }, whole);
-        }
+                Piece::Awkward(text) => text,
+            };
+            self.text(text, whole);
+            Ok(())
+        })?;
         self.line.extend_from_slice(quote);
-        if was_split { column.value.fits(length) } else { Ok(()) }
+        Ok(())
+    }
+
+    /// Notes that a line of CSV gets a placeholder; `fault` if it may have none.
+    fn need_json(&mut self, fault: Fault) -> Result<(), Fault> {
+        self.to_json = Some(self.plan.to_json.clone().ok_or(fault)?);
+        Ok(())
+    }
+
+    /// Leaves a column out.
+    fn absent(&mut self) -> Result<(), Fault> {
+        if self.plan.csv {
+            self.need_json(Fault::Absent)?;
+            self.line.extend_from_slice(&[csv::COLUMN, ABSENT]);
+        }
+        Ok(())
     }
 
     fn text(&mut self, text: &[u8], whole: bool) {
@@ -108,7 +99,8 @@ impl Writer<'_> {
 }
 
 impl RowEncoder {
-    /// Hands the line that a [`Batch`](crate::Batch) would hold of a whole row to `write`, a few KiB at a time.
+    /// Hands the line that a [`Batch`](crate::Batch) would hold of a row to `write`, a few KiB at a time. Unless it is a delete, a
+    /// row may lack columns where [`encode_present`](Self::encode_present) takes it.
     ///
     /// # Errors
     /// As [`encode`](Self::encode). What was written is to be thrown away.
@@ -133,14 +125,18 @@ impl RowEncoder {
         let plan = &*self.plan;
         let mut out = Writer { plan, write, line, hasher: (plan.mode == Mode::Append).then(LineHasher::new), to_json };
         out.hash(&hashed_head(plan, meta));
-        for (place, ordinal) in plan.csv_order().enumerate() {
-            let (Some(column), Some((_, value))) =
-                (plan.columns.get(ordinal), values.get(ordinal).filter(|(at, _)| *at == ordinal))
-            else {
-                return Err((ordinal, Fault::Absent));
+        let (mut follows, mut present, mut lacks) = (plan.mode == Mode::Append, Vec::new(), false);
+        let may_lack = plan.mode == Mode::Upsert && meta.op != Op::Delete;
+        for (ordinal, column) in plan.csv_order().filter_map(|ordinal| Some((ordinal, plan.columns.get(ordinal)?))) {
+            let is_key = plan.mode == Mode::Upsert && plan.key.contains(&ordinal);
+            let found = values.binary_search_by_key(&ordinal, |(at, _)| *at).ok().and_then(|at| values.get(at));
+            let Some((_, value)) = found else {
+                let left_out = if may_lack && !is_key { out.absent() } else { Err(Fault::Absent) };
+                left_out.map_err(|fault| (ordinal, fault))?;
+                lacks = true;
+                continue;
             };
-            let (is_key, follows) =
-                (plan.mode == Mode::Upsert && plan.key.contains(&ordinal), place > 0 || plan.mode == Mode::Append);
+            present.extend((!is_key).then_some(ordinal));
             // A key of JSON begins behind its comma.
             let start = out.line.len().saturating_add(usize::from(!plan.csv && follows && key.is_empty()));
             if plan.csv {
@@ -148,6 +144,7 @@ impl RowEncoder {
             } else {
                 column.label.push_behind(&mut out.line, follows)
             }
+            follows = true;
             out.column(column, *value, is_key).map_err(|fault| (ordinal, fault))?;
             key.extend_from_slice(out.line.get(start..).filter(|_| is_key).unwrap_or_default());
         }
@@ -157,7 +154,8 @@ impl RowEncoder {
         plan.end_line(meta, &mut out.line);
         (out.write)(&out.line);
         let sums = out.hasher.map(|hasher| LoadSums { rows: 1, hashes: hasher.finish().into() });
-        Ok(PiecedRow { key, to_json: out.to_json, sums })
+        let extent = if lacks { Extent::Some(present.into()) } else { Extent::Whole };
+        Ok(PiecedRow { key, to_json: out.to_json, extent, sums })
     }
 }
 

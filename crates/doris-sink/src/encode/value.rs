@@ -1,7 +1,8 @@
 //! One value as JSON or as a field of CSV. Shared by the Stream Load encoder and the change-event sink.
 
 use millstream_binlog::value::{
-    Decimal, JsonBinary, is_plain_json, push_short, push_signed, push_unsigned, write_inet4, write_inet6, write_uuid,
+    Compressed, Decimal, JsonBinary, is_plain_json, push_short, push_signed, push_unsigned, write_inet4, write_inet6,
+    write_uuid,
 };
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue};
 
@@ -87,11 +88,6 @@ fn write_document<'a>(
     write: fn(&JsonBinary<'a>, &mut Vec<u8>) -> Result<(), ParseError>,
 ) -> Result<(), Fault> {
     if document.bytes.len() < LARGE {
-        return write(&document, out).map_err(|_| Fault::Malformed);
-    }
-    // One that has the buffer to itself is not copied.
-    if out.is_empty() {
-        out.reserve(document.bytes.len().saturating_add(document.bytes.len() / 2));
         return write(&document, out).map_err(|_| Fault::Malformed);
     }
     scratch.clear();
@@ -296,14 +292,7 @@ impl ValuePlan {
             (_, ColumnValue::Compressed { value, charset }) => {
                 // It has a buffer of its own: `scratch` is for the conversion of what comes out.
                 let mut opened = Vec::new();
-                // Other character sets take at most four bytes for one of UTF-8.
-                let limit = usize::try_from(self.limit).unwrap_or(usize::MAX).saturating_mul(4).min(MAX_INFLATED);
-                value.inflate(limit, &mut opened).map_err(|_| Fault::Malformed)?;
-                let plain = match charset {
-                    Charset::Binary => ColumnValue::Bytes(&opened),
-                    charset => ColumnValue::Text { bytes: &opened, charset },
-                };
-                self.write_as::<CSV>(out, scratch, plain)
+                self.write_as::<CSV>(out, scratch, self.inflate(value, charset, &mut opened)?)
             }
             (Kind::Address, ColumnValue::Uuid(uuid)) => {
                 quoted::<CSV>(out, |out| write_uuid(uuid, out));
@@ -319,6 +308,24 @@ impl ValuePlan {
             }
             _ => Err(Fault::Mismatch),
         }
+    }
+
+    /// What a compressed value is, in `opened`.
+    pub(super) fn inflate<'o>(
+        &self,
+        value: Compressed<'_>,
+        charset: Charset,
+        opened: &'o mut Vec<u8>,
+    ) -> Result<ColumnValue<'o>, Fault> {
+        // Other character sets take at most four bytes for one of UTF-8.
+        let limit = usize::try_from(self.limit).unwrap_or(usize::MAX).saturating_mul(4).min(MAX_INFLATED);
+        // A vector that doubles is copied each time. What is reserved for a wrong size is never touched.
+        opened.try_reserve_exact(usize::try_from(value.stated_len()).unwrap_or(0).min(limit).saturating_add(1)).ok();
+        value.inflate(limit, opened).map_err(|_| Fault::Malformed)?;
+        Ok(match charset {
+            Charset::Binary => ColumnValue::Bytes(opened),
+            charset => ColumnValue::Text { bytes: opened, charset },
+        })
     }
 
     /// Appends as a JSON value what [`write_csv`](Self::write_csv) has written.

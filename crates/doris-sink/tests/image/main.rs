@@ -3,6 +3,7 @@
 
 #![allow(
     clippy::unwrap_used,
+    clippy::panic,
     clippy::indexing_slicing,
     clippy::arithmetic_side_effects,
     clippy::cast_possible_truncation,
@@ -14,10 +15,12 @@ mod random;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use millstream_binlog::{Column, ColumnType, Row, RowLayout, TableSchema};
+use millstream_binlog::{Column, ColumnType, ColumnValue, Row, RowLayout, TableSchema};
+use millstream_doris_sink::encode::PiecedRow;
 use millstream_doris_sink::verify::{is_hashed, line_hash};
 use millstream_doris_sink::{
-    Batch, Binary, EncodeOptions, Format, ImageEncoder, InvalidDate, Lines, Mode, Op, RowEncoder, RowMeta, TargetTable,
+    Batch, Binary, EncodeOptions, EventEncoder, Extent, Format, ImageEncoder, InvalidDate, Lines, Mode, Op, Pushed,
+    RowEncoder, RowMeta, TargetTable,
 };
 
 const META: RowMeta<'_> = RowMeta { seq: 1, op: Op::Create, gtid: None, file: "b.1", pos: 4, row: 0, ts_micros: None };
@@ -70,6 +73,10 @@ impl Table {
         Self { ordinals: (0..logged.columns.len()).map(Some).collect(), logged, target, csv: encoder.clone(), encoder }
     }
 
+    fn values<'a>(&'a self, image: &'a [u8]) -> impl Iterator<Item = (usize, ColumnValue<'a>)> + Clone {
+        Row::of_image(image, &self.logged).values().filter_map(|(at, value)| Some((self.ordinals[at]?, value)))
+    }
+
     fn batch(&self, lines: Lines) -> Batch {
         let mut batch = Batch::new(self.target.mode);
         batch.append(lines);
@@ -80,11 +87,9 @@ impl Table {
     fn general(&self, encoder: &RowEncoder, images: &[(Op, Vec<u8>)], first: &RowMeta<'_>) -> (Batch, Option<String>) {
         let mut lines = Lines::default();
         let result = (0..).zip(images).try_for_each(|(n, (op, image))| {
-            let values =
-                Row::of_image(image, &self.logged).values().filter_map(|(at, value)| Some((self.ordinals[at]?, value)));
             lines.push(
                 &mut encoder.clone(),
-                values,
+                self.values(image),
                 &RowMeta { op: *op, seq: first.seq + i64::from(n), row: first.row + n, ..*first },
             )
         });
@@ -94,10 +99,14 @@ impl Table {
 
     /// Compares a row that is written in pieces, and converted in pieces.
     fn compare_pieces(&self, row @ (op, image): &(Op, Vec<u8>), first: &RowMeta<'_>) {
-        let values =
-            Row::of_image(image, &self.logged).values().filter_map(|(at, value)| Some((self.ordinals[at]?, value)));
-        let (values, mut line, meta) = (values.collect::<Vec<_>>(), Vec::new(), RowMeta { op: *op, ..*first });
+        let (values, mut line, meta) =
+            (self.values(image).collect::<Vec<_>>(), Vec::new(), RowMeta { op: *op, ..*first });
         let pieced = self.encoder.clone().encode_in_pieces(&values, &meta, &mut |piece| line.extend_from_slice(piece));
+        // A damaged image may end early, which the writer of whole rows refuses.
+        let pieced = pieced.map_err(|e| e.to_string()).and_then(|row| match row.extent {
+            Extent::Whole => Ok(row),
+            Extent::Some(columns) => Err(format!("only {columns:?}")),
+        });
         let (general, refusal) = self.general(&self.encoder, std::slice::from_ref(row), first);
         assert_eq!(pieced.is_err(), refusal.is_some(), "{pieced:?} {refusal:?}");
         let (Ok(pieced), Some(whole)) = (pieced, general.live().unwrap().next()) else { return };
@@ -117,6 +126,40 @@ impl Table {
             line.chunks(1 + line.len() % 5).for_each(|piece| converting.push(piece, &mut json));
             assert_eq!(json, general.seal().unwrap().parts.concat());
         }
+    }
+
+    /// The same for a row that lacks a third of its columns.
+    fn compare_pieces_of_some(&self, (op, image): &(Op, Vec<u8>), first: &RowMeta<'_>) {
+        let lacks = |at: usize| (at + image.len()).is_multiple_of(3);
+        let values: Vec<_> = self.values(image).filter(|(at, _)| !lacks(*at)).collect();
+        let (mut line, meta) = (Vec::new(), RowMeta { op: if *op == Op::Delete { Op::Update } else { *op }, ..*first });
+        let pieced = self.encoder.clone().encode_in_pieces(&values, &meta, &mut |piece| line.extend_from_slice(piece));
+        let mut batch = Batch::new(self.target.mode);
+        let pushed = batch.push(&mut self.encoder.clone(), values.iter().copied(), &meta);
+        assert_eq!(pieced.is_err(), pushed.is_err(), "{pieced:?} {pushed:?}");
+        let Ok(PiecedRow { key, to_json, extent: Extent::Some(columns), .. }) = pieced else {
+            return assert_ne!(pushed.ok(), Some(Pushed::Alone));
+        };
+        assert!(batch.has_key(&key) && !batch.has_key(&[&key[..], b"1"].concat()));
+        if let Some(to_json) = to_json {
+            to_json.convert(&std::mem::take(&mut line), &mut line);
+        }
+        let [body] = &batch.bodies()[..] else { panic!("one load") };
+        let fields = |line: &[u8]| serde_json::from_slice::<serde_json::Value>(line).unwrap();
+        assert_eq!((fields(&line), Some(columns)), (fields(&body.parts.concat()), body.columns.clone()));
+    }
+
+    /// Compares a change event that is written in pieces.
+    fn compare_event(&self, (op, image): &(Op, Vec<u8>), first: &RowMeta<'_>) {
+        let mut encoder = EventEncoder::new(&self.logged, &EncodeOptions::default());
+        let (row, meta) = (|| Some(Row::of_image(image, &self.logged).values()), RowMeta { op: *op, ..*first });
+        let (mut whole, mut line) = (Vec::new(), Vec::new());
+        let pieced = encoder.encode_in_pieces(row(), row(), &meta, &mut |piece| line.extend_from_slice(piece));
+        let written = encoder.encode(row(), row(), &meta, &mut whole);
+        assert_eq!(
+            pieced.map(|()| line).map_err(|e| e.to_string()),
+            written.map(|()| whole).map_err(|e| e.to_string())
+        );
     }
 
     /// The sum of the rows' hashes, by the general writer's fields without their placeholders.
@@ -147,6 +190,8 @@ impl Table {
             assert!(a == b, "{:?}\n{}\n{}", self.logged, a.line.escape_ascii(), b.line.escape_ascii());
         }
         self.compare_pieces(&images[0], first);
+        self.compare_pieces_of_some(&images[0], first);
+        self.compare_event(&images[0], first);
         let Some(sums) = short.sums().filter(|sums| sums.rows > 0) else { return 0 };
         assert_eq!(sums.hashes, self.hashes(&images[..short.rows()], first));
         sums.rows
