@@ -51,6 +51,7 @@ impl Dispatcher {
     }
 
     pub(crate) fn emit_chunk(&mut self, entry: Entry<BufferedRow>, targets: &[usize]) -> Result<(), RunError> {
+        self.note_progress(entry.table);
         let of_table = self.table_of.get(&entry.table).and_then(|index| self.tables.get_mut(*index));
         let Some(captured) = of_table else { return Ok(()) };
         let rows = u64::try_from(entry.rows.len()).unwrap_or(u64::MAX);

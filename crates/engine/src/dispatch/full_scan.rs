@@ -15,6 +15,7 @@ impl Dispatcher {
     /// Brings rows of the snapshot at `hw` into the output, between transactions. They may be in any number of epochs.
     pub(crate) fn enter_whole(&mut self, id: GroupId, rows: &[Row], hw: &Position) -> Result<(), RunError> {
         self.drain_encoders()?;
+        self.note_progress(id);
         let targets = self.targets_of(id);
         let Some(captured) = self.table_of.get(&id).and_then(|index| self.tables.get_mut(*index)) else {
             return Ok(());
@@ -75,6 +76,7 @@ impl Dispatcher {
             }
             self.merge.finish_whole(id);
             self.full_scans.remove(&id);
+            self.note_progress(id);
             if let Some((_, t, _)) = self.group(id) {
                 tracing::info!(table = format!("{}.{}", t.schema.database, t.schema.table), "table is live");
             }

@@ -170,6 +170,8 @@ pub(crate) struct Dispatcher {
     table_of: FxHashMap<GroupId, usize>,
     /// Groups that are not live and are read in one piece.
     full_scans: BTreeSet<GroupId>,
+    /// Tables that got rows of a snapshot or have become live since the driver asked; `None`: any may have changed.
+    progressed: Option<BTreeSet<usize>>,
     /// Targets that are ahead of the stream are part of the filling epoch.
     ahead_are_dirty: bool,
     merge: Merge<BufferedRow>,
@@ -255,6 +257,7 @@ impl Dispatcher {
             names,
             table_of: FxHashMap::default(),
             full_scans: BTreeSet::new(),
+            progressed: None,
             ahead_are_dirty: false,
             merge,
             delivery,
@@ -313,6 +316,7 @@ impl Dispatcher {
 
     /// Tables or groups have come or gone, or are read again.
     fn refresh_groups(&mut self) {
+        self.progressed = None;
         let tables = self.tables.iter().enumerate();
         self.table_of =
             tables.flat_map(|(index, table)| table.groups.iter().map(move |group| (group.id, index))).collect();
@@ -321,6 +325,15 @@ impl Dispatcher {
             .not_live()
             .filter(|id| self.group(*id).is_some_and(|(_, table, _)| table.access.is_whole()))
             .collect();
+    }
+
+    fn note_progress(&mut self, group: GroupId) {
+        self.progressed.iter_mut().for_each(|tables| tables.extend(self.table_of.get(&group)));
+    }
+
+    /// The tables whose snapshots may stand elsewhere than when this was asked last.
+    pub(crate) fn take_progressed(&mut self) -> BTreeSet<usize> {
+        self.progressed.replace(BTreeSet::new()).unwrap_or_else(|| (0..self.tables.len()).collect())
     }
 
     /// A group, with its table and that one's place.

@@ -1,7 +1,7 @@
 //! How far snapshots are: rows read of the source's estimates, their rate, the time left. Pure.
 
 use core::fmt;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,7 @@ pub(crate) struct Size {
     pub(crate) bytes: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Read {
     rows: u64,
     size: Option<Size>,
@@ -29,12 +29,14 @@ struct Read {
 }
 
 impl Read {
-    /// Rows and bytes that are read, and that there are. An estimate gives way to what was counted.
-    fn sizes(&self) -> [u64; 4] {
+    /// Rows and bytes that are read, and that there are; whether it is left to read, and without a size. An estimate gives way to
+    /// what was counted.
+    fn counts(&self) -> [u64; 6] {
         let size = self.size.unwrap_or_default();
         let total = if self.done { self.rows } else { size.rows.max(self.rows) };
         let share = if self.done { 1.0 } else { self.rows as f64 / total.max(1) as f64 };
-        [self.rows, rounded(size.bytes as f64 * share), total, size.bytes]
+        let unknown = !self.done && self.size.is_none();
+        [self.rows, rounded(size.bytes as f64 * share), total, size.bytes, u64::from(!self.done), u64::from(unknown)]
     }
 }
 
@@ -42,6 +44,9 @@ impl Read {
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     tables: BTreeMap<Name, Read>,
+    /// Of their [counts](Read::counts): there may be thousands, and progress is told twice a second.
+    sums: [u64; 6],
+    without_size: BTreeSet<Name>,
     /// Rows of all of them at recent moments.
     samples: VecDeque<(Time, u64)>,
 }
@@ -68,28 +73,42 @@ fn percent(rows: u64, total: u64) -> u64 {
 impl Snapshots {
     /// So many rows of a table are read; `done`: these are all.
     pub(crate) fn read(&mut self, table: Name, rows: u64, done: bool) {
-        let read = self.tables.entry(table).or_default();
-        (read.rows, read.done) = (rows, done);
+        let size = self.tables.get(&table).and_then(|read| read.size);
+        self.set(table, Read { rows, size, done });
+    }
+
+    fn set(&mut self, table: Name, read: Read) {
+        if read.size.is_none() {
+            self.without_size.insert(table.clone());
+        } else {
+            self.without_size.remove(&table);
+        }
+        let now = read.counts();
+        let before = self.tables.insert(table, read).map(|read| read.counts()).unwrap_or_default();
+        for ((sum, before), now) in self.sums.iter_mut().zip(before).zip(now) {
+            *sum = sum.wrapping_sub(before).wrapping_add(now);
+        }
     }
 
     /// Takes a sample for the rate; forgets everything once no table is left.
     pub(crate) fn sample(&mut self, now: Time) {
-        if self.tables.values().all(|read| read.done) {
+        let [rows, .., left, _] = self.sums;
+        if left == 0 {
             *self = Self::default();
             return;
         }
         self.samples.retain(|(at, _)| now.since(*at) <= WINDOW);
-        self.samples.push_back((now, self.tables.values().map(|read| read.rows).sum()));
+        self.samples.push_back((now, rows));
     }
 
     /// Tables whose size is to be asked for.
     pub(crate) fn without_size(&self) -> Vec<Name> {
-        self.tables.iter().filter(|(_, read)| read.size.is_none()).map(|(name, _)| name.clone()).collect()
+        self.without_size.iter().cloned().collect()
     }
 
     pub(crate) fn set_size(&mut self, table: &Name, size: Size) {
-        if let Some(read) = self.tables.get_mut(table) {
-            read.size = Some(size);
+        if let Some(read) = self.tables.get(table) {
+            self.set(table.clone(), Read { size: Some(size), ..*read });
         }
     }
 
@@ -100,23 +119,19 @@ impl Snapshots {
 
     /// Of a table that is being read.
     pub(crate) fn percent_of(&self, table: &Name) -> Option<u64> {
-        let [rows, _, total, _] = self.tables.get(table).filter(|read| !read.done && read.size.is_some())?.sizes();
+        let [rows, _, total, ..] = self.tables.get(table).filter(|read| !read.done && read.size.is_some())?.counts();
         Some(percent(rows, total))
     }
 
     /// `None` while every table is live.
     pub(crate) fn progress(&self) -> Option<Progress> {
         let (first, last) = self.samples.front().zip(self.samples.back())?;
-        let mut sums = [0u64; 4];
-        for read in self.tables.values() {
-            sums.iter_mut().zip(read.sizes()).for_each(|(sum, n)| *sum = sum.saturating_add(n));
-        }
-        let [rows, bytes, estimated_rows, estimated_bytes] = sums;
+        let [rows, bytes, estimated_rows, estimated_bytes, tables_left, unknown] = self.sums;
         let rows_per_second = rounded(last.1.saturating_sub(first.1) as f64 / last.0.since(first.0).max(0.5));
-        let known = self.tables.values().all(|read| read.done || read.size.is_some());
+        let known = unknown == 0;
         let left = estimated_rows.saturating_sub(rows);
         Some(Progress {
-            tables_left: self.tables.values().filter(|read| !read.done).count(),
+            tables_left: usize::try_from(tables_left).unwrap_or(usize::MAX),
             rows,
             bytes,
             estimated_rows,
@@ -173,5 +188,24 @@ mod tests {
         );
         assert!(after(20.0, 5000, false).starts_with("99 %, 250 rows/s, 5,000 of ~5,000 rows"));
         assert_eq!(after(21.0, 5001, true), "");
+    }
+
+    #[test]
+    fn sums_follow_each_table_also_when_it_begins_again() {
+        let [a, b] = ["a", "b"].map(|table| ("d".to_owned(), table.to_owned()));
+        let told = |all: &mut Snapshots| {
+            all.sample(Time(0.0));
+            all.progress().map(|p| (p.rows, p.estimated_rows, p.tables_left, p.percent, all.without_size().len()))
+        };
+        let mut all = Snapshots::default();
+        all.read(a.clone(), 10, false);
+        all.read(b.clone(), 0, false);
+        all.set_size(&b, Size { rows: 80, bytes: 0 });
+        assert_eq!(told(&mut all), Some((10, 90, 2, None, 1)));
+        all.read(a.clone(), 20, true);
+        assert_eq!(told(&mut all), Some((20, 100, 1, Some(20), 1)));
+        all.read(a, 5, false);
+        all.read(b, 70, true);
+        assert_eq!(told(&mut all), Some((75, 75, 1, None, 1)));
     }
 }

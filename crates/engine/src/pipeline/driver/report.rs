@@ -36,6 +36,8 @@ pub(super) struct Reporter {
     busy: Instant,
     /// Tables that are being read, each with its name, its count when that began, and the rows that earlier runs read.
     reading: BTreeMap<usize, (TableKey, u64, u64)>,
+    /// Those of them that have rows, and how many.
+    begun: BTreeMap<usize, (TableKey, u64)>,
     /// The count of each table when it was last live.
     read_before: BTreeMap<usize, u64>,
     counted: Option<Instant>,
@@ -52,6 +54,7 @@ impl Reporter {
             heard: now,
             busy: now,
             reading: BTreeMap::new(),
+            begun: BTreeMap::new(),
             read_before: BTreeMap::new(),
             counted: None,
             kept: now,
@@ -168,9 +171,9 @@ impl<B: Backend> Driver<'_, B> {
         let is_first = reporter.counted.replace(now).is_none();
         let earlier: Option<Vec<(TableKey, u64)>> = if is_first { store.remark(Remark::SnapshotRows) } else { None };
         let earlier: BTreeMap<TableKey, u64> = earlier.into_iter().flatten().collect();
-        let mut begun = Vec::new();
+        let progressed = core.take_progressed();
         session.board.snapshots(|snapshots| {
-            for (index, table) in core.tables().iter().enumerate() {
+            for (index, table) in progressed.into_iter().filter_map(|index| Some((index, core.tables().get(index)?))) {
                 let live = table.groups.iter().all(|group| core.merge().is_live(group.id));
                 if live && !reporter.reading.contains_key(&index) {
                     continue;
@@ -183,7 +186,11 @@ impl<B: Backend> Driver<'_, B> {
                 });
                 let rows = table.snapshot_rows.saturating_sub(*from).saturating_add(*before);
                 snapshots.read(name.clone(), rows, live);
-                begun.extend((!live && rows > 0).then(|| (name.clone(), rows)));
+                if !live && rows > 0 {
+                    reporter.begun.insert(index, (name.clone(), rows));
+                } else {
+                    reporter.begun.remove(&index);
+                }
                 if live {
                     reporter.reading.remove(&index);
                     reporter.read_before.insert(index, table.snapshot_rows);
@@ -191,9 +198,9 @@ impl<B: Backend> Driver<'_, B> {
             }
             snapshots.sample(Time::now());
         });
-        if !begun.is_empty() && (now.saturating_duration_since(reporter.kept) >= KEEP || self.ending) {
+        if !reporter.begun.is_empty() && (now.saturating_duration_since(reporter.kept) >= KEEP || self.ending) {
             reporter.kept = now;
-            store.set_remark(Remark::SnapshotRows, &begun)?;
+            store.set_remark(Remark::SnapshotRows, &reporter.begun.values().collect::<Vec<_>>())?;
         }
         Ok(())
     }
