@@ -152,6 +152,31 @@ fn every_operation_has_its_line() {
 }
 
 #[test]
+fn huge_rows_keep_their_place_among_the_others() {
+    let Some(server) = server::shared() else { return };
+    server.sql(
+        "CREATE DATABASE jl_huge; USE jl_huge; CREATE TABLE t (id INT PRIMARY KEY, v LONGTEXT);
+         INSERT INTO t VALUES (1, 'a'), (2, REPEAT('b\"', 2500000)), (3, 'c')",
+    );
+    let (home, config) = (Home::new().unwrap(), config(server, "jl_huge.*", "out.jsonl", "workers = 1"));
+    run(&home, &config);
+    server.sql(
+        "USE jl_huge; INSERT INTO t VALUES (4, 'd'), (5, REPEAT('e', 5000000)), (6, 'f'); UPDATE t SET v = 'g' WHERE id <= 3",
+    );
+    run(&home, &config);
+    let lines = parse(&std::fs::read_to_string(home.path().join("out.jsonl")).unwrap());
+    let told = |line: &Value| {
+        let length = |image: &str| line[image]["v"].as_str().map_or(0, str::len);
+        format!("{}{} {} {}", line["op"].as_str().unwrap(), line["after"]["id"], length("before"), length("after"))
+    };
+    assert_eq!(
+        lines.iter().map(told).collect::<Vec<_>>().join(", "),
+        "r1 0 1, r2 0 5000000, r3 0 1, c4 0 1, c5 0 5000000, c6 0 1, u1 1 1, u2 5000000 1, u3 1 1"
+    );
+    assert!(lines[7]["before"]["v"] == "b\"".repeat(2_500_000));
+}
+
+#[test]
 fn stdout_carries_nothing_but_lines() {
     let Some(server) = server::shared() else { return };
     server.sql(

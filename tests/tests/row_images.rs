@@ -42,6 +42,42 @@ fn stops(output: &Output, words: &[&str]) {
     }
 }
 
+/// Such a row is a load of its own, from a file, unless it goes onto a row that waits.
+#[test]
+fn huge_rows_among_partial_ones_keep_their_order() {
+    let Some(server) = server() else { return };
+    for format in ["auto", "json"] {
+        let database = format!("ri_huge_{format}");
+        server.sql(&format!(
+            "CREATE DATABASE {database}; USE {database};
+             CREATE TABLE t (n INT, id INT PRIMARY KEY, a LONGTEXT, b LONGTEXT, c LONGTEXT, d LONGTEXT, e LONGTEXT);
+             INSERT INTO t (id, n) VALUES (1, 0), (2, 0)"
+        ));
+        let mut rig = Rig::new(server, &[&format!("{database}.*")]);
+        (rig.flush, rig.sink) = ("{ bytes = \"1MiB\" }".to_owned(), format!("format = \"{format}\""));
+        let config = upsert(&rig);
+        run_well(&rig, &config);
+        let huge = |text: &str| format!("a = REPEAT('{text}', 300000), b = a, c = a, d = a, e = a");
+        for statements in [
+            format!("BEGIN; UPDATE t SET n = 1 WHERE id = 2; UPDATE t SET {} WHERE id = 1; COMMIT", huge("a\u{1}c")),
+            format!(
+                "BEGIN; UPDATE t SET n = 2, a = 'old' WHERE id = 1; UPDATE t SET {} WHERE id = 1; COMMIT",
+                huge("def")
+            ),
+            format!(
+                "UPDATE t SET n = 3 WHERE id = 2; INSERT INTO t SET id = 3, {}; UPDATE t SET n = 4 WHERE id = 3",
+                huge("ghi")
+            ),
+            format!("UPDATE t SET {} WHERE id = 2; UPDATE t SET b = NULL; DELETE FROM t WHERE id = 3", huge("jkl")),
+        ] {
+            server.sql(&format!("USE {database}; {statements}"));
+            run_well(&rig, &config);
+            let differences = rig.upsert_differences(&server.endpoint(), &database, "t");
+            assert!(differences.is_empty(), "{format}: {} rows differ after {statements}", differences.len());
+        }
+    }
+}
+
 /// One transaction of a writer.
 fn transaction(rng: &mut fastrand::Rng) -> String {
     let mut statements = vec!["BEGIN".to_owned()];

@@ -110,12 +110,27 @@ fn rows_of_every_size_arrive_in_order_and_are_proved_in_every_format() {
             (small(10), 21, 21),
             (format!("BEGIN; {} UPDATE t SET {huge} WHERE id = 30; {} COMMIT", small(30), small(50)), 61, 62),
             ("UPDATE t SET a = NULL, b = '', c = '', j = NULL WHERE id = 30".to_owned(), 61, 63),
+            // Rows that are read for their sums on both sides of a huge one, which lies in a compressed transaction.
+            (
+                format!(
+                    "SET binlog_transaction_compression = ON; BEGIN; UPDATE t SET a = REPEAT('m', 20000) WHERE id = 10;
+                     UPDATE t SET {huge} WHERE id = 11; UPDATE t SET a = CONCAT(REPEAT('n', 20000), {end}) WHERE id = 12; COMMIT"
+                ),
+                61,
+                66,
+            ),
         ] {
             sql(&statements);
             let results = bed.verify("", 0);
             let equal = ["up", "log"].map(|mode| results.target(&format!("{mode}_{database}.t"))["equal"].as_u64());
             assert_eq!(equal, [Some(rows), Some(changes)], "{format}: {results:?}");
         }
+        // The same rows by a snapshot.
+        drop(bed.engine);
+        bed.rig.begin_anew();
+        let results = Bed::start(bed.rig, "").verify("", 0);
+        let equal = ["up", "log"].map(|mode| results.target(&format!("{mode}_{database}.t"))["equal"].as_u64());
+        assert_eq!(equal, [Some(61); 2], "{format}: {results:?}");
     }
 }
 

@@ -68,17 +68,17 @@ impl Dispatcher {
                 let at = self.at.position();
                 let (file, pos) = (&*at.file, at.offset);
                 let meta = RowMeta { seq: *seq, op: Op::Read, gtid: None, file, pos, row, ts_micros: None };
-                self.outputs.expect(*target, held.len());
+                let size = held.len();
                 match held {
                     BufferedRow::Select(row) => {
-                        self.outputs.emit(*target, &meta, || None, || Some(selected(&schema, row)))?;
+                        self.outputs.emit_sized(*target, &meta, size, || None, || Some(selected(&schema, row)))?;
                     }
                     BufferedRow::Stream(row) => {
-                        self.outputs.emit(*target, &meta, || None, || Some(row.row().values()))?;
+                        self.outputs.emit_sized(*target, &meta, size, || None, || Some(row.row().values()))?;
                     }
                     row => {
                         let values = row.values(&schema, &defaults);
-                        self.outputs.emit(*target, &meta, || None, || Some(values.iter().copied()))?;
+                        self.outputs.emit_sized(*target, &meta, size, || None, || Some(values.iter().copied()))?;
                     }
                 }
             }

@@ -45,7 +45,13 @@ impl Dispatcher {
                     self.outputs.defer(*target, &meta, || None, || Some(selected(&schema, row)))?;
                     continue;
                 }
-                self.outputs.emit(*target, &meta, || None, || Some(selected(&schema, row)))?;
+                self.outputs.emit_sized(
+                    *target,
+                    &meta,
+                    row.packet().len(),
+                    || None,
+                    || Some(selected(&schema, row)),
+                )?;
                 self.outputs.mark_snapshot_rows(*target);
                 if self.outputs.batch_bytes(*target) >= self.outputs.load_limit(*target) {
                     self.seal_load(*target)?;

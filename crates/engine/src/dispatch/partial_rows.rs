@@ -104,7 +104,7 @@ impl Dispatcher {
                     let values = joined(row.values(), defaults(schema, &of));
                     self.has_all(schema, &values, "an inserted row")?;
                     let held = || BufferedRow::Inserted(row.share(&Bytes::new(), schema));
-                    let image = Image::new(&values, &held);
+                    let image = Image::new(&values, row.as_bytes().len(), &held);
                     self.change(table, schema, Op::Create, None, Some(image))?;
                 }
                 RowChange::Delete(row) => self.delete(table, schema, &row)?,
@@ -121,7 +121,7 @@ impl Dispatcher {
         let values: Values<'_> = row.values().collect();
         self.has_key(schema, &values)?;
         let held = || BufferedRow::Stream(row.share(&Bytes::new(), schema));
-        let image = Image::new(&values, &held);
+        let image = Image::new(&values, row.as_bytes().len(), &held);
         self.change(table, schema, Op::Delete, Some(image), None)
     }
 
@@ -164,14 +164,14 @@ impl Dispatcher {
                 || matches!(of.get(ordinal), Some(ColumnDefault::Excluded))
         };
         let whole = (0..schema.columns.len()).all(is_there);
-        let mut image = Image::new(&values, &held);
+        let mut image = Image::new(&values, after.as_bytes().len(), &held);
         image.some = (!whole).then_some(!moved);
         if moved {
             self.delete(table, schema, before)?;
             self.change(table, schema, Op::Create, None, Some(image))
         } else {
             let held = || BufferedRow::Stream(before.share(&Bytes::new(), schema));
-            let before = Image::new(&was, &held);
+            let before = Image::new(&was, before.as_bytes().len(), &held);
             self.change(table, schema, Op::Update, Some(before), Some(image))
         }
     }

@@ -366,12 +366,9 @@ impl Dispatcher {
                             let at = merge.place(group.id, TargetOffset::boundary(merge.judged().clone()));
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
                         }
-                        if whole.is_none() && outputs.is_huge(*target, image.size()) {
-                            outputs.emit_huge(*target, &meta, image.values().collect())?;
-                        } else {
-                            outputs.expect(*target, image.size());
-                            outputs.emit(*target, &meta, was, now)?;
-                        }
+                        // JSON lines have both images.
+                        let also = before.as_ref().filter(|_| outputs.keeps_rows(*target)).map_or(0, RowImage::size);
+                        outputs.emit_sized(*target, &meta, image.size().max(also), was, now)?;
                         if outputs.batch_bytes(*target) >= outputs.load_limit(*target) {
                             let partial = PartialTxn { txn: open.origin.txn.clone(), rows: number.saturating_add(1) };
                             let at = TargetOffset { passed: merge.judged().clone(), partial: Some(partial) };
@@ -403,7 +400,7 @@ pub(crate) trait RowImage {
         weight: impl FnMut(WeighedPart, &'v [u8]) -> Option<&'w [u8]>,
         out: &mut Vec<u8>,
     ) -> Result<(), KeyError>;
-    /// Its bytes, if they are known.
+    /// Its bytes, about.
     fn size(&self) -> usize;
     /// The row in bytes of its own, so that a small row does not keep its whole packet.
     fn held(&self, schema: &Arc<TableSchema>) -> BufferedRow;
@@ -440,12 +437,18 @@ impl RowImage for Row<'_, '_> {
 pub(crate) struct Image<'v> {
     pub(crate) some: Option<bool>,
     values: &'v [(usize, ColumnValue<'v>)],
+    /// Of the images that they are from.
+    bytes: usize,
     held: &'v dyn Fn() -> BufferedRow,
 }
 
 impl<'v> Image<'v> {
-    pub(crate) const fn new(values: &'v [(usize, ColumnValue<'v>)], held: &'v dyn Fn() -> BufferedRow) -> Self {
-        Self { some: None, values, held }
+    pub(crate) const fn new(
+        values: &'v [(usize, ColumnValue<'v>)],
+        bytes: usize,
+        held: &'v dyn Fn() -> BufferedRow,
+    ) -> Self {
+        Self { some: None, values, bytes, held }
     }
 }
 
@@ -469,7 +472,7 @@ impl RowImage for Image<'_> {
     }
 
     fn size(&self) -> usize {
-        0
+        self.bytes
     }
 
     fn held(&self, _: &Arc<TableSchema>) -> BufferedRow {

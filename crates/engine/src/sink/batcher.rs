@@ -1,9 +1,12 @@
 //! Targets: rows become bytes of loads here, and loads are cut here.
 
+mod large;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use millstream_binlog::event::RowsEvent;
 use millstream_binlog::{ColumnValue, TableSchema};
 use millstream_doris_sink::client::LoadBody;
@@ -19,7 +22,7 @@ use crate::sink::encoder_job::{Change, Written};
 use crate::sink::encoder_pool::Encoding;
 use crate::sink::projection::shown;
 use crate::sink::sequence::Sequence;
-use crate::sink::spill::{MOST_ROWS, SpillFile, grows_when_sealed, lost};
+use crate::sink::spill::{MOST_ROWS, SpillFile, Sums, grows_when_sealed, lost};
 use crate::sink::target::{Target, Upload, Writer};
 use crate::sink::targets::Targets;
 use crate::sink::verify::LoadCounter;
@@ -54,11 +57,13 @@ struct Cut {
     rows: u64,
     seq: (i64, i64),
     columns: Option<Box<[usize]>>,
+    /// As [`Upload::huge`].
+    huge: usize,
 }
 
 impl From<Body> for Cut {
     fn from(body: Body) -> Self {
-        Self { body: body.parts.into(), rows: body.rows, seq: body.seq_range, columns: body.columns }
+        Self { body: body.parts.into(), rows: body.rows, seq: body.seq_range, columns: body.columns, huge: 0 }
     }
 }
 
@@ -88,6 +93,8 @@ pub(crate) struct Batcher {
     appended: BTreeSet<usize>,
     /// Where rows wait that have no room.
     overflow: SpillFile,
+    /// A huge row there that is a load of its own, with its target. It is sealed before another row comes.
+    apart: Option<(usize, Cut)>,
     /// Bytes of loads that may wait in memory for the driver to take them.
     room: usize,
     /// Loads of the filling epoch.
@@ -96,7 +103,7 @@ pub(crate) struct Batcher {
     uploads: Vec<Upload>,
     /// jsonl: lines that were not written yet.
     lines: Vec<u8>,
-    /// jsonl: lines that follow them, of tables that were read in one piece. Nothing else is emitted before they are written.
+    /// jsonl: lines that come before them and lie in a file: of huge rows, and of tables that were read in one piece.
     pieces: VecDeque<LoadBody>,
     /// Something was emitted since the last closed epoch.
     emitted: bool,
@@ -107,12 +114,6 @@ pub(crate) struct Batcher {
     /// While a target is verified.
     pub(crate) counter: Option<LoadCounter>,
 }
-
-/// Rows of so many bytes are worth a look at their size before they are written.
-const LARGE_ROW: usize = 256 << 10;
-
-/// And from so many on they are written to a file instead of their batch.
-const HUGE_ROW: usize = 4 << 20;
 
 /// What a run counts of its loads.
 pub(crate) struct Counts {
@@ -147,6 +148,7 @@ impl Batcher {
             batches: 0,
             encoding: Encoding::new(),
             overflow: SpillFile::new(spill_dir),
+            apart: None,
             room: usize::MAX,
             loads: 0,
             uploads: Vec::new(),
@@ -337,7 +339,16 @@ impl Batcher {
         self.lines.len() >= self.flush_bytes
     }
 
-    /// jsonl: what follows the lines, piece by piece.
+    /// jsonl: lines that lie in a file follow those that were emitted.
+    fn push_pieces(&mut self, pieces: impl IntoIterator<Item = LoadBody>) {
+        for piece in pieces {
+            let before = core::mem::take(&mut self.lines);
+            self.pieces.extend((!before.is_empty()).then(|| Bytes::from(before).into()));
+            self.pieces.push_back(piece);
+        }
+    }
+
+    /// jsonl: what is to be written before the lines, piece by piece.
     pub(crate) fn next_piece(&mut self) -> Option<LoadBody> {
         self.pieces.pop_front()
     }
@@ -349,18 +360,6 @@ impl Batcher {
     /// A target, and where its rows wait that have no room.
     pub(crate) fn spilling(&mut self, index: usize) -> Option<(&Target, &mut SpillFile)> {
         Some((self.targets.get(index)?, &mut self.overflow))
-    }
-
-    /// Makes room for a row of so many bytes, which comes next, if it is a large one.
-    pub(crate) fn expect(&mut self, target: usize, bytes: usize) {
-        if bytes >= LARGE_ROW
-            && let Some(Target { writer: Writer::Doris { encoder, batch, .. }, out: false, .. }) =
-                self.targets.get_mut(target)
-        {
-            let held = batch.memory();
-            batch.make_room(encoder, bytes);
-            self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
-        }
     }
 
     /// Writes one change to one target. Only the images that it takes are asked for.
@@ -405,30 +404,6 @@ impl Batcher {
                     .map_err(|e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta))))
             }
         }
-    }
-
-    /// Whether a whole row of so many bytes goes by [`emit_huge`](Self::emit_huge).
-    pub(crate) fn is_huge(&self, target: usize, bytes: usize) -> bool {
-        bytes >= HUGE_ROW && self.takes_lines(target)
-    }
-
-    /// Writes a change to the file, behind what waits of its target.
-    pub(crate) fn emit_huge(
-        &mut self,
-        target: usize,
-        meta: &RowMeta<'_>,
-        row: Vec<(usize, ColumnValue<'_>)>,
-    ) -> Result<(), RunError> {
-        self.join_encoders()?;
-        self.put_away(target)?;
-        let Some(t) = self.targets.get_mut(target).filter(|t| !t.out) else { return Ok(()) };
-        let Writer::Doris { encoder, .. } = &mut t.writer else { return Ok(()) };
-        self.emitted = true;
-        t.created |= meta.op == Op::Create;
-        let values: Vec<_> = shown(&t.shown, row.into_iter()).collect();
-        let put =
-            self.overflow.put_pieces(meta.seq, &mut t.away, |write| encoder.encode_in_pieces(&values, meta, write));
-        put.map_err(lost)?.or_else(|e| self.refused_row(target, &e, &place(meta)))
     }
 
     fn refusal(&self, e: &EncodeError, place: &str) -> String {
@@ -590,7 +565,8 @@ impl Batcher {
     /// Bytes that wait for a target's next load.
     pub(crate) fn batch_bytes(&self, target: usize) -> usize {
         let away = self.targets.get(target).map_or(0, |t| t.away.bytes());
-        self.bytes_here(target).saturating_add(away)
+        let apart = self.apart.as_ref().filter(|(of, _)| *of == target).map_or(0, |(_, cut)| cut.huge);
+        self.bytes_here(target).saturating_add(away).saturating_add(apart)
     }
 
     /// Those of them that are in memory.
@@ -686,20 +662,24 @@ impl Batcher {
         if core::mem::take(&mut t.below) {
             t.late.rows_in = Some(delivery.filling());
         }
-        let huge = if t.pace.is_behind() { 0 } else { t.away.huge };
-        let sums = full.sums().zip(t.away.sums()).map(|(here, away)| here.plus(away));
-        let bodies: Vec<Cut> = if t.away.is_empty() && !grows_when_sealed(&full) {
+        let mut sums = full.sums().map(|known| Sums { known, rest: None });
+        let mut bodies: Vec<Cut> = if t.away.is_empty() && !grows_when_sealed(&full) {
             full.bodies().into_iter().map(Cut::from).collect()
         } else {
             self.overflow.put(&full, sink_mode(t.mode), &mut t.away).map_err(lost)?;
             drop(full);
             let away = core::mem::take(&mut t.away);
-            pushed = away.pushed();
+            let huge = away.huge;
+            (pushed, sums) = (away.pushed(), self.overflow.sums(&away).map_err(lost)?);
             let load = self.overflow.load(away, sink_mode(t.mode)).map_err(lost)?;
-            load.map(|load| Cut { body: load.body, rows: load.rows, seq: load.seq, columns: None })
+            load.map(|load| Cut { body: load.body, rows: load.rows, seq: load.seq, columns: None, huge })
                 .into_iter()
                 .collect()
         };
+        if let Some((_, cut)) = self.apart.take_if(|(of, _)| *of == target) {
+            bodies.push(cut);
+            pushed = pushed.saturating_add(1);
+        }
         if let Some(counter) = self.counter.as_mut().filter(|counter| counter.target == target) {
             counter.sealed(delivery.filling());
         }
@@ -736,6 +716,7 @@ impl Batcher {
                 }
                 body => body,
             };
+            let (sums, huge) = (sums.take(), if t.pace.is_behind() { 0 } else { body.huge });
             self.uploads.push(Upload { id, target, label, columns, body: body_of, rows: body.rows, sums, huge });
         }
         self.rows_sent = self.rows_sent.saturating_add(kept);
@@ -823,8 +804,8 @@ impl Batcher {
             *batch = last;
             return Ok(true);
         }
-        self.pieces.extend(t.late.rows.take());
-        self.pieces.extend(t.late.changes.take());
+        let pieces: Vec<LoadBody> = t.late.rows.take().chain(t.late.changes.take()).collect();
+        self.push_pieces(pieces);
         Ok(false)
     }
 

@@ -58,6 +58,18 @@ pub(crate) struct Piece {
     length: u64,
 }
 
+impl Piece {
+    pub(crate) fn len(&self) -> usize {
+        usize::try_from(self.length).unwrap_or(usize::MAX)
+    }
+}
+
+impl From<Piece> for LoadBody {
+    fn from(piece: Piece) -> Self {
+        Self::Stored(Arc::new(Pieces::of([piece])))
+    }
+}
+
 /// Bytes that lie in files, in order.
 #[derive(Debug)]
 pub(crate) struct Pieces {
@@ -161,6 +173,8 @@ struct Part {
     lines: Piece,
     /// Upsert: their [`RowKey`]s.
     keys: Piece,
+    /// Append: if its rows came with their hashes.
+    sums: Option<LoadSums>,
 }
 
 /// What lies there of one target's next load.
@@ -178,8 +192,6 @@ pub(crate) struct Away {
     seq: Option<(i64, i64)>,
     /// Set where CSV cannot carry one of the rows.
     to_json: Option<ToJson>,
-    /// Append: of the rows that came with their hashes.
-    sums: LoadSums,
 }
 
 impl Away {
@@ -195,13 +207,9 @@ impl Away {
         self.rows
     }
 
-    /// As [`Batch::sums`].
-    pub(crate) fn sums(&self) -> Option<LoadSums> {
-        (self.sums.rows == self.rows).then_some(self.sums)
-    }
-
+    /// As [`Batch::forget_sums`].
     pub(crate) fn forget_sums(&mut self) {
-        self.sums = LoadSums::default();
+        self.parts.iter_mut().for_each(|part| part.sums = None);
     }
 
     pub(crate) const fn pushed(&self) -> u64 {
@@ -215,6 +223,15 @@ pub(crate) struct Waiting {
     pub(crate) body: LoadBody,
     pub(crate) rows: u64,
     pub(crate) seq: (i64, i64),
+}
+
+/// Append: what `verify` keeps of a load.
+#[derive(Clone, Debug)]
+pub(crate) struct Sums {
+    /// Of the rows that came with their hashes.
+    pub(crate) known: LoadSums,
+    /// The others, which have to be read.
+    pub(crate) rest: Option<LoadBody>,
 }
 
 /// Whether a batch is sealed by way of the file: as JSON it may be many times as large as the memory that was counted for it.
@@ -276,20 +293,17 @@ impl SpillFile {
         away.bytes = away.bytes.saturating_add(usize::try_from(lines.length).unwrap_or(usize::MAX));
         away.pushed = away.pushed.saturating_add(u64::try_from(batch.rows()).unwrap_or(u64::MAX));
         away.to_json = away.to_json.take().or_else(|| batch.needs_json().cloned());
-        away.sums = away.sums.plus(batch.sums().unwrap_or_default());
-        away.parts.push(Part { lines, keys });
+        away.parts.push(Part { lines, keys, sums: batch.sums() });
         Ok(())
     }
 
-    /// Puts one row there, which `encode` writes piece by piece. One that it refuses is not part of `away`.
-    pub(crate) fn put_pieces(
+    /// Writes one line, which `encode` hands over piece by piece. With what that gives, or its refusal.
+    pub(crate) fn write_pieces<T>(
         &mut self,
-        seq: i64,
-        away: &mut Away,
-        encode: impl FnOnce(&mut dyn FnMut(&[u8])) -> Result<PiecedRow, EncodeError>,
-    ) -> io::Result<Result<(), EncodeError>> {
+        encode: impl FnOnce(&mut dyn FnMut(&[u8])) -> Result<T, EncodeError>,
+    ) -> io::Result<Result<(Piece, T), EncodeError>> {
         let mut encoded = None;
-        let lines = self.write(|out| {
+        let line = self.write(|out| {
             let mut written = Ok(());
             encoded = Some(encode(&mut |piece| {
                 if written.is_ok() {
@@ -298,10 +312,11 @@ impl SpillFile {
             }));
             written
         })?;
-        let row = match encoded.ok_or(io::ErrorKind::WriteZero)? {
-            Ok(row) => row,
-            Err(refusal) => return Ok(Err(refusal)),
-        };
+        Ok(encoded.ok_or(io::ErrorKind::WriteZero)?.map(|told| (line, told)))
+    }
+
+    /// Puts a whole row that was [written in pieces](Self::write_pieces) behind what is `away` already.
+    pub(crate) fn put_pieces(&mut self, lines: Piece, row: PiecedRow, seq: i64, away: &mut Away) -> io::Result<()> {
         let length = u32::try_from(lines.length).map_err(io::Error::other)?;
         let key = RowKey { length, ..Self::key_of(&self.hashers, &BatchRow { line: &[], key: &row.key, seq })? };
         let keys = self.write(|out| out.write_all(&key.to_bytes()))?;
@@ -310,21 +325,32 @@ impl SpillFile {
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
         (away.bytes, away.huge) = (away.bytes.saturating_add(bytes), away.huge.saturating_add(bytes));
         away.to_json = away.to_json.take().or(row.to_json);
-        away.sums = away.sums.plus(row.sums.unwrap_or_default());
-        away.parts.push(Part { lines, keys });
-        Ok(Ok(()))
+        away.parts.push(Part { lines, keys, sums: row.sums });
+        Ok(())
+    }
+
+    /// Append: the sums of what is `away`, unless all of its load has to be read for them. A huge row is never among what is left to read.
+    pub(crate) fn sums(&mut self, away: &Away) -> io::Result<Option<Sums>> {
+        let Some(known) =
+            away.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus).filter(|sums| sums.rows > 0)
+        else {
+            return Ok(None);
+        };
+        let rest = Pieces::of(away.parts.iter().filter(|part| part.sums.is_none()).map(|part| part.lines.clone()));
+        let rest = (rest.size > 0).then(|| self.as_sent(LoadBody::Stored(Arc::new(rest)), away.to_json.as_ref()));
+        Ok(Some(Sums { known, rest: rest.transpose()? }))
     }
 
     /// Everything as one load, with the last row of each key; `None` without rows.
     pub(crate) fn load(&mut self, mut away: Away, mode: Mode) -> io::Result<Option<Waiting>> {
-        match (away.to_json.take(), self.collapsed(away, mode)?) {
-            (Some(to_json), Some(load)) => Ok(Some(Waiting { body: self.converted(&load.body, &to_json)?, ..load })),
-            (_, load) => Ok(load),
-        }
+        let to_json = away.to_json.take();
+        let Some(load) = self.collapsed(away, mode)? else { return Ok(None) };
+        Ok(Some(Waiting { body: self.as_sent(load.body, to_json.as_ref())?, ..load }))
     }
 
-    /// The same rows as JSON, a part at a time.
-    fn converted(&mut self, body: &LoadBody, to_json: &ToJson) -> io::Result<LoadBody> {
+    /// The same rows; as JSON, a part at a time, if they need that.
+    pub(crate) fn as_sent(&mut self, body: LoadBody, to_json: Option<&ToJson>) -> io::Result<LoadBody> {
+        let Some(to_json) = to_json else { return Ok(body) };
         let (mut converting, mut json) = (to_json.converting(), Vec::new());
         let piece = self.write(|out| {
             for part in body.parts() {
@@ -334,7 +360,7 @@ impl SpillFile {
             }
             Ok(())
         })?;
-        Ok(LoadBody::Stored(Arc::new(Pieces::of([piece]))))
+        Ok(piece.into())
     }
 
     fn collapsed(&mut self, away: Away, mode: Mode) -> io::Result<Option<Waiting>> {
@@ -387,7 +413,7 @@ impl SpillFile {
     pub(crate) fn spill(&mut self, body: LoadBody) -> io::Result<LoadBody> {
         let LoadBody::Memory(parts) = body else { return Ok(body) };
         let piece = self.write(|out| parts.iter().try_for_each(|part| out.write_all(part)))?;
-        Ok(LoadBody::Stored(Arc::new(Pieces::of([piece]))))
+        Ok(piece.into())
     }
 }
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::jsonl::EventEncoder;
-use millstream_doris_sink::verify::LoadSums;
 use millstream_doris_sink::{Batch, Format, Label, RowEncoder, TargetTable};
 
 use crate::delivery::{LoadId, TableMode, TargetNo, TargetState, sink_mode};
@@ -14,7 +13,7 @@ use crate::reason::StopReason;
 use crate::sink::deferred::Late;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::projection::Projection;
-use crate::sink::spill::{Away, lost};
+use crate::sink::spill::{Away, Sums, lost};
 use crate::sink::throttle::Throttle;
 
 /// A load on its way to the sink.
@@ -28,8 +27,8 @@ pub(crate) struct Upload {
     pub(crate) columns: Option<String>,
     pub(crate) body: LoadBody,
     pub(crate) rows: u64,
-    /// Append: what `verify` keeps of it, unless that must be read from its body.
-    pub(crate) sums: Option<LoadSums>,
+    /// Append: what `verify` keeps of it, unless all of that must be read from its body.
+    pub(crate) sums: Option<Sums>,
     /// Bytes of its huge rows, which lie in a file.
     pub(crate) huge: usize,
 }

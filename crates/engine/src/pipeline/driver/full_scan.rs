@@ -230,12 +230,8 @@ impl<B: Backend> Driver<'_, B> {
         self.core.finish_whole()
     }
 
-    /// jsonl: writes the lines of a table that was read in one piece. No epoch can end between them, and nothing else comes there.
+    /// jsonl: writes the lines that lie in a file, which come before any others are written. No epoch can end between them, and nothing else comes there.
     pub(crate) async fn write_pieces(&mut self) -> Result<(), RunError> {
-        if !self.core.outputs().has_pieces() {
-            return Ok(());
-        }
-        self.sink.flush_lines(self.core.outputs_mut().lines_mut())?;
         while let Some(piece) = self.core.outputs_mut().next_piece() {
             for part in piece.parts() {
                 self.sink.write_lines(&part.map_err(lost)?)?;

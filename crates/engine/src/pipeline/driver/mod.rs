@@ -252,6 +252,7 @@ impl<B: Backend> Driver<'_, B> {
         let mut tick = tokio::time::interval(Duration::from_millis(50));
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         loop {
+            self.write_pieces().await?;
             let now = Instant::now();
             self.quarantine_failed()?;
             self.renew_misfits()?;
@@ -368,7 +369,8 @@ impl<B: Backend> Driver<'_, B> {
                 self.ask_for_weights();
                 break;
             }
-            if self.core.outputs().has_uploads() || self.core.outputs().has_failed() || self.core.has_misfits() {
+            let outputs = self.core.outputs();
+            if outputs.has_uploads() || outputs.has_pieces() || outputs.has_failed() || self.core.has_misfits() {
                 break;
             }
             if flow == Flow::Boundary

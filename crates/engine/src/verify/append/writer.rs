@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 
 use crate::delivery::{EpochRecord, LoadId, TableMode, TargetNo};
 use crate::dispatch::Dispatcher;
+use crate::sink::spill::Sums;
 use crate::sink::target::{Target, Upload, Writer};
 use crate::verify::append::journal::{JournalReader, Line, Shape};
 use crate::verify::append::sum;
@@ -76,9 +77,10 @@ impl JournalWriter {
             let columns = hashed.map(|(name, ty)| (name.clone(), ty.to_string())).collect();
             self.push(&Line::Shape(id, Shape { target: name(target), columns }));
         }
-        let body = upload.body.clone();
-        let read = move || sum::sums(&body, &columns);
-        let summing = upload.sums.map_or_else(|| Summing::Running(tokio::task::spawn_blocking(read)), Summing::Done);
+        let unknown = || Sums { known: LoadSums::default(), rest: Some(upload.body.clone()) };
+        let Sums { known, rest } = upload.sums.clone().unwrap_or_else(unknown);
+        let read = |rest| tokio::task::spawn_blocking(move || sum::sums(&rest, &columns).map(|more| known.plus(more)));
+        let summing = rest.map_or(Summing::Done(known), |rest| Summing::Running(read(rest)));
         self.summing.insert(upload.id, (id, summing));
     }
 
