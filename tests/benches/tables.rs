@@ -1,9 +1,8 @@
-//! What a table costs among few and among many, and what one huge event and a sweep of `verify` cost: `cargo bench -p millstream-tests --bench tables -- 200 10000`.
+//! What a table costs among few and among many, and what a sweep of `verify` costs: `cargo bench -p millstream-tests --bench tables -- 200 10000`.
 //! The engine is the `millstream` binary with its default settings; times of the processor are its own.
 
 use std::time::{Duration, Instant};
 
-use millstream_tests::doris::SimOptions;
 use millstream_tests::engine::Engine;
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
@@ -92,25 +91,6 @@ fn tables(server: &Server, count: u32) {
     );
 }
 
-/// The growth of the peak, in times the event.
-fn huge(server: &Server, kind: &str) {
-    const MIB: u32 = 60;
-    server.sql(&format!("CREATE DATABASE of_{kind}; CREATE TABLE of_{kind}.t (id INT PRIMARY KEY, v {kind})"));
-    let mut rig = Rig::with(server, &[&format!("of_{kind}.*")], SimOptions { counting: true, ..SimOptions::default() });
-    rig.sink = "string_limit = \"256MiB\"".to_owned();
-    let insert = format!("INSERT INTO of_{kind}.t VALUES (1, REPEAT('x', {MIB} << 20))");
-    for (statement, images) in [(insert, 1), (format!("UPDATE of_{kind}.t SET v = REPEAT('y', {MIB} << 20)"), 2)] {
-        let mut engine = start(&rig);
-        engine.wait_for_log("a live table", LIMIT, |log| log.contains("live=1") || log.contains("every table is live"));
-        let before = engine.peak_rss();
-        server.sql(&statement);
-        rig.wait_for_rows(&mut engine, &format!("up_of_{kind}"), "t", images.into());
-        let times = (engine.peak_rss() - before) as f64 / f64::from((images * MIB) << 20);
-        println!("an event with {images} {kind} of {MIB} MiB: {times:.2} times its size");
-        stop(engine);
-    }
-}
-
 /// The engine's processor time for a sweep of ten columns, beyond what it takes when idle.
 fn sweep(server: &Server) {
     server.sql("CREATE DATABASE swept; USE swept; CREATE TABLE t (id INT PRIMARY KEY, a BIGINT, b INT, c DECIMAL(12,2), d DOUBLE, e DATETIME(6),
@@ -148,7 +128,4 @@ fn main() {
         tables(&server, count);
     }
     sweep(&server);
-    for kind in ["longtext", "longblob"] {
-        huge(&server, kind);
-    }
 }
