@@ -9,7 +9,7 @@ use super::json::{ColumnPlan, RowPlan, write_meta_csv};
 use super::value_pieces::{PIECE, Piece};
 use super::{EncodeError, Extent, Fault, Op, RowEncoder, RowMeta, ToJson, csv};
 use crate::table::Mode;
-use crate::verify::{LineHasher, LoadSums};
+use crate::verify::{LineHasher, LoadSums, plain_decimal};
 
 /// What a [`Batch`](crate::Batch) would know of a row that was [written in pieces](RowEncoder::encode_in_pieces).
 #[derive(Debug)]
@@ -43,6 +43,11 @@ impl Writer<'_> {
     fn column(&mut self, column: &ColumnPlan, value: ColumnValue<'_>, whole: bool) -> Result<(), Fault> {
         let mut quote = &b""[..];
         self.hash(if column.hashed { &[csv::COLUMN] } else { &[] });
+        // It is hashed as Doris will have it.
+        let value = match value {
+            ColumnValue::DecimalText(text) if self.hasher.is_some() => ColumnValue::DecimalText(plain_decimal(text)),
+            value => value,
+        };
         column.value.pieces(value, &mut |piece| {
             let text: &[u8] = match &piece {
                 Piece::Null => csv::NULL,

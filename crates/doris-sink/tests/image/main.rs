@@ -231,6 +231,15 @@ fn every_day_of_a_timestamp_is_the_same() {
 }
 
 #[test]
+fn a_selected_zero_with_a_sign_is_hashed_without_it() {
+    let mut encoder = Table::of(vec![ColumnType::Decimal { precision: 5, scale: 2 }]).encoder;
+    let [signed, plain, other] = ["-0.00", "0.00", "-0.01"].map(|text| {
+        encoder.encode_in_pieces(&[(0, ColumnValue::DecimalText(text.as_bytes()))], &META, &mut |_| ()).unwrap().sums
+    });
+    assert!(signed == plain && signed != other);
+}
+
+#[test]
 fn a_line_that_outgrows_its_window_harms_neither_itself_nor_the_next() {
     let labels = (0..8).map(|n| n.to_string().repeat(30)).collect();
     let set = ColumnType::Set { labels, bytes: 1 };

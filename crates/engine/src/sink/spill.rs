@@ -329,7 +329,7 @@ impl SpillFile {
         Ok(())
     }
 
-    /// Append: the sums of what is `away`, unless all of its load has to be read for them. A huge row is never among what is left to read.
+    /// Append: the sums of what is `away`, unless all of its load has to be read for them.
     pub(crate) fn sums(&mut self, away: &Away) -> io::Result<Option<Sums>> {
         let Some(known) =
             away.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus).filter(|sums| sums.rows > 0)
