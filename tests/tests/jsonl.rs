@@ -487,7 +487,8 @@ fn an_old_copy_of_the_state_and_its_file() {
         "CREATE DATABASE jl_copy; CREATE TABLE jl_copy.t (id INT PRIMARY KEY); INSERT INTO jl_copy.t VALUES (1), (2)",
     );
     let home = Home::new().unwrap();
-    let config = config(server, "jl_copy.*", "out.jsonl", "");
+    // The chunks of several readers come in any order.
+    let config = config(server, "jl_copy.*", "out.jsonl", "workers = 1");
     let run = |args: &[&str]| home.finish(Some(&config), args, PATIENCE);
     let path = |name: &str| home.path().join(name);
     let copy = |from: &str, to: &str| {

@@ -30,7 +30,8 @@ async fn f1_a_slow_redirect() {
     sim.set(Knob::once(Fault::SlowRedirect { ms: 120 }).table("d.a"));
     let started = Instant::now();
     assert_eq!(redirect(&sim).await.status, 307);
-    assert!(started.elapsed() >= Duration::from_millis(120));
+    // The simulator's clock counts whole milliseconds: the first one may have been nearly over.
+    assert!(started.elapsed() > Duration::from_millis(119));
     assert_eq!(redirect(&sim).await.status, 307);
     assert_eq!(sim.knobs_fired(), 1);
 }

@@ -6,6 +6,7 @@ mod scale;
 mod stops;
 mod text;
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use millstream_tests::engine::{Engine, Output};
@@ -52,7 +53,9 @@ impl Shop {
 
     /// Adds a row to `a`; gives the transaction's GTID.
     fn insert(&self, id: u32) -> String {
-        let gtid = format!("{:08x}-0000-0000-0000-{id:012x}:1", self.source.port());
+        // The server is shared, and passes over a transaction whose GTID it has.
+        static SOURCES: AtomicU32 = AtomicU32::new(1);
+        let gtid = format!("{:08x}-0000-0000-0000-{id:012x}:1", SOURCES.fetch_add(1, Ordering::Relaxed));
         self.sql(&format!("SET gtid_next = '{gtid}'; INSERT INTO a VALUES ({id}, 'x'); SET gtid_next = AUTOMATIC"));
         gtid
     }
