@@ -66,13 +66,19 @@ fn servers_are_waited_for_at_the_start_and_their_silence_is_told() {
 #[test]
 fn snapshots_show_their_progress_and_wait_while_they_are_paused() {
     let Some(mut shop) = Shop::open("ops_pause") else { return };
+    // InnoDB's own estimate is made of a few pages, chosen by chance.
+    shop.sql("ALTER TABLE b STATS_AUTO_RECALC = 0");
     shop.fill(20);
+    shop.sql(
+        "UPDATE mysql.innodb_table_stats SET n_rows = 21000 WHERE database_name = DATABASE() AND table_name = 'b'; FLUSH TABLE b",
+    );
     shop.rig.snapshot = "chunk_rows = 50\nrows_per_second = 200".to_owned();
     let mut engine = shop.rig.spawn();
     let status = shop.status_when(&engine, |s| {
         s["snapshot"]["seconds_left"].is_number() && s["snapshot"]["percent"].as_u64() > Some(1)
     });
-    assert!((15_000..25_000).contains(&status["snapshot"]["estimated_rows"].as_u64().unwrap()), "{status:#}");
+    // Of `b` the estimate that the source was given, and the row of `a` if that was still being read.
+    assert!((21_000..=21_001).contains(&status["snapshot"]["estimated_rows"].as_u64().unwrap()), "{status:#}");
     engine.sigterm().unwrap();
     assert_ended(&engine.finish(crate::PATIENCE), 0, "stopping");
 
