@@ -1,18 +1,19 @@
 //! Documents taken apart, changed and put together again as the server does (`sql/json_binary.cc`).
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
 use super::json::{Container, MAX_DEPTH, Value, ty};
+use super::json_order::Order;
 use super::json_path::Leg;
 
 /// A part of a document. Texts and opaque values stay where they are.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) enum Node<'a> {
-    /// Members by length of the key, then its bytes: the server's order.
-    Object(Vec<(Cow<'a, [u8]>, Self)>),
-    Array(Vec<Self>),
+    Container(Box<Members<'a>>),
     Literal(u8),
     Int(i64),
     UInt(u64),
@@ -20,7 +21,17 @@ pub(super) enum Node<'a> {
     Raw(u8, &'a [u8]),
 }
 
-/// Members that are moved for the sake of all insertions and removals of one document: as many as take about a second.
+/// An object or an array. Members that no path has led to stay where they are: there may be millions, of three bytes each.
+#[derive(Clone)]
+pub(super) struct Members<'a> {
+    stored: Container<'a>,
+    /// Of an object by length of the key, then its bytes: the server's order.
+    order: Order,
+    /// The others with their keys, by their numbers.
+    own: BTreeMap<usize, (Cow<'a, [u8]>, Node<'a>)>,
+}
+
+/// Runs of members that are moved for the sake of all insertions and removals of one document: as many as take about a second.
 const MAX_MOVED: usize = 1 << 26;
 
 /// What is spent on one document, so that bytes whose entries all point at one place do not multiply.
@@ -48,36 +59,97 @@ fn order(a: &[u8], b: &[u8]) -> core::cmp::Ordering {
     a.len().cmp(&b.len()).then_with(|| a.cmp(b))
 }
 
-impl<'a> Node<'a> {
-    /// A whole document: type byte and value; nothing at all is JSON null.
-    pub(super) fn parse(document: &'a [u8], budget: &mut Budget) -> Result<Self, ParseError> {
-        match document.split_first() {
-            None => Ok(Self::Literal(0)),
-            Some((ty, data)) => Self::build(Value::new(*ty, data)?, 0, budget),
+/// Looks at all of a value, so that what is malformed is refused whether or not it is changed.
+fn check(value: Value<'_>, depth: usize, budget: &mut Budget) -> Result<(), ParseError> {
+    budget.nodes = budget.nodes.checked_sub(1).ok_or_else(|| error("json members", ParseErrorKind::Limit))?;
+    let container = match value {
+        Value::Scalar(ty, data) => return Node::scalar(ty, data).map(drop),
+        Value::Container(container) => container,
+    };
+    if depth >= MAX_DEPTH {
+        return Err(error("json depth", ParseErrorKind::Limit));
+    }
+    let mut last = None;
+    for i in 0..container.count {
+        if container.is_object {
+            let key = container.key(i)?;
+            if last.replace(key).is_some_and(|last| order(last, key).is_ge()) {
+                return Err(error("json keys", ParseErrorKind::BadLength));
+            }
+        }
+        check(container.value(i)?, depth.saturating_add(1), budget)?;
+    }
+    Ok(())
+}
+
+impl<'a> Members<'a> {
+    fn key(&self, number: usize) -> Result<&[u8], ParseError> {
+        self.own.get(&number).map_or_else(|| self.stored.key(number), |(key, _)| Ok(key))
+    }
+
+    /// In their order; an array has none.
+    fn keys(&self) -> impl Iterator<Item = Result<&[u8], ParseError>> {
+        self.order.numbers().take_while(|_| self.stored.is_object).map(|number| self.key(number))
+    }
+
+    fn value(&self, number: usize) -> Result<Cow<'_, Node<'a>>, ParseError> {
+        match self.own.get(&number) {
+            Some((_, node)) => Ok(Cow::Borrowed(node)),
+            None => Node::of(self.stored.value(number)?).map(Cow::Owned),
         }
     }
 
-    fn build(value: Value<'a>, depth: usize, budget: &mut Budget) -> Result<Self, ParseError> {
-        budget.nodes = budget.nodes.checked_sub(1).ok_or_else(|| error("json members", ParseErrorKind::Limit))?;
-        let container = match value {
-            Value::Scalar(ty, data) => return Self::scalar(ty, data),
-            Value::Container(container) => container,
+    /// The place of a key, or where it would go.
+    fn search(&self, name: &[u8]) -> Option<Result<usize, usize>> {
+        let (mut from, mut to) = (0, self.order.len());
+        while from < to {
+            let middle = from.midpoint(to);
+            match order(self.key(self.order.number_at(middle)?).ok()?, name) {
+                core::cmp::Ordering::Less => from = middle.saturating_add(1),
+                core::cmp::Ordering::Equal => return Some(Ok(middle)),
+                core::cmp::Ordering::Greater => to = middle,
+            }
+        }
+        Some(Err(from))
+    }
+
+    /// Where a leg leads, without the leniency that queries have: to a cell only of an array, to a member only of an object.
+    fn place(&self, leg: &Leg<'_>) -> Option<usize> {
+        match leg {
+            Leg::Member(name) if self.stored.is_object => self.search(name)?.ok(),
+            _ if self.stored.is_object => None,
+            leg => cell(leg, self.order.len()).filter(|at| *at < self.order.len()),
+        }
+    }
+
+    fn get_mut(&mut self, leg: &Leg<'_>) -> Option<&mut Node<'a>> {
+        let number = self.order.number_at(self.place(leg)?)?;
+        let (_, node) = match self.own.entry(number) {
+            Entry::Occupied(own) => own.into_mut(),
+            Entry::Vacant(own) => {
+                let key = if self.stored.is_object { self.stored.key(number).ok()? } else { &[] };
+                own.insert((key.into(), self.stored.value(number).and_then(Node::of).ok()?))
+            }
         };
-        if depth >= MAX_DEPTH {
-            return Err(error("json depth", ParseErrorKind::Limit));
+        Some(node)
+    }
+}
+
+impl<'a> Node<'a> {
+    /// A whole document: type byte and value; nothing at all is JSON null.
+    pub(super) fn parse(document: &'a [u8], budget: &mut Budget) -> Result<Self, ParseError> {
+        let Some((ty, data)) = document.split_first() else { return Ok(Self::Literal(0)) };
+        check(Value::new(*ty, data)?, 0, budget)?;
+        Self::of(Value::new(*ty, data)?)
+    }
+
+    fn of(value: Value<'a>) -> Result<Self, ParseError> {
+        match value {
+            Value::Scalar(ty, data) => Self::scalar(ty, data),
+            Value::Container(stored) => {
+                Ok(Self::Container(Box::new(Members { stored, order: Order::new(stored.count), own: BTreeMap::new() })))
+            }
         }
-        let child = |i, budget: &mut Budget| Self::build(container.value(i)?, depth.saturating_add(1), budget);
-        if !container.is_object {
-            return (0..container.count).map(|i| child(i, budget)).collect::<Result<_, _>>().map(Self::Array);
-        }
-        let mut members = Vec::new();
-        for i in 0..container.count {
-            members.push((Cow::Borrowed(container.key(i)?), child(i, budget)?));
-        }
-        if !members.is_sorted_by(|(a, _), (b, _)| order(a, b).is_lt()) {
-            return Err(error("json keys", ParseErrorKind::BadLength));
-        }
-        Ok(Self::Object(members))
     }
 
     fn scalar(ty: u8, data: &'a [u8]) -> Result<Self, ParseError> {
@@ -106,79 +178,42 @@ impl<'a> Node<'a> {
         })
     }
 
-    /// The part at the path, without the leniency that queries have: a cell only of an array, a member only of an object.
-    fn seek(&mut self, path: &[Leg<'a>]) -> Option<&mut Self> {
-        let mut node = self;
-        for leg in path {
-            node = match (node, leg) {
-                (Self::Object(members), Leg::Member(name)) => {
-                    let at = members.binary_search_by(|(key, _)| order(key, name)).ok()?;
-                    &mut members.get_mut(at)?.1
-                }
-                (Self::Array(cells), leg) => {
-                    let at = cell(leg, cells.len())?;
-                    cells.get_mut(at)?
-                }
-                _ => return None,
-            };
-        }
-        Some(node)
+    fn members(&mut self) -> Option<&mut Members<'a>> {
+        if let Self::Container(members) = self { Some(members) } else { None }
+    }
+
+    /// The container in which the last leg of a path leads somewhere, and that leg.
+    fn parent<'p>(&mut self, path: &'p [Leg<'a>]) -> Option<(&mut Members<'a>, &'p Leg<'a>)> {
+        let (last, before) = path.split_last()?;
+        Some((before.iter().try_fold(self, |node, leg| node.members()?.get_mut(leg))?.members()?, last))
     }
 
     /// Puts `value` in the place of what is at the path; false if nothing is there.
     pub(super) fn replace(&mut self, path: &[Leg<'a>], value: Self) -> bool {
-        match self.seek(path) {
-            Some(place) if !path.is_empty() => {
-                *place = value;
-                true
-            }
-            _ => false,
-        }
+        self.parent(path).and_then(|(members, last)| members.get_mut(last)).map(|place| *place = value).is_some()
     }
 
     /// Adds a member that is not there, or a cell before the one at the path, at the array's end when it has none there.
     pub(super) fn insert(&mut self, path: &[Leg<'a>], value: Self, budget: &mut Budget) -> Result<bool, ParseError> {
-        let Some((last, parent)) = path.split_last() else { return Ok(false) };
-        match (self.seek(parent), last) {
-            (Some(Self::Object(members)), Leg::Member(name)) => {
-                match members.binary_search_by(|(key, _)| order(key, name)) {
-                    Ok(_) => return Ok(false),
-                    Err(at) => {
-                        budget.moving(members.len().saturating_sub(at))?;
-                        members.insert(at, (name.clone(), value));
-                    }
-                }
-            }
-            (Some(Self::Array(cells)), leg @ (Leg::Cell(_) | Leg::FromEnd(_))) => {
-                let at = match leg {
-                    Leg::Cell(i) => (*i).min(cells.len()),
-                    leg => cell(leg, cells.len()).unwrap_or(0),
-                };
-                budget.moving(cells.len().saturating_sub(at))?;
-                cells.insert(at, value);
-            }
+        let Some((members, last)) = self.parent(path) else { return Ok(false) };
+        let len = members.order.len();
+        let (place, key) = match (last, members.stored.is_object) {
+            (Leg::Member(name), true) => (members.search(name).and_then(Result::err), name.clone()),
+            (Leg::Cell(_) | Leg::FromEnd(_), false) => (Some(cell(last, len).unwrap_or(0).min(len)), Cow::default()),
             _ => return Ok(false),
-        }
+        };
+        let Some(place) = place else { return Ok(false) };
+        budget.moving(members.order.moved_by(place))?;
+        members.own.insert(members.order.insert(place), (key, value));
         Ok(true)
     }
 
     /// Takes out what is at the path; false if nothing is there.
     pub(super) fn remove(&mut self, path: &[Leg<'a>], budget: &mut Budget) -> Result<bool, ParseError> {
-        let Some((last, parent)) = path.split_last() else { return Ok(false) };
-        match (self.seek(parent), last) {
-            (Some(Self::Object(members)), Leg::Member(name)) => {
-                let Ok(at) = members.binary_search_by(|(key, _)| order(key, name)) else { return Ok(false) };
-                budget.moving(members.len().saturating_sub(at))?;
-                members.remove(at);
-            }
-            (Some(Self::Array(cells)), leg) => {
-                let Some(at) = cell(leg, cells.len()).filter(|at| *at < cells.len()) else { return Ok(false) };
-                budget.moving(cells.len().saturating_sub(at))?;
-                cells.remove(at);
-            }
-            _ => return Ok(false),
-        }
-        Ok(true)
+        let Some((members, last)) = self.parent(path) else { return Ok(false) };
+        let Some(place) = members.place(last) else { return Ok(false) };
+        budget.moving(members.order.moved_by(place))?;
+        Ok(members.order.remove(place).map(|number| members.own.remove(&number)).is_some())
     }
 
     /// Appends the document in the server's binary form. On an error nothing is appended.
@@ -204,8 +239,8 @@ impl<'a> Node<'a> {
 }
 
 impl Budget {
-    fn moving(&mut self, members: usize) -> Result<(), ParseError> {
-        self.moved = self.moved.checked_sub(members).ok_or_else(|| error("json diffs", ParseErrorKind::Limit))?;
+    fn moving(&mut self, runs: usize) -> Result<(), ParseError> {
+        self.moved = self.moved.checked_sub(runs).ok_or_else(|| error("json diffs", ParseErrorKind::Limit))?;
         Ok(())
     }
 }
@@ -276,20 +311,20 @@ impl Writer<'_> {
                 (_, Ok(n)) => put(ty::UINT32, &n.to_le_bytes()),
                 _ => put(ty::UINT64, &n.to_le_bytes()),
             },
-            Node::Object(_) | Node::Array(_) => {
+            Node::Container(members) => {
                 if depth >= MAX_DEPTH {
                     return Err(Stop::Error(error("json depth", ParseErrorKind::Limit)));
                 }
-                let (small, large) = match node {
-                    Node::Object(_) => (ty::SMALL_OBJECT, ty::LARGE_OBJECT),
-                    _ => (ty::SMALL_ARRAY, ty::LARGE_ARRAY),
+                let (small, large) = match members.stored.is_object {
+                    true => (ty::SMALL_OBJECT, ty::LARGE_OBJECT),
+                    false => (ty::SMALL_ARRAY, ty::LARGE_ARRAY),
                 };
                 let start = self.out.len();
-                match self.container(node, false, depth) {
+                match self.container(members, false, depth) {
                     Ok(()) => Ok(small),
                     Err(Stop::TooBig) if !small_parent => {
                         self.out.truncate(start);
-                        self.container(node, true, depth).map(|()| large)
+                        self.container(members, true, depth).map(|()| large)
                     }
                     Err(e) => Err(e),
                 }
@@ -297,25 +332,17 @@ impl Writer<'_> {
         }
     }
 
-    fn container(&mut self, node: &Node<'_>, large: bool, depth: usize) -> Result<(), Stop> {
-        let start = self.out.len();
-        let keys = match node {
-            Node::Object(members) => Some(members),
-            _ => None,
-        };
-        let count = match node {
-            Node::Object(members) => members.len(),
-            Node::Array(cells) => cells.len(),
-            _ => 0,
-        };
-        let layout = Container { bytes: &[], is_object: keys.is_some(), large, count };
+    fn container(&mut self, members: &Members<'_>, large: bool, depth: usize) -> Result<(), Stop> {
+        let (start, count) = (self.out.len(), members.order.len());
+        let layout = Container { bytes: &[], is_object: members.stored.is_object, large, count };
         self.number(count, large, None)?;
         let size_at = self.out.len();
         self.number(0, large, None)?;
         let (key_entries, value_entries) =
             (count.saturating_mul(layout.key_entry()), count.saturating_mul(layout.value_entry()));
         let mut key_at = layout.head().saturating_add(key_entries).saturating_add(value_entries);
-        for (key, _) in keys.into_iter().flatten() {
+        for key in members.keys() {
+            let key = key.map_err(Stop::Error)?;
             let len = u16::try_from(key.len());
             let len = len.map_err(|_| Stop::Error(error("json key length", ParseErrorKind::Limit)))?;
             self.number(key_at, large, None)?;
@@ -328,16 +355,11 @@ impl Writer<'_> {
         }
         let mut entry = self.out.len();
         self.out.resize(entry.saturating_add(value_entries), 0);
-        keys.into_iter().flatten().for_each(|(key, _)| self.out.extend_from_slice(key));
+        members.keys().flatten().for_each(|key| self.out.extend_from_slice(key));
         let depth = depth.saturating_add(1);
-        for i in 0..count {
-            let member = match node {
-                Node::Object(members) => members.get(i).map(|(_, value)| value),
-                Node::Array(cells) => cells.get(i),
-                _ => None,
-            };
-            let Some(member) = member else { break };
-            self.member(member, start, entry, large, depth)?;
+        for number in members.order.numbers() {
+            let member = members.value(number).map_err(Stop::Error)?;
+            self.member(&member, start, entry, large, depth)?;
             entry = entry.saturating_add(layout.value_entry());
         }
         let size = self.out.len().saturating_sub(start);

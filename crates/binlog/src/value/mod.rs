@@ -8,6 +8,7 @@ mod display;
 mod json;
 mod json_diff;
 mod json_dom;
+mod json_order;
 mod json_path;
 mod json_pieces;
 mod number;
