@@ -5,6 +5,7 @@ mod chunks;
 mod control;
 mod deliver;
 mod full_scan;
+mod idle;
 mod look;
 mod quarantine;
 mod report;
@@ -43,6 +44,7 @@ use crate::status::Phase;
 use crate::verify::Verifier;
 use chunks::ChunkScheduler;
 use deliver::CommitState;
+use idle::Ticks;
 use report::Reporter;
 use schema::Alters;
 use source::StreamState;
@@ -249,8 +251,7 @@ impl<B: Backend> Driver<'_, B> {
         self.store.clear_remark(Remark::LastStop)?;
         self.report_tables(Instant::now())?;
         self.session.board.enter(Phase::Running, None);
-        let mut tick = tokio::time::interval(Duration::from_millis(50));
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+        let mut ticks = Ticks::new();
         loop {
             self.write_pieces().await?;
             let now = Instant::now();
@@ -270,7 +271,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.report_snapshots(now, true)?;
                 return self.stopped.take().map_or(Ok(()), Err);
             }
-            self.poll_once(&mut tick).await?;
+            self.poll_once(&mut ticks).await?;
         }
     }
 
@@ -279,10 +280,11 @@ impl<B: Backend> Driver<'_, B> {
         Ok(self.hooks.at(point, Subject::Stream { position: self.core.merge().position() }).await?)
     }
 
-    async fn poll_once(&mut self, tick: &mut tokio::time::Interval) -> Result<(), RunError> {
+    async fn poll_once(&mut self, ticks: &mut Ticks) -> Result<(), RunError> {
         let may_read = self.may_read();
         let has_backlog = !self.stream.backlog.is_empty() || self.core.is_paused();
         let wants_batch = may_read && !has_backlog && self.stream.source.is_some();
+        let (resting, mut ticked) = (ticks.begin_wait(|| self.is_idle()), false);
         tokio::select! {
             biased;
             (table, event) = self.chunks.in_one_piece.next(), if self.chunks.in_one_piece.count() > 0 => {
@@ -302,10 +304,20 @@ impl<B: Backend> Driver<'_, B> {
             answer = self.lister.next(), if self.lister.is_busy() => self.xa_listed(answer)?,
             answer = self.questions.next(), if self.questions.is_busy() => self.answered(answer)?,
             () = self.verifier.next(), if self.verifier.is_busy() => {}
-            _ = tick.tick() => self.on_tick()?,
+            () = ticks.next(&mut self.stop) => {
+                ticked = true;
+                self.on_tick()?;
+            }
             () = core::future::ready(()), if may_read && has_backlog && !self.core.is_waiting() => self.events()?,
-            batch = source::next_batch(&mut self.stream.source), if wants_batch => self.batch(batch).await?,
+            batch = source::next_batch(&mut self.stream.source), if wants_batch => {
+                if resting {
+                    // The source had nothing until now: the age of these events counts from here.
+                    self.pulse(Instant::now());
+                }
+                self.batch(batch).await?;
+            }
         }
+        ticks.end_wait(ticked);
         Ok(())
     }
 

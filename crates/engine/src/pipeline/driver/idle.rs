@@ -1,0 +1,101 @@
+//! The loop's ticks, of which an idle pipeline has none: it waits for the source, a request or a signal.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
+
+use crate::checkpoint::Backend;
+use crate::pipeline::driver::Driver;
+
+const TICK: Duration = Duration::from_millis(50);
+/// Ticks that follow anything else. They close its epoch, and tell that the source has no more.
+const SETTLING: u32 = 2;
+/// A source that lives sends a heartbeat sooner. One that does not is to be reported.
+const REST: Duration = Duration::from_millis(1250);
+
+pub(super) struct Ticks {
+    interval: Interval,
+    /// How many have come since anything else did.
+    in_a_row: u32,
+    /// The wait that is on, or has just ended, was without them.
+    resting: bool,
+}
+
+impl Ticks {
+    pub(super) fn new() -> Self {
+        let mut interval = interval(TICK);
+        interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        Self { interval, in_a_row: 0, resting: false }
+    }
+
+    /// The loop waits again. Whether it does so without ticks.
+    pub(super) fn begin_wait(&mut self, is_idle: impl FnOnce() -> bool) -> bool {
+        self.resting = self.in_a_row >= SETTLING && is_idle();
+        self.resting
+    }
+
+    /// The wait is over, by a tick or not.
+    pub(super) const fn end_wait(&mut self, ticked: bool) {
+        self.in_a_row = if ticked { self.in_a_row.saturating_add(1) } else { 0 };
+    }
+
+    /// The next one. A `stop` ends a rest. Cancel-safe.
+    pub(super) async fn next(&mut self, stop: &mut watch::Receiver<bool>) {
+        if self.resting {
+            let stopped = async {
+                if stop.wait_for(|stop| *stop).await.is_err() {
+                    core::future::pending().await
+                }
+            };
+            timeout(REST, stopped).await.ok();
+        }
+        self.interval.tick().await;
+    }
+}
+
+impl<B: Backend> Driver<'_, B> {
+    /// Whether all that the source has sent is delivered, and nothing waits for a time.
+    pub(super) fn is_idle(&self) -> bool {
+        let (core, stream) = (&self.core, &self.stream);
+        let read = stream.source.is_some() && stream.backlog.is_empty() && !core.is_inside() && !core.is_paused();
+        let closed = core.closed_at().passed == *core.merge().judged()
+            && !core.outputs().has_emitted()
+            && core.outputs().active().all(|(_, target)| target.is_at_rest());
+        let delivered = core.delivery().is_at_rest() && !core.delivery().wants_record() && !self.sink.is_busy();
+        let changing = self.change.is_any() || self.alters.is_any() || core.is_held() || self.verifier.is_busy();
+        read && closed && delivered && !changing && core.is_live() && !self.ending && self.may_read()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    async fn wait(ticks: &mut Ticks, idle: bool, stop: &mut watch::Receiver<bool>) -> Duration {
+        let began = Instant::now();
+        ticks.begin_wait(|| idle);
+        ticks.next(stop).await;
+        ticks.end_wait(true);
+        began.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn ticks_end_when_all_is_idle_and_come_back_with_anything_else() {
+        let (mut ticks, (signal, mut stop)) = (Ticks::new(), watch::channel(false));
+        for _ in 0..2 {
+            ticks.end_wait(false);
+            for expected in [TICK, TICK, REST, REST] {
+                let waited = wait(&mut ticks, true, &mut stop).await;
+                assert_eq!(waited.max(TICK), expected);
+            }
+        }
+        assert!(wait(&mut ticks, false, &mut stop).await <= TICK);
+        signal.send(true).unwrap();
+        assert!(wait(&mut ticks, true, &mut stop).await <= TICK);
+        let (_, mut nobody) = watch::channel(false);
+        assert_eq!(wait(&mut ticks, true, &mut nobody).await, REST);
+    }
+}
