@@ -149,6 +149,22 @@ impl Home {
             Err(error) => panic!("starting millstream {args:?}: {error}"),
         }
     }
+
+    /// Waits until `status` says that a counter of the engine that runs here has reached `least`.
+    #[track_caller]
+    pub fn wait_for_counter(&self, engine: &Engine, name: &str, least: u64) {
+        let limit = Duration::from_secs(120);
+        let deadline = Instant::now() + limit;
+        loop {
+            let status = self.finish(None, &["status", "-c", "millstream.toml", "--json"], limit).stdout;
+            let told: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
+            if told["counters"][name].as_u64() >= Some(least) {
+                return;
+            }
+            assert!(Instant::now() < deadline, "not {least} {name}: {status}\n{}", tail(&engine.stderr()));
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
 }
 
 /// A finished run.

@@ -151,29 +151,56 @@ fn every_operation_has_its_line() {
     assert_eq!((&source["gtid"], &source["ts_ms"], &source["snapshot"]), (&Value::Null, &Value::Null, &json!(true)));
 }
 
+/// Also where they wait until their table is read in one piece.
 #[test]
 fn huge_rows_keep_their_place_among_the_others() {
     let Some(server) = server::shared() else { return };
-    server.sql(
-        "CREATE DATABASE jl_huge; USE jl_huge; CREATE TABLE t (id INT PRIMARY KEY, v LONGTEXT);
-         INSERT INTO t VALUES (1, 'a'), (2, REPEAT('b\"', 2500000)), (3, 'c')",
-    );
-    let (home, config) = (Home::new().unwrap(), config(server, "jl_huge.*", "out.jsonl", "workers = 1"));
-    run(&home, &config);
-    server.sql(
-        "USE jl_huge; INSERT INTO t VALUES (4, 'd'), (5, REPEAT('e', 5000000)), (6, 'f'); UPDATE t SET v = 'g' WHERE id <= 3",
-    );
-    run(&home, &config);
-    let lines = parse(&std::fs::read_to_string(home.path().join("out.jsonl")).unwrap());
-    let told = |line: &Value| {
-        let length = |image: &str| line[image]["v"].as_str().map_or(0, str::len);
-        format!("{}{} {} {}", line["op"].as_str().unwrap(), line["after"]["id"], length("before"), length("after"))
-    };
-    assert_eq!(
-        lines.iter().map(told).collect::<Vec<_>>().join(", "),
-        "r1 0 1, r2 0 5000000, r3 0 1, c4 0 1, c5 0 5000000, c6 0 1, u1 1 1, u2 5000000 1, u3 1 1"
-    );
-    assert!(lines[7]["before"]["v"] == "b\"".repeat(2_500_000));
+    for (database, key) in [("jl_huge", "PRIMARY KEY"), ("jl_huge_whole", "")] {
+        server.sql(&format!(
+            "CREATE DATABASE {database}; USE {database}; GRANT LOCK TABLES ON {database}.* TO repl@'%';
+             CREATE TABLE t (id INT {key}, v LONGTEXT); INSERT INTO t VALUES (1, 'a'), (2, REPEAT('b\"', 2500000)), (3, 'c');
+             INSERT INTO t WITH RECURSIVE r(n) AS (SELECT 100 UNION ALL SELECT n + 1 FROM r WHERE n < 999) SELECT n, '' FROM r"
+        ));
+        let (home, config) =
+            (Home::new().unwrap(), config(server, &format!("{database}.*"), "out.jsonl", "workers = 1"));
+        let change = || {
+            server.sql(&format!(
+                "USE {database}; INSERT INTO t VALUES (4, 'd'), (5, REPEAT('e', 5000000)), (6, 'f'); UPDATE t SET v = 'g' WHERE id <= 3"
+            ))
+        };
+        if key.is_empty() {
+            let mut engine = home.spawn(Some(&config.replace("workers = 1", "rows_per_second = 5")), &["run"]).unwrap();
+            home.wait_for_counter(&engine, "snapshot_rows", 1);
+            change();
+            home.wait_for_counter(&engine, "changes", 6);
+            assert!(home.finish(None, &["set", "-c", "millstream.toml", "rows_per_second=0"], PATIENCE).exit.success());
+            engine.wait_for_log("live tables", PATIENCE / 2, |log| log.contains("every table is live"));
+            engine.sigterm().unwrap();
+            assert!(engine.finish(PATIENCE).exit.success());
+        } else {
+            run(&home, &config);
+            change();
+            run(&home, &config);
+        }
+        let mut lines = parse(&std::fs::read_to_string(home.path().join("out.jsonl")).unwrap());
+        assert!(lines.drain(3..903).all(|line| line["op"] == "r"));
+        let told = |line: &Value| {
+            let length = |image: &str| line[image]["v"].as_str().map_or(0, str::len);
+            format!("{}{} {} {}", line["op"].as_str().unwrap(), line["after"]["id"], length("before"), length("after"))
+        };
+        // Without a key an update is a delete and an insert.
+        let updates = if key.is_empty() {
+            "dnull 1 0, c1 0 1, dnull 5000000 0, c2 0 1, dnull 1 0, c3 0 1"
+        } else {
+            "u1 1 1, u2 5000000 1, u3 1 1"
+        };
+        assert_eq!(
+            lines.iter().map(told).collect::<Vec<_>>().join(", "),
+            format!("r1 0 1, r2 0 5000000, r3 0 1, c4 0 1, c5 0 5000000, c6 0 1, {updates}")
+        );
+        let huge = "b\"".repeat(2_500_000);
+        assert!(lines[1]["after"]["v"] == huge && lines.iter().any(|line| line["before"]["v"] == huge));
+    }
 }
 
 #[test]

@@ -108,7 +108,8 @@ fn exact(rig: &Rig, server: &Server, database: &str, tables: &[&str]) {
 fn replicate(server: &Server, database: &str, xa: bool) {
     bag(server, database, 6);
     let mut rig = rig(server, database, &["bag"]);
-    rig.snapshot = "rows_per_second = 1500".to_owned();
+    // The read would take half a minute, and is killed long before.
+    rig.snapshot = "rows_per_second = 200".to_owned();
     // A change that is neither committed nor rolled back: the lock has to wait, and nothing else has.
     let mut open = server.session().unwrap();
     open.sql(&format!("BEGIN; INSERT INTO `{database}`.bag VALUES (100, 100, 'open')")).unwrap();
@@ -242,6 +243,33 @@ fn tables_far_larger_than_the_memory() {
     rig.run_well();
     exact(&rig, server, "keyless_large", &["large"]);
     rig.assert_exact(&server.endpoint(), "keyless_large", &["pages"]);
+}
+
+/// They are read, and deleted before they are read, between small ones.
+#[test]
+fn huge_rows_and_their_deletes() {
+    let Some(server) = server::shared() else { return };
+    server.sql(
+        "CREATE DATABASE keyless_huge; USE keyless_huge; SET cte_max_recursion_depth = 9000;
+         CREATE TABLE pages (url VARCHAR(20) NOT NULL, n INT, a LONGTEXT, b LONGTEXT, c LONGTEXT, d LONGTEXT, e LONGTEXT, PRIMARY KEY (url(5)));
+         INSERT INTO pages (url, n) WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 9000)
+           SELECT CONCAT(LPAD(n, 5, '0'), ' and more'), n FROM r;
+         UPDATE pages SET a = REPEAT('a\u{1}c', 300000), b = a, c = a, d = a, e = a WHERE n IN (8990, 8995)",
+    );
+    let mut rig = rig(server, "keyless_huge", &[]);
+    rig.snapshot = "rows_per_second = 100".to_owned();
+    let mut engine = rig.spawn();
+    wait("rows in part", &mut engine, || rig.row_count("up_keyless_huge", "pages") > 0);
+    server.sql(
+        "USE keyless_huge; DELETE FROM pages WHERE n BETWEEN 8989 AND 8991; INSERT INTO pages (url, n) VALUES ('later', 0)",
+    );
+    let is_later = |row: &TextRow| row.iter().flatten().any(|value| value == "later");
+    wait("a later row", &mut engine, || rig.rows("up_keyless_huge", "pages").iter().any(is_later));
+    assert!(command(&rig, &["set", "rows_per_second=0"]).exit.success());
+    engine.wait_for_log("live tables", PATIENCE / 2, |log| log.contains("every table is live"));
+    engine.sigterm().unwrap();
+    assert!(engine.finish(PATIENCE).exit.success());
+    rig.assert_exact(&server.endpoint(), "keyless_huge", &["pages"]);
 }
 
 /// Keys of a column's beginning, and keys whose order nothing here can follow: rows are known by the values all the same, unless these

@@ -42,19 +42,20 @@ fn stops(output: &Output, words: &[&str]) {
     }
 }
 
-/// Such a row is a load of its own, from a file, unless it goes onto a row that waits.
+/// Their long values wait in a file, while they go onto rows of the same load and others onto them.
 #[test]
 fn huge_rows_among_partial_ones_keep_their_order() {
     let Some(server) = server() else { return };
-    for format in ["auto", "json"] {
-        let database = format!("ri_huge_{format}");
+    // A row fills a load of 1 MiB, and not one of 32.
+    for (format, load) in [("auto", 1), ("auto", 32), ("json", 32)] {
+        let database = format!("ri_huge_{format}{load}");
         server.sql(&format!(
             "CREATE DATABASE {database}; USE {database};
              CREATE TABLE t (n INT, id INT PRIMARY KEY, a LONGTEXT, b LONGTEXT, c LONGTEXT, d LONGTEXT, e LONGTEXT);
              INSERT INTO t (id, n) VALUES (1, 0), (2, 0)"
         ));
         let mut rig = Rig::new(server, &[&format!("{database}.*")]);
-        (rig.flush, rig.sink) = ("{ bytes = \"1MiB\" }".to_owned(), format!("format = \"{format}\""));
+        (rig.flush, rig.sink) = (format!("{{ bytes = \"{load}MiB\" }}"), format!("format = \"{format}\""));
         let config = upsert(&rig);
         run_well(&rig, &config);
         let huge = |text: &str| format!("a = REPEAT('{text}', 300000), b = a, c = a, d = a, e = a");

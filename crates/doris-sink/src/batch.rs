@@ -6,13 +6,14 @@ mod lines;
 mod list;
 
 use core::hash::{BuildHasher as _, Hasher as _};
+use core::ops::Range;
 
 use bytes::Bytes;
 use hashbrown::HashTable;
 use millstream_binlog::ColumnValue;
 use rustc_hash::FxBuildHasher;
 
-use crate::encode::{EncodeError, Extent, Format, Op, RowEncoder, RowMeta, ToJson, auto};
+use crate::encode::{EncodeError, Extent, Format, Handed, KeySpan, Op, Rest, RowEncoder, RowMeta, ToJson, auto};
 use crate::fields;
 use crate::table::Mode;
 use crate::verify::LoadSums;
@@ -198,9 +199,45 @@ impl Batch {
         let end = buf.len();
         let page = self.close(buf);
         let (key, extent) = encoded?;
+        self.enter(page, start..end, key, extent, meta).ok_or_else(|| encoder.deleted(values))
+    }
+
+    /// As [`push`](Self::push), but long values are handed to `write` and the line has references to them, which
+    /// [`RowEncoder::resolve`] replaces in the load. `before`: the bytes that were handed over for the same load. A delete must have
+    /// all columns.
+    ///
+    /// # Errors
+    /// As [`push`](Self::push). What was written is to be thrown away.
+    #[doc(hidden)]
+    pub fn push_with_references(
+        &mut self,
+        encoder: &mut RowEncoder,
+        values: &[(usize, ColumnValue<'_>)],
+        meta: &RowMeta<'_>,
+        before: u64,
+        write: &mut dyn FnMut(&[u8]),
+    ) -> Result<Pushed, EncodeError> {
+        let Rest { line, key, extent, row } = encoder.handing_over(Handed::LongValues(before), values, meta, write)?;
+        self.to_json = self.to_json.take().or(row.to_json);
+        let (page, start) = self.write(&line);
+        let key = KeySpan { start: start.saturating_add(key.start), end: start.saturating_add(key.end) };
+        self.enter(page, start..start.saturating_add(line.len()), key, extent, meta)
+            .ok_or_else(|| encoder.deleted(values.iter().copied()))
+    }
+
+    /// Makes a row of the line that was written last. `None`: it changes a row that is deleted, and is taken back.
+    #[inline]
+    fn enter(
+        &mut self,
+        page: u32,
+        text: Range<usize>,
+        key: KeySpan,
+        extent: Extent,
+        meta: &RowMeta<'_>,
+    ) -> Option<Pushed> {
         let mut line = Line {
-            start,
-            end,
+            start: text.start,
+            end: text.end,
             key_start: key.start,
             key_end: key.end,
             seq: meta.seq,
@@ -219,7 +256,7 @@ impl Batch {
                 pushed = match self.live_line(&line) {
                     Some(old) if old.deleted => {
                         self.take_back(&line);
-                        return Err(encoder.deleted(values));
+                        return None;
                     }
                     Some(old) => {
                         line = self.put_onto(old, line);
@@ -230,7 +267,7 @@ impl Batch {
             }
         }
         self.add(line);
-        Ok(pushed)
+        Some(pushed)
     }
 
     /// Makes room for one large row whose image has about so many bytes. A page that grew with each of its values would be copied each
@@ -343,19 +380,10 @@ impl Batch {
 
     /// The line of the same key that is alive.
     fn live_line(&self, line: &Line) -> Option<Line> {
-        self.find(self.key(line), line.hash)
-    }
-
-    fn find(&self, key: &[u8], hash: u32) -> Option<Line> {
         let line_of = |slot: &Slot| self.lines.get(index(slot.line));
-        let same = |slot: &Slot| slot.hash == hash && line_of(slot).is_some_and(|other| self.key(other) == key);
-        self.by_key.find(spread(hash), same).and_then(line_of).copied()
-    }
-
-    /// Upsert: whether a row with this [key](BatchRow::key) was pushed.
-    #[must_use]
-    pub fn has_key(&self, key: &[u8]) -> bool {
-        self.find(key, hash(key)).is_some()
+        let key = self.key(line);
+        let same = |slot: &Slot| slot.hash == line.hash && line_of(slot).is_some_and(|other| self.key(other) == key);
+        self.by_key.find(spread(line.hash), same).and_then(line_of).copied()
     }
 
     /// Replaces the last line that was written, `new`, by `old` with the columns of `new`.

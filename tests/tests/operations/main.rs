@@ -56,7 +56,9 @@ impl Shop {
         // The server is shared, and passes over a transaction whose GTID it has.
         static SOURCES: AtomicU32 = AtomicU32::new(1);
         let gtid = format!("{:08x}-0000-0000-0000-{id:012x}:1", SOURCES.fetch_add(1, Ordering::Relaxed));
-        self.sql(&format!("SET gtid_next = '{gtid}'; INSERT INTO a VALUES ({id}, 'x'); SET gtid_next = AUTOMATIC"));
+        self.sql(&format!(
+            "SET gtid_next = '{gtid}'; INSERT INTO a (id, v) VALUES ({id}, 'x'); SET gtid_next = AUTOMATIC"
+        ));
         gtid
     }
 

@@ -1,5 +1,6 @@
 //! What many tables, slow tables and other people's large rows cost: counted, not timed.
 
+use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::PATIENCE;
 
@@ -35,6 +36,25 @@ fn a_large_event_of_another_table_is_not_kept() {
     let peak = shop.rig.run_well().peak_rss;
     assert!(peak < before + (20 << 20), "{before} bytes without an event of 48 MiB, {peak} with it");
     shop.assert_exact();
+}
+
+/// They wait in a file, which must not take all that the source has.
+#[test]
+fn huge_rows_make_the_stream_wait_for_doris() {
+    let Some(mut shop) = Shop::open("ops_huge") else { return };
+    // With another table the stream would go on for that one's sake.
+    shop.sql("DROP TABLE b; ALTER TABLE a ADD (p LONGTEXT, q LONGTEXT, r LONGTEXT, s LONGTEXT, t LONGTEXT)");
+    shop.rig.top = "memory = \"32MiB\"".to_owned();
+    let engine = shop.live();
+    shop.rig.sim().set(Knob::always(Fault::NotMaster { op: Op::Load, text: None }));
+    for id in 2..8 {
+        shop.sql(&format!("INSERT INTO a SET id = {id}, p = REPEAT('x', 900000), q = p, r = p, s = p, t = p"));
+    }
+    let status = shop.status_when(&engine, |s| s["doris"]["state"] == "away");
+    assert!(status["counters"]["changes"].as_u64() < Some(6), "{status:#}");
+    shop.rig.sim().clear_faults();
+    shop.caught_up(&engine, &shop.insert(8));
+    shop.rig.assert_exact(&shop.server.endpoint(), shop.database, &["a"]);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::label::Label;
 
 /// The whole field of a column that the row lacks.
 pub(super) const ABSENT: u8 = 0xfc;
-const FOR_COLUMN: u8 = 0xfd;
+pub(super) const FOR_COLUMN: u8 = 0xfd;
 const FOR_LINE: u8 = 0xfe;
 /// Of the text `\N`.
 const FOR_BACKSLASH: u8 = 0xff;
@@ -149,7 +149,7 @@ impl Converting<'_> {
 }
 
 /// Appends the inside of a string, with what its placeholders stand for.
-fn push_resolved(field: &[u8], out: &mut Vec<u8>) {
+pub(super) fn push_resolved(field: &[u8], out: &mut Vec<u8>) {
     for run in field.split_inclusive(|b| *b > ABSENT) {
         let (text, escape) = match run {
             [text @ .., FOR_COLUMN] => (text, "\\u0001"),

@@ -11,6 +11,7 @@ mod image;
 mod json;
 mod label;
 mod pieces;
+mod reference;
 mod temporal;
 mod value;
 mod value_pieces;
@@ -23,6 +24,7 @@ pub use pieces::PiecedRow;
 
 pub(crate) use image::Encoded;
 pub(crate) use json::key_text;
+pub(crate) use pieces::{Handed, Rest};
 
 pub(crate) use error::Fault;
 pub(crate) use escape::push_json_string;

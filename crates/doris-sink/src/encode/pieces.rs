@@ -6,8 +6,9 @@ use millstream_binlog::value::{push_signed, push_unsigned};
 use super::auto::{ABSENT, put_placeholders};
 use super::escape::push_escaped;
 use super::json::{ColumnPlan, RowPlan, write_meta_csv};
+use super::reference::{LONG, push_reference};
 use super::value_pieces::{PIECE, Piece};
-use super::{EncodeError, Extent, Fault, Op, RowEncoder, RowMeta, ToJson, csv};
+use super::{EncodeError, Extent, Fault, KeySpan, Op, RowEncoder, RowMeta, ToJson, csv};
 use crate::table::Mode;
 use crate::verify::{LineHasher, LoadSums, plain_decimal};
 
@@ -19,15 +20,32 @@ pub struct PiecedRow {
     pub key: Vec<u8>,
     /// As [`Batch::needs_json`](crate::Batch::needs_json).
     pub to_json: Option<ToJson>,
-    /// As [`RowEncoder::encode_present`] gives it.
-    pub extent: Extent,
     #[doc(hidden)]
     pub sums: Option<LoadSums>,
+}
+
+/// What is left of a row when its pieces are handed over.
+pub(crate) struct Rest {
+    /// With [`Handed::LongValues`], its line.
+    pub(crate) line: Vec<u8>,
+    /// In that line.
+    pub(crate) key: KeySpan,
+    pub(crate) extent: Extent,
+    pub(crate) row: PiecedRow,
+}
+
+/// What is handed over of a row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Handed {
+    Line,
+    /// The line has [references](super::reference) to them. So many bytes of such values came before.
+    LongValues(u64),
 }
 
 struct Writer<'w> {
     plan: &'w RowPlan,
     write: &'w mut dyn FnMut(&[u8]),
+    handed: Handed,
     /// What is not handed to it yet.
     line: Vec<u8>,
     hasher: Option<LineHasher>,
@@ -39,9 +57,10 @@ impl Writer<'_> {
         self.hasher.iter_mut().for_each(|hasher| hasher.write(text));
     }
 
-    /// Appends a value. Unless it is `whole`, the line is handed over as it grows.
+    /// Appends a value. Unless it is `whole`, it is handed over as it grows.
     fn column(&mut self, column: &ColumnPlan, value: ColumnValue<'_>, whole: bool) -> Result<(), Fault> {
-        let mut quote = &b""[..];
+        let (mut quote, mut awkward) = (&b""[..], false);
+        let (mut start, before) = (self.line.len(), self.handed);
         self.hash(if column.hashed { &[csv::COLUMN] } else { &[] });
         // It is hashed as Doris will have it.
         let value = match value {
@@ -58,6 +77,7 @@ impl Writer<'_> {
             if quote.is_empty() && !self.plan.csv && !matches!(piece, Piece::Null) && column.value.is_quoted() {
                 quote = b"\"";
                 self.line.extend_from_slice(quote);
+                start = self.line.len();
             }
             let text: &[u8] = match piece {
                 Piece::Null if self.plan.csv => csv::NULL,
@@ -66,13 +86,20 @@ impl Writer<'_> {
                 Piece::Awkward(text) if self.plan.csv => {
                     self.need_json(Fault::NotCsv)?;
                     put_placeholders(text);
+                    awkward = true;
                     text
                 }
                 Piece::Awkward(text) => text,
             };
-            self.text(text, whole);
+            self.text(text, (!whole).then_some(start));
             Ok(())
         })?;
+        if let Handed::LongValues(from) = before
+            && self.handed != before
+        {
+            let to = self.hand_over(start);
+            push_reference(&mut self.line, from..to, awkward);
+        }
         self.line.extend_from_slice(quote);
         Ok(())
     }
@@ -92,20 +119,36 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn text(&mut self, text: &[u8], whole: bool) {
+    /// `start`: where the value begins in the line, if it may be handed over.
+    fn text(&mut self, text: &[u8], start: Option<usize>) {
         for part in text.chunks(PIECE) {
-            if !whole {
-                (self.write)(&self.line);
-                self.line.clear();
+            if self.plan.csv {
+                self.line.extend_from_slice(part)
+            } else {
+                push_escaped(&mut self.line, part)
             }
-            if self.plan.csv { self.line.extend_from_slice(part) } else { push_escaped(&mut self.line, part) }
+            let from = start.and_then(|start| match self.handed {
+                Handed::Line => Some(0),
+                Handed::LongValues(_) => (self.line.len().saturating_sub(start) >= LONG).then_some(start),
+            });
+            if let Some(from) = from {
+                self.hand_over(from);
+            }
         }
+    }
+
+    /// Hands the end of the line over. Gives the bytes of long values so far.
+    fn hand_over(&mut self, from: usize) -> u64 {
+        let end = self.line.drain(from..);
+        (self.write)(end.as_slice());
+        let Handed::LongValues(bytes) = &mut self.handed else { return 0 };
+        *bytes = bytes.saturating_add(u64::try_from(end.len()).unwrap_or(u64::MAX));
+        *bytes
     }
 }
 
 impl RowEncoder {
-    /// Hands the line that a [`Batch`](crate::Batch) would hold of a row to `write`, a few KiB at a time. Unless it is a delete, a
-    /// row may lack columns where [`encode_present`](Self::encode_present) takes it.
+    /// Hands the line that a [`Batch`](crate::Batch) would hold of a row to `write`, a few KiB at a time.
     ///
     /// # Errors
     /// As [`encode`](Self::encode). What was written is to be thrown away.
@@ -115,23 +158,38 @@ impl RowEncoder {
         meta: &RowMeta<'_>,
         write: &mut dyn FnMut(&[u8]),
     ) -> Result<PiecedRow, EncodeError> {
-        self.pieces(values, meta, write)
+        let rest = self.handing_over(Handed::Line, values, meta, write)?;
+        write(&rest.line);
+        Ok(rest.row)
+    }
+
+    /// With [`Handed::LongValues`] a row that is no delete may lack columns, as for [`encode_present`](Self::encode_present).
+    pub(crate) fn handing_over(
+        &mut self,
+        handed: Handed,
+        values: &[(usize, ColumnValue<'_>)],
+        meta: &RowMeta<'_>,
+        write: &mut dyn FnMut(&[u8]),
+    ) -> Result<Rest, EncodeError> {
+        self.pieces(handed, values, meta, write)
             .map_err(|(ordinal, fault)| self.plan.error(ordinal, values.iter().copied(), fault))
     }
 
     fn pieces(
         &mut self,
+        handed: Handed,
         values: &[(usize, ColumnValue<'_>)],
         meta: &RowMeta<'_>,
         write: &mut dyn FnMut(&[u8]),
-    ) -> Result<PiecedRow, (usize, Fault)> {
+    ) -> Result<Rest, (usize, Fault)> {
         let (mut line, mut to_json, mut key) = (Vec::new(), None, Vec::new());
         self.waiting(&mut to_json, |encoder| encoder.begin_line(meta, &mut line))?;
         let plan = &*self.plan;
-        let mut out = Writer { plan, write, line, hasher: (plan.mode == Mode::Append).then(LineHasher::new), to_json };
+        let hasher = (plan.mode == Mode::Append).then(LineHasher::new);
+        let (mut out, mut key_end) = (Writer { plan, write, handed, line, hasher, to_json }, 0);
         out.hash(&hashed_head(plan, meta));
         let (mut follows, mut present, mut lacks) = (plan.mode == Mode::Append, Vec::new(), false);
-        let may_lack = plan.mode == Mode::Upsert && meta.op != Op::Delete;
+        let may_lack = handed != Handed::Line && plan.mode == Mode::Upsert && meta.op != Op::Delete;
         for (ordinal, column) in plan.csv_order().filter_map(|ordinal| Some((ordinal, plan.columns.get(ordinal)?))) {
             let is_key = plan.mode == Mode::Upsert && plan.key.contains(&ordinal);
             let found = values.binary_search_by_key(&ordinal, |(at, _)| *at).ok().and_then(|at| values.get(at));
@@ -151,16 +209,19 @@ impl RowEncoder {
             }
             follows = true;
             out.column(column, *value, is_key).map_err(|fault| (ordinal, fault))?;
-            key.extend_from_slice(out.line.get(start..).filter(|_| is_key).unwrap_or_default());
+            if is_key {
+                key.extend_from_slice(out.line.get(start..).unwrap_or_default());
+                key_end = out.line.len();
+            }
         }
         let mut sequence = vec![csv::COLUMN];
         push_signed(&mut sequence, meta.seq);
         out.hash(&sequence);
         plan.end_line(meta, &mut out.line);
-        (out.write)(&out.line);
         let sums = out.hasher.map(|hasher| LoadSums { rows: 1, hashes: hasher.finish().into() });
         let extent = if lacks { Extent::Some(present.into()) } else { Extent::Whole };
-        Ok(PiecedRow { key, to_json: out.to_json, extent, sums })
+        let span = KeySpan { start: key_end.saturating_sub(key.len()), end: key_end };
+        Ok(Rest { line: out.line, key: span, extent, row: PiecedRow { key, to_json: out.to_json, sums } })
     }
 }
 

@@ -14,13 +14,14 @@ mod random;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use fastrand::Rng;
 use millstream_binlog::{Column, ColumnType, ColumnValue, Row, RowLayout, TableSchema};
-use millstream_doris_sink::encode::PiecedRow;
+use millstream_doris_sink::client::Stored;
 use millstream_doris_sink::verify::{is_hashed, line_hash};
 use millstream_doris_sink::{
-    Batch, Binary, EncodeOptions, EventEncoder, Extent, Format, ImageEncoder, InvalidDate, Lines, Mode, Op, Pushed,
-    RowEncoder, RowMeta, TargetTable,
+    Batch, Binary, Body, EncodeOptions, EventEncoder, Format, ImageEncoder, InvalidDate, Lines, Mode, Op, RowEncoder,
+    RowMeta, TargetTable,
 };
 
 const META: RowMeta<'_> = RowMeta { seq: 1, op: Op::Create, gtid: None, file: "b.1", pos: 4, row: 0, ts_micros: None };
@@ -28,9 +29,24 @@ const META: RowMeta<'_> = RowMeta { seq: 1, op: Op::Create, gtid: None, file: "b
 struct Table {
     logged: Arc<TableSchema>,
     ordinals: Vec<Option<usize>>,
+    key: Vec<usize>,
     target: TargetTable,
     encoder: RowEncoder,
     csv: RowEncoder,
+}
+
+#[derive(Debug)]
+struct Long(Vec<u8>);
+
+impl Stored for Long {
+    fn size(&self) -> u64 {
+        self.0.len() as u64
+    }
+
+    fn read_at(&self, at: u64, part: &mut [u8]) -> std::io::Result<()> {
+        part.copy_from_slice(&self.0[at as usize..][..part.len()]);
+        Ok(())
+    }
 }
 
 fn schema(columns: Vec<Column>, key: Vec<usize>) -> TableSchema {
@@ -61,7 +77,7 @@ impl Table {
         };
         let encoder = if rng.bool() { RowEncoder::auto } else { RowEncoder::new }(&shown, &target, &options);
         let csv = RowEncoder::auto(&shown, &target, &options);
-        Some(Self { logged: Arc::new(schema(logged, Vec::new())), ordinals, target, encoder, csv })
+        Some(Self { logged: Arc::new(schema(logged, Vec::new())), ordinals, key: shown.key, target, encoder, csv })
     }
 
     fn of(types: Vec<ColumnType>) -> Self {
@@ -70,7 +86,14 @@ impl Table {
         let logged = Arc::new(schema(columns.collect(), Vec::new()));
         let target = TargetTable::plan(&logged, "d", "t", Mode::Append).unwrap();
         let encoder = RowEncoder::auto(&logged, &target, &EncodeOptions::default());
-        Self { ordinals: (0..logged.columns.len()).map(Some).collect(), logged, target, csv: encoder.clone(), encoder }
+        Self {
+            ordinals: (0..logged.columns.len()).map(Some).collect(),
+            key: Vec::new(),
+            logged,
+            target,
+            csv: encoder.clone(),
+            encoder,
+        }
     }
 
     fn values<'a>(&'a self, image: &'a [u8]) -> impl Iterator<Item = (usize, ColumnValue<'a>)> + Clone {
@@ -102,11 +125,6 @@ impl Table {
         let (values, mut line, meta) =
             (self.values(image).collect::<Vec<_>>(), Vec::new(), RowMeta { op: *op, ..*first });
         let pieced = self.encoder.clone().encode_in_pieces(&values, &meta, &mut |piece| line.extend_from_slice(piece));
-        // A damaged image may end early, which the writer of whole rows refuses.
-        let pieced = pieced.map_err(|e| e.to_string()).and_then(|row| match row.extent {
-            Extent::Whole => Ok(row),
-            Extent::Some(columns) => Err(format!("only {columns:?}")),
-        });
         let (general, refusal) = self.general(&self.encoder, std::slice::from_ref(row), first);
         assert_eq!(pieced.is_err(), refusal.is_some(), "{pieced:?} {refusal:?}");
         let (Ok(pieced), Some(whole)) = (pieced, general.live().unwrap().next()) else { return };
@@ -128,25 +146,43 @@ impl Table {
         }
     }
 
-    /// The same for a row that lacks a third of its columns.
-    fn compare_pieces_of_some(&self, (op, image): &(Op, Vec<u8>), first: &RowMeta<'_>) {
-        let lacks = |at: usize| (at + image.len()).is_multiple_of(3);
-        let values: Vec<_> = self.values(image).filter(|(at, _)| !lacks(*at)).collect();
-        let (mut line, meta) = (Vec::new(), RowMeta { op: if *op == Op::Delete { Op::Update } else { *op }, ..*first });
-        let pieced = self.encoder.clone().encode_in_pieces(&values, &meta, &mut |piece| line.extend_from_slice(piece));
-        let mut batch = Batch::new(self.target.mode);
-        let pushed = batch.push(&mut self.encoder.clone(), values.iter().copied(), &meta);
-        assert_eq!(pieced.is_err(), pushed.is_err(), "{pieced:?} {pushed:?}");
-        let Ok(PiecedRow { key, to_json, extent: Extent::Some(columns), .. }) = pieced else {
-            return assert_ne!(pushed.ok(), Some(Pushed::Alone));
-        };
-        assert!(batch.has_key(&key) && !batch.has_key(&[&key[..], b"1"].concat()));
-        if let Some(to_json) = to_json {
-            to_json.convert(&std::mem::take(&mut line), &mut line);
+    /// Compares rows whose long values wait outside of the batch: one that lacks a third of its columns or none, and onto it the
+    /// others, with the first one's key.
+    fn compare_references(&self, images: &[(Op, Vec<u8>)], first: &RowMeta<'_>) -> usize {
+        let (mut whole, mut batch) = (Batch::new(Mode::Upsert), Batch::new(Mode::Upsert));
+        let (mut encoder, mut long) = (self.encoder.clone(), Long(Vec::new()));
+        let key: Vec<_> = self.values(&images[0].1).filter(|(at, _)| self.key.contains(at)).collect();
+        for (seq, (_, image)) in (0..).zip(images) {
+            let has = |at: &usize| !self.key.contains(at) && at % 3 != image.len() % 4;
+            let mut values: Vec<_> = self.values(image).filter(|(at, _)| has(at)).chain(key.iter().copied()).collect();
+            values.sort_by_key(|(at, _)| *at);
+            let (meta, mut written) = (RowMeta { op: Op::Update, seq, ..*first }, Vec::new());
+            let pushed = if image.len() % 5 == 0 {
+                batch.push(&mut encoder, values.iter().copied(), &meta)
+            } else {
+                batch.push_with_references(&mut encoder, &values, &meta, long.size(), &mut |piece| {
+                    written.extend_from_slice(piece)
+                })
+            };
+            long.0.extend(written.iter().filter(|_| pushed.is_ok()));
+            assert_eq!(pushed.ok(), whole.push(&mut encoder, values.iter().copied(), &meta).ok());
         }
-        let [body] = &batch.bodies()[..] else { panic!("one load") };
-        let fields = |line: &[u8]| serde_json::from_slice::<serde_json::Value>(line).unwrap();
-        assert_eq!((fields(&line), Some(columns)), (fields(&body.parts.concat()), body.columns.clone()));
+        let told = |body: &Body, text: Vec<u8>| {
+            // The order of a line's fields depends on who wrote it.
+            let fields = serde_json::from_slice::<serde_json::Value>(&text).ok();
+            (body.rows, body.seq_range, body.columns.clone(), fields.ok_or(text))
+        };
+        let resolved = |body: &Body| {
+            let parts: Vec<Bytes> = body.parts.concat().chunks(7).map(Bytes::copy_from_slice).collect();
+            let mut text = Vec::new();
+            encoder.resolve(&parts.into(), &long, &mut text).unwrap();
+            told(body, text)
+        };
+        assert_eq!(
+            batch.bodies().iter().map(resolved).collect::<Vec<_>>(),
+            whole.bodies().iter().map(|body| told(body, body.parts.concat())).collect::<Vec<_>>()
+        );
+        long.0.len()
     }
 
     /// Compares a change event that is written in pieces.
@@ -190,7 +226,6 @@ impl Table {
             assert!(a == b, "{:?}\n{}\n{}", self.logged, a.line.escape_ascii(), b.line.escape_ascii());
         }
         self.compare_pieces(&images[0], first);
-        self.compare_pieces_of_some(&images[0], first);
         self.compare_event(&images[0], first);
         let Some(sums) = short.sums().filter(|sums| sums.rows > 0) else { return 0 };
         assert_eq!(sums.hashes, self.hashes(&images[..short.rows()], first));
@@ -221,6 +256,19 @@ fn both_ways_write_and_refuse_the_same() {
         }
     }
     assert!(hashed > 8 * tables(), "only {hashed} rows went the short way");
+}
+
+#[test]
+fn long_values_come_back_into_rows_that_were_put_onto_each_other() {
+    let (mut rng, mut with_long_values) = (Rng::with_seed(23), 0);
+    for _ in 0..tables() {
+        let Some(table) = Table::random(&mut rng).filter(|table| table.target.mode == Mode::Upsert) else { continue };
+        for _ in 0..16 {
+            let images = [Op::Update; 3].map(|op| (op, random::image(&mut rng, &table.logged)));
+            with_long_values += u64::from(table.compare_references(&images, &META) > 0);
+        }
+    }
+    assert!(with_long_values > tables() / 10, "{with_long_values}");
 }
 
 #[test]

@@ -42,7 +42,7 @@ impl Dispatcher {
             };
             for target in &targets {
                 if self.outputs.keeps_rows(*target) {
-                    self.outputs.defer(*target, &meta, || None, || Some(selected(&schema, row)))?;
+                    self.outputs.defer(*target, &meta, row.packet().len(), || None, || Some(selected(&schema, row)))?;
                     continue;
                 }
                 self.outputs.emit_sized(

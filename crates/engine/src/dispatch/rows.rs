@@ -346,6 +346,9 @@ impl Dispatcher {
                     for target in &group.targets {
                         let was = || before.as_ref().map(RowImage::values);
                         let now = || after.as_ref().map(RowImage::values);
+                        // JSON lines have both images.
+                        let also = before.as_ref().filter(|_| outputs.keeps_rows(*target)).map_or(0, RowImage::size);
+                        let size = image.size().max(also);
                         if whole.is_some() {
                             if image.some().is_some() {
                                 return Err(StopReason::PartialRows.stopped(format!(
@@ -357,7 +360,7 @@ impl Dispatcher {
                             }
                             let waits = outputs.target(*target).map_or(DeferPolicy::Nothing, Target::waits);
                             if merge.is_behind_rows(waits, op == Op::Delete) {
-                                outputs.defer(*target, &meta, was, now)?;
+                                outputs.defer(*target, &meta, size, was, now)?;
                                 continue;
                             }
                         }
@@ -366,9 +369,7 @@ impl Dispatcher {
                             let at = merge.place(group.id, TargetOffset::boundary(merge.judged().clone()));
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
                         }
-                        // JSON lines have both images.
-                        let also = before.as_ref().filter(|_| outputs.keeps_rows(*target)).map_or(0, RowImage::size);
-                        outputs.emit_sized(*target, &meta, image.size().max(also), was, now)?;
+                        outputs.emit_sized(*target, &meta, size, was, now)?;
                         if outputs.batch_bytes(*target) >= outputs.load_limit(*target) {
                             let partial = PartialTxn { txn: open.origin.txn.clone(), rows: number.saturating_add(1) };
                             let at = TargetOffset { passed: merge.judged().clone(), partial: Some(partial) };

@@ -12,7 +12,7 @@ use crate::dispatch::*;
 use crate::merge::{KeyRange, RecentXaDecisions, Rules, XaCheckpoint, XaTracker};
 use crate::sink::projection::Projection;
 use crate::sink::schedule::Schedule;
-use crate::sink::spill::Away;
+use crate::sink::spill::{Away, Pieces};
 use crate::sink::target::{Target, Writer};
 use crate::sink::throttle::Close;
 use crate::sink::throttle::Throttle;
@@ -261,6 +261,7 @@ fn add_target(core: &mut Dispatcher, no: u32) {
         dirty: false,
         loads: 0,
         away: Away::default(),
+        long: Pieces::default(),
         late: crate::sink::deferred::Late::default(),
         pace: Throttle::default(),
         held: false,

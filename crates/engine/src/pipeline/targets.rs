@@ -32,7 +32,7 @@ use crate::sink::evolve::run::{create_beside, rebuild_name};
 use crate::sink::projection::Projection;
 use crate::sink::schedule::millis;
 use crate::sink::sequence::era_above;
-use crate::sink::spill::Away;
+use crate::sink::spill::{Away, Pieces};
 use crate::sink::target::{Target, Writer};
 use crate::sink::throttle::Throttle;
 use crate::snapshot::pool::TableReader;
@@ -634,6 +634,7 @@ pub(crate) fn output(
         dirty: false,
         loads: 0,
         away: Away::default(),
+        long: Pieces::default(),
         late: Late::default(),
         pace: Throttle::every(millis(config.interval(
             name(&table.schema),

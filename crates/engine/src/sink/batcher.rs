@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millstream_binlog::event::RowsEvent;
 use millstream_binlog::{ColumnValue, TableSchema};
-use millstream_doris_sink::client::LoadBody;
+use millstream_doris_sink::client::{LoadBody, Stored as _};
 use millstream_doris_sink::{Batch, Body, EncodeError, Label, Op, Pushed, RowMeta};
 
 use crate::config::OnPoison;
@@ -93,8 +93,6 @@ pub(crate) struct Batcher {
     appended: BTreeSet<usize>,
     /// Where rows wait that have no room.
     overflow: SpillFile,
-    /// A huge row there that is a load of its own, with its target. It is sealed before another row comes.
-    apart: Option<(usize, Cut)>,
     /// Bytes of loads that may wait in memory for the driver to take them.
     room: usize,
     /// Loads of the filling epoch.
@@ -148,7 +146,6 @@ impl Batcher {
             batches: 0,
             encoding: Encoding::new(),
             overflow: SpillFile::new(spill_dir),
-            apart: None,
             room: usize::MAX,
             loads: 0,
             uploads: Vec::new(),
@@ -384,18 +381,7 @@ impl Batcher {
                 let held = batch.memory();
                 let pushed = batch.push(encoder, shown(image), meta);
                 self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
-                match pushed {
-                    Ok(Pushed::Alone) if t.staging.is_some() => Err(t.not_whole()),
-                    Ok(Pushed::Onto) if t.staging.is_some() => Ok(()),
-                    Ok(Pushed::Alone) if t.created || !t.away.is_empty() => Err(t.unfindable()),
-                    Ok(pushed) => {
-                        t.patched |= pushed != Pushed::Whole;
-                        // Half of it is left for the transaction that is open.
-                        self.close_soon |= t.patched && batch.bytes() >= t.pace.limit(self.flush_bytes) / 2;
-                        Ok(())
-                    }
-                    Err(e) => self.refused_row(target, &e, &place(meta)),
-                }
+                self.pushed(target, meta, pushed)
             }
             Writer::Jsonl { encoder } => {
                 let (before, after) = (before().map(shown), after().map(shown));
@@ -403,6 +389,30 @@ impl Batcher {
                     .encode(before, after, meta, &mut self.lines)
                     .map_err(|e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta))))
             }
+        }
+    }
+
+    /// What follows from how a row came into a target's batch.
+    fn pushed(
+        &mut self,
+        target: usize,
+        meta: &RowMeta<'_>,
+        pushed: Result<Pushed, EncodeError>,
+    ) -> Result<(), RunError> {
+        let Some(t) = self.targets.get_mut(target) else { return Ok(()) };
+        match pushed {
+            Ok(Pushed::Whole) if !t.patched => Ok(()),
+            Ok(Pushed::Alone) if t.staging.is_some() => Err(t.not_whole()),
+            Ok(Pushed::Onto) if t.staging.is_some() => Ok(()),
+            Ok(Pushed::Alone) if t.created || !t.away.is_empty() => Err(t.unfindable()),
+            Ok(_) => {
+                t.patched = true;
+                // Half of it is left for the transaction that is open.
+                let half = t.pace.limit(self.flush_bytes) / 2;
+                self.close_soon |= self.batch_bytes(target) >= half;
+                Ok(())
+            }
+            Err(e) => self.refused_row(target, &e, &place(meta)),
         }
     }
 
@@ -564,9 +574,8 @@ impl Batcher {
 
     /// Bytes that wait for a target's next load.
     pub(crate) fn batch_bytes(&self, target: usize) -> usize {
-        let away = self.targets.get(target).map_or(0, |t| t.away.bytes());
-        let apart = self.apart.as_ref().filter(|(of, _)| *of == target).map_or(0, |(_, cut)| cut.huge);
-        self.bytes_here(target).saturating_add(away).saturating_add(apart)
+        let away = self.targets.get(target).map_or(0, |t| t.away.bytes().saturating_add(t.long.len()));
+        self.bytes_here(target).saturating_add(away)
     }
 
     /// Those of them that are in memory.
@@ -654,7 +663,7 @@ impl Batcher {
     ) -> Result<(), RunError> {
         self.join_encoders()?;
         let Some(t) = self.targets.get_mut(target).filter(|t| !t.out) else { return Ok(()) };
-        let Writer::Doris { batch, plan, .. } = &mut t.writer else { return Ok(()) };
+        let Writer::Doris { batch, plan, encoder } = &mut t.writer else { return Ok(()) };
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
         let mut pushed = u64::try_from(full.rows()).unwrap_or(u64::MAX);
@@ -676,9 +685,10 @@ impl Batcher {
                 .into_iter()
                 .collect()
         };
-        if let Some((_, cut)) = self.apart.take_if(|(of, _)| *of == target) {
-            bodies.push(cut);
-            pushed = pushed.saturating_add(1);
+        let long = core::mem::take(&mut t.long);
+        for cut in bodies.iter_mut().filter(|_| long.size() > 0) {
+            let resolved = self.overflow.resolved(encoder, &cut.body, &long).map_err(lost)?;
+            (cut.huge, cut.body) = (resolved.len(), resolved.into());
         }
         if let Some(counter) = self.counter.as_mut().filter(|counter| counter.target == target) {
             counter.sealed(delivery.filling());
@@ -733,17 +743,24 @@ impl Batcher {
         self.targets.get(target).is_some_and(|t| matches!(t.writer, Writer::Jsonl { .. }))
     }
 
-    /// As [`Batcher::emit`], but it waits.
+    /// As [`Batcher::emit_sized`], but it waits.
     pub(crate) fn defer<'a, R>(
         &mut self,
         target: usize,
         meta: &RowMeta<'_>,
-        before: impl FnOnce() -> Option<R>,
-        after: impl FnOnce() -> Option<R>,
+        bytes: usize,
+        before: impl Fn() -> Option<R>,
+        after: impl Fn() -> Option<R>,
     ) -> Result<(), RunError>
     where
         R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
     {
+        if bytes >= large::HUGE_ROW && self.targets.get(target).is_some_and(|t| !t.out) {
+            let images = [before(), after()].map(|image| image.map(Iterator::collect::<Vec<_>>));
+            if self.defer_huge(target, meta, images.each_ref().map(Option::as_deref))? {
+                return Ok(());
+            }
+        }
         let load = self.load_limit(target);
         let Self { targets, overflow, batches, .. } = self;
         let Some(t) = targets.get_mut(target).filter(|t| !t.out) else { return Ok(()) };
@@ -758,7 +775,7 @@ impl Batcher {
             Writer::Jsonl { encoder } => {
                 let (before, after) =
                     (before().map(|row| shown(&t.shown, row)), after().map(|row| shown(&t.shown, row)));
-                let lines = if meta.op == Op::Read { &mut t.late.rows } else { &mut t.late.changes };
+                let lines = t.late.lines(meta.op);
                 let encoded = encoder.encode(before, after, meta, &mut lines.here);
                 lines.make_room(overflow).map_err(lost)?;
                 encoded.map(|()| Pushed::Whole)

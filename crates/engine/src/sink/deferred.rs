@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use millstream_doris_sink::Batch;
 use millstream_doris_sink::client::LoadBody;
+use millstream_doris_sink::{Batch, Op};
 
 use crate::delivery::{TableMode, sink_mode};
 use crate::sink::spill::{Away, MOST_ROWS, SpillFile};
@@ -36,10 +36,21 @@ pub(crate) struct Lines {
 
 impl Lines {
     pub(crate) fn make_room(&mut self, overflow: &mut SpillFile) -> std::io::Result<()> {
-        if self.here.len() >= MEMORY_LIMIT {
-            let full = core::mem::take(&mut self.here);
-            self.away.push(overflow.spill(Bytes::from(full).into())?);
+        if self.here.len() >= MEMORY_LIMIT { self.spill(overflow) } else { Ok(()) }
+    }
+
+    fn spill(&mut self, overflow: &mut SpillFile) -> std::io::Result<()> {
+        let full = core::mem::take(&mut self.here);
+        self.away.push(overflow.spill(Bytes::from(full).into())?);
+        Ok(())
+    }
+
+    /// A line that lies in the file follows the others.
+    pub(crate) fn push_stored(&mut self, line: LoadBody, overflow: &mut SpillFile) -> std::io::Result<()> {
+        if !self.here.is_empty() {
+            self.spill(overflow)?;
         }
+        self.away.push(line);
         Ok(())
     }
 
@@ -55,6 +66,10 @@ impl Late {
         self.batch.is_none() && self.loads.is_empty()
     }
 
+    pub(crate) fn lines(&mut self, of: Op) -> &mut Lines {
+        if of == Op::Read { &mut self.rows } else { &mut self.changes }
+    }
+
     pub(crate) fn memory(&self) -> usize {
         self.batch.as_ref().map_or(0, Batch::memory)
     }
@@ -62,12 +77,18 @@ impl Late {
     /// Puts the last changes behind those in the file.
     pub(crate) fn spill(&mut self, overflow: &mut SpillFile, mode: TableMode, load: usize) -> std::io::Result<()> {
         let Some(batch) = self.batch.take() else { return Ok(()) };
-        if self.loads.back().is_none_or(|last| last.bytes() >= load || last.rows() >= MOST_ROWS) {
+        self.push_load(load, |last| overflow.put(&batch, sink_mode(mode), last))
+    }
+
+    /// Has rows `put` into the last load, or into a new one if that has `full` bytes.
+    pub(crate) fn push_load(
+        &mut self,
+        full: usize,
+        put: impl FnOnce(&mut Away) -> std::io::Result<()>,
+    ) -> std::io::Result<()> {
+        if self.loads.back().is_none_or(|last| last.bytes() >= full || last.rows() >= MOST_ROWS) {
             self.loads.push_back(Away::default());
         }
-        match self.loads.back_mut() {
-            Some(last) => overflow.put(&batch, sink_mode(mode), last),
-            None => Ok(()),
-        }
+        self.loads.back_mut().map_or(Ok(()), put)
     }
 }

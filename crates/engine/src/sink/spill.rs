@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 use millstream_doris_sink::client::{LoadBody, Stored};
 use millstream_doris_sink::encode::{PiecedRow, ToJson};
 use millstream_doris_sink::verify::LoadSums;
-use millstream_doris_sink::{Batch, BatchRow, EncodeError, Mode};
+use millstream_doris_sink::{Batch, BatchRow, EncodeError, Mode, RowEncoder};
 use rustc_hash::FxHashMap;
 
 use crate::error::RunError;
@@ -71,7 +71,7 @@ impl From<Piece> for LoadBody {
 }
 
 /// Bytes that lie in files, in order.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Pieces {
     /// Each behind its place in the whole.
     pieces: Vec<(u64, Piece)>,
@@ -80,14 +80,19 @@ pub(crate) struct Pieces {
 
 impl Pieces {
     fn of(pieces: impl IntoIterator<Item = Piece>) -> Self {
-        let mut size = 0u64;
-        let placed = |piece: Piece| {
-            let start = size;
-            size = size.saturating_add(piece.length);
-            (start, piece)
-        };
-        let pieces = pieces.into_iter().map(placed).collect();
-        Self { pieces, size }
+        let mut all = Self::default();
+        pieces.into_iter().for_each(|piece| all.push(piece));
+        all
+    }
+
+    pub(crate) fn push(&mut self, piece: Piece) {
+        let start = self.size;
+        self.size = start.saturating_add(piece.length);
+        self.pieces.push((start, piece));
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        usize::try_from(self.size).unwrap_or(usize::MAX)
     }
 
     /// What follows `at` in a file that stays as it is.
@@ -363,6 +368,11 @@ impl SpillFile {
         Ok(piece.into())
     }
 
+    /// The same rows with the `long` values that they have references to.
+    pub(crate) fn resolved(&mut self, encoder: &RowEncoder, body: &LoadBody, long: &Pieces) -> io::Result<Piece> {
+        self.write(|out| encoder.resolve(body, long, out))
+    }
+
     fn collapsed(&mut self, away: Away, mode: Mode) -> io::Result<Option<Waiting>> {
         let Some(seq) = away.seq else { return Ok(None) };
         // Each part has a key once.
@@ -488,7 +498,7 @@ fn each_key(part: &Part, mut each: impl FnMut(RowKey) -> io::Result<()>) -> io::
 mod tests {
     use bytes::Bytes;
     use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, TableSchema};
-    use millstream_doris_sink::{EncodeOptions, Op, RowEncoder, RowMeta, TargetTable};
+    use millstream_doris_sink::{EncodeOptions, Op, RowMeta, TargetTable};
 
     use super::*;
 

@@ -13,7 +13,7 @@ use crate::reason::StopReason;
 use crate::sink::deferred::Late;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::projection::Projection;
-use crate::sink::spill::{Away, Sums, lost};
+use crate::sink::spill::{Away, Pieces, Sums, lost};
 use crate::sink::throttle::Throttle;
 
 /// A load on its way to the sink.
@@ -77,6 +77,8 @@ pub(crate) struct Target {
     pub(crate) loads: usize,
     /// Rows that wait in a file before those in its batch.
     pub(crate) away: Away,
+    /// Values in a file that the rows of its next load have references to.
+    pub(crate) long: Pieces,
     /// What waits until its table is read.
     pub(crate) late: Late,
     /// How often and how largely it is loaded.
@@ -103,7 +105,7 @@ impl Target {
         self.out = true;
         self.dirty = false;
         self.loads = 0;
-        self.away = Away::default();
+        (self.away, self.long) = Default::default();
         match &mut self.writer {
             Writer::Doris { batch, .. } => core::mem::replace(batch, Batch::new(sink_mode(self.mode))).memory(),
             Writer::Jsonl { .. } => 0,

@@ -1,11 +1,10 @@
 //! Large rows. The line of a huge one may be several times its size, so it goes to a file a piece at a time.
 
 use millstream_binlog::ColumnValue;
-use millstream_doris_sink::encode::PiecedRow;
-use millstream_doris_sink::{Extent, Op, RowMeta};
+use millstream_doris_sink::client::{LoadBody, Stored as _};
+use millstream_doris_sink::{Op, RowMeta};
 
-use super::{Batcher, Cut, place};
-use crate::delivery::TableMode;
+use super::{Batcher, place};
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::projection::shown;
@@ -16,13 +15,27 @@ use crate::sink::target::{Target, Writer};
 const LARGE_ROW: usize = 256 << 10;
 
 /// And from so many on they are written to a file instead.
-const HUGE_ROW: usize = 4 << 20;
+pub(super) const HUGE_ROW: usize = 4 << 20;
 
 type Values<'a> = [(usize, ColumnValue<'a>)];
 
+fn shown_of<'a>(target: &Target, image: &Values<'a>) -> Vec<(usize, ColumnValue<'a>)> {
+    shown(&target.shown, image.iter().copied()).collect()
+}
+
+/// What a load gets of a change, and whether that has every column.
+fn row_of<'a>(
+    target: &Target,
+    meta: &RowMeta<'_>,
+    [before, after]: [Option<&Values<'a>>; 2],
+) -> Option<(Vec<(usize, ColumnValue<'a>)>, bool)> {
+    let row = shown_of(target, if meta.op == Op::Delete { before.or(after) } else { after }?);
+    let whole = row.len() == target.shown.schema.columns.len();
+    Some((row, whole))
+}
+
 impl Batcher {
-    /// As [`emit`](Self::emit), of a change whose images have so many `bytes`. Unless it is a row of a snapshot, a load must be
-    /// sealed right behind it if the target [is full](Self::is_full) then.
+    /// As [`emit`](Self::emit), of a change whose images have so many `bytes`.
     #[inline]
     pub(crate) fn emit_sized<'a, R>(
         &mut self,
@@ -59,34 +72,72 @@ impl Batcher {
 
     /// `false`: the row must go the way of all others.
     #[cold]
-    fn emit_huge<'a>(
+    fn emit_huge(
         &mut self,
         target: usize,
         meta: &RowMeta<'_>,
-        [before, after]: [Option<&Values<'a>>; 2],
+        images: [Option<&Values<'_>>; 2],
     ) -> Result<bool, RunError> {
         self.join_encoders()?;
         let Some(t) = self.targets.get(target).filter(|t| !t.out) else { return Ok(true) };
+        let (row, patched) = (row_of(t, meta, images), t.patched);
         self.emitted = true;
-        let shown = |image: &Values<'a>| shown(&t.shown, image.iter().copied()).collect::<Vec<_>>();
-        if let Writer::Jsonl { encoder } = &t.writer {
-            let [before, after] = [before, after].map(|image| Some(shown(image?).into_iter()));
-            let written = self.overflow.write_pieces(|write| encoder.encode_in_pieces(before, after, meta, write));
-            let refused = |e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta)));
-            let (line, ()) = written.map_err(lost)?.map_err(refused)?;
-            self.push_pieces([line.into()]);
+        if let Some(line) = self.event_in_pieces(target, meta, images)? {
+            self.push_pieces([line]);
             return Ok(true);
         }
-        let Some(row) = (if meta.op == Op::Delete { before.or(after) } else { after }).map(shown) else {
-            return Ok(true);
+        let Some((row, whole)) = row else { return Ok(true) };
+        match (whole, meta.op) {
+            (true, _) if !patched => self.put_behind(target, meta, &row)?,
+            // What it lacks is what made its change huge.
+            (false, Op::Delete) => return Ok(false),
+            _ => self.put_with_references(target, meta, &row)?,
+        }
+        Ok(true)
+    }
+
+    /// As [`emit_huge`](Self::emit_huge), but it [waits](Self::defer).
+    #[cold]
+    pub(super) fn defer_huge(
+        &mut self,
+        target: usize,
+        meta: &RowMeta<'_>,
+        images: [Option<&Values<'_>>; 2],
+    ) -> Result<bool, RunError> {
+        let (event, load) = (self.event_in_pieces(target, meta, images)?, self.load_limit(target));
+        let Some(t) = self.targets.get_mut(target) else { return Ok(true) };
+        if let Some(line) = event {
+            return t.late.lines(meta.op).push_stored(line, &mut self.overflow).map(|()| true).map_err(lost);
+        }
+        let (Some((row, true)), Writer::Doris { encoder, .. }) = (row_of(t, meta, images), &mut t.writer) else {
+            return Ok(false);
         };
-        if row.len() == t.shown.schema.columns.len() && self.takes_lines(target) {
-            self.put_behind(target, meta, &row).map(|()| true)
-        } else if meta.op != Op::Read {
-            self.put_apart(target, meta, &row)
-        } else {
-            Ok(false)
+        self.batches = self.batches.saturating_sub(t.late.memory());
+        t.late.spill(&mut self.overflow, t.mode, load).map_err(lost)?;
+        match self.overflow.write_pieces(|write| encoder.encode_in_pieces(&row, meta, write)).map_err(lost)? {
+            Ok((line, told)) => {
+                t.late.push_load(load, |last| self.overflow.put_pieces(line, told, meta.seq, last)).map_err(lost)?;
+            }
+            Err(e) => self.refused_row(target, &e, &place(meta))?,
         }
+        Ok(true)
+    }
+
+    /// The line of a change event, in the file. `None`: the target takes loads.
+    fn event_in_pieces(
+        &mut self,
+        target: usize,
+        meta: &RowMeta<'_>,
+        images: [Option<&Values<'_>>; 2],
+    ) -> Result<Option<LoadBody>, RunError> {
+        let Some(t @ Target { writer: Writer::Jsonl { encoder }, .. }) = self.targets.get(target) else {
+            return Ok(None);
+        };
+        let [before, after] = images.map(|image| Some(shown_of(t, image?).into_iter()));
+        let written = self.overflow.write_pieces(|write| encoder.encode_in_pieces(before, after, meta, write));
+        let refused = |e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta)));
+        let (line, ()) = written.map_err(lost)?.map_err(refused)?;
+        Ok(Some(line.into()))
     }
 
     /// Writes a whole row behind what waits of its target.
@@ -103,26 +154,19 @@ impl Batcher {
         }
     }
 
-    /// Where rows come in part, they go onto those of the batch, which therefore stays in memory. A row that fills a load, and has
-    /// nothing to do with any of these, is a load of its own beside theirs. `false`: this is no such row; or it is refused, for
-    /// which the batch has the words.
-    fn put_apart(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<bool, RunError> {
-        let limit = self.load_limit(target);
-        let may = |t: &&mut Target| t.mode == TableMode::Upsert && t.staging.is_none() && t.away.is_empty() && !t.below;
-        let Some(t) = self.targets.get_mut(target).filter(may) else { return Ok(false) };
-        let Writer::Doris { encoder, batch, .. } = &mut t.writer else { return Ok(false) };
-        let written = self.overflow.write_pieces(|write| encoder.encode_in_pieces(row, meta, write)).map_err(lost)?;
-        let Ok((line, PiecedRow { key, to_json, extent, .. })) = written else { return Ok(false) };
-        let columns = if let Extent::Some(columns) = extent { Some(columns) } else { None };
-        let huge = line.len();
-        if huge.saturating_add(batch.bytes()) < limit || batch.has_key(&key) || columns.is_some() && t.created {
-            return Ok(false);
-        }
-        let body = self.overflow.as_sent(line.into(), to_json.as_ref()).map_err(lost)?;
-        t.created |= meta.op == Op::Create;
-        t.patched |= columns.is_some();
-        self.close_soon |= t.patched;
-        self.apart = Some((target, Cut { body, rows: 1, seq: (meta.seq, meta.seq), columns, huge }));
-        Ok(true)
+    /// Where rows come in part they go onto those of the batch, which therefore stays in memory. Only long values go to the file.
+    fn put_with_references(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
+        let Some(Target { writer: Writer::Doris { encoder, batch, .. }, long, .. }) = self.targets.get_mut(target)
+        else {
+            return Ok(());
+        };
+        let (held, before) = (batch.memory(), long.size());
+        let written = self.overflow.write_pieces(|write| batch.push_with_references(encoder, row, meta, before, write));
+        self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
+        let pushed = written.map_err(lost)?.map(|(values, pushed)| {
+            long.push(values);
+            pushed
+        });
+        self.pushed(target, meta, pushed)
     }
 }

@@ -1,0 +1,75 @@
+//! Long values that wait outside of their lines. Rows that have some of their columns are put onto each other in memory, so the line
+//! of a huge one has *references* until its load is sealed: `MARK from-to MARK`, the place of the value's text among all of the load's.
+
+use core::ops::Range;
+use std::io::{self, Write};
+
+use super::auto::{FOR_COLUMN, push_resolved};
+use super::{Format, RowEncoder};
+use crate::client::{LoadBody, Stored};
+
+/// A byte that UTF-8 never has, that is no placeholder, and that JSON does not escape.
+const MARK: u8 = 0xfb;
+/// From so many bytes on the text of a value is long.
+pub(super) const LONG: usize = 256;
+/// What is read at a time.
+const BUFFER: usize = 64 << 10;
+
+/// `awkward`: the value has placeholders. Then so has its reference, which makes the load JSON.
+pub(super) fn push_reference(line: &mut Vec<u8>, place: Range<u64>, awkward: bool) {
+    line.push(MARK);
+    line.extend_from_slice(format!("{}-{}", place.start, place.end).as_bytes());
+    line.extend(awkward.then_some(FOR_COLUMN));
+    line.push(MARK);
+}
+
+/// Of what stands between two marks.
+fn place(reference: &[u8]) -> Option<Range<u64>> {
+    let mut numbers = reference.split(|b| !b.is_ascii_digit()).map(|digits| str::from_utf8(digits).ok()?.parse().ok());
+    Some(numbers.next()??..numbers.next()??)
+}
+
+/// `converted`: the value is a field of CSV, and its line has become JSON.
+fn copy(values: &dyn Stored, place: Range<u64>, converted: bool, out: &mut dyn Write) -> io::Result<()> {
+    let (mut text, mut json) = (Vec::new(), Vec::new());
+    for at in place.clone().step_by(BUFFER) {
+        text.resize(usize::try_from(place.end.saturating_sub(at)).map_or(BUFFER, |left| left.min(BUFFER)), 0);
+        values.read_at(at, &mut text)?;
+        if converted {
+            json.clear();
+            push_resolved(&text, &mut json);
+        }
+        out.write_all(if converted { &json } else { &text })?;
+    }
+    Ok(())
+}
+
+impl RowEncoder {
+    /// Writes a sealed load with its long `values` in the places of their references
+    /// ([`Batch::push_with_references`](crate::Batch::push_with_references)).
+    ///
+    /// # Errors
+    /// Of reading and writing.
+    #[doc(hidden)]
+    pub fn resolve(&self, load: &LoadBody, values: &dyn Stored, out: &mut dyn Write) -> io::Result<()> {
+        // A part may end within a reference.
+        let (mut format, mut reference) = (None, None::<Vec<u8>>);
+        for part in load.parts() {
+            let part = part?;
+            let converted = self.plan.csv && *format.get_or_insert_with(|| Format::of(&part)) == Format::Json;
+            for (marks, run) in part.split(|b| *b == MARK).enumerate() {
+                if marks > 0 {
+                    match reference.take() {
+                        Some(ended) => copy(values, place(&ended).ok_or(io::ErrorKind::InvalidData)?, converted, out)?,
+                        None => reference = Some(Vec::new()),
+                    }
+                }
+                match &mut reference {
+                    Some(reference) => reference.extend_from_slice(run),
+                    None => out.write_all(run)?,
+                }
+            }
+        }
+        Ok(())
+    }
+}
