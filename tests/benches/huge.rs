@@ -2,6 +2,7 @@
 //! the engine's peak, in times the bytes of the row's images; of a compressed transaction, in times those that it opens to.
 
 use millstream_tests::doris::SimOptions;
+use millstream_tests::engine::Home;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{Server, ServerOptions};
 
@@ -17,6 +18,8 @@ enum Way {
     Upsert,
     Lines,
     Snapshot,
+    /// Into JSON lines, behind the rows of a table that is being read in one piece.
+    Waiting,
 }
 
 struct Case {
@@ -61,6 +64,12 @@ const CASES: &[Case] = &[
         ..DOCUMENT
     },
     Case {
+        name: "the same, of twelve million numbers",
+        value: "CONCAT('[', REPEAT('1,', 12 << 20), '1]')",
+        change: "SET binlog_row_value_options = PARTIAL_JSON; UPDATE t SET v = JSON_SET(v, '$[7]', 2)",
+        ..DOCUMENT
+    },
+    Case {
         name: "a blob behind a row of 20 KB",
         change: "BEGIN; INSERT INTO t VALUES (3, 0, REPEAT('x', 20000)); INSERT INTO t VALUES (2, 0, {}); COMMIT",
         ..INSERT
@@ -71,6 +80,12 @@ const CASES: &[Case] = &[
         ..INSERT
     },
     Case { name: "a blob in a partial image", ..MINIMAL },
+    Case {
+        name: "the same behind a change of its key",
+        change: "SET binlog_row_image = MINIMAL; BEGIN; UPDATE t SET n = 1; UPDATE t SET v = REVERSE({}); COMMIT",
+        ..MINIMAL
+    },
+    Case { name: "a blob that waits for a read in one piece", way: Way::Waiting, ..INSERT },
     Case { name: "a blob as a change event of JSON", way: Way::Lines, ..UPDATE },
     Case { name: "a blob in a snapshot", way: Way::Snapshot, ..INSERT },
 ];
@@ -80,7 +95,7 @@ fn config(rig: &Rig, way: Way, database: &str) -> String {
         Way::Upsert => {
             rig.config().replace("[[route]]\nmatch = \"*.*\"\nto = \"log_{db}.{table}\"\nmode = \"append\"\n", "")
         }
-        Way::Lines => format!(
+        Way::Lines | Way::Waiting => format!(
             "name = \"lines\"\n[source]\nurl = \"{}\"\ntables = [\"{database}.*\"]\n[sink]\ntype = \"jsonl\"\npath = \"lines\"\n\
              [state]\ndir = \"state\"\n",
             rig.source_url
@@ -105,6 +120,25 @@ fn measure(server: &Server, database: &str, case: &Case) -> f64 {
         output.peak_rss
     };
     let idle = run(&rig);
+    let share = |peak: u64| {
+        server.sql(&format!("DROP DATABASE {database}"));
+        peak.saturating_sub(idle) as f64 / (case.images * BYTES) as f64
+    };
+    if case.way == Way::Waiting {
+        sql(&format!(
+            "GRANT LOCK TABLES ON {database}.* TO repl@'%'; ALTER TABLE t DROP PRIMARY KEY; {}",
+            "INSERT INTO t SELECT * FROM t;".repeat(10)
+        ));
+        let (home, config) = (Home::new().unwrap(), config(&rig, case.way, database));
+        let engine = home.spawn(Some(&format!("{config}[snapshot]\nrows_per_second = 1\n")), &["run"]).unwrap();
+        home.wait_for_counter(&engine, "snapshot_rows", 1);
+        sql(case.change);
+        home.wait_for_counter(&engine, "changes", 1);
+        let peak = engine.peak_rss();
+        // Its read holds the table.
+        drop(engine);
+        return share(peak);
+    }
     if case.change.contains("UPDATE") {
         sql("UPDATE t SET v = {}");
         run(&rig);
@@ -113,9 +147,7 @@ fn measure(server: &Server, database: &str, case: &Case) -> f64 {
     if case.way == Way::Snapshot {
         rig.begin_anew();
     }
-    let peak = run(&rig);
-    server.sql(&format!("DROP DATABASE {database}"));
-    peak.saturating_sub(idle) as f64 / (case.images * BYTES) as f64
+    share(run(&rig))
 }
 
 fn main() {
