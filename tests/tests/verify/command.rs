@@ -235,3 +235,24 @@ fn a_statement_about_the_table_begins_its_sweep_again() {
         assert_eq!(bed.verify("", 0).target("up_altered.t")["rows"], rows, "{statement}");
     }
 }
+
+#[test]
+fn rows_and_keys_that_csv_cannot_carry_are_repaired() {
+    for format in ["auto", "json"] {
+        let database = format!("separators_{format}");
+        let Some((server, mut rig)) = rig(&database, 1) else { return };
+        rig.sink = format!("format = \"{format}\"");
+        server.sql(&format!(
+            "USE {database}; CREATE TABLE s (id VARCHAR(9) COLLATE utf8mb4_bin PRIMARY KEY, n INT, v VARCHAR(9));
+             INSERT INTO s VALUES ('a', 1, x'410142'), ('b', 2, x'02'), ('c', 3, x'5c4e'), (x'6401', 4, ''), (x'5c4e', 5, ''),
+                                  (x'6502', 6, '')"
+        ));
+        let (bed, target) = (Bed::start(rig, ""), format!("up_{database}.s"));
+        server.sql(&format!("DELETE FROM {database}.s WHERE n = 6"));
+        bed.verify(&target, 0);
+        bed.damage(&target, "n < 6", &Damage::Lose);
+        bed.damage(&target, "n = 6", &Damage::Age);
+        assert_eq!(bed.verify(&format!("--repair {target}"), 3).target(&target)["repaired"], 6, "{format}");
+        bed.rig.assert_upsert_equal(&server.endpoint(), &database, &["s"]);
+    }
+}

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use millstream_binlog::event::RowsEvent;
 use millstream_binlog::{ColumnValue, Row, RowChange, TableSchema};
-use millstream_doris_sink::{Op, RowMeta};
+use millstream_doris_sink::{Batch, Mode, Op, Pushed, RowMeta};
 
 use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
@@ -213,7 +213,9 @@ impl Dispatcher {
         else {
             return Ok(());
         };
-        if encoder.clone().encode(shown(columns, row.iter().copied()), &meta, &mut Vec::new()).is_err() {
+        // The trial needs a batch: only there does the automatic format fall back to JSON for a row that CSV cannot carry.
+        let trial = Batch::new(Mode::Upsert).push(&mut encoder.clone(), shown(columns, row.iter().copied()), &meta);
+        if !matches!(trial, Ok(Pushed::Whole)) {
             return Ok(());
         }
         self.outputs.emit(target, &meta, || None, || Some(row.iter().copied()))
