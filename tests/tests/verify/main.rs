@@ -1,5 +1,6 @@
 //! `millstream verify`: its proof in a model, and the command between real servers and a simulated Doris that is damaged.
 
+mod append;
 mod bed;
 mod command;
 mod model;

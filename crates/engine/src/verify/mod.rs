@@ -63,7 +63,7 @@ pub(crate) struct Verifier {
     task: Option<Task>,
     loads: Loads,
     journal: Option<JournalWriter>,
-    /// Where the stream stood before the last statement that was noted.
+    /// The position before the pending statement, once that statement is noted.
     noted: Option<SourceOffset>,
 }
 
@@ -117,9 +117,7 @@ impl Verifier {
     /// At every turn of the loop, before tables are changed.
     pub(crate) fn serve(&mut self, stream: &mut Stream<'_>) -> Result<(), RunError> {
         stream.core.check_tap();
-        if stream.core.is_held() {
-            self.note_statement(stream.core)?;
-        }
+        self.note_statement(stream.core)?;
         if let Some(task) = &mut self.task
             && let Some(call) = &mut task.call
             && call(stream, &mut self.loads)?

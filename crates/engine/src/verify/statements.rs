@@ -24,12 +24,17 @@ fn drops_rows(follow: &Follow) -> bool {
 }
 
 impl Verifier {
-    /// Once for each statement that waits.
+    /// At every turn of the loop. Acts once when a statement begins to wait for its barrier, and once when it has passed.
     pub(super) fn note_statement(&mut self, core: &mut Dispatcher) -> Result<(), RunError> {
-        let Some(setup) = self.setup.clone().filter(|_| self.noted.as_ref() != Some(core.merge().judged())) else {
+        let pending = core.is_held().then(|| core.merge().judged());
+        if self.noted.as_ref() == pending {
             return Ok(());
-        };
-        self.noted = Some(core.merge().judged().clone());
+        }
+        self.noted = pending.cloned();
+        if let Some(journal) = &mut self.journal {
+            journal.statement_passed();
+        }
+        let Some(setup) = self.setup.clone().filter(|_| core.is_held()) else { return Ok(()) };
         let seq = core.outputs_mut().next_seq()?;
         for left in core.held_tables() {
             let Some(schema) = core.table(left.table).map(|table| &table.schema) else { continue };

@@ -37,6 +37,8 @@ pub(crate) struct JournalWriter {
     recorded: BTreeMap<LoadId, (u64, i64)>,
     /// Targets of which no range is Done, as the journal knows.
     filling: BTreeSet<TargetNo>,
+    /// Targets whose columns the pending statement moves. Loads that are recorded meanwhile precede that statement.
+    altering: BTreeSet<String>,
 }
 
 fn name(target: &Target) -> String {
@@ -57,8 +59,8 @@ enum Summing {
 
 impl JournalWriter {
     pub(crate) fn new(dir: PathBuf, era: u32) -> Self {
-        let (lines, shapes, summing, recorded, filling) = Default::default();
-        Self { dir, file: None, era, compact_at: GROWTH, lines, shapes, summing, recorded, filling }
+        let (lines, shapes, summing, recorded, filling, altering) = Default::default();
+        Self { dir, file: None, era, compact_at: GROWTH, lines, shapes, summing, recorded, filling, altering }
     }
 
     fn push(&mut self, line: &Line) {
@@ -108,6 +110,9 @@ impl JournalWriter {
             self.push(&Line::Load(shape, load.seq, load.rows, sums.map(|sums| sums.hashes)));
             self.recorded.insert(load.id, (shape, load.seq.0));
         }
+        for target in self.altering.clone() {
+            self.push(&Line::Altered(target));
+        }
         // Of targets that were left out.
         self.summing.retain(|id, _| core.delivery().has(*id));
         self.recorded.retain(|id, _| core.delivery().has(*id));
@@ -120,10 +125,17 @@ impl JournalWriter {
         self.write(false)
     }
 
-    /// Before a target's columns are changed.
+    /// A pending statement moves the columns of a target. This covers its loads so far, and those until
+    /// [`statement_passed`](Self::statement_passed).
     pub(crate) fn altered(&mut self, target: &Target) -> io::Result<()> {
+        self.altering.insert(name(target));
         self.push(&Line::Altered(name(target)));
         self.write(true)
+    }
+
+    /// Loads from now on have the columns that the last statement left.
+    pub(crate) fn statement_passed(&mut self) {
+        self.altering.clear();
     }
 
     fn write(&mut self, durably: bool) -> io::Result<()> {
