@@ -64,6 +64,23 @@ impl Bed {
         Self { engine: running(&rig, &config), rig, config }
     }
 
+    /// Starts an engine and does not wait for the copy.
+    pub(crate) fn running(rig: Rig, more: &str) -> Self {
+        let config = rig.config() + more;
+        Self { engine: running(&rig, &config), rig, config }
+    }
+
+    /// What `status --json` says of a source table.
+    pub(crate) fn status_of(&self, table: &str) -> Value {
+        let status: Value = serde_json::from_str(&self.spawn("status --json").finish(PATIENCE).stdout).unwrap();
+        let mut tables = status["tables"].as_array().into_iter().flatten();
+        tables.find(|line| line["table"] == table).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn wait_until_live(&self, table: &str) {
+        wait_until("live table", || self.status_of(table)["state"] == "live");
+    }
+
     pub(crate) fn kill_and_start(&mut self) {
         assert!(self.engine.try_wait().unwrap().is_none(), "it has ended\n{}", self.engine.stderr());
         self.engine.kill9().unwrap();

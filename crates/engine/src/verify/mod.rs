@@ -118,6 +118,7 @@ impl Verifier {
     pub(crate) fn serve(&mut self, stream: &mut Stream<'_>) -> Result<(), RunError> {
         stream.core.check_tap();
         self.note_statement(stream.core)?;
+        self.journal(|journal| journal.track_snapshots(stream.core));
         if let Some(task) = &mut self.task
             && let Some(call) = &mut task.call
             && call(stream, &mut self.loads)?

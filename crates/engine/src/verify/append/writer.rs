@@ -35,7 +35,7 @@ pub(crate) struct JournalWriter {
     summing: BTreeMap<LoadId, (u64, Summing)>,
     /// Those that are not committed, each with its shape and its first sequence number.
     recorded: BTreeMap<LoadId, (u64, i64)>,
-    /// Targets of which no range is Done, as the journal knows.
+    /// Append targets whose current snapshot has its [`Line::Fill`], until a record says that a range of it is done.
     filling: BTreeSet<TargetNo>,
     /// Targets whose columns the pending statement moves. Loads that are recorded meanwhile precede that statement.
     altering: BTreeSet<String>,
@@ -43,6 +43,10 @@ pub(crate) struct JournalWriter {
 
 fn name(target: &Target) -> String {
     format!("{}.{}", target.database, target.table)
+}
+
+fn find(core: &Dispatcher, no: TargetNo) -> Option<&Target> {
+    core.target(core.find_target(no)?)
 }
 
 /// The columns of a table in the order of a row of CSV.
@@ -86,15 +90,33 @@ impl JournalWriter {
         self.summing.insert(upload.id, (id, summing));
     }
 
+    fn begin_fill(&mut self, target: &Target) {
+        if target.mode == TableMode::Append && self.filling.insert(target.no) {
+            self.push(&Line::Fill(name(target)));
+        }
+    }
+
+    /// At every turn of the loop: keeps the journal's snapshots in step with the real ones, where no record tells.
+    pub(crate) fn track_snapshots(&mut self, core: &Dispatcher) -> io::Result<()> {
+        // A full scan has loads but no done range, so its records look the same after it was interrupted and its target emptied.
+        let continues = |t: &Target| core.merge().reads_whole(t.group) || core.merge().is_live(t.group);
+        self.filling.retain(|no| find(core, *no).is_some_and(continues));
+        // The snapshot of an empty table has no load, so a sweep would not wait for its record.
+        let verified = core.outputs().counter.as_ref().and_then(|counter| core.target(counter.target));
+        if let Some(target) = verified.filter(|t| t.last.done.is_empty() && core.merge().is_live(t.group)) {
+            self.begin_fill(target);
+            return self.write(false);
+        }
+        Ok(())
+    }
+
     /// Before a record is written: makes the sums of its loads durable.
     pub(crate) async fn record(&mut self, record: &EpochRecord, core: &Dispatcher) -> io::Result<()> {
         for change in &record.targets {
-            if change.previous.done.is_empty() && self.filling.insert(change.target) {
-                let target = core.find_target(change.target).and_then(|index| core.target(index));
-                target
-                    .filter(|t| t.mode == TableMode::Append)
-                    .into_iter()
-                    .for_each(|t| self.push(&Line::Fill(name(t))));
+            if change.previous.done.is_empty()
+                && let Some(target) = find(core, change.target)
+            {
+                self.begin_fill(target);
             }
             if !change.next.done.is_empty() {
                 self.filling.remove(&change.target);
