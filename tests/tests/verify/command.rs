@@ -256,3 +256,25 @@ fn rows_and_keys_that_csv_cannot_carry_are_repaired() {
         bed.rig.assert_upsert_equal(&server.endpoint(), &database, &["s"]);
     }
 }
+
+#[test]
+fn a_sweep_waits_for_a_rebuild_or_a_replacement_of_its_table() {
+    let Some((server, rig)) = rig("rebuilt", 600) else { return };
+    server.sql("ALTER TABLE rebuilt.t ADD n INT DEFAULT 7");
+    let bed = Bed::start(rig, "");
+    for (statements, rows) in [
+        ("ALTER TABLE t MODIFY n VARCHAR(20)", 600),
+        ("CREATE TABLE u LIKE t; INSERT INTO u SELECT * FROM t WHERE id > 100; RENAME TABLE t TO old, u TO t", 500),
+    ] {
+        bed.says("set rows_per_second=1", 0);
+        let mut sweep = bed.spawn("verify --json rebuilt.t --rows-per-second 2");
+        sweep.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
+        server.sql(&format!("USE rebuilt; {statements}"));
+        sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: it is being read again"));
+        assert_has(&bed.says("verify up_rebuilt.t", 2), &["rebuilt.t -> up_rebuilt.t", "still being read"]);
+        bed.says("set rows_per_second=0", 0);
+        // Lifts the sweep's limit, as soon as the table can be verified.
+        wait_until("new table", || bed.spawn("verify rebuilt.t --detach").finish(PATIENCE).exit.success());
+        assert_eq!(Results::of(&bed.ends(sweep, 0)).target("up_rebuilt.t")["equal"], rows, "{statements}");
+    }
+}

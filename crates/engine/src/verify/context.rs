@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::verify::files::fingerprint;
 use crate::verify::link::{Halt, Link};
-use crate::verify::report::Options;
+use crate::verify::report::{Options, TargetReport};
 use crate::verify::source::Source;
 use crate::verify::state::Progress;
 use crate::verify::subject::Subject;
@@ -41,8 +41,11 @@ impl Context {
     }
 
     /// What was settled of the target is forgotten if its table is another one now.
-    pub(crate) async fn describe(&mut self, target: String) -> Result<Described, Halt> {
-        let found = self.link.call(move |stream, _| Ok(stream.at_boundary.then(|| Subject::find(stream, &target))));
+    pub(crate) async fn describe(&mut self, report: &TargetReport) -> Result<Described, Halt> {
+        let (setup, source, target) = (Arc::clone(&self.link.setup), report.table.clone(), report.target.clone());
+        let found = self
+            .link
+            .call(move |stream, _| Ok(stream.at_boundary.then(|| Subject::find(stream, &setup, &source, &target))));
         let subject = Arc::new(found.await?);
         let found = self.link.setup.client.describe_table(&subject.plan.database, &subject.plan.table).await?;
         let found = found.ok_or_else(|| Halt::Failed("the table is gone from Doris".to_owned()))?;

@@ -2,13 +2,14 @@
 
 use millstream_doris_sink::{GroupCommit, TargetTable};
 
-use crate::checkpoint::NotFollowed;
 use crate::config::{Delivery, Sink};
+use crate::control::protocol::{TableState, TableStatus};
 use crate::delivery::{TableMode, TargetNo};
 use crate::dispatch::{Dispatcher, TableVersion};
 use crate::error::RunError;
 use crate::key::Collations;
 use crate::merge::GroupId;
+use crate::sink::evolve::run::rebuild_prefix;
 use crate::sink::target::{Target, Writer};
 use crate::verify::link::{Halt, Setup, Stream};
 use crate::verify::report::{Outcome, Stage, TargetReport};
@@ -17,12 +18,22 @@ const BEING_READ: &str = "it is still being read; verify it when `millstream sta
 const NOT_FOLLOWED: &str = "it is not replicated; `millstream status` says why";
 const QUARANTINED: &str = "it is quarantined; `millstream status` says why, and how it goes on";
 
-fn name(target: &Target) -> String {
-    format!("{}.{}", target.database, target.table)
+fn is_being_rebuilt(target: &Target) -> bool {
+    target.table.starts_with("ms_new_")
+}
+
+/// `database.table` as readers of Doris know the target, also while a new table is filled for it.
+fn name(core: &Dispatcher, setup: &Setup, target: &Target) -> String {
+    let replaced = core.table(target.source).filter(|_| is_being_rebuilt(target)).and_then(|source| {
+        let routes = setup.config.routes.targets(&source.schema.database, &source.schema.table, setup.case);
+        let mut tables = routes.into_iter().map(|route| route.table);
+        tables.find(|table| target.table.starts_with(&rebuild_prefix(core.outputs().pipeline(), table)))
+    });
+    format!("{}.{}", target.database, replaced.as_ref().unwrap_or(&target.table))
 }
 
 fn is_being_read(core: &Dispatcher, target: &Target) -> bool {
-    !core.merge().is_live(target.group) || target.table.starts_with("ms_new_")
+    !core.merge().is_live(target.group) || is_being_rebuilt(target)
 }
 
 /// Why a target cannot be verified now.
@@ -42,7 +53,7 @@ fn refusal(core: &Dispatcher, setup: &Setup, target: &Target) -> Option<&'static
 pub(crate) fn list<'n>(
     core: &Dispatcher,
     setup: &Setup,
-    skipped: &[NotFollowed],
+    uncaptured: &[TableStatus],
     names: &'n [String],
 ) -> (Vec<TargetReport>, Vec<&'n str>) {
     let report = |table, target, mode, refusal: Option<&str>| {
@@ -50,15 +61,18 @@ pub(crate) fn list<'n>(
         TargetReport { table, target, mode, outcome: Outcome { stage, ..Outcome::default() } }
     };
     let written = core.targets().iter().filter(|t| !t.out);
-    let written = written.map(|t| report(core.table_name(t.source), name(t), t.mode, refusal(core, setup, t)));
+    let written =
+        written.map(|t| report(core.table_name(t.source), name(core, setup, t), t.mode, refusal(core, setup, t)));
     let quarantined = core.report().quarantined.iter();
     let quarantined =
         quarantined.map(|q| report(q.source.clone(), q.target.clone(), TableMode::Upsert, Some(QUARANTINED)));
-    let skipped = skipped.iter().map(|table| format!("{}.{}", table.database, table.table));
-    let skipped = skipped.map(|name| report(name.clone(), name, TableMode::Upsert, Some(NOT_FOLLOWED)));
+    let uncaptured = uncaptured.iter().map(|t| {
+        let reason = if t.state == TableState::Refused { NOT_FOLLOWED } else { BEING_READ };
+        report(t.table.clone(), t.table.clone(), TableMode::Upsert, Some(reason))
+    });
     let is = |name: &str, report: &TargetReport| setup.case.same(name, &report.table) || name == report.target;
     let is_wanted = |report: &TargetReport| names.is_empty() || names.iter().any(|name| is(name, report));
-    let mut all: Vec<TargetReport> = written.chain(quarantined).chain(skipped).filter(is_wanted).collect();
+    let mut all: Vec<TargetReport> = written.chain(quarantined).chain(uncaptured).filter(is_wanted).collect();
     all.sort_by(|a, b| (&a.table, a.mode).cmp(&(&b.table, b.mode)));
     let unknown = names.iter().map(String::as_str).filter(|name| !all.iter().any(|report| is(name, report))).collect();
     (all, unknown)
@@ -76,13 +90,21 @@ pub(crate) struct Subject {
 }
 
 impl Subject {
-    pub(crate) fn find(stream: &Stream<'_>, wanted: &str) -> Result<Self, Halt> {
+    /// The target `wanted` of the source table `source`.
+    pub(crate) fn find(stream: &Stream<'_>, setup: &Setup, source: &str, wanted: &str) -> Result<Self, Halt> {
         let core = &*stream.core;
-        let is = |t: &Target| !t.out && wanted.ends_with(&t.table) && name(t) == wanted;
+        let is = |t: &Target| {
+            !t.out && (wanted.ends_with(&t.table) || is_being_rebuilt(t)) && name(core, setup, t) == wanted
+        };
         let Some((index, target)) = core.targets().iter().enumerate().find(|(_, t)| is(t)) else {
             let is_quarantined = core.report().quarantined.iter().any(|q| q.target == wanted);
-            let reason = if is_quarantined { QUARANTINED } else { "its table was dropped, or it is being filled anew" };
-            return Err(Halt::Failed(reason.to_owned()));
+            let uncaptured = (stream.uncaptured)().into_iter().find(|t| setup.case.same(&t.table, source));
+            return Err(match uncaptured.map(|t| t.state) {
+                _ if is_quarantined => Halt::Failed(QUARANTINED.to_owned()),
+                Some(TableState::Refused) => Halt::Failed(NOT_FOLLOWED.to_owned()),
+                Some(_) => Halt::Changed("its table was replaced, and is being added again".to_owned()),
+                None => Halt::Failed("its table was dropped".to_owned()),
+            });
         };
         if is_being_read(core, target) {
             return Err(Halt::Changed("it is being read again".to_owned()));

@@ -10,7 +10,7 @@ use crate::delivery::TableMode;
 use crate::verify::append::{self, JournalReader};
 use crate::verify::context::Context;
 use crate::verify::link::{Halt, Link};
-use crate::verify::report::{Stage, now};
+use crate::verify::report::{Outcome, Stage, TargetReport, now};
 use crate::verify::state::{Progress, Shared, Slot, Sweep};
 use crate::verify::{subject, upsert};
 
@@ -40,17 +40,22 @@ async fn sweep(link: &Link, progress: &Progress) {
     let current = || {
         progress.state(|state| {
             let sweep = state.slot(progress.slot).as_ref()?;
-            let report = sweep.current()?;
-            Some((sweep.options.clone(), report.target.clone(), report.mode, report.outcome.stage.clone()))
+            let TargetReport { table, target, mode, outcome } = sweep.current()?;
+            let outcome = Outcome { stage: outcome.stage.clone(), ..Outcome::default() };
+            Some((
+                sweep.options.clone(),
+                TargetReport { table: table.clone(), target: target.clone(), mode: *mode, outcome },
+            ))
         })
     };
     let Some((options, ..)) = current() else { return };
     let mut context = Context::new(link.clone(), progress.clone(), options);
     let mut journal = JournalReader::default();
-    while let Some((_, target, mode, mut stage)) = current() {
+    while let Some((_, report)) = current() {
+        let mut stage = report.outcome.stage.clone();
         if stage == Stage::Open {
-            stage = Box::pin(persist(&mut context, &mut journal, &target, mode)).await;
-            log(progress, &target, &stage);
+            stage = Box::pin(persist(&mut context, &mut journal, &report)).await;
+            log(progress, &report.target, &stage);
         }
         progress.state(|state| {
             state.finish(progress.slot, stage);
@@ -76,20 +81,27 @@ fn log(progress: &Progress, table: &str, stage: &Stage) {
 }
 
 /// Sweeps one target, over as many tries as are of use.
-async fn persist(context: &mut Context, journal: &mut JournalReader, target: &str, mode: TableMode) -> Stage {
+async fn persist(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Stage {
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
     let (mut stuck, mut refusals) = (None, 0_u32);
     loop {
-        let Err(halt) = attempt(context, journal, target, mode).await else { return Stage::Done };
+        let Err(halt) = attempt(context, journal, report).await else { return Stage::Done };
         let cells = context.progress.with(|outcome, _| outcome.cells);
         if stuck.take_if(|(settled, _)| *settled < cells).is_some() {
             backoff.reset();
             refusals = 0;
         }
+        // A rebuild may take hours. Only a continuous sweep gives up on it, as it returns to the table later.
+        if matches!(halt, Halt::Changed(_)) && context.progress.slot == Slot::Once {
+            (stuck, refusals) = (None, 0);
+        }
         let (_, since) = *stuck.get_or_insert_with(|| (cells, Instant::now()));
         match halt {
             Halt::Away(_) => {}
-            Halt::Changed(_) => context.progress.reset(),
+            Halt::Changed(_) => {
+                context.progress.reset();
+                stuck = Some((0, since));
+            }
             Halt::Failed(_) => refusals = refusals.saturating_add(1),
             Halt::Final(_) => refusals = u32::MAX,
         }
@@ -102,14 +114,9 @@ async fn persist(context: &mut Context, journal: &mut JournalReader, target: &st
     }
 }
 
-async fn attempt(
-    context: &mut Context,
-    journal: &mut JournalReader,
-    target: &str,
-    mode: TableMode,
-) -> Result<(), Halt> {
-    let described = context.describe(target.to_owned()).await?;
-    match mode {
+async fn attempt(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Result<(), Halt> {
+    let described = context.describe(report).await?;
+    match report.mode {
         TableMode::Upsert => Box::pin(upsert::sweep(context, described)).await,
         TableMode::Append => Box::pin(append::sweep(context, described, journal)).await,
     }

@@ -36,13 +36,14 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, era: u32) ->
 impl<B: Backend> Driver<'_, B> {
     pub(super) fn serve_verifier(&mut self) -> Result<(), RunError> {
         let at_boundary = !(self.core.is_inside() || self.core.is_held() || self.pausing || self.ending);
-        let Self { core, sink, collations, store, verifier, .. } = self;
-        verifier.serve(&mut Stream { core, sink, collations, pending: &|| store.pending_changes(), at_boundary })
+        let Self { core, sink, collations, store, verifier, change, .. } = self;
+        let (pending, uncaptured) = (&|| store.pending_changes(), &|| change.adding().collect());
+        verifier.serve(&mut Stream { core, sink, collations, pending, uncaptured, at_boundary })
     }
 
     pub(super) fn on_verify_request(&mut self, request: Value) -> Value {
         let reply = match serde_json::from_value(request) {
-            Ok(request) => self.verifier.answer(request, &self.core, &|| self.store.not_followed().unwrap_or_default()),
+            Ok(request) => self.verifier.answer(request, &self.core, &|| self.change.adding().collect()),
             Err(e) => Reply::Refused(format!("the engine does not know this request: {e}")),
         };
         serde_json::to_value(reply).unwrap_or_default()
@@ -58,7 +59,7 @@ impl<B: Backend> Driver<'_, B> {
 
     /// A run has reached its goal: whether it has no sweep to wait for.
     pub(super) fn is_last_sweep_over(&mut self) -> bool {
-        let skipped = || self.store.not_followed().unwrap_or_default();
+        let skipped = || self.change.adding().collect();
         self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.core, &skipped))
     }
 

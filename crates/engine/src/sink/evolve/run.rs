@@ -34,7 +34,7 @@ pub(crate) enum Outcome {
 }
 
 /// How the names of the tables begin that are filled to take the place of `table`.
-fn rebuild_prefix(pipeline: u64, table: &str) -> String {
+pub(crate) fn rebuild_prefix(pipeline: u64, table: &str) -> String {
     format!("ms_new_{pipeline:016x}_{:016x}_", name_hash(table))
 }
 
