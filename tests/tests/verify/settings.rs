@@ -3,7 +3,7 @@
 use millstream_tests::doris::Damage;
 use millstream_tests::rig::PATIENCE;
 
-use crate::bed::{Bed, assert_has, wait_until};
+use crate::bed::{Bed, Results, assert_has, wait_until};
 use crate::command::rig;
 
 #[test]
@@ -100,4 +100,28 @@ fn tables_that_are_not_replicated_are_named_and_the_copy_is_not_called_equal() {
         ["partly.odd", "up_partly.bad", "up_partly.t"].map(|name| results.target(name)["result"].clone()),
         ["refused", "refused", "equal"]
     );
+}
+
+#[test]
+fn a_quarantine_clears_the_proof_and_fails_a_sweep_that_had_passed_the_table() {
+    let Some((server, rig)) = rig("spoiled", 600) else { return };
+    server.sql("CREATE TABLE spoiled.a (id INT PRIMARY KEY, d DATE); INSERT INTO spoiled.a VALUES (1, NULL)");
+    let mut bed = Bed::start(rig, "");
+    bed.verify("", 0);
+    assert!(!bed.status_of("spoiled.a")["verified"]["proved_since"].is_null());
+
+    let mut sweep = bed.spawn("verify --json --rows-per-second 2");
+    sweep.wait_for_log("the second table", PATIENCE, |log| log.contains("(target 3 of 4)"));
+    server.sql("USE spoiled; CREATE TABLE odd (id DOUBLE PRIMARY KEY); SET sql_mode = ''; UPDATE a SET d = 0");
+    wait_until("quarantine", || bed.status_of("spoiled.a")["state"] == "quarantined");
+    wait_until("refusal", || bed.status_of("spoiled.odd")["state"] == "refused");
+    bed.says("verify --detach", 0);
+    let results = Results::of(&bed.ends(sweep, 1));
+    assert_eq!(
+        ["up_spoiled.a", "spoiled.odd", "up_spoiled.t"].map(|name| results.target(name)["result"].clone()),
+        ["unfinished", "refused", "equal"]
+    );
+    bed.engine.kill9().unwrap();
+    assert!(bed.status_of("spoiled.a")["verified"].is_null());
+    assert!(!bed.status_of("spoiled.t")["verified"]["proved_since"].is_null());
 }

@@ -65,6 +65,8 @@ pub(crate) struct Verifier {
     journal: Option<JournalWriter>,
     /// The position before the pending statement, once that statement is noted.
     noted: Option<SourceOffset>,
+    /// The targets that were quarantined at the last turn.
+    quarantined: Vec<String>,
 }
 
 impl Drop for Verifier {
@@ -81,8 +83,8 @@ impl Verifier {
         let is_exact = |setup: &&Setup| matches!(&setup.config.sink, Sink::Doris(doris) if doris.delivery != Delivery::AtLeastOnce);
         let journal = setup.as_ref().filter(is_exact).map(|setup| JournalWriter::new(dir.to_owned(), setup.era));
         let shared = Arc::new(Shared::open(dir));
-        let mut verifier =
-            Self { setup: setup.map(Arc::new), shared, task: None, loads: Loads::default(), journal, noted: None };
+        let (setup, loads) = (setup.map(Arc::new), Loads::default());
+        let mut verifier = Self { setup, shared, task: None, loads, journal, noted: None, quarantined: Vec::new() };
         verifier.restart();
         verifier
     }
@@ -117,6 +119,7 @@ impl Verifier {
     /// At every turn of the loop, before tables are changed.
     pub(crate) fn serve(&mut self, stream: &mut Stream<'_>) -> Result<(), RunError> {
         stream.core.check_tap();
+        self.note_quarantines(stream.core);
         self.note_statement(stream.core)?;
         self.journal(|journal| journal.track_snapshots(stream.core));
         if let Some(task) = &mut self.task
@@ -126,6 +129,20 @@ impl Verifier {
             task.call = None;
         }
         Ok(())
+    }
+
+    fn note_quarantines(&mut self, core: &Dispatcher) {
+        let now = &core.report().quarantined;
+        if now.iter().map(|q| &q.target).eq(&self.quarantined) {
+            return;
+        }
+        self.quarantined = now.iter().map(|q| q.target.clone()).collect();
+        let mut state = self.shared.lock();
+        let cleared = now.iter().filter(|q| state.quarantine(&q.source, &q.target)).count();
+        drop(state);
+        if cleared > 0 && self.setup.is_some() {
+            self.shared.save();
+        }
     }
 
     /// The target whose next load somebody waits for.

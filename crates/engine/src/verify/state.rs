@@ -68,6 +68,23 @@ impl Sweep {
     pub(crate) fn current(&self) -> Option<&TargetReport> {
         self.targets.get(self.at)
     }
+
+    /// Adds targets that receive no rows to a sweep that is over. One that was compared before it stopped keeps its counts, but is no
+    /// longer equal.
+    pub(crate) fn note_stopped(&mut self, stopped: Vec<TargetReport>) {
+        for report in stopped {
+            match (self.targets.iter_mut().find(|known| known.target == report.target), &report.outcome.stage) {
+                (Some(known), Stage::Refused(reason)) if known.outcome.stage == Stage::Done => {
+                    known.outcome.stage = Stage::Unfinished(reason.clone());
+                }
+                (Some(_), _) => {}
+                (None, _) => {
+                    self.targets.push(report);
+                    self.at = self.targets.len();
+                }
+            }
+        }
+    }
 }
 
 /// Which of the two sweeps.
@@ -83,6 +100,15 @@ struct Proof {
     mode: TableMode,
     #[serde(flatten)]
     summary: Summary,
+    /// The target was quarantined after its last sweep.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    quarantined: bool,
+}
+
+impl Proof {
+    fn new(mode: TableMode) -> Self {
+        Self { mode, summary: Summary::default(), quarantined: false }
+    }
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -131,8 +157,10 @@ impl State {
         }
         outcome.stage = stage;
         let proofs = self.proofs.entry(table.clone()).or_default();
-        let new = || Proof { mode: *mode, summary: Summary::default() };
-        let summary = &mut proofs.entry(target.clone()).or_insert_with(new).summary;
+        let proof = proofs.entry(target.clone()).or_insert_with(|| Proof::new(*mode));
+        proof.mode = *mode;
+        let Proof { summary, quarantined, .. } = proof;
+        *quarantined &= outcome.stage != Stage::Done;
         let repaired = outcome.findings.iter().filter(|finding| finding.repaired);
         summary.repairs = repaired.fold(summary.repairs, |n, _| n.saturating_add(1));
         if outcome.stage == Stage::Done && sweep.options.sample.is_none() {
@@ -140,6 +168,15 @@ impl State {
             summary.differing = 0;
         }
         summary.differing = summary.differing.max(outcome.unrepaired());
+    }
+
+    /// Forgets what was verified of a quarantined target, so that its table counts as not verified. Whether that changes anything.
+    pub(crate) fn quarantine(&mut self, table: &str, target: &str) -> bool {
+        // The mode only chooses whose rows a summary shows, and the next sweep sets it.
+        let proofs = self.proofs.entry(table.to_owned()).or_default();
+        let proof = proofs.entry(target.to_owned()).or_insert_with(|| Proof::new(TableMode::Append));
+        proof.summary = Summary { repairs: proof.summary.repairs, ..Summary::default() };
+        !core::mem::replace(&mut proof.quarantined, true)
     }
 
     /// Ends a sweep where it is. Whether it was not over.
@@ -153,15 +190,17 @@ impl State {
     pub(crate) fn summaries(&self) -> BTreeMap<String, Summary> {
         let of_table = |proofs: &BTreeMap<String, Proof>| {
             let all = || proofs.values().map(|proof| &proof.summary);
-            Summary {
+            let summary = Summary {
                 proved_since: all().map(|summary| summary.proved_since).min().flatten(),
                 rows: proofs.values().min_by_key(|proof| proof.mode).map_or(0, |proof| proof.summary.rows),
                 differing: all().map(|summary| summary.differing).fold(0, u64::saturating_add),
                 repairs: all().map(|summary| summary.repairs).fold(0, u64::saturating_add),
-            }
+            };
+            let is_quarantined = proofs.values().any(|proof| proof.quarantined);
+            (!is_quarantined || summary.differing > 0 || summary.repairs > 0).then_some(summary)
         };
         let mut all: BTreeMap<_, _> =
-            self.proofs.iter().map(|(table, proofs)| (table.clone(), of_table(proofs))).collect();
+            self.proofs.iter().filter_map(|(table, proofs)| Some((table.clone(), of_table(proofs)?))).collect();
         let under_way = self.running().or(self.continuous.as_ref()).and_then(Sweep::current);
         if let Some(report) = under_way.filter(|report| !report.outcome.findings.is_empty()) {
             let summary = all.entry(report.table.clone()).or_default();

@@ -1,5 +1,7 @@
 //! Which targets a sweep is about, and what it has to know of each.
 
+use std::collections::HashSet;
+
 use millstream_doris_sink::{GroupCommit, TargetTable};
 
 use crate::config::{Delivery, Sink};
@@ -49,6 +51,11 @@ fn refusal(core: &Dispatcher, setup: &Setup, target: &Target) -> Option<&'static
     }
 }
 
+/// Whether a listed target receives no rows until somebody acts.
+pub(crate) fn is_stopped(report: &TargetReport) -> bool {
+    matches!(&report.outcome.stage, Stage::Refused(reason) if [QUARANTINED, NOT_FOLLOWED].contains(&reason.as_str()))
+}
+
 /// The targets that have these names, or whose tables have; without names all. Also the names that are nobody's.
 pub(crate) fn list<'n>(
     core: &Dispatcher,
@@ -72,7 +79,23 @@ pub(crate) fn list<'n>(
     });
     let is = |name: &str, report: &TargetReport| setup.case.same(name, &report.table) || name == report.target;
     let is_wanted = |report: &TargetReport| names.is_empty() || names.iter().any(|name| is(name, report));
-    let mut all: Vec<TargetReport> = written.chain(quarantined).chain(uncaptured).filter(is_wanted).collect();
+    let mut all: Vec<TargetReport> = written.chain(quarantined).chain(uncaptured).collect();
+    // The routes decide what must be covered, so that a target which the pipeline has lost track of is not omitted.
+    let listed: HashSet<String> = all.iter().map(|report| report.target.clone()).collect();
+    for schema in core.tables().iter().map(|table| &table.schema).filter(|schema| !schema.table.is_empty()) {
+        for route in setup.config.routes.targets(&schema.database, &schema.table, setup.case) {
+            let target = format!("{}.{}", route.database, route.table);
+            if !listed.contains(&target) {
+                all.push(report(
+                    format!("{}.{}", schema.database, schema.table),
+                    target,
+                    route.mode,
+                    Some(NOT_FOLLOWED),
+                ));
+            }
+        }
+    }
+    all.retain(is_wanted);
     all.sort_by(|a, b| (&a.table, a.mode).cmp(&(&b.table, b.mode)));
     let unknown = names.iter().map(String::as_str).filter(|name| !all.iter().any(|report| is(name, report))).collect();
     (all, unknown)

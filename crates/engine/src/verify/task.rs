@@ -57,15 +57,29 @@ async fn sweep(link: &Link, progress: &Progress) {
             stage = Box::pin(persist(&mut context, &mut journal, &report)).await;
             log(progress, &report.target, &stage);
         }
+        let stopped = stopped_at_end(link, progress).await;
         progress.state(|state| {
             state.finish(progress.slot, stage);
-            Some(())
+            state.slot(progress.slot).as_mut().map(|sweep| sweep.note_stopped(stopped))
         });
         progress.shared.save_if_cheap();
     }
     progress.shared.save();
     // Also wakes the loop, whose run may end with this sweep.
     link.call(|_, loads| Ok(Some(loads.awaited.take()))).await;
+}
+
+/// Before the last target of a sweep that somebody waits for is finished: the targets it covers that receive no rows now.
+async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
+    let names = progress.state(|state| {
+        let sweep = state.running().filter(|sweep| sweep.at.saturating_add(1) == sweep.targets.len())?;
+        Some(sweep.options.tables.clone())
+    });
+    let Some(names) = names.filter(|_| progress.slot == Slot::Once) else { return Vec::new() };
+    let setup = Arc::clone(&link.setup);
+    let all =
+        link.call(move |stream, _| Ok(Some(subject::list(stream.core, &setup, &(stream.uncaptured)(), &names).0)));
+    all.await.into_iter().filter(subject::is_stopped).collect()
 }
 
 fn log(progress: &Progress, table: &str, stage: &Stage) {
