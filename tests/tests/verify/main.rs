@@ -4,6 +4,7 @@ mod append;
 mod bed;
 mod command;
 mod model;
+mod schema;
 mod settings;
 #[path = "../torture/tables.rs"]
 mod tables;

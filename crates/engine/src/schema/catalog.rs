@@ -294,6 +294,25 @@ pub async fn read_known(
     }
 }
 
+/// One base table, without the key that the configuration may choose; `None` if there is none. `excluded` are the configured names of
+/// columns that need not be visible. The inner error lists why the table cannot be captured. Changes the session's `sql_mode`.
+pub(crate) async fn read_table(
+    connection: &mut Connection,
+    (database, name): (&str, &str),
+    excluded: &[String],
+    case: NameCase,
+) -> Result<Option<Result<CatalogTable, Vec<String>>>, CatalogError> {
+    connection.execute(setup(connection.version())).await?;
+    let condition = format!(" AND TABLE_SCHEMA = {} AND TABLE_NAME = {}", text_literal(database), text_literal(name));
+    let is_wanted = |l: &Listed| l.base && case.same(&l.database, database) && case.same(&l.table, name);
+    let Some(listed) = list(connection, &condition).await?.into_iter().find(is_wanted) else { return Ok(None) };
+    let ids = collation_ids(connection).await?;
+    let Some(described) = describe(connection, &[(&listed.database, &listed.table)]).await?.pop() else {
+        return Ok(None);
+    };
+    table(connection, &listed, described, &ids, excluded).await.map(Some)
+}
+
 /// The tables that the patterns may name. Where one names none, all tables: they may tell what was meant.
 async fn list_named(
     connection: &mut Connection,

@@ -103,6 +103,8 @@ pub(crate) enum Halt {
     Failed(String),
     /// Another try is of no use.
     Final(String),
+    /// The stored schema is not the source's, so rows are decoded wrongly or incompletely.
+    Schema(String),
 }
 
 impl Halt {

@@ -12,6 +12,7 @@ pub mod proof;
 pub(crate) mod protocol;
 pub(crate) mod report;
 mod requests;
+mod schema;
 mod source;
 pub(crate) mod state;
 mod statements;

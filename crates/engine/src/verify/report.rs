@@ -135,6 +135,9 @@ pub(crate) struct Outcome {
     pub(crate) findings: Vec<Finding>,
     /// Why a repair that was asked for was not tried.
     pub(crate) not_repaired: Option<String>,
+    /// The stored schema is not the source's. The stage says how they differ.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) schema_differs: bool,
 }
 
 impl Outcome {

@@ -3,10 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use millstream_binlog::TableSchema;
 use millstream_wire::{Connection, Row};
 use tokio::sync::mpsc;
 
 use crate::key::KeyRange;
+use crate::schema::catalog::{self, CatalogTable};
+use crate::schema::ident::quoted;
 use crate::snapshot::pool::{Failure, TableReader};
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
 use crate::snapshot::{ReadError, table_lock};
@@ -60,6 +63,39 @@ impl Source {
     pub(crate) async fn end_of_log(&mut self) -> Result<HighWatermark, Halt> {
         let connection = self.connection().await?;
         Ok(HighWatermark { unlogged: BTreeSet::new(), ..self.high(connection).await? })
+    }
+
+    /// The table as the catalog shows it now, or why it cannot be read from there.
+    pub(crate) async fn catalog(&mut self, schema: &TableSchema) -> Result<Result<CatalogTable, String>, Halt> {
+        let mut connection = self.connection().await?;
+        let (config, case) = (&self.setup.config, self.setup.case);
+        let excluded = config.table_rules.excluded_names(&schema.database, &schema.table, case);
+        let read = catalog::read_table(&mut connection, (&schema.database, &schema.table), excluded, case).await;
+        let found = read.map_err(|e| match e.connection() {
+            Some(cause) if cause.is_retryable() || cause.is_transport() => Halt::Away(format!("{e}: {cause}")),
+            Some(cause) => Halt::Failed(format!("{e}: {cause}")),
+            None => Halt::Failed(e.to_string()),
+        })?;
+        reader::session_setup(&mut connection, self.setup.fence.dialect).await?;
+        self.connection = Some(connection);
+        Ok(match found {
+            Some(found) => found.map_err(|problems| problems.join("; ")),
+            None => Err("the source has no such table, or the user lacks the SELECT privilege on it".to_owned()),
+        })
+    }
+
+    /// Waits for the table's metadata lock, which a DDL statement holds until it is in the binlog.
+    pub(crate) async fn wait_for_ddl(&mut self, schema: &TableSchema) -> Result<(), Halt> {
+        let mut connection = self.connection().await?;
+        let statement = format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(&schema.database), quoted(&schema.table));
+        match connection.execute(&statement).await.map_err(wire) {
+            Err(e) if e.is_locked() || e.connection().is_some_and(|e| e.server_error().is_none()) => {
+                return Err(e.into());
+            }
+            // The table may be gone, which the catalog reports.
+            _ => self.connection = Some(connection),
+        }
+        Ok(())
     }
 
     fn chunk_bytes(&self) -> usize {

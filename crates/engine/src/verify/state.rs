@@ -167,6 +167,10 @@ impl State {
             (summary.proved_since, summary.rows) = (outcome.from.as_ref().map(|from| from.time), outcome.rows());
             summary.differing = 0;
         }
+        if outcome.schema_differs {
+            // Counts as one difference, so that the alert fires.
+            (summary.proved_since, summary.differing) = (None, summary.differing.max(1));
+        }
         summary.differing = summary.differing.max(outcome.unrepaired());
     }
 

@@ -1,6 +1,7 @@
 //! Which targets a sweep is about, and what it has to know of each.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use millstream_doris_sink::{GroupCommit, TargetTable};
 
@@ -144,6 +145,13 @@ impl Subject {
             }),
             _ => Err(Halt::Away("it is being altered, or the stream has not reached it yet".to_owned())),
         }
+    }
+
+    /// Whether the target still gets rows, decoded by the same schema.
+    pub(crate) fn is_current(&self, stream: &Stream<'_>) -> bool {
+        let core = &*stream.core;
+        let table = core.find_target(self.no).and_then(|index| core.table(core.target(index)?.source));
+        table.is_some_and(|table| Arc::ptr_eq(&table.access, &self.table.access))
     }
 
     /// Whether it holds rows of partitions that the source has dropped.

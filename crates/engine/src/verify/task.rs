@@ -12,7 +12,7 @@ use crate::verify::context::Context;
 use crate::verify::link::{Halt, Link};
 use crate::verify::report::{Outcome, Stage, TargetReport, now};
 use crate::verify::state::{Progress, Shared, Slot, Sweep};
-use crate::verify::{subject, upsert};
+use crate::verify::{schema, subject, upsert};
 
 /// How long a target is tried again without a cell being settled.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -85,6 +85,9 @@ async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
 fn log(progress: &Progress, table: &str, stage: &Stage) {
     let (rows, differ) = progress.with(|outcome, _| (outcome.rows(), outcome.findings.len()));
     match stage {
+        _ if progress.with(|outcome, _| outcome.schema_differs) => {
+            tracing::warn!(table, "the source's schema differs from the stored one; `millstream verify` shows how")
+        }
         _ if differ > 0 => {
             tracing::warn!(table, rows, differ, "verification found differences; `millstream verify` names them")
         }
@@ -118,8 +121,16 @@ async fn persist(context: &mut Context, journal: &mut JournalReader, report: &Ta
             }
             Halt::Failed(_) => refusals = refusals.saturating_add(1),
             Halt::Final(_) => refusals = u32::MAX,
+            Halt::Schema(_) => {
+                context.progress.with(|outcome, _| outcome.schema_differs = true);
+                refusals = u32::MAX;
+            }
         }
-        let (Halt::Away(reason) | Halt::Changed(reason) | Halt::Failed(reason) | Halt::Final(reason)) = halt;
+        let (Halt::Away(reason)
+        | Halt::Changed(reason)
+        | Halt::Failed(reason)
+        | Halt::Final(reason)
+        | Halt::Schema(reason)) = halt;
         if refusals > REFUSALS || since.elapsed() > PATIENCE {
             return Stage::Unfinished(reason);
         }
@@ -130,8 +141,15 @@ async fn persist(context: &mut Context, journal: &mut JournalReader, report: &Ta
 
 async fn attempt(context: &mut Context, journal: &mut JournalReader, report: &TargetReport) -> Result<(), Halt> {
     let described = context.describe(report).await?;
+    let subject = Arc::clone(&described.subject);
+    Box::pin(schema::check(context, &subject)).await?;
     match report.mode {
-        TableMode::Upsert => Box::pin(upsert::sweep(context, described)).await,
-        TableMode::Append => Box::pin(append::sweep(context, described, journal)).await,
+        TableMode::Upsert => Box::pin(upsert::sweep(context, described)).await?,
+        TableMode::Append => Box::pin(append::sweep(context, described, journal)).await?,
+    }
+    // An unlogged ALTER may have come during the sweep. A logged one lies after the positions that the result names.
+    match Box::pin(schema::check(context, &subject)).await {
+        Err(Halt::Changed(_)) => Ok(()),
+        checked => checked,
     }
 }

@@ -22,7 +22,7 @@ use crate::verify::subject::Subject;
 /// Of the loads that were committed before a watch began, so many are asked about.
 const EARLIER_LOADS: usize = 32;
 const PUBLISH_PATIENCE: Duration = Duration::from_secs(600);
-const BEHIND: &str = "the stream is behind the source, or paused";
+pub(crate) const BEHIND: &str = "the stream is behind the source, or paused";
 const POLL: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 
 /// All that a read of the source can have seen.

@@ -196,7 +196,7 @@ impl Output<'_> {
         let lines = if self.json { json::lines(&sweep, self.show_values) } else { text::lines(&sweep, self) };
         ignore_closed(writeln!(io::stdout().lock(), "{}", lines.join("\n"))).map_err(|e| Failure::new(FAILED, &e))?;
         let outcomes = || sweep.targets.iter().map(|report| &report.outcome);
-        if outcomes().any(|outcome| outcome.unrepaired() > 0) {
+        if outcomes().any(|outcome| outcome.unrepaired() > 0 || outcome.schema_differs) {
             Err(failure(NEEDS_A_PERSON, "the copy differs"))
         } else if outcomes().any(|outcome| !outcome.findings.is_empty()) {
             Err(failure(NEEDS_A_PERSON, "the copy differed, and was repaired"))

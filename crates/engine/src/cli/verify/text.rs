@@ -47,6 +47,7 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
     };
     match &outcome.stage {
         Stage::Refused(reason) => format!("not verified: {reason}"),
+        Stage::Unfinished(reason) if outcome.schema_differs => format!("the schema differs: {reason}"),
         Stage::Unfinished(reason) => {
             format!("not finished: {reason}; until then {}", found.trim_start_matches("equal: "))
         }
@@ -118,6 +119,7 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
         (repaired > 0).then(|| format!("{} repaired; old and new rows are in {}", count(repaired), kept.display())),
     );
     let why_not = match &outcome.not_repaired {
+        _ if outcome.schema_differs => Some("a schema change was not replicated"),
         _ if left == 0 => return lines,
         Some(reason) => Some(reason.as_str()),
         _ if *mode == TableMode::Append => Some("a history cannot be written again"),
