@@ -6,8 +6,8 @@
     reason = "this package is never published, and its tests match on its enums to the last variant"
 )]
 
+mod cluster;
 pub mod demo;
-pub mod doris;
 pub mod engine;
 pub mod guard;
 pub mod lab;
@@ -18,3 +18,10 @@ pub mod rig;
 pub mod server;
 pub mod source;
 pub mod workload;
+
+/// The Doris simulator, and the choice between it and a real cluster.
+pub mod doris {
+    pub use millstream_doris_sim::*;
+
+    pub use crate::cluster::DorisTarget;
+}

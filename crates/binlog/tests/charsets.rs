@@ -1,25 +1,11 @@
 //! Every code of every character set decodes as a MySQL 9.7.4 server converts it.
 
-#![allow(
-    clippy::arithmetic_side_effects,
-    clippy::panic,
-    clippy::print_stdout,
-    clippy::string_slice,
-    clippy::unwrap_used,
-    reason = "a test fails by panicking"
-)]
-
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use millstream_binlog::Charset;
 
 fn dir(server: &str) -> Option<PathBuf> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/corpus/generated/charsets").join(server);
-    if !dir.is_dir() {
-        println!("skipped: {} is not there", dir.display());
-        return None;
-    }
-    Some(dir)
+    crate::common::corpus(&format!("generated/charsets/{server}"))
 }
 
 fn unhex(text: &str) -> Vec<u8> {

@@ -1,30 +1,14 @@
 //! Whole logs decode to their end, with every checksum, to what the vendors' own tools list; damaged ones to their damage.
 
-#![allow(
-    clippy::arithmetic_side_effects,
-    clippy::indexing_slicing,
-    clippy::let_underscore_must_use,
-    clippy::panic,
-    clippy::print_stdout,
-    clippy::string_slice,
-    clippy::unwrap_used,
-    reason = "a test fails by panicking"
-)]
-
-mod common;
-#[path = "corpus/label.rs"]
 mod label;
-#[path = "corpus/listing.rs"]
 mod listing;
-#[path = "corpus/log.rs"]
 mod log;
-#[path = "corpus/values.rs"]
 mod values;
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use common::{corpus, fixtures};
+use crate::common::{corpus, fixtures};
 use listing::Listing;
 
 /// Logs under a folder, with their names from the corpus's root.

@@ -1,23 +1,8 @@
 //! Damaged logs end in an error or in other values: never in a panic, an endless loop or a huge allocation.
 
-#![allow(
-    clippy::arithmetic_side_effects,
-    clippy::cast_possible_truncation,
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    clippy::let_underscore_must_use,
-    clippy::panic,
-    clippy::print_stdout,
-    clippy::string_slice,
-    clippy::unwrap_used,
-    reason = "a test fails by panicking"
-)]
-
-#[path = "hostile/bounded.rs"]
 mod bounded;
-mod common;
 
-use common::{LIMIT, Seen, event, fixtures, read};
+use crate::common::{LIMIT, Seen, event, fixtures, read};
 use millstream_binlog::event::{EventBody, PayloadReader};
 use millstream_binlog::{BinlogFile, DecoderOptions, Error, EventDecoder};
 

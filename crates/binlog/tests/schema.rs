@@ -1,20 +1,8 @@
 //! Schemas: from a TABLE_MAP alone, and from one checked against the catalog.
 
-#![allow(
-    clippy::arithmetic_side_effects,
-    clippy::indexing_slicing,
-    clippy::let_underscore_must_use,
-    clippy::panic,
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a test fails by panicking"
-)]
-
-mod common;
-
 use std::collections::HashMap;
 
-use common::{LIMIT, fixtures};
+use crate::common::{LIMIT, fixtures};
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{
     BinlogFile, Charset, ColumnType, ColumnValue, DecoderOptions, Error, EventDecoder, TableSchema,

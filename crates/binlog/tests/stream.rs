@@ -1,32 +1,15 @@
 //! Events as they came over real connections, from recordings of dumps, and events made by hand.
 
-#![allow(
-    clippy::arithmetic_side_effects,
-    clippy::indexing_slicing,
-    clippy::let_underscore_must_use,
-    clippy::panic,
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a test fails by panicking"
-)]
-
-mod common;
-#[path = "stream/maria.rs"]
 mod maria;
-#[path = "stream/positions.rs"]
 mod positions;
-#[path = "stream/recordings.rs"]
 mod recordings;
-#[path = "stream/rows.rs"]
 mod rows;
-#[path = "stream/table_map.rs"]
 mod table_map;
-#[path = "stream/types.rs"]
 mod types;
 
 use std::collections::BTreeMap;
 
-use common::corpus;
+use crate::common::corpus;
 use millstream_binlog::event::{Checksum, EventBody};
 use millstream_binlog::{DecoderOptions, Error, EventDecoder};
 
@@ -241,9 +224,9 @@ fn gtids_of_every_length_of_body() {
 /// Conformance: E11
 #[test]
 fn an_xa_id_prints_as_in_the_servers_statements() {
-    let (_, log) = common::fixtures().into_iter().find(|(name, _)| name == "xa").unwrap();
+    let (_, log) = crate::common::fixtures().into_iter().find(|(name, _)| name == "xa").unwrap();
     let mut decoder = EventDecoder::new(DecoderOptions::default());
-    let mut file = millstream_binlog::BinlogFile::new(log.as_slice(), common::LIMIT).unwrap();
+    let mut file = millstream_binlog::BinlogFile::new(log.as_slice(), crate::common::LIMIT).unwrap();
     let mut started = Vec::new();
     let mut prepared = Vec::new();
     while let Some(raw) = file.next().unwrap() {

@@ -1,25 +1,14 @@
 //! The client over real sockets, against servers that do what real ones do on bad days.
-#![allow(
-    missing_docs,
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::arithmetic_side_effects,
-    reason = "a test"
-)]
-
-mod support;
 
 use std::error::Error as _;
 use std::time::{Duration, Instant};
 
+use crate::support::{Act, Request, Server, http, loaded, ok, redirect};
 use bytes::Bytes;
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::{
     AbortOutcome, ClientOptions, CommitOutcome, Domain, DorisClient, Label, Load, Loaded, SinkError, TwoPhase,
 };
-use support::{Act, Request, Server, http, loaded, ok, redirect};
 
 const PASSWORD: &str = "p@ss:%/é hunter2";
 const LOCATION_PASSWORD: &str = "p%40ss:/%C3%A9";

@@ -1,5 +1,4 @@
 //! A row of the binlog and the same row of a SELECT give the same bytes, in loads and in change events.
-#![allow(missing_docs, clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test")]
 
 use millstream_binlog::value::{Decimal, JsonBinary};
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Date, DateTime, TableSchema, Time, Timestamp};
@@ -243,7 +242,7 @@ fn the_page_of_types_says_what_the_code_does() {
     } else {
         assert_eq!(
             table, made,
-            "after a change of the mapping: MILLSTREAM_BLESS=1 cargo test -p millstream-doris-sink --test encode"
+            "after a change of the mapping: MILLSTREAM_BLESS=1 cargo test -p millstream-doris-sink --test integration"
         );
     }
 }

@@ -1,22 +1,10 @@
 //! The driver against a scripted server on an in-memory pipe.
 
 #![cfg(feature = "client")]
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::string_slice,
-    clippy::arithmetic_side_effects,
-    reason = "a test fails by panicking"
-)]
 
-#[path = "driver/allocations.rs"]
 mod allocations;
-#[path = "driver/compressed.rs"]
 mod compressed;
-#[path = "driver/logins.rs"]
 mod logins;
-#[path = "driver/results.rs"]
 mod results;
 
 use std::time::Duration;
@@ -105,7 +93,7 @@ fn rows() -> Vec<Vec<u8>> {
     server::result_set(&["id", "name"], [[Some("1"), Some("one")], [Some("2"), None], [Some("3"), Some("")]])
 }
 
-#[tokio::test]
+#[test]
 async fn commands_work_when_every_byte_comes_alone() {
     let (mut c, server) = connected(1, |mut s| async move {
         s.query("SELECT id, name FROM t").await;
@@ -129,7 +117,7 @@ async fn commands_work_when_every_byte_comes_alone() {
     server.await.unwrap();
 }
 
-#[tokio::test]
+#[test]
 async fn a_stream_cut_at_any_byte_is_an_error_and_never_an_end() {
     let mut answer = Vec::new();
     let mut codec = PacketCodec::new(MAX_PACKET);
@@ -157,7 +145,7 @@ async fn a_stream_cut_at_any_byte_is_an_error_and_never_an_end() {
     }
 }
 
-#[tokio::test]
+#[test]
 async fn a_login_cut_at_any_byte_is_an_error() {
     let (mut bytes, mut codec) = (Vec::new(), PacketCodec::new(MAX_PACKET));
     codec.encode(&server::greeting("9.7.4", 1, NONCE), &mut bytes);
@@ -172,7 +160,7 @@ async fn a_login_cut_at_any_byte_is_an_error() {
     }
 }
 
-#[tokio::test]
+#[test]
 async fn an_error_among_the_rows_leaves_the_connection_in_order() {
     let (mut c, server) = connected(64, |mut s| async move {
         s.query("SELECT 1").await;
@@ -191,7 +179,7 @@ async fn an_error_among_the_rows_leaves_the_connection_in_order() {
     server.await.unwrap();
 }
 
-#[tokio::test]
+#[test]
 async fn rows_left_unread_are_read_by_the_next_command() {
     let (mut c, server) = connected(16, |mut s| async move {
         s.query("SELECT 1").await;
@@ -209,7 +197,7 @@ async fn rows_left_unread_are_read_by_the_next_command() {
     server.await.unwrap();
 }
 
-#[tokio::test]
+#[test]
 async fn a_wait_can_be_cancelled_and_taken_up_again() {
     let (go, wait) = tokio::sync::oneshot::channel::<()>();
     let (mut c, server) = connected(4096, |mut s| async move {
@@ -240,7 +228,7 @@ async fn a_wait_can_be_cancelled_and_taken_up_again() {
     server.await.unwrap();
 }
 
-#[tokio::test]
+#[test]
 async fn a_cancelled_send_breaks_the_connection() {
     // The pipe takes 64 bytes and nobody reads.
     let (mut c, server) = connected(64, |s| async move {
@@ -256,7 +244,7 @@ async fn a_cancelled_send_breaks_the_connection() {
     server.abort();
 }
 
-#[tokio::test]
+#[test]
 async fn a_server_that_refuses_a_packet_half_way_is_heard() {
     let (mut c, server) = connected(64, |mut s| async move {
         // It has read the header, says no with a sequence id of its own, and closes.
@@ -274,7 +262,7 @@ async fn a_server_that_refuses_a_packet_half_way_is_heard() {
 
 /// The wait lies above the transport: a TLS connection that neither speaks nor closes ends by it too.
 /// Bug: 112
-#[tokio::test]
+#[test]
 async fn silence_is_told_after_the_read_timeout() {
     let (client, io) = duplex(4096);
     let mut s = Server::new(io);
@@ -286,7 +274,7 @@ async fn silence_is_told_after_the_read_timeout() {
     drop(s);
 }
 
-#[tokio::test]
+#[test]
 async fn packets_over_sixteen_mebibytes_go_both_ways() {
     for len in [MAX_FRAME - 10, MAX_FRAME, 2 * MAX_FRAME + 5] {
         let (mut c, server) = connected(1 << 20, move |mut s| async move {
@@ -308,7 +296,7 @@ async fn packets_over_sixteen_mebibytes_go_both_ways() {
     }
 }
 
-#[tokio::test]
+#[test]
 async fn a_row_over_the_cap_is_refused() {
     let (client, io) = duplex(1 << 16);
     let mut s = Server::new(io);
@@ -325,7 +313,7 @@ async fn a_row_over_the_cap_is_refused() {
     server.await.unwrap();
 }
 
-#[tokio::test]
+#[test]
 async fn statements_send_parameters_and_read_binary_rows() {
     let (mut c, server) = connected(4096, |mut s| async move {
         let prepare = s.command().await;
@@ -372,7 +360,7 @@ async fn login_error(options: ConnectOptions, packets: Vec<Vec<u8>>) -> Error {
     result.unwrap_err()
 }
 
-#[tokio::test]
+#[test]
 async fn logins_that_must_fail() {
     let greeting = || server::greeting("9.7.4", 1, NONCE);
     let e = login_error(options(), vec![b"\xff\x10\x04Too many connections".to_vec()]).await;
@@ -395,7 +383,7 @@ async fn logins_that_must_fail() {
     assert!(e.is_tls() && e.to_string().contains("no certificate"), "{e}");
 }
 
-#[tokio::test]
+#[test]
 async fn nobody_there_is_a_connect_error() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -429,7 +417,7 @@ async fn dump_begins(s: &mut Server) {
 
 /// Conformance: D7, W8
 /// Bug: 82
-#[tokio::test]
+#[test]
 async fn events_come_whole_and_batched_and_the_end_is_told() {
     let big = vec![9u8; MAX_FRAME + 100];
     let expected = [b"first".to_vec(), b"second".to_vec(), big.clone(), b"last".to_vec()];
@@ -461,7 +449,7 @@ async fn events_come_whole_and_batched_and_the_end_is_told() {
 
 /// Conformance: D7
 /// Bug: 83
-#[tokio::test]
+#[test]
 async fn a_dump_that_waits_for_more_has_no_end() {
     let (c, server) = connected(4096, |mut s| async move {
         dump_begins(&mut s).await;
@@ -480,7 +468,7 @@ async fn a_dump_that_waits_for_more_has_no_end() {
 
 /// Conformance: D6
 /// Bug: 94
-#[tokio::test]
+#[test]
 async fn semi_sync_events_are_acknowledged_and_counted_from_one_again() {
     let event = |n: u8| [&[n; 9][..], &20u32.to_le_bytes(), &[n; 7]].concat();
     let (c, server) = connected(7, move |mut s| async move {
@@ -516,7 +504,7 @@ async fn semi_sync_events_are_acknowledged_and_counted_from_one_again() {
     server.await.unwrap();
 }
 
-#[tokio::test]
+#[test]
 async fn small_events_of_one_read_share_its_buffer() {
     let (c, server) = connected(1 << 20, |mut s| async move {
         dump_begins(&mut s).await;
@@ -542,7 +530,7 @@ async fn small_events_of_one_read_share_its_buffer() {
 
 /// Conformance: D5
 /// Bug: 84
-#[tokio::test]
+#[test]
 async fn a_silent_dump_is_given_up() {
     let (c, server) = connected(4096, |mut s| async move {
         dump_begins(&mut s).await;
@@ -558,7 +546,7 @@ async fn a_silent_dump_is_given_up() {
     drop(server.await.unwrap());
 }
 
-#[tokio::test]
+#[test]
 async fn a_refused_dump_says_why() {
     for (packet, lost, duplicate) in [
         (server::err(1236, *b"HY000", "Cannot replicate because the source purged required binary logs."), true, false),
@@ -582,7 +570,7 @@ async fn a_refused_dump_says_why() {
 }
 
 /// Bug: 83
-#[tokio::test]
+#[test]
 async fn a_dump_cut_inside_an_event_is_an_error() {
     for cut in [0, 1, 3, 4, 5, 9] {
         let (c, server) = connected(4096, move |mut s| async move {
@@ -599,7 +587,7 @@ async fn a_dump_cut_inside_an_event_is_an_error() {
     }
 }
 
-#[tokio::test]
+#[test]
 async fn wrong_dumps_are_refused_before_anything_is_sent() {
     for change in [
         (|d: &mut BinlogDump| d.server_id = 0) as fn(&mut BinlogDump),

@@ -2,20 +2,7 @@
 //!
 //! The recordings are not part of the repository; without them the tests say so and check nothing.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::string_slice,
-    clippy::arithmetic_side_effects,
-    clippy::cast_possible_truncation,
-    clippy::print_stderr,
-    reason = "a test fails by panicking, and says when it was skipped"
-)]
-
-#[path = "recordings/index.rs"]
 mod index;
-#[path = "recordings/replay.rs"]
 mod replay;
 
 use bytes::Bytes;
@@ -28,7 +15,7 @@ use millstream_wire::prepare::PrepareReader;
 use millstream_wire::query::ResultReader;
 use millstream_wire::{ColumnDefinition, ColumnType, Row, RowFormat, Value};
 
-use crate::replay::{Recording, Replay, folders, payloads, without_frames};
+use crate::recordings::replay::{Recording, Replay, folders, payloads, without_frames};
 
 /// Conformance: W1, W9, W10, W11, W12
 /// Bug: 97, 103

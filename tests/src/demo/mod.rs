@@ -161,41 +161,16 @@ fn load(workload: &mut Workload, endpoint: &Endpoint, rows: u64, show: &Show) ->
     })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::server::or_skip;
-
-    /// What happens to the source behind the engine's back is what a fault of the engine would look like.
-    #[test]
-    fn whatever_differs_is_seen() {
-        let options = Options { rows: 300, kills: 0, seconds: 1, seed: 5 };
-        let show = Show::plain();
-        let stage = match Stage::set(&options, &show) {
-            Ok(stage) => stage,
-            Err(Stopped::Missing(what)) => {
-                or_skip::<()>(Err(StartError::Unavailable(what)));
-                return;
-            }
-            Err(Stopped::Failed(what)) => panic!("{what}"),
-        };
-        let Stage { server, sim, workload, first, _runtime } = stage;
-        let driven = Drive::new(&options, &show, &server, &sim).unwrap().run(workload).unwrap();
-        let faults = || -> Vec<[u64; 2]> {
-            let tables = verify::verify(&server, &sim, &first, &driven.live, &show).unwrap();
-            tables.iter().map(|table| [table.upsert.count(), table.append.count()]).collect()
-        };
-        assert_eq!(faults(), [[0, 0], [0, 0], [0, 0]]);
-        // Not in the binlog: the targets and the replay differ from the source.
-        server.sql("SET sql_log_bin=0; USE shop; UPDATE orders SET note='other' ORDER BY id LIMIT 1");
-        assert_eq!(faults(), [[1, 1], [0, 0], [0, 0]]);
-        server.sql("SET sql_log_bin=0; USE shop; DELETE FROM stock LIMIT 2");
-        assert_eq!(faults(), [[1, 1], [2, 2], [0, 0]]);
-        server.sql("SET sql_log_bin=0; USE shop; UPDATE events SET id=REVERSE(id) WHERE id<>REVERSE(id) LIMIT 1");
-        assert_eq!(faults(), [[1, 1], [2, 2], [2, 2]]);
-        // In the binlog and back again: the rows are equal, and two changes are missing.
-        server
-            .sql("USE shop; UPDATE events SET version=version+1 LIMIT 1; UPDATE events SET version=version-1 LIMIT 1");
-        assert_eq!(faults(), [[1, 1], [2, 2], [2, 4]]);
-    }
+/// Tests the demo's own verification: replicates, stops the engine, then runs each of `statements` on the source. Returns the
+/// number of faults found after each, per table, in the upsert and the append target.
+pub fn faults_after(options: &Options, statements: &[&str]) -> Result<Vec<Vec<[u64; 2]>>, Stopped> {
+    let show = Show::plain();
+    let Stage { server, sim, workload, first, _runtime } = Stage::set(options, &show)?;
+    let driven = Drive::new(options, &show, &server, &sim)?.run(workload)?;
+    let faults = |statements: &&str| {
+        server.sql(&format!("USE shop; {statements}"));
+        let tables = verify::verify(&server, &sim, &first, &driven.live, &show)?;
+        Ok(tables.iter().map(|table| [table.upsert.count(), table.append.count()]).collect())
+    };
+    statements.iter().map(faults).collect()
 }

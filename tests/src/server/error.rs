@@ -1,5 +1,6 @@
 //! Why a server could not be had.
 
+use std::borrow::Borrow;
 use std::fmt;
 
 /// Why [`crate::server::Server::start`] failed.
@@ -38,7 +39,7 @@ impl StartError {
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unavailable(what) => write!(f, "no server here: {what}"),
+            Self::Unavailable(what) => write!(f, "server unavailable: {what}"),
             Self::Failed(what) => write!(f, "the server did not start: {what}"),
         }
     }
@@ -52,17 +53,17 @@ impl From<std::io::Error> for StartError {
     }
 }
 
-/// For tests: the server, or nothing (with a printed line) when a part is missing here.
+/// For tests: the server, or nothing when it is unavailable on this machine. The test is then reported as ignored.
 ///
-/// Panics when the server is there and did not start, and also when a part is missing while
-/// `MILLSTREAM_REQUIRE_SERVERS` is set, as in CI.
-pub fn or_skip<T>(result: Result<T, StartError>) -> Option<T> {
-    match result {
-        Ok(value) => Some(value),
-        Err(error) if error.is_unavailable() && std::env::var_os("MILLSTREAM_REQUIRE_SERVERS").is_none() => {
-            eprintln!("SKIPPED: {error}");
-            None
-        }
-        Err(error) => panic!("{error}"),
-    }
+/// Panics when the server is there and did not start, and also when it is unavailable while `MILLSTREAM_REQUIRE_SERVERS` is
+/// set, as in CI. Call it in every test that needs the server: cache the `Result`, not the `Option`.
+pub fn or_skip<T>(result: Result<T, impl Borrow<StartError>>) -> Option<T> {
+    let error = match result {
+        Ok(value) => return Some(value),
+        Err(error) => error,
+    };
+    let error: &StartError = error.borrow();
+    assert!(error.is_unavailable(), "{error}");
+    millstream_test_runner::missing(&error.to_string());
+    None
 }

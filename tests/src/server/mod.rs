@@ -112,12 +112,12 @@ pub fn shared() -> Option<&'static Server> {
     shared_of(Flavor::Mysql97)
 }
 
-/// For tests: one server of a flavor with default options for the whole test process, or nothing (with a printed line)
-/// when a part is missing here. Tests that share it use databases of their own.
+/// For tests: one server of a flavor with default options for the whole suite, or nothing when it is unavailable
+/// ([`or_skip`]). Tests that share it use databases of their own.
 pub fn shared_of(flavor: Flavor) -> Option<&'static Server> {
-    static SHARED: [OnceLock<Option<Server>>; Flavor::ALL.len()] = [const { OnceLock::new() }; Flavor::ALL.len()];
-    let start = || or_skip(Server::start(ServerOptions::new().flavor(flavor)));
-    SHARED[flavor.index()].get_or_init(start).as_ref()
+    static SHARED: [OnceLock<Result<Server, StartError>>; Flavor::ALL.len()] =
+        [const { OnceLock::new() }; Flavor::ALL.len()];
+    or_skip(SHARED[flavor.index()].get_or_init(|| Server::start(ServerOptions::new().flavor(flavor))).as_ref())
 }
 
 /// The size of the redo log in MiB, by the name that the server knows.

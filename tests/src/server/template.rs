@@ -23,8 +23,8 @@ pub(super) fn copy_to(installation: &Installation, to: &Path) -> Result<(), Star
 }
 
 fn copy(from: &Path, to: &Path) -> Result<(), StartError> {
-    // Not with their owner: a package's files may be of a user that is not here.
-    let output = Command::new("cp").args(["-R", "--preserve=mode,timestamps"]).arg(from).arg(to).output()?;
+    // Without -p: the owner of a package's files may not exist here.
+    let output = Command::new("cp").arg("-R").arg(from).arg(to).output()?;
     if !output.status.success() {
         let text = String::from_utf8_lossy(&output.stderr);
         return Err(StartError::failed(format!("copying the data directory: {text}")));

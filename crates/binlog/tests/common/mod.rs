@@ -1,7 +1,5 @@
 //! Reading whole logs the way an engine would, and touching everything in them.
 
-#![allow(dead_code, reason = "not every test file needs all of it")]
-
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,14 +11,9 @@ use millstream_binlog::{
 
 pub(crate) const LIMIT: usize = 1 << 30;
 
-/// A folder of the corpus beside the repository; not everybody has it.
+/// A folder of the corpus beside the repository. Without the corpus, the test is skipped.
 pub(crate) fn corpus(part: &str) -> Option<PathBuf> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/corpus").join(part);
-    if !dir.is_dir() {
-        println!("skipped: {} is not there", dir.display());
-        return None;
-    }
-    Some(dir)
+    Some(millstream_test_runner::recordings("corpus")?.join(part))
 }
 
 /// The logs that live in the repository, with their names.
@@ -54,11 +47,6 @@ pub(crate) struct Seen {
 }
 
 impl Seen {
-    /// Nothing seen yet, but the same tables.
-    pub(crate) fn with_tables(&self) -> Self {
-        Self { tables: self.tables.clone(), ..Self::default() }
-    }
-
     /// Looks at everything in an event.
     pub(crate) fn body(&mut self, body: &EventBody<'_>) -> Result<(), Error> {
         match body {

@@ -8,10 +8,10 @@ use millstream_binlog::{
     BinlogFile, DecoderOptions, Error, EventDecoder, Position, PositionTracker, RowChange, TableSchema,
 };
 
-use super::common::{LIMIT, touch};
 use super::label;
 use super::listing::{Head, ListedRow, Listing};
 use super::values::{self, Tool};
+use crate::common::{LIMIT, touch};
 
 /// What came of reading a log.
 #[derive(Debug, Default)]

@@ -12,8 +12,8 @@ use millstream_binlog::{
     BinlogFile, ColumnValue, Decimal, DecoderOptions, Error, EventDecoder, Row, RowChange, TableSchema,
 };
 
-use super::common::fixtures;
 use super::seal;
+use crate::common::fixtures;
 
 /// Peak memory of an event that is decoded and read to its last value: this much, and so much for each of its bytes.
 const FIXED: usize = 2 << 10;

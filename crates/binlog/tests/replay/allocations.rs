@@ -9,7 +9,7 @@ use bytes::Bytes;
 use millstream_binlog::event::{EventBody, PayloadReader};
 use millstream_binlog::{BinlogFile, ColumnValue, Decimal, DecoderOptions, EventDecoder, Row, RowChange, TableSchema};
 
-use super::common::{LIMIT, fixtures};
+use crate::common::{LIMIT, fixtures};
 
 const ROWS: usize = 10_000;
 

@@ -7,8 +7,8 @@ use millstream_binlog::{
     BinlogFile, Charset, Column, ColumnType, DecoderOptions, Error, EventDecoder, Row, RowChange, TableSchema,
 };
 
-use super::common::{LIMIT, corpus, fixtures};
 use super::final_state::{cell, final_state};
+use crate::common::{LIMIT, corpus, fixtures};
 
 /// A value as text, that of the final-state files read back.
 pub(crate) fn shown(column: &Column, value: millstream_binlog::ColumnValue<'_>) -> String {

@@ -88,10 +88,10 @@ fn a_stream_is_followed_across_four_gigabytes_and_events_that_do_not_say_where_t
 /// Bug: 71, 72
 #[test]
 fn a_payload_moves_the_position_once_and_none_of_its_events_is_lost() {
-    let (_, log) = super::common::fixtures().into_iter().find(|(name, _)| name == "compression-zstd").unwrap();
-    let mut file = millstream_binlog::BinlogFile::new(log.as_slice(), super::common::LIMIT).unwrap();
+    let (_, log) = crate::common::fixtures().into_iter().find(|(name, _)| name == "compression-zstd").unwrap();
+    let mut file = millstream_binlog::BinlogFile::new(log.as_slice(), crate::common::LIMIT).unwrap();
     let mut decoder = EventDecoder::new(millstream_binlog::DecoderOptions::default());
-    let mut payloads = PayloadReader::new(super::common::LIMIT, 1 << 30);
+    let mut payloads = PayloadReader::new(crate::common::LIMIT, 1 << 30);
     let mut inflater = Inflater::new(0);
     let mut tracker = PositionTracker::new(Position::new("binlog.000001", 4));
     let (mut payload_count, mut commits) = (0, 0);

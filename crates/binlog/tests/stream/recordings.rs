@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use millstream_binlog::event::{Checksum, EventBody, Inflater};
 use millstream_binlog::{Position, PositionTracker};
 
-use super::common::corpus;
 use super::{decoder, events_of};
+use crate::common::corpus;
 
 const SERVERS: [&str; 4] = ["mysql-9.7.4", "mariadb-10.5.23", "mariadb-10.11.18", "mariadb-11.8.9"];
 

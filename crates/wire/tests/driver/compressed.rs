@@ -8,7 +8,7 @@ use millstream_wire::packet::{MAX_PACKET, PacketCodec};
 use millstream_wire::{BinlogDump, Compression, Connection, DumpStart, server};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
-use crate::{NONCE, options};
+use crate::driver::{NONCE, options};
 
 /// The server's end: packets that begin anew at each flush, and pieces that are cut anywhere.
 struct Server {
@@ -80,7 +80,7 @@ impl Server {
 
 /// Conformance: W9
 /// Bug: 97
-#[tokio::test]
+#[test]
 async fn a_session_in_frames_of_every_size() {
     for compression in [Compression::Zlib, Compression::Zstd { level: 3 }] {
         // Frames of a byte, of less than a packet, of many packets; a pipe that cuts them again.
@@ -118,7 +118,7 @@ async fn a_session_in_frames_of_every_size() {
     }
 }
 
-#[tokio::test]
+#[test]
 async fn a_damaged_frame_ends_the_connection() {
     let (client, io) = duplex(1024);
     let options = options().compression(Compression::Zlib);
@@ -138,7 +138,7 @@ async fn a_damaged_frame_ends_the_connection() {
     server.await.unwrap();
 }
 
-#[tokio::test]
+#[test]
 async fn a_server_without_it_is_refused_by_name() {
     let (client, mut io) = duplex(1024);
     let server = tokio::spawn(async move {

@@ -2,7 +2,7 @@
 
 use tokio::io::duplex;
 
-use crate::{NONCE, Server, options};
+use crate::driver::{NONCE, Server, options};
 use millstream_wire::server::{self, HandshakeResponse41};
 use millstream_wire::{Connection, Error};
 
@@ -30,7 +30,7 @@ async fn clear(allow: bool, local: bool) -> (Result<Connection, Error>, Option<V
 }
 
 /// Conformance: W7
-#[tokio::test]
+#[test]
 async fn the_password_as_it_is_goes_where_it_may() {
     let (connection, answer) = clear(true, true).await;
     assert!(!connection.unwrap().tls());
@@ -42,7 +42,7 @@ async fn the_password_as_it_is_goes_where_it_may() {
     }
 }
 
-#[tokio::test]
+#[test]
 async fn a_key_file_that_is_none_is_told_before_a_byte_is_sent() {
     let (client, mut server) = duplex(64);
     let options = options().server_public_key(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));

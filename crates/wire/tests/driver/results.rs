@@ -4,7 +4,7 @@ use millstream_wire::flags::StatusFlags;
 use millstream_wire::response::{EofPacket, OkPacket, encode_err};
 use millstream_wire::{ColumnDefinition, ColumnType, Connection, Value, server};
 
-use crate::{Server, connected, options};
+use crate::driver::{Server, connected, options};
 
 fn eof(status: StatusFlags) -> Vec<u8> {
     EofPacket { warnings: 0, status }.encode()
@@ -31,7 +31,7 @@ async fn prepare(s: &mut Server) {
     s.send_all(&[vec![0, 7, 0, 0, 0, 1, 0, 0, 0], number("n").encode(), eof(StatusFlags::empty())]).await;
 }
 
-#[tokio::test]
+#[test]
 async fn a_call_gives_its_results_one_after_the_other() {
     let more = StatusFlags::MORE_RESULTS;
     let (mut c, server) = connected(64, move |mut s| async move {
@@ -92,7 +92,7 @@ async fn a_call_gives_its_results_one_after_the_other() {
     server.await.unwrap();
 }
 
-#[tokio::test]
+#[test]
 async fn a_cursor_fetches_some_rows_at_a_time() {
     let open = StatusFlags::CURSOR_EXISTS;
     let (mut c, server) = connected(64, move |mut s| async move {
@@ -166,7 +166,7 @@ async fn a_cursor_fetches_some_rows_at_a_time() {
 }
 
 /// Apache Doris describes tables with a value more than it names columns.
-#[tokio::test]
+#[test]
 async fn values_behind_the_last_column_are_an_error_unless_they_are_allowed() {
     for allow in [false, true] {
         let (client, io) = tokio::io::duplex(64);
@@ -193,7 +193,7 @@ async fn values_behind_the_last_column_are_an_error_unless_they_are_allowed() {
 }
 
 /// Conformance: W13
-#[tokio::test]
+#[test]
 async fn a_server_that_asks_for_a_file_gets_none() {
     let (mut c, server) = connected(64, |mut s| async move {
         for answer in [server::ok(0), encode_err(2, *b"HY000", "nothing came")] {

@@ -163,10 +163,7 @@ fn prefixes_and_edits_of_sessions_take_memory_and_steps_in_proportion() {
 
 #[test]
 fn samples_of_large_recordings_take_memory_and_steps_in_proportion() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/corpus/generated/wire");
-    if !root.is_dir() {
-        return println!("skipped: no recordings in {}", root.display());
-    }
+    let Some(root) = millstream_test_runner::recordings("corpus/generated/wire") else { return };
     let samples = if is_long() { 20_000 } else { 300 };
     let mut seeded = Rng::with_seed(0x2545_f491_4f6c_dd1d);
     for path in sorted(&root).iter().filter(|p| p.is_dir()).flat_map(|folder| sorted(folder)) {
@@ -207,8 +204,7 @@ fn samples_of_large_recordings_take_memory_and_steps_in_proportion() {
 #[test]
 fn prefixes_and_edits_of_compressed_frames_take_memory_in_proportion() {
     if !cfg!(all(feature = "zlib", feature = "zstd")) {
-        eprintln!("skipped: this build has not both algorithms");
-        return;
+        return millstream_test_runner::skip("needs the features zlib and zstd");
     }
     fn open(input: &[u8]) -> usize {
         let (algorithm, stream) = input.split_first().unwrap();

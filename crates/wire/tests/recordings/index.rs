@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use millstream_wire::{SessionChange, TransactionStart, TransactionState, Value};
 
-use crate::replay::{Recording, Replay, folders, is_spoken};
+use crate::recordings::replay::{Recording, Replay, folders, is_spoken};
 
 /// A line of INDEX.txt: `| name | bytes of the server | bytes of the client | what |`.
 struct Line {

@@ -18,11 +18,8 @@ use millstream_wire::response::{Phase, Reply, classify, parse_err};
 use millstream_wire::{ColumnDefinition, Error, OkPacket, Row, RowFormat};
 
 pub(crate) fn folders() -> Vec<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/corpus/generated/wire");
-    let Ok(dir) = std::fs::read_dir(&root) else {
-        eprintln!("skipped: no recordings in {}", root.display());
-        return Vec::new();
-    };
+    let Some(root) = millstream_test_runner::recordings("corpus/generated/wire") else { return Vec::new() };
+    let dir = std::fs::read_dir(root).unwrap();
     let mut folders: Vec<_> = dir.map(|e| e.unwrap().path()).filter(|p| p.is_dir()).collect();
     folders.sort();
     folders

@@ -1,0 +1,217 @@
+//! Heavy changes are jobs. Light ones are listed among them, as done.
+
+use super::columns::{self, Changed, Clause};
+use super::{Refused, new_hash};
+use crate::Release;
+use crate::table::Schema;
+use crate::txn::{Selector, TxnManager};
+use crate::world::Db;
+
+/// How often the front end looks at its jobs (`default_schema_change_scheduler_interval_millisecond`).
+const ROUND_MS: i64 = 500;
+/// Why a job ends whose table got another name before it began: the front end looks for an index of the old one.
+const NO_INDEX: &str = "Cannot invoke \"java.lang.Long.longValue()\" because the return value of \
+                        \"org.apache.doris.catalog.OlapTable.getIndexIdByName(String)\" is null";
+
+/// Where a job is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum JobState {
+    Pending,
+    WaitingTxn,
+    Running,
+    Finished,
+    Cancelled,
+}
+
+impl JobState {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Pending => "PENDING",
+            Self::WaitingTxn => "WAITING_TXN",
+            Self::Running => "RUNNING",
+            Self::Finished => "FINISHED",
+            Self::Cancelled => "CANCELLED",
+        }
+    }
+
+    const fn is_final(self) -> bool {
+        matches!(self, Self::Finished | Self::Cancelled)
+    }
+}
+
+/// A change of a table's columns.
+#[derive(Debug)]
+pub(crate) struct Job {
+    pub(crate) id: i64,
+    table_id: i64,
+    /// What the table was called when it began.
+    pub(crate) table: String,
+    pub(crate) created: i64,
+    pub(crate) finished: Option<i64>,
+    /// The index it makes, and the one that is there.
+    pub(crate) indexes: (i64, i64),
+    /// The schema's version and the number of its index.
+    pub(crate) version: (u32, u32),
+    /// It waits for the table's transactions before this one.
+    pub(crate) watershed: Option<i64>,
+    pub(crate) state: JobState,
+    pub(crate) reason: String,
+    /// Seconds it may take.
+    pub(crate) timeout: u32,
+    release: Release,
+    /// The table as it will be.
+    schema: Option<Schema>,
+    /// How long its back ends take.
+    takes: i64,
+    /// When the front end looks at it again.
+    next: i64,
+}
+
+/// When, where and how a change is made.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Asked<'a> {
+    pub(crate) release: Release,
+    /// Database and table.
+    pub(crate) table: (&'a str, &'a str),
+    /// How long a heavy change runs.
+    pub(crate) takes: i64,
+    pub(crate) now: i64,
+}
+
+impl Db {
+    /// Whether a heavy change of the table is not done yet.
+    pub(crate) fn is_changing(&self, table_id: i64) -> bool {
+        self.jobs.iter().any(|job| job.table_id == table_id && !job.state.is_final())
+    }
+
+    /// Refuses what a heavy change has no room for.
+    pub(crate) fn check_normal(&self, table: &str) -> Result<i64, Refused> {
+        let found = self.tables.get(table).ok_or_else(|| unknown(table))?;
+        if self.is_changing(found.id) {
+            return Err(
+                format!("Table[{table}]'s state(SCHEMA_CHANGE) is not NORMAL. Do not allow doing ALTER ops").into()
+            );
+        }
+        Ok(found.id)
+    }
+
+    /// Changes columns: at once, or as a job.
+    pub(crate) fn alter(&mut self, clauses: Vec<Clause>, asked: Asked<'_>, next_id: &mut i64) -> Result<(), Refused> {
+        let Asked { release, table: (db, name), takes, now } = asked;
+        self.check_normal(name)?;
+        let table = self.tables.get_mut(name).ok_or_else(|| unknown(name))?;
+        let Changed { schema, light, next_column } = columns::change((release, db, now), table, clauses)?;
+        let mut id = || {
+            *next_id += 1;
+            *next_id
+        };
+        let history = &mut table.history;
+        let mut job = Job {
+            id: id(),
+            table_id: table.id,
+            table: name.to_owned(),
+            created: now,
+            finished: None,
+            indexes: (history.index, history.index),
+            version: (history.version + 1, history.hash),
+            watershed: None,
+            state: JobState::Pending,
+            reason: String::new(),
+            timeout: 2_592_000,
+            release,
+            schema: None,
+            takes,
+            next: now.saturating_add(ROUND_MS),
+        };
+        history.next_column = next_column;
+        if light {
+            history.version += 1;
+            let done = table.alter(schema);
+            done.ok_or("the simulator lost a value by a light change")?;
+            (job.state, job.finished, job.timeout) = (JobState::Finished, Some(now), 1);
+        } else {
+            (job.indexes.0, job.version.1, job.schema) = (id(), new_hash(), Some(schema));
+        }
+        self.jobs.push(job);
+        Ok(())
+    }
+
+    /// CANCEL ALTER TABLE COLUMN.
+    pub(crate) fn cancel_alter(&mut self, table: &str, now: i64) -> Result<(), Refused> {
+        let id = self.tables.get(table).ok_or_else(|| unknown(table))?.id;
+        let job = self.jobs.iter_mut().find(|job| job.table_id == id && !job.state.is_final());
+        let job = job.ok_or_else(|| format!("Table[{table}] is not under SCHEMA_CHANGE."))?;
+        job.end(JobState::Cancelled, "user cancelled", now);
+        Ok(())
+    }
+
+    /// Jobs go on. Each takes the number of a transaction when it begins to wait.
+    pub(crate) fn tick_jobs(&mut self, now: i64, last_txn: &mut i64) {
+        let mut jobs = std::mem::take(&mut self.jobs);
+        for job in &mut jobs {
+            while !job.state.is_final() && job.next <= now {
+                self.step(job, now, last_txn);
+            }
+        }
+        self.jobs = jobs;
+    }
+
+    fn step(&mut self, job: &mut Job, now: i64, last_txn: &mut i64) {
+        let Some(table) = self.tables.values_mut().find(|t| t.id == job.table_id) else {
+            let what = if job.release < Release::V3_0 { "unknown table" } else { "table not found" };
+            let text = format!("errCode = 7, detailMessage = {what}, tableId={}", job.table_id);
+            return job.end(JobState::Cancelled, &text, now);
+        };
+        match job.state {
+            JobState::Pending if job.release >= Release::V3_0 && table.schema.name != job.table => {
+                job.end(JobState::Cancelled, NO_INDEX, now);
+            }
+            JobState::Pending => {
+                *last_txn += 1;
+                (job.watershed, job.state, job.next) = (Some(*last_txn), JobState::WaitingTxn, job.next + ROUND_MS);
+            }
+            JobState::WaitingTxn => {
+                if waits(&mut self.txns, job, now) {
+                    job.next = now.saturating_add(ROUND_MS);
+                } else {
+                    (job.state, job.next) = (JobState::Running, job.next.saturating_add(job.takes.max(ROUND_MS)));
+                }
+            }
+            _ => {
+                let Some(mut schema) = job.schema.take() else { return };
+                schema.name.clone_from(&table.schema.name);
+                if table.alter(schema).is_none() {
+                    let text = "the simulator does not say how a value fails to become its column's new type";
+                    return job.end(JobState::Cancelled, text, now);
+                }
+                (table.history.index, table.history.version, table.history.hash) =
+                    (job.indexes.0, job.version.0, job.version.1);
+                job.end(JobState::Finished, "", now);
+            }
+        }
+    }
+}
+
+/// Whether transactions that were begun before the job are not finished. From 3.0 on it ends those that can't be: their back
+/// end has restarted since.
+fn waits(txns: &mut TxnManager, job: &Job, now: i64) -> bool {
+    let before = |id: i64| job.watershed.is_none_or(|watershed| id < watershed);
+    let open = txns.txns().filter(|txn| txn.table_id == job.table_id && before(txn.id) && !txn.state.is_final());
+    let open: Vec<(i64, bool)> = open.map(|txn| (txn.id, txn.coordinator_restarted)).collect();
+    let mut waits = false;
+    for (id, lost) in open {
+        let ends = lost && job.release >= Release::V3_0;
+        waits |= !ends || txns.abort(&Selector::Id(id), "Cancel by schema change", now).is_err();
+    }
+    waits
+}
+
+impl Job {
+    fn end(&mut self, state: JobState, reason: &str, now: i64) {
+        (self.state, self.reason, self.finished) = (state, reason.to_owned(), Some(now));
+    }
+}
+
+pub(super) fn unknown(table: &str) -> Refused {
+    Refused::Coded(1051, format!("Unknown table '{table}'"))
+}

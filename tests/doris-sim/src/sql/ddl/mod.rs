@@ -1,0 +1,92 @@
+//! CREATE and DROP of databases and tables.
+
+mod check;
+mod dynamic;
+mod grammar;
+mod partition;
+mod properties;
+mod types;
+
+use super::errors::{Planner, database, told};
+use super::rights::{needs, needs_database};
+use super::{Fail, Outcome, Session};
+use crate::accounts::{On, Rights};
+use crate::table::Table;
+use crate::{Shared, lock};
+pub(super) use check::Rules;
+pub(super) use grammar::{Definition, WrittenColumn, column as written_column, definition, names, properties};
+pub(super) use types::{Types, WrittenType, written_type};
+
+/// CREATE DATABASE.
+pub(super) fn create_database(
+    shared: &Shared,
+    session: &Session,
+    name: &str,
+    if_not_exists: bool,
+) -> Result<Outcome, Fail> {
+    let release = shared.release();
+    Rules::new(release, session).names.database(name)?;
+    needs_database(shared, session, Rights::CREATE, name)?;
+    if !lock(&shared.world).create_db(name) && !if_not_exists {
+        let text = format!("Can't create database '{name}'; database exists");
+        return Err(told(release, Planner::Commands, 1007, text));
+    }
+    Ok(Outcome::Ok(0))
+}
+
+/// DROP DATABASE.
+pub(super) fn drop_database(shared: &Shared, session: &Session, name: &str, if_exists: bool) -> Result<Outcome, Fail> {
+    needs_database(shared, session, Rights::DROP, name)?;
+    if lock(&shared.world).dbs.remove(name).is_none() && !if_exists {
+        let text = format!("Can't drop database '{name}'; database doesn't exist");
+        return Err(told(shared.release(), Planner::Commands, 1008, text));
+    }
+    Ok(Outcome::Ok(0))
+}
+
+/// CREATE TABLE.
+pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -> Result<Outcome, Fail> {
+    let release = shared.release();
+    let refused = |code, text: String| Err(told(release, Planner::Tables, code, text));
+    let db = database(shared, session, Planner::Tables, d.table.db.as_deref())?;
+    let rules = Rules::new(release, session);
+    rules.named(d)?;
+    let on = On::Table(&db, &d.table.table);
+    needs(shared, session, Planner::Tables, (Rights::CREATE, "CREATE"), on)?;
+    let checked = rules.table(d);
+    let mut world = shared.world();
+    let id = world.next_id();
+    // A table that is there already is known before its properties are looked at, and after all else.
+    let known = world.dbs.get(&db).map(|db| db.has(&d.table.table));
+    let (mut schema, replicas) = match (checked, known) {
+        (Err(e), _) => return Err(e),
+        (_, None) => return refused(1049, format!("Unknown database '{db}'")),
+        (_, Some(true)) if d.if_not_exists => return Ok(Outcome::Ok(0)),
+        (_, Some(true)) => return refused(1050, format!("Table '{}' already exists", d.table.table)),
+        (Ok(made), Some(false)) => made,
+    };
+    let backends = shared.be_addrs.len();
+    if replicas > backends {
+        return refused(
+            1105,
+            format!(
+                "replication num should be less than the number of available backends. replication num is {replicas}, \
+                 available backend num is {backends}"
+            ),
+        );
+    }
+    dynamic::begin(rules, &mut schema, shared.clock.now_ms())?;
+    if let Some(db) = world.dbs.get_mut(&db) {
+        db.tables.insert(schema.name.clone(), Table::new(id, schema));
+    }
+    Ok(Outcome::Ok(0))
+}
+
+/// The table that a CREATE TABLE makes, for tests.
+#[cfg(test)]
+pub(super) fn table_of(id: i64, d: &Definition) -> Table {
+    use crate::Release;
+    use crate::accounts::Identity;
+    let rules = Rules::new(Release::V4_0, &Session::new(Identity::anywhere("root")));
+    Table::new(id, rules.table(d).unwrap().0)
+}

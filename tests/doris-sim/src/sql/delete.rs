@@ -1,0 +1,80 @@
+//! DELETE by conditions. Rows of merge-on-write tables get a delete sign each, as a load of such rows gives it; of other tables
+//! the front end keeps the conditions. 2.1 does so for all.
+
+use super::exec::{db_of, detail, with_table};
+use super::expr::Expr;
+use super::parse::{Name, Select};
+use super::rights::{needs, needs_select};
+use super::select::{Selected, run as read, select};
+use super::{Fail, Outcome, Session};
+use crate::accounts::{On, Rights};
+use crate::sql::errors::{Planner, told};
+use crate::table::Model;
+use crate::{Release, Shared};
+
+pub(super) fn run(shared: &Shared, session: &Session, name: &Name, filter: Vec<Expr>) -> Result<Outcome, Fail> {
+    let release = shared.release();
+    let db = db_of(session, name.db.as_deref())?;
+    let table = (db.as_str(), name.table.as_str());
+    let mut columns = Vec::new();
+    filter.iter().for_each(|e| e.columns(&mut columns));
+    let columns: Vec<String> = columns.into_iter().map(str::to_owned).collect();
+    let columns: Vec<&str> = columns.iter().map(String::as_str).collect();
+    let all = Select::rows(name.clone(), filter);
+    let found = shared.world().snapshot(&db, &name.table);
+    let Some(found) = found else {
+        read(shared, session, &all)?;
+        return Err(detail("the simulator lost a table"));
+    };
+    let schema = found.0.clone();
+    let planned = select(shared, session, &all, found, false)?;
+    if (Release::V3_0..Release::V4_0).contains(&release) {
+        needs_select(shared, session, table, &columns)?;
+    }
+    let empty = with_table(shared, session, name, |_, table| table.version == 1)?;
+    if empty && release >= Release::V3_0 {
+        return Ok(Outcome::Remark(0, by_conditions("-1")));
+    }
+    if release < Release::V3_0 {
+        needs(shared, session, Planner::Commands, (Rights::LOAD, "LOAD"), On::Table(&db, &name.table))?;
+    } else if !shared.may(&session.who, Rights::LOAD, On::Table(&db, &name.table)) {
+        let who = &session.who.name;
+        let text = format!("LOAD command denied to user '{who}'@'127.0.0.1' for table '{db}: {}'", name.table);
+        return Err(told(release, Planner::Tables, 1142, text));
+    }
+    let Selected::Scan(_, scan) = planned else { return Ok(Outcome::Ok(0)) };
+    if schema.model == Model::Unique && !schema.merge_on_write() && columns.iter().any(|c| !is_key(&schema, c)) {
+        return Err(told(
+            release,
+            Planner::Tables,
+            1105,
+            format!(
+                "delete predicate on value column only supports Unique table with merge-on-write enabled and Duplicate \
+                 table, but Table[{}] is an unique table without merge-on-write.",
+                name.table
+            ),
+        ));
+    }
+    let id = {
+        let mut world = shared.world();
+        world.last_txn += 1;
+        world.last_txn.to_string()
+    };
+    let deleted = with_table(shared, session, name, |_, table| table.delete(|row| scan.hits(row)))?;
+    if schema.merge_on_write() && release >= Release::V3_0 {
+        return Ok(Outcome::Remark(deleted, format!("{{'label':'{LABEL}', 'status':'VISIBLE', 'txnId':'{id}'}}")));
+    }
+    Ok(Outcome::Remark(0, by_conditions(&id)))
+}
+
+fn is_key(schema: &crate::table::Schema, name: &str) -> bool {
+    schema.column(name).is_some_and(|i| schema.columns[i].key)
+}
+
+/// A DELETE leaves no transaction that could be looked up by its label.
+const LABEL: &str = "the simulator does not label a DELETE";
+
+/// The remark of a DELETE that is kept as its conditions.
+fn by_conditions(id: &str) -> String {
+    format!("{{'label':'{LABEL}', 'txnId':'{id}', 'status':'VISIBLE'}}")
+}

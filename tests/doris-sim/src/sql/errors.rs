@@ -1,0 +1,63 @@
+//! Refusals as front ends word them.
+
+use super::exec::db_of;
+use super::schemata::is_system;
+use super::{Fail, Session, fail};
+use crate::{Release, Shared};
+
+/// Who answers a statement. What the new planner refuses has the code 1105 whatever it is, and it took the statements over
+/// one by one.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Planner {
+    /// CREATE TABLE, SELECT, SET, ADMIN SHOW FRONTEND CONFIG: the new one from 3.0 on.
+    Tables,
+    /// All others: from 4.0 on.
+    Commands,
+}
+
+/// A refusal that has this code of MySQL's where the old planner tells it.
+pub(super) fn told(release: Release, planner: Planner, code: u16, text: impl Into<String>) -> Fail {
+    let taken_over = match planner {
+        Planner::Tables => Release::V3_0,
+        Planner::Commands => Release::V4_0,
+    };
+    let code = if release < taken_over { code } else { 1105 };
+    fail(code, state(code), format!("errCode = 2, detailMessage = {}", text.into()))
+}
+
+/// What was thrown while a statement was read, before anything was looked at.
+pub(super) fn thrown(exception: &str, text: &str) -> Fail {
+    fail(1105, "HY000", format!("{exception}, msg: {text}"))
+}
+
+/// Something that does not go by any statement's planner.
+pub(super) fn not_supported(text: &str) -> Fail {
+    fail(1235, "42000", format!("Not Supported: {text}"))
+}
+
+/// The database that a name is of: its own, or the session's.
+pub(super) fn database(shared: &Shared, session: &Session, planner: Planner, db: Option<&str>) -> Result<String, Fail> {
+    db_of(session, db).map_err(|_| told(shared.release(), planner, 1046, "No database selected"))
+}
+
+/// The same, if there is such a database.
+pub(super) fn known_database(shared: &Shared, session: &Session, db: Option<&str>) -> Result<String, Fail> {
+    let db = database(shared, session, Planner::Commands, db)?;
+    if is_system(&db) || shared.world().dbs.contains_key(&db) {
+        return Ok(db);
+    }
+    Err(told(shared.release(), Planner::Commands, 1049, format!("Unknown database '{db}'")))
+}
+
+/// The SQL state that goes with a code.
+fn state(code: u16) -> &'static str {
+    match code {
+        1046 => "3D000",
+        1044 | 1049 | 1102 | 1103 | 1141 | 1142 | 1166 | 1223 | 1227 | 5064 | 5089 => "42000",
+        1050 => "42S01",
+        1051 | 1109 => "42S02",
+        1054 => "42S22",
+        1060 => "42S21",
+        _ => "HY000",
+    }
+}

@@ -1,0 +1,37 @@
+//! Statements about accounts, whole tables, views and connections: each kind reads its own.
+
+use super::parse::Parser;
+use super::{Fail, Outcome, Session, connections, grant, tables, view};
+use crate::Shared;
+
+/// One of them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Own {
+    Accounts(grant::Grant),
+    Tables(tables::Tables),
+    Views(view::Views),
+    Connections(connections::Asked),
+}
+
+/// The statement, if it is one of them.
+pub(super) fn statement(p: &mut Parser) -> Result<Option<Own>, String> {
+    if let Some(statement) = grant::statement(p)? {
+        return Ok(Some(Own::Accounts(statement)));
+    }
+    if let Some(statement) = tables::statement(p)? {
+        return Ok(Some(Own::Tables(statement)));
+    }
+    if let Some(statement) = view::statement(p)? {
+        return Ok(Some(Own::Views(statement)));
+    }
+    Ok(connections::statement(p)?.map(Own::Connections))
+}
+
+pub(super) fn run(shared: &Shared, session: &Session, statement: Own) -> Result<Outcome, Fail> {
+    match statement {
+        Own::Accounts(statement) => grant::run(shared, session, statement),
+        Own::Tables(statement) => tables::run(shared, session, &statement),
+        Own::Views(statement) => view::run(shared, session, statement),
+        Own::Connections(asked) => connections::run(shared, session, &asked),
+    }
+}

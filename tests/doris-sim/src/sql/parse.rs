@@ -1,0 +1,362 @@
+//! Statements the SQL port knows. What it does not know is an error that names it.
+
+use super::alter::{self, Alter};
+use super::ddl::{Definition, definition};
+use super::expr::{Expr, expression};
+use super::lex::{Place, Token, placed};
+use super::own::{self, Own};
+pub(crate) use super::query::Select;
+use super::query::select;
+use super::show::{self, Show};
+use super::show_transaction::{self, Which};
+use super::variables::{self, Assignment};
+use super::{Fail, exec, syntax};
+use crate::Release;
+use crate::reserved::is_reserved;
+
+/// A statement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Statement {
+    CreateDatabase {
+        name: String,
+        if_not_exists: bool,
+    },
+    DropDatabase {
+        name: String,
+        if_exists: bool,
+    },
+    CreateTable(Box<Definition>),
+    Begin {
+        label: Option<String>,
+    },
+    Commit,
+    Rollback,
+    Insert(Box<Insert>),
+    InsertValues(Name),
+    Delete {
+        table: Name,
+        filter: Vec<Condition>,
+    },
+    Use(String),
+    Set(Vec<Assignment>),
+    /// SYNC.
+    Sync,
+    /// What changes nothing here.
+    Nothing,
+    Select(Box<Select>),
+    Explain(Box<Select>),
+    Show(Show),
+    ShowTransaction {
+        db: Option<String>,
+        which: Which,
+    },
+    Alter(Alter),
+    Own(Own),
+}
+
+/// A table's name; without a database it is of the session's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Name {
+    pub(crate) db: Option<String>,
+    pub(crate) table: String,
+}
+
+/// INSERT INTO … SELECT.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Insert {
+    pub(crate) table: Name,
+    /// Empty: the visible columns.
+    pub(crate) columns: Vec<String>,
+    pub(crate) select: Select,
+}
+
+/// A condition of a WHERE.
+pub(crate) type Condition = Expr;
+
+/// A cursor over tokens.
+pub(crate) struct Parser {
+    pub(crate) tokens: Vec<Token>,
+    pub(crate) at: usize,
+    /// The version whose grammar it is.
+    pub(crate) release: Release,
+    /// Where the tokens stand; nothing for a prepared statement, which is put together anew.
+    pub(super) places: Vec<Place>,
+    source: String,
+}
+
+impl Parser {
+    /// Over a statement.
+    pub(super) fn new(release: Release, sql: &str) -> Result<Self, Fail> {
+        let (tokens, places) = placed(sql).map_err(|e| exec::detail(format!("{e}, in: {}", shown(sql))))?;
+        Ok(Self { tokens, at: 0, release, places, source: sql.to_owned() })
+    }
+
+    /// Over the tokens of a prepared statement; `shown` stands for it in errors.
+    pub(super) fn prepared(release: Release, tokens: Vec<Token>, shown: &str) -> Self {
+        Self { tokens, at: 0, release, places: Vec::new(), source: shown.to_owned() }
+    }
+
+    /// The statement; a `;` may end it.
+    pub(super) fn parse(&mut self) -> Result<Statement, Fail> {
+        let statement = self.statement().and_then(|statement| self.end().map(|()| statement));
+        statement.map_err(|e| {
+            let e = if e.starts_with('\n') { e } else { format!("{e}, in: {}", shown(&self.source)) };
+            syntax::unread(self.release, &e)
+        })
+    }
+
+    /// Nothing but `;` may follow.
+    pub(super) fn end(&mut self) -> Result<(), String> {
+        while self.symbol(";") {}
+        match self.peek() {
+            None => Ok(()),
+            Some(t) => Err(format!("the simulator does not know what {t:?} is for there")),
+        }
+    }
+
+    /// Where a token stands, as errors say it.
+    pub(super) fn place(&self, at: usize) -> String {
+        let place = self.places.get(at).map(|place| format!("(line {}, pos {})", place.line, place.column));
+        place.unwrap_or_default()
+    }
+
+    /// What was written from a token on to the last one that was taken.
+    pub(super) fn written(&self, start: usize) -> String {
+        let end = self.at.checked_sub(1).and_then(|last| self.places.get(last));
+        let text = self.places.get(start).zip(end).and_then(|(from, to)| self.source.get(from.start..to.end));
+        text.unwrap_or_default().to_owned()
+    }
+
+    pub(crate) fn peek(&self) -> Option<&Token> {
+        self.tokens.get(self.at)
+    }
+
+    pub(crate) fn fail<T>(&self, wanted: &str) -> Result<T, String> {
+        match self.peek() {
+            Some(t) => Err(format!("the simulator does not know {t:?} in the place of {wanted}")),
+            None => Err(format!("the simulator does not know a statement that ends without {wanted}")),
+        }
+    }
+
+    /// Takes the keyword if it is next.
+    pub(crate) fn word(&mut self, keyword: &str) -> bool {
+        let hit = matches!(self.peek(), Some(Token::Word(w)) if w.eq_ignore_ascii_case(keyword));
+        self.at += usize::from(hit);
+        hit
+    }
+
+    /// Takes all of the keywords, or none.
+    pub(crate) fn words(&mut self, keywords: &str) -> bool {
+        let start = self.at;
+        for keyword in keywords.split(' ') {
+            if !self.word(keyword) {
+                self.at = start;
+                return false;
+            }
+        }
+        true
+    }
+
+    pub(crate) fn expect_word(&mut self, keyword: &str) -> Result<(), String> {
+        if self.word(keyword) { Ok(()) } else { self.fail(keyword) }
+    }
+
+    pub(crate) fn symbol(&mut self, symbol: &str) -> bool {
+        let hit = matches!(self.peek(), Some(Token::Symbol(s)) if *s == symbol);
+        self.at += usize::from(hit);
+        hit
+    }
+
+    pub(crate) fn expect_symbol(&mut self, symbol: &str) -> Result<(), String> {
+        if self.symbol(symbol) { Ok(()) } else { self.fail(symbol) }
+    }
+
+    /// A name, quoted or not.
+    pub(crate) fn name(&mut self) -> Result<String, String> {
+        match self.peek() {
+            Some(Token::Word(n)) if self.reserves(n) => {
+                Err(format!("the simulator does not know how a syntax error at the reserved word {n} is worded"))
+            }
+            Some(Token::Word(n) | Token::Quoted(n)) => {
+                let n = n.clone();
+                self.at += 1;
+                Ok(n)
+            }
+            _ => self.fail("a name"),
+        }
+    }
+
+    /// Whether a word is no name without quotes. 2.1 asks its new planner, and then the old one.
+    fn reserves(&self, word: &str) -> bool {
+        is_reserved(word, true) && (self.release >= Release::V3_0 || is_reserved(word, false))
+    }
+
+    pub(crate) fn text(&mut self) -> Result<String, String> {
+        match self.peek() {
+            Some(Token::Text(t)) => {
+                let t = t.clone();
+                self.at += 1;
+                Ok(t)
+            }
+            _ => self.fail("a string"),
+        }
+    }
+
+    pub(crate) fn number(&mut self) -> Result<String, String> {
+        match self.peek() {
+            Some(Token::Number(n)) => {
+                let n = n.clone();
+                self.at += 1;
+                Ok(n)
+            }
+            _ => self.fail("a number"),
+        }
+    }
+
+    pub(crate) fn uint<T: std::str::FromStr>(&mut self) -> Result<T, String> {
+        let n = self.number()?;
+        n.parse().map_err(|_| format!("the simulator does not know {n} there"))
+    }
+
+    /// `table`, `database.table` or `catalog.database.table`.
+    pub(crate) fn table_name(&mut self) -> Result<Name, String> {
+        let (mut db, mut table) = (None, self.name()?);
+        while self.symbol(".") {
+            db = Some(std::mem::replace(&mut table, self.name()?));
+        }
+        Ok(Name { db, table })
+    }
+
+    /// A literal as text; None is NULL.
+    pub(crate) fn literal(&mut self) -> Result<Option<String>, String> {
+        match self.peek() {
+            Some(Token::Text(_)) => return self.text().map(Some),
+            Some(Token::Number(_)) => return self.number().map(Some),
+            _ => {}
+        }
+        if self.symbol("-") {
+            return Ok(Some(format!("-{}", self.number()?)));
+        }
+        for (word, value) in [("NULL", None), ("TRUE", Some("1")), ("FALSE", Some("0"))] {
+            if self.word(word) {
+                return Ok(value.map(str::to_owned));
+            }
+        }
+        self.fail("a literal")
+    }
+
+    pub(crate) fn optional_db(&mut self) -> Result<Option<String>, String> {
+        if self.word("FROM") || self.word("IN") { self.table_name().map(|name| Some(name.table)) } else { Ok(None) }
+    }
+
+    fn statement(&mut self) -> Result<Statement, String> {
+        if let Some(Token::Word(word)) = self.peek()
+            && let Some(text) = syntax::beginning(self, word)
+        {
+            return Err(text);
+        }
+        if let Some(own) = own::statement(self)? {
+            return Ok(Statement::Own(own));
+        }
+        if self.words("CREATE DATABASE") || self.words("CREATE SCHEMA") {
+            let if_not_exists = self.words("IF NOT EXISTS");
+            return Ok(Statement::CreateDatabase { name: self.name()?, if_not_exists });
+        }
+        if self.words("DROP DATABASE") || self.words("DROP SCHEMA") {
+            let if_exists = self.words("IF EXISTS");
+            let name = self.name()?;
+            self.word("FORCE");
+            return Ok(Statement::DropDatabase { name, if_exists });
+        }
+        if self.words("CREATE TABLE") {
+            return definition(self).map(|d| Statement::CreateTable(Box::new(d)));
+        }
+        if self.words("ALTER TABLE") {
+            return alter::change(self).map(Statement::Alter);
+        }
+        if self.words("CANCEL ALTER TABLE") {
+            return alter::cancel(self).map(Statement::Alter);
+        }
+        if self.word("BEGIN") {
+            let label = if self.words("WITH LABEL") { Some(self.name()?) } else { None };
+            return Ok(Statement::Begin { label });
+        }
+        if self.word("COMMIT") {
+            return Ok(Statement::Commit);
+        }
+        if self.word("ROLLBACK") {
+            return Ok(Statement::Rollback);
+        }
+        if self.words("INSERT INTO") {
+            return self.insert();
+        }
+        if self.words("DELETE FROM") {
+            let table = self.table_name()?;
+            self.expect_word("WHERE")?;
+            return Ok(Statement::Delete { table, filter: vec![expression(self)?] });
+        }
+        if self.word("USE") {
+            // A compute group.
+            if self.symbol("@") {
+                return self.name().map(|_| Statement::Nothing);
+            }
+            return self.table_name().map(|name| Statement::Use(name.table));
+        }
+        if self.word("SYNC") {
+            return Ok(Statement::Sync);
+        }
+        if self.word("SET") {
+            return variables::assignments(self).map(Statement::Set);
+        }
+        if self.words("EXPLAIN SELECT") || self.words("EXPLAIN VERBOSE SELECT") {
+            return select(self).map(|s| Statement::Explain(Box::new(s)));
+        }
+        if self.word("SELECT") {
+            return select(self).map(|s| Statement::Select(Box::new(s)));
+        }
+        if self.word("DESC") || self.word("DESCRIBE") {
+            let table = self.table_name()?;
+            return Ok(Statement::Show(Show::Describe { table, all: self.word("ALL") }));
+        }
+        if self.words("ADMIN SHOW FRONTEND CONFIG") {
+            return Ok(Statement::Show(Show::Configuration(show::pattern(self)?)));
+        }
+        if self.words("SHOW TRANSACTION") {
+            return show_transaction::statement(self);
+        }
+        if self.words("SHOW ALTER TABLE COLUMN") {
+            return alter::show(self).map(Statement::Alter);
+        }
+        if self.word("SHOW") {
+            return show::statement(self).map(Statement::Show);
+        }
+        self.fail("what a statement begins with")
+    }
+
+    fn insert(&mut self) -> Result<Statement, String> {
+        let table = self.table_name()?;
+        let mut columns = Vec::new();
+        if self.symbol("(") {
+            loop {
+                columns.push(self.name()?);
+                if !self.symbol(",") {
+                    break;
+                }
+            }
+            self.expect_symbol(")")?;
+        }
+        if self.word("VALUES") {
+            // What they are does not matter: they are refused.
+            self.at = self.tokens.len();
+            return Ok(Statement::InsertValues(table));
+        }
+        self.expect_word("SELECT")?;
+        let select = select(self)?;
+        Ok(Statement::Insert(Box::new(Insert { table, columns, select })))
+    }
+}
+
+/// The beginning of a statement, for errors.
+fn shown(sql: &str) -> String {
+    sql.trim().chars().take(200).collect()
+}

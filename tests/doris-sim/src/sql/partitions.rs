@@ -1,0 +1,120 @@
+//! SHOW PARTITIONS and SHOW DATA.
+
+use super::errors::{Planner, told};
+use super::show::{some, table};
+use super::{Fail, Outcome};
+use crate::clock::format_ms;
+use crate::table::{PartitionRows, Schema, Table};
+use crate::types::Form;
+use crate::{Release, Shared};
+
+const SIZE: &str = "0.000 ";
+
+/// SHOW PARTITIONS.
+pub(super) fn list(shared: &Shared, t: &Table) -> Result<Outcome, Fail> {
+    let release = shared.release();
+    let mut names = vec![
+        "PartitionId",
+        "PartitionName",
+        "VisibleVersion",
+        "VisibleVersionTime",
+        "State",
+        "PartitionKey",
+        "Range",
+        "DistributionKey",
+        "Buckets",
+        "ReplicationNum",
+        "StorageMedium",
+        "CooldownTime",
+        "RemoteStoragePolicy",
+        "LastConsistencyCheckTime",
+        "DataSize",
+        "IsInMemory",
+        "ReplicaAllocation",
+        "IsMutable",
+        "SyncWithBaseTables",
+        "UnsyncTables",
+    ];
+    if release >= Release::V3_0 {
+        names.extend(["CommittedVersion", "RowCount"]);
+    }
+    let s = &t.schema;
+    let parts: Vec<(&str, String)> = match &s.partitioning {
+        None => vec![(s.name.as_str(), String::new())],
+        Some(_) if t.version > 1 => {
+            let text = "the simulator does not count the versions of single partitions";
+            return Err(told(release, Planner::Commands, 1105, text));
+        }
+        Some(p) => p.parts.iter().map(|part| (part.name.as_str(), range(s, &p.columns, &part.rows))).collect(),
+    };
+    let by = s.partitioning.as_ref().map_or_else(String::new, |p| p.columns.join(", "));
+    let time = format_ms(shared.clock.now_ms());
+    let replicas = s.property("replication_num").unwrap_or("3");
+    let rows = parts.into_iter().enumerate().map(|(i, (name, range))| {
+        let mut row = vec![
+            Some((t.id + i64::try_from(i).unwrap_or(0) + 1).to_string()),
+            some(name),
+            Some(t.version.to_string()),
+            time.split('.').next().map(str::to_owned),
+            some("NORMAL"),
+            some(&by),
+            Some(range),
+            Some(if s.distribution.is_empty() { "RANDOM".into() } else { s.distribution.join(", ") }),
+            Some(s.buckets.unwrap_or(10).to_string()),
+            some(replicas),
+            Some(s.property("storage_medium").unwrap_or("HDD").to_ascii_uppercase()),
+            some("9999-12-31 15:59:59"),
+            some(""),
+            None,
+            some(SIZE),
+            some("false"),
+            Some(format!("tag.location.default: {replicas}")),
+            some("true"),
+            some("true"),
+            None,
+            Some(t.version.to_string()),
+            some("0"),
+        ];
+        row.truncate(names.len());
+        row
+    });
+    let rows = rows.collect();
+    Ok(table(&names, rows))
+}
+
+/// What a partition holds, as it is written there.
+fn range(s: &Schema, columns: &[String], rows: &PartitionRows) -> String {
+    let types: Vec<String> = columns
+        .iter()
+        .filter_map(|name| s.column(name))
+        .map(|i| {
+            let name = s.columns[i].ty.named(Release::V4_0, Form::Inner).to_uppercase();
+            name.split('(').next().unwrap_or("").to_owned()
+        })
+        .collect();
+    let key = |values: &[Option<String>]| {
+        let values: Vec<_> = values.iter().map(|v| v.as_deref().unwrap_or("MAXVALUE")).collect();
+        format!("types: [{}]; keys: [{}]; ", types.join(", "), values.join(", "))
+    };
+    match rows {
+        PartitionRows::Range(from, to) => format!("[{}..{})", key(from), key(to)),
+        PartitionRows::List(lists) => {
+            // Here no value is the greatest, but one may be NULL.
+            let lists: Vec<_> = lists.iter().map(|values| key(values).replace("MAXVALUE", "NULL")).collect();
+            format!("[{}]", lists.join(", "))
+        }
+    }
+}
+
+/// SHOW DATA of one table. Sizes are what the back ends have reported, and they have not.
+pub(super) fn sizes(s: &Schema) -> Outcome {
+    let replicas: usize = s.property("replication_num").and_then(|n| n.parse().ok()).unwrap_or(3);
+    let parts = s.partitioning.as_ref().map_or(1, |p| p.parts.len());
+    let buckets = s.buckets.map_or(10, |n| n as usize);
+    let copies = (replicas * parts * buckets).to_string();
+    let row = |name: &str, index: &str, rows: &str| {
+        vec![some(name), some(index), some(SIZE), some(&copies), some(rows), some(SIZE)]
+    };
+    let names = ["TableName", "IndexName", "Size", "ReplicaCount", "RowCount", "RemoteSize"];
+    table(&names, vec![row(&s.name, &s.name, "0"), row("", "Total", "")])
+}

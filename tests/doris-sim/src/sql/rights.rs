@@ -1,0 +1,124 @@
+//! What an account may not read or define, in the words of front ends.
+
+use super::errors::{Planner, told};
+use super::{Fail, Session};
+use crate::accounts::{On, Rights};
+use crate::{Release, Shared};
+
+/// Where sessions come from, as texts tell it.
+pub(super) const ADDRESS: &str = "127.0.0.1";
+
+impl Shared {
+    /// Whether a session may see a table in lists.
+    pub(super) fn shows(&self, session: &Session, db: &str, table: &str) -> bool {
+        self.may(&session.who, Rights::SHOW, On::Table(db, table))
+    }
+}
+
+/// Refuses who has none of the rights, which have this name.
+pub(super) fn needs(
+    shared: &Shared,
+    session: &Session,
+    planner: Planner,
+    (rights, name): (Rights, &str),
+    on: On<'_>,
+) -> Result<(), Fail> {
+    if shared.may(&session.who, rights, on) {
+        return Ok(());
+    }
+    let release = shared.release();
+    let name = if release < Release::V3_0 { name.to_owned() } else { format!("({name})") };
+    let text = format!("Access denied; you need (at least one of) the {name} privilege(s) for this operation");
+    Err(told(release, planner, 1227, text))
+}
+
+/// Refuses who has none of the rights on a database.
+pub(super) fn needs_database(shared: &Shared, session: &Session, rights: Rights, db: &str) -> Result<(), Fail> {
+    if shared.may(&session.who, rights, On::Database(db)) {
+        return Ok(());
+    }
+    let text = format!("Access denied for user '{}' to database '{db}'", session.who.name);
+    Err(told(shared.release(), Planner::Commands, 1044, text))
+}
+
+/// Refuses a command to who may not see a table.
+pub(super) fn needs_table(
+    shared: &Shared,
+    session: &Session,
+    command: &str,
+    (db, table): (&str, &str),
+) -> Result<(), Fail> {
+    if shared.shows(session, db, table) {
+        return Ok(());
+    }
+    let release = shared.release();
+    let text = match command {
+        // 2.1 lets everybody look.
+        "SHOW COLUMNS" if release < Release::V3_0 => return Ok(()),
+        "SHOW COLUMNS" => {
+            let rights = names(Rights::SHOW);
+            let text = format!("the ({rights}) privilege(s) on table {db}.{table} for this operation");
+            return Err(told(
+                release,
+                Planner::Commands,
+                1224,
+                format!("Access denied; you need (at least one of) {text}"),
+            ));
+        }
+        "DESCRIBE" => format!("{db}.{table}"),
+        _ => format!("{db}: {table}"),
+    };
+    let text = format!("{command} command denied to user '{}'@'{ADDRESS}' for table '{text}'", session.who.name);
+    Err(told(release, Planner::Commands, 1142, text))
+}
+
+/// Refuses a command to who has none of the rights on a table.
+pub(super) fn needs_on(
+    shared: &Shared,
+    session: &Session,
+    rights: Rights,
+    command: &str,
+    (db, table): (&str, &str),
+) -> Result<(), Fail> {
+    if shared.may(&session.who, rights, On::Table(db, table)) {
+        return Ok(());
+    }
+    let who = &session.who.name;
+    let text = format!("{command} command denied to user '{who}'@'{ADDRESS}' for table '{db}: {table}'");
+    Err(told(shared.release(), Planner::Commands, 1142, text))
+}
+
+fn names(rights: Rights) -> String {
+    rights.list().map(|right| right.name()).collect::<Vec<_>>().join(",")
+}
+
+/// Refuses a SELECT of these columns.
+pub(super) fn needs_select(
+    shared: &Shared,
+    session: &Session,
+    (db, table): (&str, &str),
+    columns: &[&str],
+) -> Result<(), Fail> {
+    if shared.may(&session.who, Rights::SELECT, On::Table(db, table)) {
+        return Ok(());
+    }
+    let (release, rights) = (shared.release(), names(Rights::SELECT));
+    let text = match columns {
+        _ if release < Release::V3_0 => {
+            format!("SELECT command denied to user '{}'@'{ADDRESS}' for table '{db}.{table}'", session.who.name)
+        }
+        [] => format!(
+            "Access denied; you need (at least one of) the ({rights}) privilege(s) on table {table} for this operation"
+        ),
+        [column, others @ ..] => {
+            let column =
+                if others.is_empty() { column } else { "a column of which the simulator does not know the name" };
+            format!(
+                "Permission denied: user [{}] does not have privilege for [priv predicate: OR, {rights}] command on \
+                 [internal].[{db}].[{table}].[{column}]",
+                session.who
+            )
+        }
+    };
+    Err(told(release, Planner::Tables, 1142, text))
+}

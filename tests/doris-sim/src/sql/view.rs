@@ -1,0 +1,108 @@
+//! Views: a SELECT under a name. Who may read the view needs no rights on what it reads.
+
+use super::alter::in_db;
+use super::errors::{Planner, told};
+use super::exec::db_of;
+use super::expr::Expr;
+use super::parse::{Name, Parser};
+use super::query::{From, Select, select};
+use super::rights::needs;
+use super::tables::wrong_object;
+use super::{Fail, Outcome, Session};
+use crate::Shared;
+use crate::accounts::{Identity, On, Rights};
+use crate::alter::Refused;
+
+/// A view.
+#[derive(Clone, Debug)]
+pub(crate) struct View {
+    /// Its SELECT, in which `*` has become the columns of the time.
+    sql: String,
+}
+
+/// What is done with views.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Views {
+    Create { name: Name, if_not_exists: bool, sql: String, select: Box<Select> },
+    Drop { name: Name, if_exists: bool },
+}
+
+/// The statement, if it is about views.
+pub(super) fn statement(p: &mut Parser) -> Result<Option<Views>, String> {
+    Ok(Some(if p.words("CREATE VIEW") {
+        let if_not_exists = p.words("IF NOT EXISTS");
+        let name = p.table_name()?;
+        p.expect_word("AS")?;
+        let start = p.at;
+        p.expect_word("SELECT")?;
+        let select = Box::new(select(p)?);
+        Views::Create { name, if_not_exists, sql: p.written(start), select }
+    } else if p.words("DROP VIEW") {
+        let if_exists = p.words("IF EXISTS");
+        Views::Drop { name: p.table_name()?, if_exists }
+    } else {
+        return Ok(None);
+    }))
+}
+
+pub(super) fn run(shared: &Shared, session: &Session, statement: Views) -> Result<Outcome, Fail> {
+    let release = shared.release();
+    match statement {
+        Views::Create { name: Name { db, table }, if_not_exists, sql, select } => {
+            let db = db_of(session, db.as_deref())?;
+            needs(shared, session, Planner::Tables, (Rights::CREATE, "CREATE"), On::Table(&db, &table))?;
+            let view = View { sql: expanded(shared, session, sql, &select)? };
+            // Whoever makes it must be able to read it.
+            let read = view.select(shared)?;
+            super::select::run(shared, session, &read)?;
+            let mut world = shared.world();
+            let found = world.dbs.get_mut(&db);
+            let found =
+                found.ok_or_else(|| told(release, Planner::Tables, 1049, format!("Unknown database '{db}'")))?;
+            if found.has(&table) && !if_not_exists {
+                return Err(told(release, Planner::Tables, 1050, format!("Table '{table}' already exists")));
+            }
+            if !found.has(&table) {
+                found.views.insert(table, view);
+            }
+        }
+        Views::Drop { name: Name { db, table }, if_exists } => {
+            let db = db_of(session, db.as_deref())?;
+            needs(shared, session, Planner::Commands, (Rights::DROP, "DROP"), On::Table(&db, &table))?;
+            in_db(shared, &db, |found, _| match found.views.remove(&table) {
+                None if found.tables.contains_key(&table) => Err(wrong_object(release, (&db, &table), "VIEW", "TABLE")),
+                None if !if_exists => Err(Refused::Coded(1109, format!("Unknown table '{table}' in {db}"))),
+                _ => Ok(()),
+            })?;
+        }
+    }
+    Ok(Outcome::Ok(0))
+}
+
+/// `SELECT *` with the columns that there are now.
+fn expanded(shared: &Shared, session: &Session, sql: String, select: &Select) -> Result<String, Fail> {
+    let (From::Table { name, .. }, [item]) = (&select.from, select.items.as_slice()) else { return Ok(sql) };
+    if item.expr != Expr::Star {
+        return Ok(sql);
+    }
+    let db = db_of(session, name.db.as_deref())?;
+    let found = shared.world().table(&db, &name.table).map(|t| t.schema.clone());
+    let Some(schema) = found else { return Ok(sql) };
+    let columns: Vec<_> =
+        schema.visible().map(|c| format!("`internal`.`{db}`.`{}`.`{}`", name.table, c.name)).collect();
+    Ok(sql.replacen('*', &columns.join(", "), 1))
+}
+
+impl View {
+    /// What it reads.
+    pub(super) fn select(&self, shared: &Shared) -> Result<Select, Fail> {
+        let mut p = Parser::new(shared.release(), &self.sql)?;
+        let read = p.expect_word("SELECT").and_then(|()| select(&mut p));
+        read.map_err(|text| told(shared.release(), Planner::Tables, 1105, text))
+    }
+
+    /// The session that reads for everybody.
+    pub(super) fn reader(&self) -> Session {
+        Session::new(Identity::anywhere("root"))
+    }
+}

@@ -1,0 +1,30 @@
+//! The Doris simulator against the protocol notes it was built from: what it accepts, what it refuses and with which
+//! words, every cell of its transaction table, and its faults.
+
+#[macro_use]
+extern crate millstream_test_runner;
+
+mod accounts;
+mod alter;
+mod answers;
+mod apart;
+mod client;
+mod damage;
+mod definitions;
+mod faults;
+mod first;
+mod flink;
+mod front_door;
+mod profiles;
+mod quality;
+mod recorded;
+mod refusals;
+mod semantics;
+mod sql;
+mod states;
+mod sums;
+mod transactions;
+
+fn main() -> std::process::ExitCode {
+    millstream_test_runner::run(1, &[])
+}

@@ -1,0 +1,133 @@
+//! What real front ends of Doris were asked, and what they said, is asked of the simulator again. The recordings are not part of
+//! this repository: they lie in a folder beside it, and without them there is nothing to compare.
+//!
+//! The differences are written to `target/tmp/doris-answers/VERSION.md`.
+
+mod ask;
+mod prepare;
+mod same;
+
+use ask::Asker;
+use millstream_doris_sim::Profile;
+use serde_json::Value;
+use std::fmt::Write as _;
+use std::path::Path;
+
+/// The recordings, in the order in which later ones find the tables of earlier ones.
+const FILES: [&str; 22] = [
+    "setup",
+    "load_headers",
+    "front_door",
+    "transactions",
+    "column_types",
+    "column_names",
+    "names_with_dots_and_tables",
+    "dots",
+    "schema_changes",
+    "table_changes",
+    "alters",
+    "replace_table",
+    "hidden_column_and_kill",
+    "describe_and_errors",
+    "restricted",
+    "arrow_and_enclosed_csv",
+    "verify_statements",
+    "queries",
+    "millstream_as_it_is",
+    "millstream_column_dropped",
+    "millstream_with_proxies",
+    "restart_and_timeouts",
+];
+
+/// Of a hundred answers, how many must be equal, and how many equal or declared as not simulated.
+const FLOORS: [(&str, Profile, f64, f64); 3] =
+    [("2.1", Profile::V2_1, 84.0, 88.0), ("3.0", Profile::V3_0, 84.0, 88.0), ("4.0", Profile::V4_0, 78.0, 81.0)];
+
+/// How answers compare.
+#[derive(Clone, Copy, Debug, Default)]
+struct Count {
+    equal: usize,
+    declared: usize,
+    asked: usize,
+}
+
+impl Count {
+    fn percent(self, of: usize) -> f64 {
+        if self.asked == 0 { 100.0 } else { of as f64 * 100.0 / self.asked as f64 }
+    }
+
+    fn add(&mut self, other: Self) {
+        self.equal += other.equal;
+        self.declared += other.declared;
+        self.asked += other.asked;
+    }
+}
+
+/// Asks what one file has, and writes down what is answered otherwise.
+async fn replay(asker: &mut Asker, folder: &Path, name: &str, differences: &mut String) -> Count {
+    let mut count = Count::default();
+    let Ok(text) = std::fs::read_to_string(folder.join(format!("{name}.jsonl"))) else { return count };
+    asker.begin();
+    writeln!(differences, "## {name}\n").unwrap();
+    let mut last_case = None;
+    for line in text.lines() {
+        let exchange: Value = serde_json::from_str(line).unwrap();
+        let case = exchange["case"].as_str().unwrap_or("");
+        if last_case.as_deref() != Some(case) {
+            asker.publish(prepare::publishes(case));
+            asker.prepare(&prepare::before(name, case)).await;
+            last_case = Some(case.to_owned());
+        }
+        let Some((want, got)) = Box::pin(asker.ask(&exchange)).await else { continue };
+        count.asked += 1;
+        if want == got {
+            count.equal += 1;
+        } else if got.contains("the simulator ") {
+            count.declared += 1;
+        } else {
+            let short = |text: &str| text.chars().take(600).collect::<String>();
+            let asked = ask::told(&exchange["request"]);
+            writeln!(
+                differences,
+                "- {case} | {}\n  - real: {}\n  - sim:  {}\n",
+                short(&asked),
+                short(&want),
+                short(&got)
+            )
+            .unwrap();
+        }
+    }
+    let Count { equal, declared, asked } = count;
+    writeln!(differences, "{equal} of {asked} equal, {declared} not simulated\n").unwrap();
+    println!("{equal:5} of {asked:5}, {declared:4} not simulated  {name}");
+    count
+}
+
+#[test]
+async fn the_simulator_answers_as_real_front_ends_did() {
+    let Some(folder) = millstream_test_runner::recordings("doris-fe/answers") else { return };
+    let mut wrong = Vec::new();
+    for (version, profile, equal, known) in FLOORS {
+        println!("{version}");
+        let mut asker = Asker::new(profile).await;
+        let mut differences = format!("# Where the simulator answers otherwise than a real front end of {version}\n\n");
+        let mut all = Count::default();
+        for name in FILES {
+            if name.starts_with("millstream") {
+                asker = Asker::new(profile).await;
+                asker.prepare(&prepare::accounts()).await;
+            }
+            all.add(Box::pin(replay(&mut asker, &folder.join(version), name, &mut differences)).await);
+        }
+        let (is_equal, is_known) = (all.percent(all.equal), all.percent(all.equal + all.declared));
+        let line = format!("{version}: {is_equal:.1} % of {} equal, {is_known:.1} % equal or declared", all.asked);
+        println!("{line}\n");
+        if is_equal < equal || is_known < known {
+            wrong.push(format!("{line}; it was at least {equal} % and {known} %"));
+        }
+        let to = Path::new(env!("CARGO_TARGET_TMPDIR")).join("doris-answers");
+        std::fs::create_dir_all(&to).unwrap();
+        std::fs::write(to.join(format!("{version}.md")), differences).unwrap();
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}

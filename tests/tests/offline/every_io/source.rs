@@ -1,0 +1,349 @@
+//! A MySQL 8.0 with two small tables and a history that it goes through while it is read, over pipes.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use millstream_binlog::{Gtid, GtidSet};
+use millstream_wire::flags::ColumnFlags;
+use millstream_wire::packet::{MAX_PACKET, PacketCodec};
+use millstream_wire::server::{self, HandshakeResponse41};
+use millstream_wire::{ColumnDefinition, ColumnType};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::sync::watch;
+
+use crate::every_io::binlog;
+
+/// The tables of the database `shop`, each `(id BIGINT PRIMARY KEY, note VARCHAR(20))`.
+pub(crate) const TABLES: [&str; 2] = ["orders", "stock"];
+pub(crate) const UUID: &str = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
+pub(crate) const PASSWORD: &str = "secret";
+const NONCE: [u8; 20] = *b"01234567890123456789";
+/// Between two transactions.
+const PACE: Duration = Duration::from_millis(40);
+/// Where the first transaction begins: after the head of the file.
+const FIRST: u32 = 157;
+
+pub(crate) type Row = (i64, Option<String>);
+pub(crate) type Rows = BTreeMap<i64, Option<String>>;
+
+/// A change of a row of a table of [`TABLES`].
+#[derive(Clone, Debug)]
+pub(crate) enum Change {
+    Insert(usize, Row),
+    Update(usize, Row, Row),
+    Delete(usize, Row),
+}
+
+/// What was committed.
+#[derive(Debug)]
+struct State {
+    tables: [Rows; 2],
+    /// The events of each transaction.
+    log: Vec<Vec<Vec<u8>>>,
+    end: u32,
+}
+
+/// The server.
+#[derive(Debug)]
+pub(crate) struct Source {
+    history: Vec<Vec<Change>>,
+    state: Mutex<State>,
+    /// How many transactions are committed.
+    committed: watch::Sender<usize>,
+}
+
+impl Source {
+    /// The first `before` transactions of `history` are there already; the others come one by one.
+    pub(crate) fn start(history: Vec<Vec<Change>>, before: usize) -> Arc<Self> {
+        let state = State { tables: Default::default(), log: Vec::new(), end: FIRST };
+        let source = Arc::new(Self { history, state: Mutex::new(state), committed: watch::Sender::new(0) });
+        (0..before).for_each(|_| source.commit());
+        let writer = Arc::clone(&source);
+        tokio::spawn(async move {
+            for _ in before..writer.history.len() {
+                tokio::time::sleep(PACE).await;
+                writer.commit();
+            }
+        });
+        source
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap()
+    }
+
+    /// The next transaction is logged and visible.
+    fn commit(&self) {
+        let mut state = self.state();
+        let changes = &self.history[state.log.len()];
+        for change in changes {
+            match change.clone() {
+                Change::Insert(table, (id, note)) => assert!(state.tables[table].insert(id, note).is_none()),
+                Change::Update(table, before, after) => {
+                    assert_eq!(state.tables[table].remove(&before.0), Some(before.1));
+                    assert!(state.tables[table].insert(after.0, after.1).is_none());
+                }
+                Change::Delete(table, row) => assert_eq!(state.tables[table].remove(&row.0), Some(row.1)),
+            }
+        }
+        let number = u64::try_from(state.log.len() + 1).unwrap();
+        let (events, end) = binlog::transaction(number, changes, state.end);
+        state.log.push(events);
+        state.end = end;
+        let count = state.log.len();
+        drop(state);
+        self.committed.send_replace(count);
+    }
+
+    /// The rows of a table now.
+    pub(crate) fn rows(&self, table: usize) -> Rows {
+        self.state().tables[table].clone()
+    }
+
+    /// The whole history, as a set.
+    pub(crate) fn everything(&self) -> String {
+        format!("{UUID}:1-{}", self.history.len())
+    }
+
+    /// Serves one connection.
+    pub(crate) fn serve(self: &Arc<Self>, pipe: DuplexStream) {
+        let session = Session {
+            source: Arc::clone(self),
+            pipe,
+            codec: PacketCodec::new(MAX_PACKET),
+            input: BytesMut::new(),
+            statements: Vec::new(),
+        };
+        tokio::spawn(async move {
+            // A client that is gone is nobody's problem here.
+            session.work().await.ok();
+        });
+    }
+
+    /// The answer to a statement; `None`: OK.
+    fn answer(&self, sql: &str) -> Option<Vec<Vec<u8>>> {
+        let rows = |columns: &[&str], rows: &[&[Option<&str>]]| Some(server::result_set(columns, rows));
+        let state = self.state();
+        let executed = format!("{UUID}:1-{}", state.log.len());
+        if ["SET ", "ROLLBACK", "COMMIT"].iter().any(|word| sql.starts_with(word)) {
+            return None;
+        }
+        let table = TABLES.iter().find(|table| sql.contains(&hex(table))).copied();
+        match sql {
+            "SHOW MASTER STATUS" => rows(&["File", "Position"], &[&[Some(binlog::FILE), Some(&state.end.to_string())]]),
+            "SELECT @@GLOBAL.server_uuid" => rows(&["u"], &[&[Some(UUID)]]),
+            "SELECT @@GLOBAL.gtid_executed" => rows(&["e"], &[&[Some(&executed)]]),
+            "SELECT @@GLOBAL.binlog_row_image" => rows(&["i"], &[&[Some("FULL")]]),
+            "SELECT @@GLOBAL.lower_case_table_names" => rows(&["c"], &[&[Some("0")]]),
+            "SELECT CAST(CAST(1e0 AS JSON) AS CHAR)" => rows(&["d"], &[&[Some("1.0")]]),
+            "SHOW BINARY LOGS" => {
+                rows(&["Log_name", "File_size"], &[&[Some(binlog::FILE), Some(&state.end.to_string())]])
+            }
+            "SELECT @@timestamp" => rows(&["t"], &[&[None]]),
+            _ if sql.starts_with("SHOW") && sql.contains("VARIABLES") => rows(&["Variable_name", "Value"], &[]),
+            "XA RECOVER" => rows(&["formatID", "gtrid_length", "bqual_length", "data"], &[]),
+            _ if sql.contains("@@GLOBAL.gtid_executed AS executed") => {
+                let names = ["executed", "purged", "mode", "name_case"];
+                rows(&names, &[&[Some(&executed), Some(""), Some("ON"), Some("0")]])
+            }
+            _ if sql.contains("information_schema.TABLES") => {
+                let listed = TABLES.map(|table| [Some("shop"), Some(table), Some("BASE TABLE"), Some("InnoDB")]);
+                Some(server::result_set(&["d", "t", "k", "e"], listed))
+            }
+            _ if sql.contains("information_schema.COLLATIONS") => {
+                rows(&["n", "i"], &[&[Some("utf8mb4_0900_ai_ci"), Some("255")]])
+            }
+            _ if sql.contains("information_schema.COLUMNS") && table.is_some() => {
+                let names = [
+                    "name",
+                    "nullable",
+                    "data_type",
+                    "column_type",
+                    "characters",
+                    "octets",
+                    "p",
+                    "s",
+                    "fsp",
+                    "charset",
+                    "collation",
+                    "dflt",
+                    "extra",
+                ];
+                let (none, empty) = (None, Some(""));
+                let id = [Some("id"), Some("NO"), Some("bigint"), Some("bigint"), none, none, Some("19"), Some("0")];
+                let note = [
+                    Some("note"),
+                    Some("YES"),
+                    Some("varchar"),
+                    Some("varchar(20)"),
+                    Some("20"),
+                    Some("80"),
+                    none,
+                    none,
+                ];
+                let text = [none, Some("utf8mb4"), Some("utf8mb4_0900_ai_ci"), none, empty];
+                rows(&names, &[&[&id[..], &[none, none, none, none, empty]].concat(), &[&note[..], &text].concat()])
+            }
+            _ if sql.contains("information_schema.STATISTICS") && table.is_some() => {
+                rows(&["i", "name", "part"], &[&[Some("PRIMARY"), Some("id"), None]])
+            }
+            other => panic!("the source does not know: {other}"),
+        }
+    }
+
+    /// The rows that a chunk's statement selects: of one table, between bounds of `id`, in its order, some of them.
+    fn select(&self, sql: &str) -> Vec<Row> {
+        let table = TABLES.iter().position(|table| sql.contains(&format!("`shop`.`{table}`"))).unwrap();
+        let number = |before: &str| {
+            let (_, rest) = sql.split_once(before)?;
+            rest.split([')', ' ']).next().unwrap().parse::<i64>().ok()
+        };
+        let (above, from, to) = (number("`id` > "), number("`id` >= "), number("`id` <= "));
+        let chosen = |id: i64| {
+            above.is_none_or(|low| id > low) && from.is_none_or(|low| id >= low) && to.is_none_or(|high| id <= high)
+        };
+        let limit = usize::try_from(number(" LIMIT ").unwrap()).unwrap();
+        let state = self.state();
+        let rows = state.tables[table].iter().filter(|(id, _)| chosen(**id)).map(|(id, note)| (*id, note.clone()));
+        if sql.contains(" DESC ") { rows.rev().take(limit).collect() } else { rows.take(limit).collect() }
+    }
+}
+
+/// A name as the engine writes it into statements on the catalog.
+fn hex(text: &str) -> String {
+    text.bytes().map(|b| format!("{b:02x}")).collect()
+}
+
+struct Session {
+    source: Arc<Source>,
+    pipe: DuplexStream,
+    codec: PacketCodec,
+    input: BytesMut,
+    statements: Vec<String>,
+}
+
+type Done = std::io::Result<()>;
+
+impl Session {
+    async fn send(&mut self, packets: &[Vec<u8>]) -> Done {
+        let mut out = Vec::new();
+        packets.iter().for_each(|packet| self.codec.encode(packet, &mut out));
+        self.pipe.write_all(&out).await
+    }
+
+    async fn packet(&mut self) -> std::io::Result<Bytes> {
+        loop {
+            if let Some(packet) = self.codec.decode(&mut self.input).map_err(std::io::Error::other)? {
+                return Ok(packet);
+            }
+            if self.pipe.read_buf(&mut self.input).await? == 0 {
+                return Err(std::io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+    }
+
+    async fn work(mut self) -> Done {
+        self.send(&[server::greeting("8.0.20", 7, NONCE)]).await?;
+        let login = self.packet().await?;
+        let login = HandshakeResponse41::parse(&login).unwrap();
+        assert!(server::check_native_password(PASSWORD.as_bytes(), &NONCE, login.auth));
+        self.send(&[server::ok(0)]).await?;
+        loop {
+            self.codec.begin_command();
+            let command = self.packet().await?;
+            let text = String::from_utf8_lossy(&command[1..]).into_owned();
+            match command[0] {
+                // COM_QUIT
+                1 => return Ok(()),
+                // COM_QUERY
+                3 => {
+                    let answer = self.source.answer(&text).unwrap_or_else(|| vec![server::ok(0)]);
+                    self.send(&answer).await?;
+                }
+                // COM_PING, COM_REGISTER_SLAVE
+                14 | 21 => self.send(&[server::ok(0)]).await?,
+                // COM_STMT_PREPARE
+                22 => {
+                    self.statements.push(text);
+                    let id = u32::try_from(self.statements.len()).unwrap();
+                    let columns = self.columns(id);
+                    let count = u16::try_from(columns.len()).unwrap();
+                    let head = [&[0][..], &id.to_le_bytes(), &count.to_le_bytes(), &[0; 5]].concat();
+                    let definitions = columns.iter().map(ColumnDefinition::encode);
+                    let answer: Vec<_> = [head].into_iter().chain(definitions).chain([server::eof()]).collect();
+                    self.send(&answer).await?;
+                }
+                // COM_STMT_EXECUTE
+                23 => {
+                    let id = u32::from_le_bytes(command[1..5].try_into().unwrap());
+                    let columns = self.columns(id);
+                    let mut answer = server::result_set_of(&columns, Vec::<[Option<&str>; 0]>::new());
+                    let end = answer.pop();
+                    let rows = self.source.select(&self.statements[id as usize - 1]);
+                    answer.extend(rows.iter().map(|row| binary(row, columns.len())));
+                    answer.extend(end);
+                    self.send(&answer).await?;
+                }
+                // COM_STMT_CLOSE has no answer.
+                25 => {}
+                // COM_BINLOG_DUMP_GTID: flags, server id, an empty name, a position, the set.
+                30 => return self.dump(GtidSet::decode(&command[1 + 2 + 4 + 4 + 8 + 4..]).unwrap()).await,
+                other => panic!("the source does not know command {other}"),
+            }
+        }
+    }
+
+    /// What a statement selects: the key alone, or the whole row.
+    fn columns(&self, id: u32) -> Vec<ColumnDefinition> {
+        let id_column = ColumnDefinition {
+            column_type: ColumnType::LONGLONG,
+            charset: 63,
+            flags: ColumnFlags::NOT_NULL,
+            ..ColumnDefinition::text("id")
+        };
+        let note = ColumnDefinition::text("note");
+        let whole = self.statements[id as usize - 1].starts_with("SELECT `id`, `note` FROM");
+        if whole { vec![id_column, note] } else { vec![id_column] }
+    }
+
+    /// Sends what is not in `known`, and goes on for ever.
+    async fn dump(mut self, known: GtidSet) -> Done {
+        let mut committed = self.source.committed.subscribe();
+        let event = |bytes: &Vec<u8>| [&[0][..], bytes].concat();
+        self.send(&binlog::beginning().each_ref().map(event)).await?;
+        let mut sent = 0;
+        loop {
+            let (news, end, count): (Vec<Vec<u8>>, u32, usize) = {
+                let state = self.source.state();
+                let wanted = |number: usize| {
+                    let gtid: Gtid = format!("{UUID}:{number}").parse().unwrap();
+                    !known.contains(&gtid)
+                };
+                let news = (sent + 1..).zip(&state.log[sent..]).filter(|(number, _)| wanted(*number));
+                (news.flat_map(|(_, events)| events.iter().map(event)).collect(), state.end, state.log.len())
+            };
+            sent = count;
+            self.send(&news).await?;
+            if news.is_empty() {
+                self.send(&[event(&binlog::heartbeat(end))]).await?;
+            }
+            let next = committed.wait_for(|count| *count > sent);
+            // The second that heartbeats are asked for; a client that is gone is noticed by the next.
+            drop(tokio::time::timeout(Duration::from_secs(1), next).await);
+        }
+    }
+}
+
+/// A row of the binary protocol, of its first `columns` values.
+fn binary((id, note): &Row, columns: usize) -> Vec<u8> {
+    let null = columns > 1 && note.is_none();
+    let mut row = vec![0, if null { 1 << 3 } else { 0 }];
+    row.extend_from_slice(&id.to_le_bytes());
+    if let (Some(note), true) = (note, columns > 1) {
+        row.push(u8::try_from(note.len()).unwrap());
+        row.extend_from_slice(note.as_bytes());
+    }
+    row
+}

@@ -1,0 +1,11 @@
+//! Tests that need no database server: the model of the snapshot and of delivery, I/O fault injection, the public API, and
+//! checks of the repository itself.
+
+mod conformance;
+mod engine_runner;
+mod every_io;
+mod layout;
+mod model;
+mod outsider;
+mod public_api;
+mod rooms;

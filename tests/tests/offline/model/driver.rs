@@ -1,0 +1,481 @@
+//! The engine around the real merge and delivery: its stream, its targets and their loads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_binlog::Position;
+use millstream_engine::checkpoint::{Mark, ResyncRequest};
+use millstream_engine::delivery::{
+    Delivery, EpochRecord, Extra, LoadEnd, LoadId, PartialTxn, Sealed, TableMode, TargetChange, TargetNo, TargetOffset,
+    TargetState,
+};
+use millstream_engine::merge::{ChunkId, GroupId, KeyRange, Merge, RangeSet, RangeState, Xid};
+
+use crate::model::boot::{Begin, Boot};
+use crate::model::chunks::Worker;
+use crate::model::doris::OutRow;
+use crate::model::flaws::Flaw;
+use crate::model::server::Val;
+use crate::model::stream::{Dump, Half, Unit};
+use crate::model::tables::Changing;
+use crate::model::whole::Reading;
+use crate::model::world::{World, say};
+use crate::model::xa::Xa;
+
+/// The engine process.
+pub(crate) enum Engine {
+    Down,
+    Boot(Boot),
+    Run(Box<Run>),
+}
+
+impl Engine {
+    /// What is still on its way when the process is gone.
+    pub(crate) fn into_zombie(self) -> Option<Zombie> {
+        match self {
+            Self::Run(run) => Some(Zombie {
+                era: run.era,
+                mark: None,
+                delivery: run.delivery,
+                uploads: run.uploads,
+                on_way: run.on_way,
+            }),
+            _ => None,
+        }
+    }
+}
+
+/// Targets of one source table that stand at the same place.
+#[derive(Debug)]
+pub(crate) struct Group {
+    pub table: GroupId,
+    pub source: usize,
+    pub targets: Vec<TargetNo>,
+}
+
+/// A load on its way to Doris.
+#[derive(Debug)]
+pub(crate) struct Upload {
+    pub id: LoadId,
+    pub label: String,
+    pub rows: Vec<OutRow>,
+    /// Doris' transaction, once begun.
+    pub txn: Option<u64>,
+}
+
+/// A request to the store that was issued and not answered.
+#[derive(Debug)]
+pub(crate) enum OnWay {
+    Nothing,
+    /// Whether the pipeline is still its own.
+    Ask(Box<EpochRecord>),
+    Write(Box<EpochRecord>),
+    Mark(u64),
+}
+
+/// A dead engine's requests.
+pub(crate) struct Zombie {
+    pub era: u32,
+    /// What it has left in Doris, if the process is alive and looks whether that is still there.
+    pub mark: Option<Option<Mark>>,
+    pub delivery: Delivery,
+    pub uploads: Vec<Upload>,
+    pub on_way: OnWay,
+}
+
+/// A running engine.
+pub(crate) struct Run {
+    pub era: u32,
+    pub mark: Option<Mark>,
+    pub merge: Merge<Val>,
+    pub delivery: Delivery,
+    pub groups: Vec<Group>,
+    pub workers: Vec<Worker>,
+    pub server: u8,
+    pub dump: Dump,
+    pub half: Option<Half>,
+    pub xa: Xa,
+    /// Tables that are to be read again, one that is to be added, and how far that is.
+    pub asked: Vec<ResyncRequest>,
+    pub adding: Option<usize>,
+    pub changing: Changing,
+    pub buffers: BTreeMap<TargetNo, Vec<OutRow>>,
+    /// A table that is read in one piece, and changes that wait for its rows.
+    pub reading: Option<Reading>,
+    pub late: BTreeMap<TargetNo, Vec<OutRow>>,
+    pub uploads: Vec<Upload>,
+    pub on_way: OnWay,
+    /// Commits reported before they happen (broken).
+    pub late_commits: Vec<u64>,
+    /// Targets' states and the stream's place as of the last closed epoch.
+    pub last: BTreeMap<TargetNo, TargetState>,
+    pub place: TargetOffset,
+    n: i64,
+    below: i64,
+    next_table: u32,
+    /// The tables of the chunks that were opened.
+    pub chunks: BTreeMap<ChunkId, GroupId>,
+    /// Chunks that wait for XA transactions which the SELECT may have seen and the log may not have at HW.
+    pub unlogged: BTreeMap<ChunkId, (Position, BTreeSet<Xid>)>,
+    /// Rows per chunk of tables whose held changes forced smaller ones.
+    pub rows: BTreeMap<GroupId, usize>,
+    /// Ranges that a broken walk takes for finished.
+    pub finished: Vec<(GroupId, KeyRange)>,
+}
+
+impl Run {
+    pub(crate) fn new(begin: Begin, world: &World) -> Self {
+        let rules = world.cfg.rules;
+        let lacks_xa = !world.cfg.server.fence.covers_xa();
+        let listed = lacks_xa && !world.server.prepared().is_empty();
+        let fence = if listed { Some(world.server.end()) } else { begin.source.fence() };
+        let mut merge = Merge::new(begin.stream.clone(), fence, rules);
+        if lacks_xa {
+            merge.lw_lacks_xa();
+        }
+        let xa = Xa::new(begin.xa, begin.stream.clone(), begin.end, world);
+        let mut run = Self {
+            era: begin.era,
+            mark: begin.mark,
+            merge,
+            delivery: Delivery::new(begin.era, begin.epoch).with_rules(rules),
+            groups: Vec::new(),
+            workers: (0..world.cfg.workers).map(|_| Worker::default()).collect(),
+            server: begin.server,
+            dump: Dump::new(xa.book.read_from(&begin.stream), begin.below),
+            half: None,
+            xa,
+            asked: Vec::new(),
+            adding: None,
+            changing: Changing::default(),
+            buffers: BTreeMap::new(),
+            reading: None,
+            late: BTreeMap::new(),
+            uploads: Vec::new(),
+            on_way: OnWay::Nothing,
+            late_commits: Vec::new(),
+            place: TargetOffset::boundary(begin.stream),
+            last: begin.states.clone(),
+            n: 0,
+            below: 0,
+            next_table: 1,
+            chunks: BTreeMap::new(),
+            unlogged: BTreeMap::new(),
+            rows: BTreeMap::new(),
+            finished: Vec::new(),
+        };
+        for (target, state) in begin.states {
+            let source = world.target(target).source;
+            let peer = run
+                .groups
+                .iter_mut()
+                .find(|g| g.source == source && g.targets.first().is_some_and(|t| run.last.get(t) == Some(&state)));
+            if let Some(group) = peer {
+                group.targets.push(target);
+                continue;
+            }
+            let table = run.add_group(source, vec![target], &state, world.cfg.flaw);
+            if state.done.is_empty() {
+                run.xa.book.fence(table);
+            }
+        }
+        run
+    }
+
+    /// Captures targets of one table that stand at the same place.
+    pub(crate) fn add_group(
+        &mut self,
+        source: usize,
+        targets: Vec<TargetNo>,
+        state: &TargetState,
+        flaw: Flaw,
+    ) -> GroupId {
+        let table = GroupId(self.next_table);
+        self.next_table += 1;
+        let ahead = state.ahead.clone().filter(|_| flaw != Flaw::AheadIsForgotten);
+        self.merge.add_table(table, &state.done, state.may_hold_more, ahead);
+        self.groups.push(Group { table, source, targets });
+        table
+    }
+
+    /// Loads that are not in a Doris transaction yet, and rows that are in none.
+    pub(crate) fn pending(&self, target: TargetNo) -> (impl Iterator<Item = &Upload>, &[OutRow]) {
+        let uploads = self.uploads.iter().filter(move |u| u.id.target == target && u.txn.is_none());
+        (uploads, self.buffers.get(&target).map_or(&[], Vec::as_slice))
+    }
+
+    /// The stream's place between transactions.
+    pub(crate) fn here(&self) -> TargetOffset {
+        TargetOffset::boundary(self.merge.judged().clone())
+    }
+
+    pub(crate) fn sequence(&mut self) -> i64 {
+        self.n += 1;
+        (i64::from(self.era) << 44) | self.n
+    }
+
+    /// Below those of all changes of this era, and above those of earlier ones.
+    pub(crate) fn sequence_below(&mut self) -> i64 {
+        self.below += 1;
+        (i64::from(self.era) << 44) + self.below - (1 << 43)
+    }
+
+    pub(crate) fn emit(&mut self, target: TargetNo, unit: Unit, source: Option<(usize, usize)>) {
+        let seq = self.sequence();
+        let row = OutRow { seq, op: unit.op, key: unit.key, val: unit.val, source };
+        self.buffers.entry(target).or_default().push(row);
+    }
+
+    fn is_live(&self, group: &Group) -> bool {
+        let unread = self.merge.unread(group.table);
+        let Some(ranges) = self.merge.ranges(group.table) else { return true };
+        let reading = ranges.iter().any(|(_, s)| matches!(s, RangeState::Reading(_)));
+        !reading && unread.iter().all(|r| self.is_finished(group.table, r))
+    }
+
+    pub(crate) fn is_finished(&self, table: GroupId, range: &KeyRange) -> bool {
+        let lo = |r: &KeyRange| r.lo.as_ref().map_or(0, |k| k[0]);
+        let hi = |r: &KeyRange| r.hi.as_ref().map_or(255, |k| k[0]);
+        self.finished.iter().any(|(t, r)| *t == table && lo(r) <= lo(range) && hi(range) <= hi(r))
+    }
+
+    /// Cuts a load from a target's buffer.
+    pub(crate) fn seal(&mut self, world: &mut World, target: TargetNo, coordinate: TargetOffset, done: Vec<KeyRange>) {
+        let mut rows = std::mem::take(self.buffers.entry(target).or_default());
+        let seqs = || rows.iter().map(|row| row.seq);
+        let (Some(first), Some(last)) = (seqs().min(), seqs().max()) else { return };
+        let seq = (first, last);
+        let mode = world.target(target).mode;
+        if mode == TableMode::Upsert {
+            let mut by_key: BTreeMap<(u8, usize), OutRow> = BTreeMap::new();
+            rows.sort_by_key(|row| row.seq);
+            by_key.extend(rows.iter().map(|r| (r.identity(), *r)));
+            rows = by_key.into_values().collect();
+        }
+        let id = self.delivery.next_load(target).unwrap();
+        let label = format!("{}-{}-{}-{}", self.era, id.epoch, target.0, id.part);
+        say!(
+            world,
+            "engine: load {label} sealed at {} {:?}: {rows:?}",
+            coordinate.passed,
+            coordinate.partial.as_ref().map(|p| p.rows)
+        );
+        let end = LoadEnd { coordinate, done };
+        self.delivery.seal(
+            id,
+            label.clone(),
+            Sealed { mode, seq, rows: rows.len() as u64, end, more: false, staged: false },
+        );
+        self.uploads.push(Upload { id, label, rows, txn: None });
+    }
+
+    /// Cuts the loads of one group here, if they can be.
+    pub(crate) fn seal_group(&mut self, world: &mut World, group: usize, inside: Option<PartialTxn>) {
+        let table = self.groups[group].table;
+        if !self.merge.may_cut(table) {
+            return;
+        }
+        let partial = inside.filter(|p| p.rows > 0);
+        let mut place = self.merge.place(table, TargetOffset { passed: self.merge.judged().clone(), partial });
+        if world.cfg.flaw == Flaw::PartialIsForgotten {
+            place.partial = None;
+        }
+        let done = self.merge.durable_ranges(table);
+        for target in self.groups[group].targets.clone() {
+            if world.rng.percent(70) {
+                self.seal(world, target, place.clone(), done.clone());
+            }
+        }
+    }
+
+    /// Whether one of these is prepared, as far as the stream tells, and has changed the table.
+    pub(crate) fn is_prepared<'x>(&self, table: GroupId, mut xids: impl Iterator<Item = &'x Xid>) -> bool {
+        let source = self.groups.iter().find(|g| g.table == table).map(|g| g.source);
+        xids.any(|xid| self.xa.kept(xid).iter().any(|unit| Some(unit.table) == source))
+    }
+
+    /// Chunks enter once the log has said all that they may have seen.
+    pub(crate) fn let_chunks_in(&mut self, world: &mut World) {
+        for (chunk, (hw, seen)) in std::mem::take(&mut self.unlogged) {
+            let reached = self.merge.position().is_some_and(|at| *at >= hw);
+            let waits = !reached || self.chunks.get(&chunk).is_some_and(|table| self.is_prepared(*table, seen.iter()));
+            if !self.merge.is_open(chunk) {
+                continue;
+            } else if !waits {
+                self.merge.hold_back(chunk, false);
+            } else if reached && world.rng.percent(5) {
+                say!(world, "engine: {chunk:?} is abandoned (XA)");
+                self.merge.abandon(chunk);
+            } else {
+                self.unlogged.insert(chunk, (hw, seen));
+            }
+        }
+    }
+
+    /// Chunks that are due enter.
+    pub(crate) fn enter(&mut self, world: &mut World) {
+        while let Some(table) = self.merge.entry_due() {
+            let before = self.merge.durable_ranges(table);
+            let Some(entry) = self.merge.entry() else { break };
+            say!(world, "engine: {:?} enters as {:?}: {:?}", entry.chunk, entry.range, entry.rows);
+            let Some(group) = self.groups.iter().position(|g| g.table == entry.table) else { continue };
+            let targets = self.groups[group].targets.clone();
+            for (key, val) in entry.rows {
+                for target in &targets {
+                    let unit = Unit { table: 0, key: key[0], val, op: b'r', number: 0 };
+                    self.emit(*target, unit, None);
+                }
+                if world.rng.percent(world.cfg.cut_load) {
+                    // A load may end inside a chunk: what is Done then ends at the last row.
+                    let mut ranges = RangeSet::with_done(&before);
+                    ranges.assign(&KeyRange { lo: entry.range.lo.clone(), hi: Some(key) }, RangeState::Done(None));
+                    let place = self.merge.place(entry.table, self.here());
+                    for target in &targets {
+                        self.seal(world, *target, place.clone(), ranges.done());
+                    }
+                }
+            }
+        }
+    }
+
+    fn is_done(&self, world: &World) -> bool {
+        self.groups.iter().all(|g| self.is_live(g) && self.merge.ahead(g.table).is_none())
+            && self.workers.iter().all(Worker::is_idle)
+            && self.reading.is_none()
+            && self.half.is_none()
+            && self.dump.next == world.server.binlog.len()
+            && self.asked.is_empty()
+            && !self.is_changing()
+            && self.buffers.values().all(Vec::is_empty)
+            && self.uploads.is_empty()
+            && !self.delivery.has_loads()
+            && self.delivery.is_at_rest()
+            && self.late_commits.is_empty()
+            && world.captured.iter().all(|c| *c)
+            && !self.is_pausing(world)
+            && self.server == world.server.number
+    }
+}
+
+impl World {
+    /// What the engine still waits for.
+    pub(crate) fn engine_waits_for(&self) -> String {
+        match &self.engine {
+            Engine::Run(r) => format!(
+                "live {:?}, ahead {:?}, workers {:?}, half {:?}, event {} of {}, buffers {:?}, uploads {:?}, loads {}, idle {}, server {} of {}",
+                r.groups.iter().map(|g| r.is_live(g)).collect::<Vec<_>>(),
+                r.groups.iter().map(|g| r.merge.ahead(g.table)).collect::<Vec<_>>(),
+                r.workers,
+                r.half,
+                r.dump.next,
+                self.server.binlog.len(),
+                r.buffers,
+                r.uploads,
+                r.delivery.has_loads(),
+                r.delivery.is_at_rest(),
+                r.server,
+                self.server.number
+            ),
+            _ => "a start".to_owned(),
+        }
+    }
+
+    pub(crate) fn engine_is_done(&self) -> bool {
+        matches!(&self.engine, Engine::Run(run) if run.is_done(self))
+    }
+
+    /// Takes the running engine out, so that a step may use both.
+    pub(crate) fn with_run(
+        &mut self,
+        step: impl FnOnce(&mut Self, &mut Run) -> Result<Alive, String>,
+    ) -> Result<(), String> {
+        match std::mem::replace(&mut self.engine, Engine::Down) {
+            Engine::Run(mut run) => {
+                let alive = step(self, &mut run)?;
+                if alive == Alive::Yes {
+                    self.engine = Engine::Run(run);
+                } else {
+                    say!(self, "engine: begins again from its last record");
+                }
+                Ok(())
+            }
+            Engine::Boot(boot) => {
+                self.engine = boot.step(self)?;
+                Ok(())
+            }
+            Engine::Down => {
+                self.engine = Engine::Boot(Boot::default());
+                Ok(())
+            }
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Alive {
+    Yes,
+    No,
+}
+
+impl Run {
+    /// Whether an epoch would have anything in it.
+    pub(crate) fn has_news(&self) -> bool {
+        self.delivery.has_loads()
+            || self.delivery.wants_record()
+            || self.buffers.values().any(|b| !b.is_empty())
+            || self.groups.iter().any(|g| {
+                let state = self.merge.checkpoint(g.table);
+                g.targets.iter().any(|t| self.last.get(t) != Some(&state))
+            })
+    }
+
+    /// Closes the filling epoch at this transaction boundary.
+    pub(crate) fn close(&mut self, world: &mut World) {
+        let is_pausing = self.is_pausing(world);
+        let is_needed = self.has_news() || !(world.draining || is_pausing) || is_pausing && self.place != self.here();
+        if self.half.is_some() || self.is_changing() || !self.delivery.may_close() || !is_needed {
+            return;
+        }
+        self.merge.settle();
+        let mut changes = Vec::new();
+        for g in 0..self.groups.len() {
+            let table = self.groups[g].table;
+            let (next, place) = (self.merge.checkpoint(table), self.merge.place(table, self.here()));
+            for target in self.groups[g].targets.clone() {
+                let is_late = self.delivery.is_late(target);
+                let last = self.last.get(&target).cloned().unwrap_or_default();
+                let loaded = self.delivery.next_load(target).is_some_and(|id| id.part > 0);
+                if is_late && !loaded && (world.draining || world.rng.percent(70)) {
+                    // Its rows wait.
+                    continue;
+                }
+                self.seal(world, target, place.clone(), next.done.clone());
+                let loaded = self.delivery.next_load(target).is_some_and(|id| id.part > 0);
+                let mut next = next.clone();
+                if is_late {
+                    next.ahead.get_or_insert_with(|| self.here());
+                }
+                self.last.insert(target, next.clone());
+                if loaded || last != next {
+                    changes.push(TargetChange { target, previous: last, next });
+                }
+            }
+        }
+        let next = self.here();
+        say!(world, "engine: epoch {} closed at {}", self.delivery.filling(), next.passed);
+        let previous = std::mem::replace(&mut self.place, next.clone());
+        let elsewhere = self.last.values().filter_map(|state| state.ahead.as_ref());
+        let elsewhere = elsewhere.chain(self.delivery.late_places()).map(|place| &place.passed);
+        let xa = self.xa.places.close(&self.xa.book, &next.passed, elsewhere);
+        self.delivery.close(previous, next, changes, Extra { xa, ..Extra::default() });
+    }
+
+    /// The closed epoch goes on without a target whose loads are not through.
+    pub(crate) fn put_off(&mut self, world: &mut World) {
+        let target = TargetNo(world.rng.below(world.cfg.targets.len()) as u32 + 1);
+        if let Some(off) = self.delivery.put_off(target) {
+            say!(world, "engine: goes on without target {}, which stands at {}", target.0, off.stands.passed);
+            self.xa.places.stands(&off.stands.passed);
+            self.last.insert(target, off.next);
+        }
+    }
+}

@@ -1,0 +1,524 @@
+//! A MySQL server as the fences see it: row locks, and a commit in stages that are each their own step.
+
+mod commit;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use millstream_binlog::{Gtid, GtidSet, Position};
+use millstream_engine::delivery::{SourceKind, SourceOffset, TxnId};
+use millstream_engine::merge::Xid;
+
+use crate::model::rng::Rng;
+
+/// A row's content. It also tells in which of two [`spelling`]s the row's key is written.
+pub(crate) type Val = u32;
+
+/// `a` or `A`: the server takes both for one key, the sink for two.
+pub(crate) const fn spelling(val: Val) -> usize {
+    (val % 2) as usize
+}
+
+pub(crate) const TABLES: usize = 2;
+/// Keys are 1 to KEYS.
+pub(crate) const KEYS: usize = 7;
+/// The rows of all tables by key.
+pub(crate) type Rows = [[Option<Val>; KEYS + 1]; TABLES];
+
+/// One row change: insert, delete, update, or an update that changes the key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Change {
+    pub table: usize,
+    pub before: Option<(u8, Val)>,
+    pub after: Option<(u8, Val)>,
+}
+
+impl Change {
+    pub(crate) fn apply(&self, rows: &mut Rows) {
+        if let Some((k, _)) = self.before {
+            rows[self.table][k as usize] = None;
+        }
+        if let Some((k, v)) = self.after {
+            rows[self.table][k as usize] = Some(v);
+        }
+    }
+
+    /// Whether the row stays what it is to the sink: its key has the same bytes.
+    pub(crate) fn keeps_key(&self) -> bool {
+        matches!((self.before, self.after), (Some((k, v)), Some((l, w))) if k == l && spelling(v) == spelling(w))
+    }
+
+    fn keys(&self) -> impl Iterator<Item = (usize, u8)> + '_ {
+        [self.before, self.after].into_iter().flatten().map(|(k, _)| (self.table, k))
+    }
+}
+
+/// A value that no row had, with the key written in either spelling.
+fn new_value(last: Val, spellings: bool, rng: &mut Rng) -> Val {
+    (last | 1) + if spellings && rng.percent(40) { 2 } else { 1 }
+}
+
+/// Commit stages in their order; `listed` (in gtid_executed) comes after Visible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Running,
+    Flushed,
+    Synced,
+    /// Of an XA decision: those behind it go on, and it becomes visible later.
+    Passed,
+    /// Its changes can be read; those of an XA PREPARE cannot, and are locked.
+    Visible,
+    RolledBack,
+}
+
+/// A transaction of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Plain,
+    /// XA PREPARE.
+    Prepare,
+    /// XA COMMIT of a prepared one.
+    Commit(usize),
+    /// XA ROLLBACK of a prepared one.
+    RollBack(usize),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Txn {
+    pub gtid: Option<Gtid>,
+    /// By what the engine knows it, once it is flushed.
+    pub id: Option<TxnId>,
+    pub kind: Kind,
+    /// Changes that are true once it is visible.
+    pub changes: Vec<Change>,
+    /// Changes that an XA PREPARE has written.
+    pub prepared: Vec<Change>,
+    /// The number in the id of an XA transaction.
+    pub xid: u8,
+    pub phase: Phase,
+    pub listed: bool,
+    ops_left: usize,
+    rolls_back: bool,
+    /// An XA COMMIT or XA ROLLBACK of it has begun.
+    is_decided: bool,
+    /// An XA decision that everybody sees, whatever its phase in the log.
+    shown: bool,
+}
+
+impl Txn {
+    fn new(kind: Kind) -> Self {
+        Self {
+            gtid: None,
+            id: None,
+            kind,
+            changes: Vec::new(),
+            prepared: Vec::new(),
+            xid: 0,
+            phase: Phase::Running,
+            listed: false,
+            ops_left: 0,
+            rolls_back: false,
+            is_decided: false,
+            shown: false,
+        }
+    }
+
+    const fn decides(&self) -> Option<usize> {
+        match self.kind {
+            Kind::Commit(of) | Kind::RollBack(of) => Some(of),
+            Kind::Plain | Kind::Prepare => None,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum What {
+    Txn(usize),
+    Rotate,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Event {
+    pub what: What,
+    pub end: Position,
+}
+
+/// What says which transactions a chunk's SELECT sees.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WatermarkReader {
+    /// `@@gtid_executed`, then a consistent read (MySQL 5.7 and later with GTIDs).
+    Executed,
+    /// The same where XA decisions are listed before they are visible (MySQL 8.0.19 to 8.0.29).
+    ListedEarly,
+    /// The same where they are visible before they are flushed (MySQL 5.7).
+    LoggedLate,
+    /// `@@gtid_executed`, which has a transaction from its flush on, then a locking read (5.6).
+    ExecutedLocking,
+    /// The binlog's end, then a locking read (MySQL without GTIDs).
+    EndLocking,
+    /// The position of performance_schema.log_status, which waits for commits that are on their way, then a consistent read.
+    LogStatus,
+    /// The position of a consistent snapshot, which is LW and HW (MariaDB).
+    Snapshot,
+}
+
+impl WatermarkReader {
+    /// By what transactions are known.
+    pub(crate) const fn kind(self) -> SourceKind {
+        match self {
+            Self::Executed | Self::ListedEarly | Self::LoggedLate | Self::ExecutedLocking => SourceKind::Gtid,
+            _ => SourceKind::Position,
+        }
+    }
+
+    /// Whether LW covers XA decisions too.
+    pub(crate) const fn covers_xa(self) -> bool {
+        !matches!(self, Self::ListedEarly | Self::LoggedLate | Self::LogStatus | Self::Snapshot)
+    }
+
+    /// Whether a chunk's SELECT takes locks.
+    pub(crate) const fn locks(self) -> bool {
+        matches!(self, Self::ExecutedLocking | Self::EndLocking)
+    }
+}
+
+/// How the server behaves in one history.
+#[derive(Clone, Debug)]
+pub(crate) struct ServerConfig {
+    pub fence: WatermarkReader,
+    /// `binlog_order_commits`.
+    pub order: bool,
+    pub txns: usize,
+    /// Weights of: begin, row operation or flush, sync, engine commit, gtid_executed.
+    pub speed: [usize; 5],
+    /// Keys come in two spellings.
+    pub spellings: bool,
+    /// gtid_executed is set at flush (MySQL 5.6).
+    pub listed_at_flush: bool,
+    /// Percent of transactions that are XA in two phases; of the steps at which a prepared one is decided.
+    pub xa: usize,
+    pub xa_decides: usize,
+}
+
+#[derive(Debug)]
+pub(crate) struct Server {
+    pub cfg: ServerConfig,
+    pub base: Rows,
+    pub txns: Vec<Txn>,
+    pub binlog: Vec<Event>,
+    /// Events that the dump may send.
+    pub synced: usize,
+    /// What a consistent read sees.
+    pub visible: Rows,
+    pub gtid_executed: GtidSet,
+    /// Counts failovers.
+    pub number: u8,
+    locks: [[Option<usize>; KEYS + 1]; TABLES],
+    /// LOCK TABLES … READ.
+    locked_table: Option<usize>,
+    next_gno: u64,
+    next_val: Val,
+    file: Arc<str>,
+    files: u64,
+    offset: u64,
+}
+
+impl Server {
+    pub(crate) fn new(cfg: ServerConfig, rng: &mut Rng) -> Self {
+        let mut base = Rows::default();
+        let mut next_val = 0;
+        let fill = [30, 60, 90][rng.below(3)];
+        for row in base.iter_mut().flat_map(|t| t.iter_mut().skip(1)) {
+            if rng.percent(fill) {
+                next_val = new_value(next_val, cfg.spellings, rng);
+                *row = Some(next_val);
+            }
+        }
+        Self {
+            cfg,
+            visible: base,
+            base,
+            txns: Vec::new(),
+            binlog: Vec::new(),
+            synced: 0,
+            gtid_executed: GtidSet::default(),
+            number: 1,
+            locks: Default::default(),
+            locked_table: None,
+            next_gno: 1,
+            next_val,
+            file: "b.000001".into(),
+            files: 1,
+            offset: 4,
+        }
+    }
+
+    /// Where the first file's first transaction begins (what precedes it was always sent).
+    pub(crate) fn beginning() -> Position {
+        Position::new("b.000001", 4)
+    }
+
+    /// `SHOW BINARY LOG STATUS`: the end of what is flushed.
+    pub(crate) fn end(&self) -> Position {
+        Position { file: self.file.clone(), offset: self.offset }
+    }
+
+    /// Every transaction that is flushed (what a position stands for).
+    fn flushed(&self) -> GtidSet {
+        self.txns.iter().filter_map(|t| t.gtid).collect()
+    }
+
+    /// What the binlog's end stands for.
+    pub(crate) fn all_flushed(&self) -> SourceOffset {
+        match self.cfg.fence.kind() {
+            SourceKind::Gtid => self.flushed().into(),
+            SourceKind::Position => self.end().into(),
+        }
+    }
+
+    /// Where a stream begins that is to bring all that is not visible now.
+    pub(crate) fn start(&self) -> SourceOffset {
+        match self.cfg.fence.kind() {
+            SourceKind::Gtid => self.gtid_executed.clone().into(),
+            SourceKind::Position => self.end().into(),
+        }
+    }
+
+    /// Whether no commit is on its way, as far as log_status waits for it.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.txns.iter().all(|t| !matches!(t.phase, Phase::Flushed | Phase::Synced))
+    }
+
+    /// The position of a consistent snapshot taken now: visible are all that end there or before it, as commits are in order,
+    /// but for XA decisions.
+    pub(crate) fn snapshot_position(&self) -> Position {
+        self.end_of(|t| matches!(t.phase, Phase::Passed | Phase::Visible))
+    }
+
+    /// XA RECOVER: prepared, and the decision (if there is one) is not visible yet.
+    pub(crate) fn prepared(&self) -> BTreeSet<Xid> {
+        let decided = |t: usize| self.txns.iter().any(|d| d.phase == Phase::Visible && d.decides() == Some(t));
+        let is = |t: &usize| self.txns[*t].kind == Kind::Prepare && self.txns[*t].listed && !decided(*t);
+        (0..self.txns.len()).filter(is).map(|t| self.xid(t)).collect()
+    }
+
+    /// Transactions that S0 has, as it is a place in the log, while XA RECOVER does not list them yet.
+    pub(crate) fn in_flight(&self) -> BTreeSet<Xid> {
+        let is = |t: &usize| {
+            let t = &self.txns[*t];
+            self.cfg.fence.kind() == SourceKind::Position && t.kind == Kind::Prepare && t.id.is_some() && !t.listed
+        };
+        (0..self.txns.len()).filter(is).map(|t| self.xid(t)).collect()
+    }
+
+    /// The id of an XA transaction, by any of its two transactions in the log.
+    pub(crate) fn xid(&self, t: usize) -> Xid {
+        let prepare = self.txns[t].decides().unwrap_or(t);
+        Xid::new(1, &[self.txns[prepare].xid], b"")
+    }
+
+    /// Prepared transactions that nobody has decided.
+    fn undecided(&self) -> Vec<usize> {
+        let is = |t: &usize| {
+            let t = &self.txns[*t];
+            t.kind == Kind::Prepare && t.phase != Phase::RolledBack && !t.is_decided
+        };
+        (0..self.txns.len()).filter(is).collect()
+    }
+
+    /// The changes whose rows a transaction of the log locks.
+    fn touches(&self, t: usize) -> &[Change] {
+        match self.txns[t].kind {
+            Kind::Plain => &self.txns[t].changes,
+            Kind::Prepare => &self.txns[t].prepared,
+            Kind::Commit(of) | Kind::RollBack(of) => &self.txns[of].prepared,
+        }
+    }
+
+    /// Whether a locking read has to wait for the key.
+    pub(crate) fn is_locked(&self, table: usize, key: usize) -> bool {
+        self.locks[table][key].is_some()
+    }
+
+    /// The end of the last transaction in the binlog for which `is` holds.
+    pub(crate) fn end_of(&self, is: impl Fn(&Txn) -> bool) -> Position {
+        let last = self.binlog.iter().rev().find(|e| match e.what {
+            What::Txn(t) => is(&self.txns[t]),
+            What::Rotate => false,
+        });
+        last.map_or_else(Self::beginning, |e| e.end.clone())
+    }
+
+    /// The tables as the transactions that were passed make them, in binlog order.
+    pub(crate) fn state_of(&self, passed: &SourceOffset) -> Rows {
+        let mut rows = self.base;
+        for event in &self.binlog {
+            let What::Txn(t) = event.what else { continue };
+            if self.txns[t].id.as_ref().is_some_and(|id| passed.contains(id)) {
+                self.txns[t].changes.iter().for_each(|c| c.apply(&mut rows));
+            }
+        }
+        rows
+    }
+
+    /// Nothing is left to do.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.synced == self.binlog.len()
+            && self.txns.iter().all(|t| t.phase == Phase::RolledBack || (t.phase == Phase::Visible && t.listed))
+            && self.undecided().is_empty()
+    }
+
+    /// All transactions have begun.
+    pub(crate) fn is_spent(&self) -> bool {
+        self.txns.len() >= self.cfg.txns
+    }
+
+    /// One random step; says what happened.
+    pub(crate) fn step(&mut self, rng: &mut Rng, may_begin: bool) -> Option<String> {
+        match rng.weighted(&self.cfg.speed) {
+            0 if may_begin => self.begin(rng),
+            0 | 1 => match self.decide(rng, may_begin) {
+                None => self.operate(rng),
+                decided => decided,
+            },
+            2 => self.sync(),
+            3 => self.engine_commit(rng),
+            _ => self.list(rng),
+        }
+    }
+
+    fn in_phase(&self, phase: Phase) -> Vec<usize> {
+        (0..self.txns.len()).filter(|t| self.txns[*t].phase == phase).collect()
+    }
+
+    fn begin(&mut self, rng: &mut Rng) -> Option<String> {
+        let open = self.txns.iter().filter(|t| !matches!(t.phase, Phase::RolledBack) && !t.listed).count();
+        if self.is_spent() || open >= 4 {
+            return None;
+        }
+        let xa = self.cfg.xa > 0 && self.undecided().len() < 3 && rng.percent(self.cfg.xa);
+        let kind = if xa { Kind::Prepare } else { Kind::Plain };
+        self.txns.push(Txn { ops_left: 1 + rng.below(3), rolls_back: rng.percent(8), ..Txn::new(kind) });
+        None
+    }
+
+    /// XA COMMIT or XA ROLLBACK of a transaction whose XA PREPARE has returned.
+    fn decide(&mut self, rng: &mut Rng, may_begin: bool) -> Option<String> {
+        let mut undecided = self.undecided();
+        undecided.retain(|t| self.txns[*t].listed);
+        if undecided.is_empty() || !rng.percent(if may_begin { self.cfg.xa_decides } else { 40 }) {
+            return None;
+        }
+        let of = undecided[rng.below(undecided.len())];
+        self.txns[of].is_decided = true;
+        let mut decision = Txn::new(if rng.percent(25) { Kind::RollBack(of) } else { Kind::Commit(of) });
+        if let Kind::Commit(_) = decision.kind {
+            decision.changes.clone_from(&self.txns[of].prepared);
+        }
+        self.txns.push(decision);
+        let t = self.txns.len() - 1;
+        if self.cfg.fence == WatermarkReader::LoggedLate {
+            return Some(self.show_early(t));
+        }
+        Some(self.flush(t))
+    }
+
+    fn operate(&mut self, rng: &mut Rng) -> Option<String> {
+        let running = self.in_phase(Phase::Running);
+        if running.is_empty() {
+            return None;
+        }
+        let t = running[rng.below(running.len())];
+        if self.txns[t].shown {
+            return Some(self.flush(t));
+        }
+        if self.txns[t].ops_left > 0 {
+            self.txns[t].ops_left -= 1;
+            if let Some(change) = self.change(t, rng) {
+                self.txns[t].changes.push(change);
+            }
+            return None;
+        }
+        if self.txns[t].rolls_back || self.txns[t].changes.is_empty() {
+            self.txns[t].phase = Phase::RolledBack;
+            self.unlock(t);
+            return None;
+        }
+        if rng.percent(6) {
+            self.rotate();
+        }
+        if self.txns[t].kind == Kind::Prepare {
+            // Ids are used again once they are free.
+            let is_taken = |xid: u8| {
+                let taken = |p: usize| self.txns[p].kind == Kind::Prepare && self.txns[p].xid == xid;
+                let gone = |p: usize| {
+                    self.txns.iter().any(|d| d.listed && d.phase == Phase::Visible && d.decides() == Some(p))
+                };
+                (0..self.txns.len()).any(|p| taken(p) && !gone(p))
+            };
+            let free = (1..).find(|xid| !is_taken(*xid)).unwrap();
+            let txn = &mut self.txns[t];
+            txn.xid = free;
+            txn.prepared = std::mem::take(&mut txn.changes);
+        }
+        Some(self.flush(t))
+    }
+
+    fn free(&self, t: usize, table: usize, key: usize) -> bool {
+        self.locked_table != Some(table) && self.locks[table][key].is_none_or(|holder| holder == t)
+    }
+
+    /// Whether nobody writes to the table, and from now on nobody can.
+    pub(crate) fn lock_table(&mut self, table: usize) -> bool {
+        // What everybody sees is locked by nobody; only so that the log has the order in which rows were changed.
+        let shown = |t: usize| self.txns.iter().any(|d| d.shown && d.decides() == Some(t));
+        let is_free = self.locks[table].iter().all(|lock| lock.is_none_or(shown));
+        if is_free {
+            self.locked_table = Some(table);
+        }
+        is_free
+    }
+
+    pub(crate) const fn unlock_table(&mut self) {
+        self.locked_table = None;
+    }
+
+    fn change(&mut self, t: usize, rng: &mut Rng) -> Option<Change> {
+        let table = rng.below(TABLES);
+        let key = 1 + rng.below(KEYS);
+        if !self.free(t, table, key) {
+            return None;
+        }
+        // The locked keys are as committed, but for this transaction's own changes.
+        let mut rows = self.visible;
+        self.txns[t].changes.iter().for_each(|c| c.apply(&mut rows));
+        self.next_val = new_value(self.next_val, self.cfg.spellings, rng);
+        let new = self.next_val;
+        let (k, old) = (key as u8, rows[table][key]);
+        let (before, after) = match old {
+            None => (None, Some((k, new))),
+            Some(v) => match rng.below(4) {
+                0 => (Some((k, v)), None),
+                1 => {
+                    let other = 1 + rng.below(KEYS);
+                    if other == key || rows[table][other].is_some() || !self.free(t, table, other) {
+                        return None;
+                    }
+                    self.locks[table][other] = Some(t);
+                    (Some((k, v)), Some((other as u8, new)))
+                }
+                _ => (Some((k, v)), Some((k, new))),
+            },
+        };
+        self.locks[table][key] = Some(t);
+        Some(Change { table, before, after })
+    }
+
+    fn unlock(&mut self, t: usize) {
+        for lock in self.locks.iter_mut().flatten() {
+            if *lock == Some(t) {
+                *lock = None;
+            }
+        }
+    }
+}

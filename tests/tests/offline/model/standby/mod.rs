@@ -1,0 +1,57 @@
+//! Two engines, one object store and one Doris. Either engine may take the pipeline at any moment and sleep at any step; a request may
+//! arrive after its sender has given up, or never. The engine's own code settles writes, plans recoveries and holds ALTERs back; the
+//! order of steps around it is written out in `engine.rs`.
+
+mod engine;
+mod world;
+
+use world::Event::{AddColumn, DropColumn, Empty, Row};
+use world::{Case, history};
+
+const ROWS: Case = Case { log: &[Row, Row, Row, Row], append: true, labels: false, broken: "" };
+const LABELS: Case = Case { labels: true, ..ROWS };
+const EMPTYING: Case = Case { log: &[Row, Empty, Row], ..ROWS };
+const COLUMNS: Case = Case { log: &[DropColumn, AddColumn, Row], ..ROWS };
+
+const MUTANTS: [(&str, Case); 19] = [
+    ("no_fence", ROWS),
+    ("no_condition", ROWS),
+    ("check_then_put", ROWS),
+    ("commit_first", ROWS),
+    ("replay_only", ROWS),
+    ("read_before_era", ROWS),
+    ("lost_is_written", ROWS),
+    ("refused_is_lost", ROWS),
+    ("log_is_cleaned", ROWS),
+    ("commit_after_lost", ROWS),
+    ("new_label", LABELS),
+    ("bodies_on_disk", LABELS),
+    ("send_unasked", LABELS),
+    ("truncate", EMPTYING),
+    ("replace_unasked", EMPTYING),
+    ("drop_unasked", EMPTYING),
+    ("leftovers_stay", EMPTYING),
+    ("alter_unasked", COLUMNS),
+    ("alter_forgotten", COLUMNS),
+];
+
+#[test]
+fn with_every_rule_every_row_is_there_once() {
+    let histories = if crate::model::number("MILLSTREAM_LONG").is_some() { 100_000 } else { 2_000 };
+    for case in [ROWS, LABELS, EMPTYING, COLUMNS].into_iter().flat_map(|case| [case, Case { append: false, ..case }]) {
+        for seed in 0..histories {
+            history(case, seed).unwrap_or_else(|story| panic!("{case:?}, seed {seed}\n{story}"));
+        }
+    }
+}
+
+#[test]
+fn each_broken_rule_is_noticed_and_explained() {
+    let page = std::fs::read_to_string(millstream_tests::paths::repo_root().join("docs/internals/standby.md")).unwrap();
+    let missed = MUTANTS.into_iter().filter(|&(broken, case)| {
+        let first = (0..100_000).find(|seed| history(Case { broken, ..case }, *seed).is_err());
+        println!("{broken}: {first:?}");
+        first.is_none() || !page.contains(&format!("`{broken}`"))
+    });
+    assert_eq!(missed.map(|(name, _)| name).collect::<Vec<_>>(), [""; 0]);
+}

@@ -1,0 +1,507 @@
+//! One history: a server, an engine, a Doris, and everything that may go wrong between any two steps.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_engine::checkpoint::{MemoryBackend, Store, StoredState};
+use millstream_engine::delivery::{SourceKind, SourceOffset, TableMode, TargetNo};
+use millstream_engine::merge::{Rules, Xid};
+
+use crate::model::doris::Doris;
+use crate::model::driver::{Engine, Zombie};
+use crate::model::flaws::Flaw;
+use crate::model::rng::Rng;
+use crate::model::server::{Server, ServerConfig, TABLES, WatermarkReader};
+
+/// A target table: its source table and mode. Its number is its index plus one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TargetConfig {
+    pub source: usize,
+    pub mode: TableMode,
+}
+
+/// What one history may contain.
+#[derive(Clone, Debug)]
+pub(crate) struct Config {
+    pub server: ServerConfig,
+    pub targets: Vec<TargetConfig>,
+    /// The second source table is captured only while the engine runs.
+    pub add_later: bool,
+    /// Tables that no key leads through: they are read in one piece.
+    pub whole: [bool; TABLES],
+    /// Of those, every change waits for the rows, not deletes alone.
+    pub all_wait: bool,
+    /// Bytes of held changes beyond which the youngest chunk that holds any is given up.
+    pub held_limit: usize,
+    /// How often someone has a table read again, and how often one is taken out of the configuration.
+    pub resyncs: usize,
+    pub forgets: usize,
+    /// How often an old copy of the state is used.
+    pub copies: usize,
+    /// `snapshot.backfill = "skip"`: at least once.
+    pub at_once: bool,
+    /// XA RECOVER may be asked.
+    pub xa_listed: bool,
+    /// Steps of the server before the engine starts.
+    pub warm_up: usize,
+    pub workers: usize,
+    pub chunk_rows: usize,
+    pub crashes: usize,
+    pub failovers: usize,
+    /// Percent of the precommitted loads that a crash loses, and of the finished ones that it lets Doris forget.
+    pub lose: usize,
+    pub forget: usize,
+    /// A dead engine's requests may still be on their way; percent of the steps at which one arrives, beside chance.
+    pub zombies: bool,
+    pub hurry: usize,
+    /// LW is made smaller at random.
+    pub smaller_lw: bool,
+    /// The merge hears of LW only together with the rows.
+    pub late_lw: bool,
+    /// Percent, after each change, of loads that are cut there; of connections lost there.
+    pub cut_load: usize,
+    pub cut_connection: usize,
+    /// Percent of delivery's steps at which the closed epoch is to go on without some target.
+    pub put_off: usize,
+    /// Weights of: server, stream, chunk workers, delivery (of the whole history's steps).
+    pub speed: [usize; 4],
+    pub rules: Rules,
+    pub flaw: Flaw,
+}
+
+impl Config {
+    /// Settings of the history with this seed.
+    pub(crate) fn random(rng: &mut Rng) -> Self {
+        // Numbers of its own.
+        let mut other = Rng::new(rng.clone().next());
+        let whole = std::array::from_fn(|_| other.percent(15));
+        let mut targets = Vec::new();
+        let layout = rng.below(4);
+        for source in 0..TABLES {
+            let of = |mode| TargetConfig { source, mode };
+            match if layout == 3 { rng.below(3) } else { layout } {
+                0 => targets.push(of(TableMode::Append)),
+                1 => targets.push(of(TableMode::Upsert)),
+                _ => targets.extend([of(TableMode::Append), of(TableMode::Upsert)]),
+            }
+        }
+        let slow = |rng: &mut Rng| [1, 2, 4, 8][rng.below(4)];
+        let fence = [
+            WatermarkReader::Executed,
+            WatermarkReader::ExecutedLocking,
+            WatermarkReader::EndLocking,
+            WatermarkReader::LogStatus,
+            WatermarkReader::Snapshot,
+            WatermarkReader::ListedEarly,
+            WatermarkReader::LoggedLate,
+        ];
+        let fence = if rng.percent(50) { WatermarkReader::Executed } else { fence[rng.below(fence.len())] };
+        let mut cfg = Self {
+            server: ServerConfig {
+                fence,
+                order: rng.percent(50),
+                txns: 4 + rng.below(12),
+                speed: [3, 8, slow(rng) + 1, slow(rng) + 1, slow(rng) + 1],
+                spellings: rng.percent(50),
+                listed_at_flush: false,
+                xa: [0, 25, 50][rng.below(3)],
+                xa_decides: [2, 10, 30][rng.below(3)],
+            },
+            targets,
+            add_later: rng.percent(25),
+            whole,
+            all_wait: other.percent(30),
+            held_limit: [1000, 1000, 500, 200][rng.below(4)],
+            resyncs: [0, 0, 1, 2][rng.below(4)],
+            forgets: [0, 0, 0, 1][rng.below(4)],
+            // Together with prepared XA transactions and lowered watermarks, old copies are not exact yet: see `old_copies`.
+            copies: 0,
+            at_once: rng.percent(15),
+            xa_listed: rng.percent(90),
+            warm_up: [0, 20, 60][rng.below(3)],
+            workers: 1 + rng.below(3),
+            chunk_rows: 1 + rng.below(4),
+            crashes: [0, 0, 1, 2, 3][rng.below(5)],
+            failovers: [0, 0, 0, 1, 2][rng.below(5)],
+            lose: [0, 20, 60][rng.below(3)],
+            forget: [0, 20, 60][rng.below(3)],
+            zombies: rng.percent(50),
+            hurry: 0,
+            smaller_lw: rng.percent(20),
+            late_lw: rng.percent(30),
+            cut_load: [0, 5, 20][rng.below(3)],
+            cut_connection: [0, 0, 4][rng.below(3)],
+            put_off: [0, 10, 30][other.below(3)],
+            speed: [4 + rng.below(8), 1 + rng.below(6), 2 + rng.below(6), 1 + rng.below(6)],
+            rules: Rules::default(),
+            flaw: Flaw::None,
+        };
+        cfg.serve(fence);
+        cfg
+    }
+
+    /// Without what only some rules are about.
+    pub(crate) const fn plain(&mut self) {
+        self.server.xa = 0;
+        self.xa_listed = true;
+        self.at_once = false;
+        self.put_off = 0;
+        self.resyncs = 0;
+        self.forgets = 0;
+        self.copies = 0;
+        self.whole = [false; TABLES];
+        self.all_wait = false;
+    }
+
+    /// Makes the server one whose visible transactions are told by `fence`.
+    pub(crate) fn serve(&mut self, fence: WatermarkReader) {
+        self.server.fence = fence;
+        self.server.listed_at_flush = fence == WatermarkReader::ExecutedLocking;
+        // MariaDB commits in the binlog's order.
+        self.server.order |= fence == WatermarkReader::Snapshot;
+        // Where prepared transactions cannot be listed, the engine reads with locks instead.
+        self.xa_listed |= !fence.covers_xa();
+        if matches!(fence, WatermarkReader::LoggedLate) {
+            // Chunks that do not wait may have what no place in the log says; and a server that takes over knows nothing of it.
+            self.at_once = false;
+            self.failovers = 0;
+        }
+        if fence == WatermarkReader::ExecutedLocking {
+            // MySQL 5.6 logs an XA transaction as a whole, when it is committed.
+            self.server.xa = 0;
+        }
+        if fence.kind() == SourceKind::Position {
+            // Another server has other positions: stopped by name.
+            self.failovers = 0;
+        }
+    }
+}
+
+/// What may go wrong at a chosen step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// The engine is killed.
+    Crash,
+    /// And Doris loses what is not committed, and forgets the rest.
+    CrashAndLoss,
+    /// The connection of the stream is lost.
+    ConnectionLost,
+    /// Another server takes over.
+    Failover,
+}
+
+/// A rule was broken, and what happened until then.
+#[derive(Clone, Debug)]
+pub(crate) struct Violation {
+    pub what: String,
+    pub story: String,
+}
+
+pub(crate) struct World {
+    pub rng: Rng,
+    pub cfg: Config,
+    pub server: Server,
+    pub doris: Doris,
+    pub store: Store<MemoryBackend>,
+    pub engine: Engine,
+    pub zombie: Option<Zombie>,
+    pub crashes_left: usize,
+    pub failovers_left: usize,
+    /// Nothing goes wrong any more; the engine has to finish.
+    pub draining: bool,
+    /// Targets that are captured.
+    pub captured: Vec<bool>,
+    pub resyncs_left: usize,
+    pub forgets_left: usize,
+    pub copies_left: usize,
+    /// Another copy of the state, and an engine that runs on one.
+    pub shelf: Option<MemoryBackend>,
+    pub other: Option<(Zombie, Store<MemoryBackend>)>,
+    /// The engine's process has left its mark, and knows what the targets hold.
+    pub holds: bool,
+    pub is_known: bool,
+    /// Tables that the configuration names, and targets that the engine has forgotten.
+    wanted: [bool; TABLES],
+    gone: Vec<bool>,
+    /// XA transactions that were being prepared when S0 was read.
+    pub in_flight: BTreeSet<Xid>,
+    /// The engine has stopped by name, as it must.
+    pub is_stopped: bool,
+    /// Steps so far, and what goes wrong at one of them.
+    pub steps: usize,
+    pub fault: Option<(usize, Fault)>,
+    /// Up to where an upsert target may hold what its stream has not replayed yet.
+    pub beyond: BTreeMap<TargetNo, SourceOffset>,
+    story: Option<String>,
+}
+
+/// Adds a line to the story, when one is told.
+macro_rules! say {
+    ($world:expr, $($arg:tt)*) => {
+        if $world.is_told() {
+            let line = format!($($arg)*);
+            $world.tell(&line);
+        }
+    };
+}
+pub(crate) use say;
+
+impl World {
+    pub(crate) fn new(seed: u64, tune: impl FnOnce(&mut Config), told: bool) -> Self {
+        let mut rng = Rng::new(seed);
+        let mut cfg = Config::random(&mut rng);
+        tune(&mut cfg);
+        if cfg.copies > 0 {
+            // Another copy would know other tables.
+            cfg.forgets = 0;
+            cfg.add_later = false;
+        }
+        let server = Server::new(cfg.server.clone(), &mut rng);
+        let mut store = Store::new(MemoryBackend::default());
+        store.create(&StoredState::new(1, "replica".to_owned(), "model".to_owned())).unwrap();
+        let captured: Vec<bool> = cfg.targets.iter().map(|t| !(cfg.add_later && t.source == 1)).collect();
+        let mut world = Self {
+            rng,
+            server,
+            doris: Doris::default(),
+            store,
+            engine: Engine::Down,
+            zombie: None,
+            crashes_left: cfg.crashes,
+            failovers_left: cfg.failovers,
+            draining: false,
+            captured,
+            resyncs_left: cfg.resyncs,
+            forgets_left: cfg.forgets,
+            copies_left: cfg.copies,
+            shelf: None,
+            other: None,
+            holds: false,
+            is_known: false,
+            wanted: [true; TABLES],
+            gone: vec![false; cfg.targets.len()],
+            in_flight: BTreeSet::new(),
+            is_stopped: false,
+            steps: 0,
+            fault: None,
+            beyond: BTreeMap::new(),
+            story: told.then(String::new),
+            cfg,
+        };
+        say!(world, "{:#?}\nrows: {:?}", world.cfg, world.server.base);
+        world
+    }
+
+    pub(crate) fn is_told(&self) -> bool {
+        self.story.is_some()
+    }
+
+    pub(crate) fn tell(&mut self, line: &str) {
+        if let Some(story) = &mut self.story {
+            story.push_str(line);
+            story.push('\n');
+        }
+    }
+
+    pub(crate) fn target(&self, no: TargetNo) -> TargetConfig {
+        self.cfg.targets[no.0 as usize - 1]
+    }
+
+    /// The whole history.
+    pub(crate) fn run(self) -> Result<(), Violation> {
+        match self.play() {
+            (_, Ok(())) => Ok(()),
+            (story, Err(what)) => Err(Violation { what, story }),
+        }
+    }
+
+    /// How many steps the history has, from the engine's first one.
+    pub(crate) fn count_steps(mut self) -> usize {
+        self.steps().unwrap();
+        self.steps
+    }
+
+    /// The history's story, if it is told, and its end.
+    pub(crate) fn play(mut self) -> (String, Result<(), String>) {
+        let end = self.steps();
+        (self.story.take().unwrap_or_default(), end)
+    }
+
+    fn steps(&mut self) -> Result<(), String> {
+        for _ in 0..self.cfg.warm_up {
+            if let Some(line) = self.server.step(&mut self.rng, true) {
+                say!(self, "{line}");
+            }
+        }
+        for _ in 0..1500 {
+            if self.is_stopped || self.server.is_spent() && self.server.is_idle() && self.rng.percent(3) {
+                break;
+            }
+            self.step()?;
+        }
+        self.draining = true;
+        (self.zombie, self.other) = (None, None);
+        say!(self, "-- nothing goes wrong any more --");
+        for _ in 0..6000 {
+            if self.is_stopped || self.server.is_idle() && self.doris.is_published() && self.engine_is_done() {
+                return self.check_end();
+            }
+            self.step()?;
+        }
+        Err(format!("the engine waits without an end: {}", self.engine_waits_for()))
+    }
+
+    fn step(&mut self) -> Result<(), String> {
+        self.steps += 1;
+        if let Some((at, fault)) = self.fault
+            && at == self.steps
+        {
+            self.strike(fault);
+        }
+        if self.is_stopped {
+            return Ok(());
+        }
+        if self.cfg.hurry > 0 && self.zombie.is_some() && self.rng.percent(self.cfg.hurry) {
+            self.zombie_step();
+            return Ok(());
+        }
+        if self.cfg.hurry > 0 && self.other.is_some() && self.rng.percent(self.cfg.hurry) {
+            self.other_step();
+            return Ok(());
+        }
+        if !matches!(self.engine, Engine::Run(_)) {
+            // Its session has ended.
+            self.server.unlock_table();
+        }
+        let [server, stream, chunks, delivery] = if self.draining { [8, 2, 4, 12] } else { self.cfg.speed };
+        match self.rng.weighted(&[server, stream, chunks, delivery, 1, 1]) {
+            0 => {
+                let may_begin = !self.draining;
+                if let Some(line) = self.server.step(&mut self.rng, may_begin) {
+                    say!(self, "{line}");
+                }
+                Ok(())
+            }
+            1 => self.stream_step(),
+            2 if self.cfg.whole.contains(&true) && self.rng.percent(50) => self.whole_step(),
+            2 => self.chunk_step(),
+            3 => self.delivery_step(),
+            4 => self.list_step(),
+            _ => self.misfortune(),
+        }
+    }
+
+    /// What comes from outside: publishing, a dead engine's last requests, a crash, a failover, a user.
+    fn misfortune(&mut self) -> Result<(), String> {
+        if self.copies_left > 0 && !self.draining && self.rng.percent(25) {
+            if self.other.is_some() && self.rng.percent(80) {
+                self.other_step();
+            } else if self.rng.percent(20) {
+                self.copy();
+            }
+            return Ok(());
+        }
+        match self.rng.below(7) {
+            0 | 1 => {
+                let pick = self.rng.below(8);
+                self.doris.publish(pick);
+            }
+            2 => self.zombie_step(),
+            3 if self.crashes_left > 0 && !self.draining && self.rng.percent(20) => self.crash(),
+            4 if self.failovers_left > 0 && !self.draining && self.rng.percent(15) => self.fail_over(),
+            5 if self.resyncs_left > 0 && !self.draining && self.rng.percent(20) => self.ask_for_resync(),
+            6 if self.forgets_left > 0 && !self.draining && self.rng.percent(15) => self.configure(),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn fail_over(&mut self) {
+        self.failovers_left = self.failovers_left.saturating_sub(1);
+        self.server.fail_over(&mut self.rng);
+        say!(self, "FAILOVER to server {}", self.server.number);
+    }
+
+    fn strike(&mut self, fault: Fault) {
+        say!(self, "-- step {}: {fault:?} --", self.steps);
+        match fault {
+            Fault::Crash => self.ends(),
+            Fault::CrashAndLoss => self.crash(),
+            Fault::ConnectionLost => {
+                if let Engine::Run(mut run) = std::mem::replace(&mut self.engine, Engine::Down) {
+                    run.connection_lost(self);
+                    self.engine = Engine::Run(run);
+                }
+            }
+            Fault::Failover => self.fail_over(),
+        }
+    }
+
+    /// Whether the configuration names the table.
+    pub(crate) const fn is_wanted(&self, source: usize) -> bool {
+        self.wanted[source]
+    }
+
+    /// Whether the engine has to keep a target as its table is.
+    pub(crate) fn is_kept(&self, target: usize) -> bool {
+        !self.gone[target] && self.wanted[self.cfg.targets[target].source]
+    }
+
+    /// A table is taken out of the configuration, and later named again, each with another start.
+    fn configure(&mut self) {
+        let source = TABLES - 1;
+        if matches!(self.engine, Engine::Boot(_)) || !self.captured.iter().all(|c| *c) {
+            return;
+        }
+        self.wanted[source] = !self.wanted[source];
+        self.ends();
+        say!(self, "USER: table {source} is {}", if self.wanted[source] { "named again" } else { "named no more" });
+        if self.wanted[source] {
+            self.forgets_left -= 1;
+            // To the engine they are new ones, whose tables it empties.
+            for i in 0..self.cfg.targets.len() {
+                if self.cfg.targets[i].source == source && self.gone[i] {
+                    self.cfg.targets.push(self.cfg.targets[i]);
+                    self.captured.push(false);
+                    self.gone.push(false);
+                }
+            }
+        }
+    }
+
+    /// Targets are not in the state any more.
+    pub(crate) fn forgotten(&mut self, targets: &[TargetNo]) {
+        for target in targets {
+            say!(self, "engine: forgets target {}", target.0);
+            self.gone[target.0 as usize - 1] = true;
+        }
+    }
+
+    /// The engine's process ends.
+    fn ends(&mut self) {
+        self.engine = Engine::Down;
+        (self.holds, self.is_known) = (false, false);
+    }
+
+    pub(crate) fn crash(&mut self) {
+        self.crashes_left = self.crashes_left.saturating_sub(1);
+        say!(self, "CRASH");
+        let engine = std::mem::replace(&mut self.engine, Engine::Down);
+        self.ends();
+        if self.cfg.zombies && self.rng.percent(50) {
+            self.zombie = engine.into_zombie();
+        }
+        for i in 0..self.doris.txns.len() {
+            use crate::model::doris::State;
+            let (lose, forget) = (self.rng.percent(self.cfg.lose), self.rng.percent(self.cfg.forget));
+            let txn = &mut self.doris.txns[i];
+            if lose && matches!(txn.state, State::Prepare | State::PreCommitted) {
+                txn.state = State::Aborted;
+            }
+            if forget && matches!(txn.state, State::Aborted | State::Visible) {
+                txn.forgotten = true;
+            }
+            let (label, state, forgotten) = (txn.label.clone(), txn.state, txn.forgotten);
+            say!(self, "  doris: {label} is {state:?}{}", if forgotten { ", forgotten" } else { "" });
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! What the engine keeps of XA transactions, around the real book.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_binlog::Position;
+use millstream_engine::delivery::{SourceOffset, TxnId};
+use millstream_engine::merge::{RecentXaDecisions, XaCheckpoint, XaPlaces, XaTracker, Xid};
+
+use crate::model::driver::{Alive, Run};
+use crate::model::flaws::Flaw;
+use crate::model::stream::Unit;
+use crate::model::world::{World, say};
+
+pub(crate) struct Xa {
+    pub book: XaTracker,
+    pub places: XaPlaces,
+    pub recent: RecentXaDecisions,
+    kept: BTreeMap<Xid, Vec<Unit>>,
+    /// XA RECOVER has answered; the end of the log after it, and what it answers then, are still to be read.
+    recovered: Option<(BTreeSet<Xid>, Option<Position>)>,
+}
+
+impl Xa {
+    /// For a stream that begins at `begin`, while the log ends at `end`.
+    pub(crate) fn new(place: XaCheckpoint, begin: SourceOffset, end: Position, world: &World) -> Self {
+        let lists = world.cfg.server.xa > 0 && world.cfg.flaw != Flaw::UndecidedAtStart;
+        let place = if world.cfg.flaw == Flaw::PreparedIsForgotten { XaCheckpoint::default() } else { place };
+        let lacks = !world.cfg.server.fence.covers_xa() && world.cfg.flaw != Flaw::DecidedIsVisible;
+        let listed = if world.cfg.flaw == Flaw::DecidedBeforeStart { BTreeSet::new() } else { world.server.prepared() };
+        let recent = RecentXaDecisions::new(lacks, &listed, &place);
+        Self {
+            book: XaTracker::new(place.clone(), end, lists),
+            places: XaPlaces::new(begin, place),
+            recent,
+            kept: BTreeMap::new(),
+            recovered: None,
+        }
+    }
+
+    pub(crate) fn connection_lost(&mut self) {
+        if self.book.connection_lost() {
+            self.kept.clear();
+        }
+    }
+
+    pub(crate) fn prepared(&mut self, xid: Xid, txn: TxnId, judged: &SourceOffset, units: Vec<Unit>) {
+        self.book.prepared(xid.clone(), txn, judged, !units.is_empty(), 0);
+        self.recent.prepared(&xid);
+        self.kept.insert(xid, units);
+    }
+
+    pub(crate) fn kept(&self, xid: &Xid) -> Vec<Unit> {
+        self.kept.get(xid).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn decided(&mut self, xid: &Xid) {
+        self.kept.remove(xid);
+        self.book.decided(xid);
+        self.recent.decided(xid);
+    }
+}
+
+impl World {
+    /// The connection that lists prepared transactions: XA RECOVER, then the end of the log.
+    pub(crate) fn list_step(&mut self) -> Result<(), String> {
+        self.with_run(|world, run| {
+            run.list(world);
+            Ok(Alive::Yes)
+        })
+    }
+}
+
+impl Run {
+    fn list(&mut self, world: &mut World) {
+        if self.server != world.server.number {
+            return;
+        }
+        if let Some((mut xids, end)) = self.xa.recovered.take() {
+            let Some(end) = end else {
+                self.xa.recovered = Some((xids, Some(world.server.end())));
+                return;
+            };
+            if world.cfg.flaw != Flaw::ListedOnce {
+                xids.extend(world.server.prepared());
+            }
+            say!(world, "engine: XA RECOVER listed {xids:?}, the log ended at {end}");
+            self.xa.book.listed(xids, end);
+        } else if self.xa.book.wants_list() && self.groups.iter().any(|g| self.merge.may_open(g.table)) {
+            if world.cfg.xa_listed {
+                self.xa.recovered = Some((world.server.prepared(), None));
+            } else {
+                self.xa.book.not_listed();
+            }
+        }
+    }
+}

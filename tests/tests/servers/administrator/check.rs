@@ -1,0 +1,78 @@
+//! `check` refuses what a run would, and changes nothing.
+
+use std::fs;
+
+use millstream_engine::checkpoint::FileBackend;
+use millstream_tests::rig::PATIENCE;
+use millstream_tests::server::{Flavor, Server, ServerOptions, or_skip};
+
+use crate::administrator::{CHECK, RUN, in_source, refused, says, shop, shop_on, to_file};
+
+#[test]
+fn the_state_directory_and_its_lock_are_looked_at() {
+    let Some((_, rig)) = shop("ad_state") else { return };
+    let (config, state) = (rig.config(), rig.home.path().join("state"));
+    refused(
+        &rig,
+        &config.replace("\"state\"", "\"millstream.toml/state\""),
+        &["millstream.toml/state", "ot a directory"],
+    );
+    says(&rig, &config, CHECK, 0, &[]);
+    assert!(!state.exists());
+    rig.run_well();
+    refused(&rig, &config.replace("\"rig\"", "\"other\""), &["belongs to pipeline \"rig\""]);
+    refused(&rig, &config.replace("log_{db}.{table}", "log_{db}.other"), &["no route leads to it"]);
+    let held = FileBackend::open(&state).unwrap();
+    refused(&rig, &config, &["in use by another millstream"]);
+    drop(held);
+    fs::write(state.join("millstream.redb"), "no state, but long enough to look like one").unwrap();
+    refused(&rig, &config, &["damaged"]);
+}
+
+#[test]
+fn the_output_file_is_looked_at() {
+    let Some((_, rig)) = shop("ad_output") else { return };
+    let (config, out) = (to_file(&rig, "out"), rig.home.path().join("out"));
+    refused(&rig, &to_file(&rig, "/dev/null"), &["is no regular file"]);
+    fs::write(&out, "somebody else's\n").unwrap();
+    refused(&rig, &config, &["out is not empty"]);
+    fs::remove_file(&out).unwrap();
+    says(&rig, &config, RUN, 0, &[]);
+    says(&rig, &config, CHECK, 0, &["is continued"]);
+    let held = fs::File::open(&out).unwrap();
+    held.lock().unwrap();
+    refused(&rig, &config, &["another millstream writes to it"]);
+    held.unlock().unwrap();
+    fs::write(&out, "").unwrap();
+    says(&rig, &config, CHECK, 2, &["has 0 bytes", "bring it back"]);
+}
+
+/// On MariaDB, where the right to read the log is proven by a dump that would end the engine's.
+#[test]
+fn it_passes_beside_its_own_engine_and_finds_a_log_that_is_gone() {
+    let Some(server) = or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mariadb1011))) else { return };
+    let Some(rig) = shop_on(&server, "ad_beside") else { return };
+    let never = rig.config().replace("[snapshot]", "[snapshot]\nmode = \"never\"");
+    says(&rig, &in_source(&never, "start = \"binlog.000999:4\""), CHECK, 2, &["source.start"]);
+
+    let mut engine = rig.spawn();
+    rig.wait_for_rows(&mut engine, "up_ad_beside", "t", 2);
+    // The engine leaves it out and goes on.
+    server
+        .sql("CREATE TABLE ad_beside.late (id INT PRIMARY KEY) ENGINE = MyISAM; INSERT INTO ad_beside.t VALUES (3, 3)");
+    rig.wait_for_rows(&mut engine, "up_ad_beside", "t", 3);
+    let dump = || server.value("SELECT MAX(id) FROM information_schema.processlist WHERE command = 'Binlog Dump'");
+    let before = dump();
+    says(&rig, &rig.config(), CHECK, 0, &["this pipeline's engine is running"]);
+    says(&rig, &rig.config().replace("\"rig\"", "\"other\""), CHECK, 2, &["belongs to pipeline \"rig\""]);
+    assert_eq!(dump(), before);
+    engine.sigterm().unwrap();
+    engine.finish(PATIENCE);
+
+    says(&rig, &rig.config(), CHECK, 0, &["is continued"]);
+    server.end_dumps();
+    server.sql("RESET MASTER TO 100");
+    says(&rig, &rig.config(), CHECK, 2, &["purged", "resync"]);
+    rig.begin_anew();
+    says(&rig, &rig.config().replace("ad_beside.*", "ad_beside.t"), CHECK, 0, &[]);
+}

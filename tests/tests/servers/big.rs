@@ -1,0 +1,364 @@
+//! Big transactions, big rows, thousands of tables and a cluster slower than the source, inside the memory budget: the
+//! kernel's own record of each run's peak is held against it, and a hard limit ends a run that goes far beyond.
+//!
+//! Sizes and `memory` are an eighth of the full ones; `MILLSTREAM_LONG=1` runs the full ones. `cargo test -p millstream-tests
+//! --test servers big:: -- --nocapture` prints the peaks that docs/internals/memory.md lists.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
+
+use millstream_tests::doris::{Fault, Knob, Profile, SimOptions, TxnState};
+use millstream_tests::engine::Output;
+use millstream_tests::rig::Rig;
+use millstream_tests::server::{Server, ServerOptions, StartError, or_skip};
+
+const MIB: u64 = 1 << 20;
+/// The default of `memory`.
+const MEMORY: u64 = 128 * MIB;
+/// What a run may take beside it.
+const BESIDE: u64 = 128 * MIB;
+/// The same for an eighth of the sizes: stacks, and what the allocator cannot give back, do not shrink as much.
+const BESIDE_SMALL: u64 = 64 * MIB;
+/// Pages of the program itself, which the hard limit does not count.
+const PROGRAM: u64 = 24 * MIB;
+/// The hard limit counts what the allocator has reserved, too: a segment of 32 MiB for each thread.
+const RESERVED: u64 = 4 * 32 * MIB;
+/// Bytes of a text in most tables.
+const TEXT: u64 = 8000;
+
+fn is_long() -> bool {
+    std::env::var_os("MILLSTREAM_LONG").is_some()
+}
+
+/// The share of a full size that this run has.
+fn share(full: u64) -> u64 {
+    if is_long() { full } else { full / 8 }
+}
+
+fn patience() -> Duration {
+    Duration::from_secs(if is_long() { 3600 } else { 120 })
+}
+
+/// One server for the tests of this file, with room for large transactions, and `big.seq` with the numbers from 1.
+fn server() -> Option<&'static Server> {
+    static SERVER: OnceLock<Result<Server, StartError>> = OnceLock::new();
+    let start = || {
+        let flags = ["--innodb-redo-log-capacity=1G", "--innodb-buffer-pool-size=256M", "--skip-innodb-doublewrite"];
+        let options = flags.iter().fold(ServerOptions::new().durable(false), |options, flag| options.flag(*flag));
+        let server = Server::start(options)?;
+        server.sql(
+            "CREATE DATABASE big; CREATE TABLE big.seq (n INT PRIMARY KEY); SET cte_max_recursion_depth = 1000000;
+             INSERT INTO big.seq WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 300000) SELECT n FROM r",
+        );
+        Ok(server)
+    };
+    or_skip(SERVER.get_or_init(start).as_ref())
+}
+
+/// Engines under a hard limit between the server and a simulated Doris 2.1, which keeps sums of long texts.
+struct Bed {
+    server: &'static Server,
+    rig: Rig,
+    database: &'static str,
+    /// What a run may take beside `memory` and four times the largest event.
+    beside: u64,
+    limit: u64,
+}
+
+impl Bed {
+    /// `event` is the largest event of the log, or row of a snapshot, in bytes.
+    fn new(database: &'static str, event: u64) -> Option<Self> {
+        let server = server()?;
+        server.sql(&format!("CREATE DATABASE {database}"));
+        let options = SimOptions { sums: true, ..SimOptions::profile(Profile::V2_1) };
+        let mut rig = Rig::simulated_with(server, &[&format!("{database}.*")], options)?;
+        rig.top = format!("memory = \"{}MiB\"", share(MEMORY) / MIB);
+        rig.snapshot.clear();
+        rig.flush = "{ interval = \"500ms\" }".to_owned();
+        let beside = if is_long() { BESIDE } else { BESIDE_SMALL };
+        let mut bed = Self { server, rig, database, beside, limit: 0 };
+        bed.limit(event);
+        Some(bed)
+    }
+
+    fn limit(&mut self, event: u64) {
+        self.limit = share(MEMORY) + self.beside + 4 * event;
+        self.rig.home.limit_data(self.limit + RESERVED);
+    }
+
+    fn config(&self) -> String {
+        self.rig.config()
+    }
+
+    /// Runs until everything is there, and checks the peak.
+    fn run(&self, what: &str) -> Output {
+        let began = Instant::now();
+        let output = self.rig.home.finish(Some(&self.config()), &["run", "--until", "current", "--json"], patience());
+        assert!(output.exit.success(), "{what}: {:?}\n{}", output.exit, output.stderr);
+        self.peak(what, output.peak_rss, began.elapsed());
+        output
+    }
+
+    fn peak(&self, what: &str, peak: u64, took: Duration) {
+        let most = if is_long() { self.limit } else { self.limit + PROGRAM };
+        let text = format!("{}: {what}: peak {} MiB of {} MiB", self.database, peak / MIB, most / MIB);
+        println!("{text}, {:.1} s", took.as_secs_f64());
+        assert!(peak <= most, "{text}");
+    }
+
+    /// What the source has: id, and the sum of `v`.
+    fn source(&self, table: &str) -> BTreeMap<String, String> {
+        let rows =
+            self.server.sql(&format!("SELECT id, CONCAT(LENGTH(v), ':', CRC32(v)) FROM {}.{table}", self.database));
+        rows.into_iter().map(|row| <[String; 2]>::try_from(row).unwrap().into()).collect()
+    }
+
+    /// Fails unless both targets of a table say what the source does: the upsert one as it is, the append one change by
+    /// change.
+    #[track_caller]
+    fn assert_exact(&self, table: &str) {
+        let (sim, source) = (self.rig.sim(), self.source(table));
+        let text = |value: &Option<String>| value.clone().unwrap_or_default();
+        let up = format!("up_{}", self.database);
+        let rows = sim.rows(&up, table);
+        assert_eq!(rows.len(), source.len(), "{table}");
+        let upsert: BTreeMap<String, String> = rows.iter().map(|row| (text(&row[0]), text(&row[1]))).collect();
+        assert!(upsert == source, "{table}: the upsert target differs");
+        assert_eq!(sim.sequence_conflicts(&up, table), 0);
+
+        let log = format!("log_{}", self.database);
+        let schema = sim.schema(&log, table).unwrap();
+        let at = |name: &str| schema.columns.iter().position(|c| c.name == name).unwrap();
+        let (seq, op, gtid, number) = (at("_ms_seq"), at("_ms_op"), at("_ms_gtid"), at("_ms_row"));
+        let (id, v) = (at("id"), at("v"));
+        let mut rows = sim.rows(&log, table);
+        rows.sort_by_key(|row| text(&row[seq]).parse::<i64>().unwrap());
+        let (mut replay, mut seen) = (BTreeMap::new(), BTreeSet::new());
+        for row in &rows {
+            if text(&row[op]) != "r" {
+                assert!(seen.insert((text(&row[gtid]), text(&row[number]))), "{table}: twice: {row:?}");
+            }
+            match text(&row[op]).as_str() {
+                "d" => replay.remove(&text(&row[id])),
+                _ => replay.insert(text(&row[id]), text(&row[v])),
+            };
+        }
+        assert!(replay == source, "{table}: the changes do not lead to the source");
+    }
+}
+
+/// A transaction of sixteen times `memory`: half of it in one table, half in turn in many, so that no load of theirs fills
+/// while others do. The engine is killed inside; nothing of it is visible before its end, and all of it once afterwards.
+#[test]
+fn a_transaction_of_many_times_memory_over_many_tables_arrives_whole_after_a_kill() {
+    const TABLES: u64 = 24;
+    let Some(bed) = Bed::new("big_txn", 0) else { return };
+    let (server, total) = (bed.server, share(2048 * MIB));
+    let tables: Vec<String> = (0..TABLES).map(|n| format!("t{n}")).collect();
+    for table in tables.iter().map(String::as_str).chain(["one"]) {
+        server.sql(&format!("CREATE TABLE big_txn.{table} (id INT PRIMARY KEY, v MEDIUMTEXT)"));
+    }
+    bed.run("empty tables");
+    let rows = total / 2 / TEXT;
+    let insert = |table: &str, from: u64, to: u64| {
+        format!(
+            "INSERT INTO big_txn.{table} SELECT n, REPEAT(SHA2(n, 256), {}) FROM big.seq WHERE n > {from} AND n <= {to};",
+            TEXT / 64
+        )
+    };
+    let mut session = server.session().unwrap();
+    session.sql(&format!("START TRANSACTION; {}", insert("one", 0, rows))).unwrap();
+    let stripe = 4;
+    for from in (0..rows / TABLES).step_by(stripe) {
+        let statements: String = tables.iter().map(|t| insert(t, from, from + stripe as u64)).collect();
+        session.sql(&statements).unwrap();
+    }
+    let last =
+        "UPDATE big_txn.one SET v = REVERSE(v) WHERE id % 16 = 0; DELETE FROM big_txn.one WHERE id % 64 = 5; COMMIT";
+    session.sql(last).unwrap();
+
+    let began = Instant::now();
+    let mut engine = bed.rig.home.spawn(Some(&bed.config()), &["run"]).unwrap();
+    let sim = bed.rig.sim();
+    let uploaded = || sim.transactions("up_big_txn").iter().filter(|t| t.state == TxnState::PreCommitted).count();
+    engine.wait_for_log("loads inside the transaction", patience(), |_| uploaded() >= 40);
+    assert_eq!(sim.row_count("up_big_txn", "one") + sim.row_count("log_big_txn", "one"), 0);
+    engine.kill9().unwrap();
+    bed.peak("killed inside a transaction", engine.peak_rss(), began.elapsed());
+
+    bed.run("a transaction over 25 tables");
+    for table in tables.iter().map(String::as_str).chain(["one"]) {
+        bed.assert_exact(table);
+    }
+    for database in ["up_big_txn", "log_big_txn"] {
+        let visible = sim.transactions(database).iter().filter(|t| t.state == TxnState::Visible).count();
+        println!("{database}: {visible} loads");
+        assert!(visible < 800, "{database}: {visible} loads");
+    }
+}
+
+/// A transaction of more loads than Doris allows a database to have open, were they all of the configured size: they grow.
+#[test]
+fn a_transaction_of_thousands_of_loads_takes_some_hundred() {
+    const LOAD: u64 = 64 << 10;
+    const ROWS: u64 = 9000;
+    let Some(mut bed) = Bed::new("big_loads", 0) else { return };
+    bed.rig.flush = format!("{{ interval = \"500ms\", bytes = \"{}KiB\" }}", LOAD >> 10);
+    bed.server.sql("CREATE TABLE big_loads.t (id INT PRIMARY KEY, v MEDIUMTEXT)");
+    bed.run("an empty table");
+    // A third of the rows is changed again, in loads that are sent by then and in those that still grow.
+    bed.server.sql(&format!(
+        "START TRANSACTION;
+         INSERT INTO big_loads.t SELECT n, REPEAT(SHA2(n, 256), {}) FROM big.seq WHERE n <= {ROWS};
+         UPDATE big_loads.t SET v = REVERSE(v) WHERE id % 3 = 0; DELETE FROM big_loads.t WHERE id % 50 = 7; COMMIT",
+        TEXT / 64
+    ));
+    bed.run("a transaction of small loads");
+    bed.assert_exact("t");
+    for database in ["up_big_loads", "log_big_loads"] {
+        let transactions = bed.rig.sim().transactions(database).len() as u64;
+        println!("{database}: {transactions} loads");
+        assert!(transactions < 600 && ROWS * TEXT / LOAD > 1000, "{database}: {transactions} loads");
+    }
+}
+
+/// A compressed transaction is one event, which is opened a part at a time.
+#[test]
+fn a_compressed_transaction_of_many_times_memory_arrives_whole() {
+    let total = share(2048 * MIB);
+    // What zstd leaves of it.
+    let Some(bed) = Bed::new("big_zstd", total / 64) else { return };
+    bed.server.sql("CREATE TABLE big_zstd.t (id INT PRIMARY KEY, v MEDIUMTEXT)");
+    bed.run("an empty table");
+    bed.server.sql(&format!(
+        "SET binlog_transaction_compression = ON;
+         INSERT INTO big_zstd.t SELECT n, REPEAT(SHA2(n, 256), {}) FROM big.seq WHERE n <= {}",
+        TEXT / 64,
+        total / TEXT
+    ));
+    bed.run("a compressed transaction");
+    bed.assert_exact("t");
+}
+
+/// Rows of 64 MiB over columns under 1 MiB each, by the snapshot and by the stream. One longer value is refused by its
+/// column's name.
+#[test]
+fn rows_of_many_large_columns_arrive_and_a_value_too_long_is_named() {
+    const VALUE: u64 = 1_040_000;
+    let columns = share(64 * MIB) / VALUE;
+    let row = columns * VALUE;
+    let Some(mut bed) = Bed::new("big_row", row) else { return };
+    // What was freed in the last hundredth of a second is not given back yet: of such rows it is as much as they take.
+    bed.beside = BESIDE;
+    bed.limit(row);
+    let names: Vec<String> = (0..columns).map(|n| format!("c{n}")).collect();
+    bed.server.sql(&format!(
+        "CREATE TABLE big_row.t (id INT PRIMARY KEY, v MEDIUMTEXT, {} MEDIUMTEXT)",
+        names.join(" MEDIUMTEXT, ")
+    ));
+    let insert = |from: u64, to: u64| {
+        let values: Vec<String> =
+            names.iter().map(|c| format!("REPEAT(SHA2(CONCAT(n, '{c}'), 256), {})", VALUE / 64)).collect();
+        format!(
+            "INSERT INTO big_row.t SELECT n, REPEAT(SHA2(n, 256), 2), {} FROM big.seq WHERE n > {from} AND n <= {to}",
+            values.join(", ")
+        )
+    };
+    bed.server.sql(&insert(0, 8));
+    bed.run("a snapshot of 8 rows");
+    bed.server.sql(&insert(8, 16));
+    bed.run("8 rows in the stream");
+    // Both images are in the event.
+    bed.limit(2 * row);
+    bed.server.sql(
+        "UPDATE big_row.t SET v = REVERSE(v), c1 = REVERSE(c1) WHERE id % 4 = 0; DELETE FROM big_row.t WHERE id = 3",
+    );
+    bed.run("4 updates");
+    bed.assert_exact("t");
+    for column in [&names[0], &names[1]] {
+        let sums = format!("SELECT id, CONCAT(LENGTH({column}), ':', CRC32({column})) FROM big_row.t ORDER BY id");
+        let source: Vec<Vec<Option<String>>> =
+            bed.server.sql(&sums).into_iter().map(|row| row.into_iter().map(Some).collect()).collect();
+        let at = if *column == names[0] { 2 } else { 3 };
+        let mut target: Vec<_> = bed
+            .rig
+            .sim()
+            .rows("up_big_row", "t")
+            .into_iter()
+            .map(|row| vec![row[0].clone(), row[at].clone()])
+            .collect();
+        target.sort_by_key(|row| row[0].as_deref().unwrap().parse::<u64>().unwrap());
+        assert_eq!(target, source, "{column}");
+    }
+
+    bed.server.sql("UPDATE big_row.t SET c1 = REPEAT('x', 1048577) WHERE id = 1");
+    let output = bed.rig.home.finish(Some(&bed.config()), &["run", "--until", "current"], patience());
+    assert_eq!(output.exit.code, 3, "{}", output.stderr);
+    assert!(
+        output.stderr.contains("column `c1`") && output.stderr.contains("string_type_length_soft_limit_bytes"),
+        "{}",
+        output.stderr
+    );
+}
+
+/// Thousands of tables with a row each: more than Doris allows a database open transactions.
+#[test]
+fn thousands_of_tables_with_one_row_each_stay_inside_memory_and_quota() {
+    let count = share(5000);
+    let Some(bed) = Bed::new("big_many", 0) else { return };
+    let mut session = bed.server.session().unwrap();
+    session.sql("USE big_many").unwrap();
+    for n in 0..count {
+        let create =
+            format!("CREATE TABLE t{n} (id INT PRIMARY KEY, v VARCHAR(20)); INSERT INTO t{n} VALUES (1, 'a{n}')");
+        session.sql(&create).unwrap();
+    }
+    bed.run("the snapshot of every table");
+    let inserts: String = (0..count).map(|n| format!("INSERT INTO t{n} VALUES (2, 'b{n}');")).collect();
+    session.sql(&format!("START TRANSACTION; {inserts} COMMIT")).unwrap();
+    let updates: String = (0..count).map(|n| format!("UPDATE t{n} SET v = 'c{n}' WHERE id = 1;")).collect();
+    session.sql(&updates).unwrap();
+    bed.run("one transaction over every table, and one for each");
+    let sim = bed.rig.sim();
+    for n in 0..count {
+        let rows = sim.rows("up_big_many", &format!("t{n}"));
+        let expected =
+            [["1", &format!("c{n}")], ["2", &format!("b{n}")]].map(|row| row.map(|v| Some(v.to_owned())).to_vec());
+        assert_eq!(rows, expected, "t{n}");
+        assert_eq!(sim.row_count("log_big_many", &format!("t{n}")), 3, "t{n}");
+    }
+}
+
+/// One table at full speed, by the snapshot and by the stream, into a cluster that is slower than the source: the source
+/// waits, not the memory.
+#[test]
+fn a_table_at_full_speed_into_a_slow_cluster_stays_inside_memory() {
+    let Some(bed) = Bed::new("big_fast", 0) else { return };
+    let rows = share(512 * MIB) / TEXT;
+    let insert = |from: u64| {
+        format!(
+            "INSERT INTO big_fast.t SELECT n + {from}, REPEAT(SHA2(n, 256), {}) FROM big.seq WHERE n <= {rows}",
+            TEXT / 64
+        )
+    };
+    bed.server.sql(&format!("CREATE TABLE big_fast.t (id INT PRIMARY KEY, v MEDIUMTEXT); {}", insert(0)));
+    let sim = bed.rig.sim();
+    for what in ["a snapshot", "a stream"] {
+        // Eight loads at a time with 0.6 MiB/s each, until some are through.
+        sim.set(Knob::always(Fault::SlowReader { bytes: 128 << 10, ms: 200 }));
+        let uploaded = || sim.transactions("up_big_fast").len() + sim.transactions("log_big_fast").len();
+        let (before, began) = (uploaded(), Instant::now());
+        let arguments = ["run", "--until", "current", "--json"];
+        let mut engine = bed.rig.home.spawn(Some(&bed.config()), &arguments).unwrap();
+        engine.wait_for_log("loads into a slow cluster", patience(), |_| uploaded() >= before + 16);
+        sim.clear_knobs();
+        let output = engine.finish(patience());
+        assert!(output.exit.success(), "{what}: {:?}\n{}", output.exit, output.stderr);
+        bed.peak(what, output.peak_rss, began.elapsed());
+        if what == "a snapshot" {
+            bed.server.sql(&insert(rows));
+        }
+    }
+    bed.assert_exact("t");
+}

@@ -1,0 +1,66 @@
+//! Tests against real MySQL and MariaDB servers and the Doris simulator.
+//!
+//! Each module is a suite and runs in its own process (see `millstream_test_runner`), so `server::shared()` is shared only
+//! within a module. A test that changes global server settings starts its own server or gets its own module.
+
+#[macro_use]
+extern crate millstream_test_runner;
+
+mod administrator;
+mod any_time;
+mod bad_input;
+mod big;
+mod catalog;
+mod check;
+mod copies;
+mod cuts;
+mod demo_small;
+mod failover;
+mod getting_started;
+mod hooks;
+mod jsonl;
+mod keyless;
+mod kills;
+mod one_table;
+mod operations;
+mod oracles;
+mod released;
+mod replicate;
+mod resume;
+mod rights;
+mod row_images;
+mod run_command;
+mod runner;
+mod schema_changes;
+mod server;
+mod servers_e2e;
+mod sink_conformance;
+mod sink_faults;
+mod snapshot_sql;
+mod snapshot_values;
+mod standby;
+mod start_and_until;
+mod statements;
+mod torture;
+mod variants;
+mod verify;
+mod wire_live;
+mod wire_servers;
+mod workload;
+mod xa;
+
+use std::process::ExitCode;
+
+/// Most tests spend much of their time waiting for a flush interval, a timeout or a server.
+const THREADS_PER_CORE: usize = 2;
+
+/// The suites with the longest tests.
+const FIRST: &[&str] = &["torture", "big"];
+
+fn main() -> ExitCode {
+    if std::env::var_os(server::HOLD).is_some() {
+        server::hold_a_server_until_killed();
+        return ExitCode::SUCCESS;
+    }
+    millstream_test_runner::run(THREADS_PER_CORE, FIRST)
+}

@@ -1,0 +1,78 @@
+//! Metrics, health and the page. With `MILLSTREAM_PAGE_TOOLS` (see `.ci/monitoring`) Chromium looks at the page, too.
+
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::process::Command;
+
+use millstream_tests::paths::repo_root;
+
+use crate::operations::{Shop, logged};
+
+fn request(at: SocketAddr, line: &str) -> (u16, String) {
+    let mut stream = TcpStream::connect(at).unwrap();
+    write!(stream, "{line} HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+    let mut text = String::new();
+    stream.read_to_string(&mut text).unwrap();
+    let (head, body) = text.split_once("\r\n\r\n").unwrap();
+    (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
+}
+
+#[test]
+fn metrics_health_and_the_page_tell_what_status_tells() {
+    let Some(mut shop) = Shop::open("ops_http") else { return };
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let at = taken.local_addr().unwrap();
+    shop.fill(100);
+    shop.rig.top = format!("http.listen = \"{at}\"");
+    shop.rig.snapshot = "chunk_rows = 100\nrows_per_second = 300".to_owned();
+    shop.source.refuse();
+    let mut engine = shop.rig.spawn();
+    logged(&mut engine, "http.listen cannot be used");
+    drop(taken);
+    logged(&mut engine, "status page");
+    shop.status_when(&engine, |s| s["state"] == "waiting");
+    assert_eq!(request(at, "GET /health/live").0, 200);
+    assert_eq!(request(at, "GET /health/ready"), (503, "waiting for the source\n".to_owned()));
+
+    shop.source.pass().unwrap();
+    shop.rig.wait_for_rows(&mut engine, "up_ops_http", "a", 1);
+    shop.rig.sql("DROP TABLE up_ops_http.a").unwrap();
+    shop.insert(2);
+    shop.sql("CREATE TABLE `z<img src=x onerror=alert(1)>` (v INT)");
+    shop.status_when(&engine, |s| {
+        s["tables"][0]["state"] == "quarantined"
+            && s["tables"][2]["state"] == "refused"
+            && s["snapshot"]["percent"].is_number()
+    });
+    let _idle: Vec<_> = (0..100).map(|_| TcpStream::connect(at).unwrap()).collect();
+    assert_eq!(["GET /health/ready", "POST /status", "GET /other"].map(|line| request(at, line).0), [200, 405, 404]);
+    let status = request(at, "GET /status").1;
+    assert!(status.contains("E0204") && !status.contains(&shop.rig.cluster.password), "{status}");
+
+    let metrics = request(at, "GET /metrics").1;
+    for sample in [
+        r#"millstream_connected{pipeline="rig",side="doris"} 1"#,
+        r#"millstream_changes_total{pipeline="rig"} 1"#,
+        r#"millstream_table_quarantined_targets{pipeline="rig",table="ops_http.a"} 1"#,
+        r#"millstream_source_log_retention_seconds{pipeline="rig"} 2592000"#,
+        r#"millstream_replication_lag_seconds{pipeline="rig"} "#,
+        "# EOF",
+    ] {
+        assert!(metrics.contains(sample), "{sample}\n{metrics}");
+    }
+    for file in ["packaging/monitoring/alerts.yml", "packaging/monitoring/dashboard.json", "docs/operations.md"] {
+        let text = std::fs::read_to_string(repo_root().join(file)).unwrap();
+        for name in
+            text.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| word.starts_with("millstream_"))
+        {
+            assert!(metrics.contains(&format!("# TYPE {} ", name.trim_end_matches("_total"))), "{file} names {name}");
+        }
+    }
+    let Some(tools) = std::env::var_os("MILLSTREAM_PAGE_TOOLS") else {
+        return millstream_test_runner::skip(
+            "needs Chromium: run `.ci/monitoring DIR` and set MILLSTREAM_PAGE_TOOLS=DIR",
+        );
+    };
+    let looked = Command::new("node").current_dir(tools).arg("browse.js").arg(format!("http://{at}/")).status();
+    assert!(looked.unwrap().success());
+}

@@ -1,0 +1,67 @@
+//! How runs end, and what is known of it afterwards.
+
+use millstream_tests::doris::{Fault, Knob, Op};
+use millstream_tests::rig::PATIENCE;
+
+use crate::operations::{Shop, assert_ended, logged};
+
+#[test]
+fn a_stop_says_what_it_waits_for_and_ends_by_its_timeout_or_a_second_signal() {
+    let Some(mut shop) = Shop::open("ops_stop") else { return };
+    for (id, timeout) in [(2, "3s"), (3, "1h")] {
+        shop.rig.top = format!("shutdown_timeout = \"{timeout}\"");
+        let mut engine = shop.live();
+        shop.rig.sim().set(Knob::always(Fault::SlowReply { op: Op::Load, ms: 3_600_000 }));
+        shop.insert(id);
+        shop.status_when(&engine, |s| s["tables"][0]["changes"] == 1);
+        engine.sigterm().unwrap();
+        let mut words = "stopped while waiting for Doris";
+        if timeout == "1h" {
+            logged(&mut engine, "stopping: waiting for Doris");
+            engine.signal("INT").unwrap();
+            words = "second signal";
+        }
+        assert_ended(&engine.finish(PATIENCE), 1, words);
+        shop.rig.sim().clear_knobs();
+        shop.rig.run_well();
+    }
+    shop.assert_exact();
+}
+
+#[test]
+fn a_stop_that_needs_a_person_is_remembered_until_a_run_goes_on() {
+    let Some(mut shop) = Shop::open("ops_person") else { return };
+    shop.rig.top = "schema.changes = \"stop\"".to_owned();
+    shop.rig.run_well();
+    shop.sql("ALTER TABLE a ADD n INT");
+    let output = shop.command(&["run", "--log-format", "json"]);
+    assert_ended(&output, 3, "E0108");
+    let lines: Vec<serde_json::Value> = output.stderr.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert_eq!(lines.last().unwrap()["fields"]["exit_code"], 3);
+    assert_eq!(shop.status()["stop"]["code"], "E0108");
+    assert!(shop.command(&["status"]).stdout.contains("\nway out  "));
+    assert_ended(&shop.command(&["pause"]), 2, "no engine runs");
+
+    shop.rig.top.clear();
+    shop.rig.run_well();
+    let status = shop.status();
+    assert!(status["running"] == false && status["stop"].is_null(), "{status:#}");
+}
+
+#[test]
+fn a_resync_makes_a_dropped_target_anew_whether_or_not_it_was_missed() {
+    let Some(mut shop) = Shop::open("ops_dropped") else { return };
+    shop.rig.sink = "[[table]]\nmatch = \"*.*\"\nmode = \"upsert\"".to_owned();
+    let mut engine = shop.live();
+    shop.rig.drop_targets(shop.database, "b");
+    assert_ended(&shop.command(&["resync", "ops_dropped.b"]), 0, "");
+    shop.rig.wait_for_rows(&mut engine, "up_ops_dropped", "b", 1);
+
+    shop.rig.sql("DROP TABLE up_ops_dropped.a").unwrap();
+    shop.insert(2);
+    let status = shop.status_when(&engine, |s| s["tables"][0]["state"] == "quarantined");
+    let why = &status["tables"][0]["quarantine"][0];
+    assert!(why["code"] == "E0204" && why["way_out"].as_str().unwrap().contains("ops_dropped.a"), "{why:#}");
+    assert_ended(&shop.command(&["resync", "ops_dropped.a"]), 0, "");
+    shop.rig.wait_for_rows(&mut engine, "up_ops_dropped", "a", 2);
+}

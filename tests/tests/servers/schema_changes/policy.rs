@@ -1,0 +1,107 @@
+//! What is kept, what waits for somebody, and what stays excluded.
+
+use millstream_tests::rig::PATIENCE;
+
+use crate::schema_changes::bed::{assert_says, beds, plain, wait_until};
+
+#[test]
+fn drops_are_kept_or_followed() {
+    for mut bed in beds("sc_drops", &plain(&["t", "f", "f2"])) {
+        bed.rig.top = "[[table]]\nmatch = \"sc_drops.f*\"\ndrops = \"follow\"".to_owned();
+        bed.rig.run_well();
+        bed.sql("ALTER TABLE t DROP v; ALTER TABLE f DROP v; INSERT INTO t VALUES (3, 3); INSERT INTO f VALUES (3, 3); DROP TABLE f2");
+        bed.ends_equal(&["t", "f"]);
+        assert_eq!([bed.columns("t"), bed.columns("f")], ["id v w", "id w"]);
+        assert_eq!(bed.history_of("f", &["v"]).concat(), [Some("10".to_owned()), Some("20".to_owned()), None]);
+        assert_eq!((bed.rig.row_count(&bed.up, "f2"), bed.history("f2")), (0, "r1 r2".to_owned()));
+        assert_says(&bed.status(), &["keep columns that the source has dropped: v"]);
+        bed.sql("ALTER TABLE t ADD v VARCHAR(5); INSERT INTO t VALUES (4, 4, 'x'); ALTER TABLE f DROP w, ADD w INT");
+        bed.ends_equal(&["t", "f"]);
+        assert_eq!([bed.columns("t"), bed.columns("f")], ["id v_until_1 w v", "id w"]);
+    }
+}
+
+#[test]
+fn a_target_that_holds_more_is_never_rebuilt_by_itself() {
+    const WAITING: [&str; 5] = ["own", "kept", "both_", "rows_", "again"];
+    for bed in beds("sc_more", &(plain(&WAITING) + &plain(&["other"]))) {
+        bed.rig.run_well();
+        for table in ["own", "again"] {
+            bed.rig.sql(&format!("ALTER TABLE up_sc_more.{table} ADD COLUMN mine INT DEFAULT '4'")).unwrap();
+        }
+        bed.sql(
+            "ALTER TABLE own MODIFY id BIGINT; ALTER TABLE kept DROP w; ALTER TABLE kept MODIFY id BIGINT; ALTER TABLE both_ DROP w, MODIFY id BIGINT;
+             ALTER TABLE rows_ PARTITION BY HASH (id) PARTITIONS 2; ALTER TABLE rows_ TRUNCATE PARTITION p0; ALTER TABLE rows_ MODIFY id BIGINT;
+             DROP TABLE again; CREATE TABLE again LIKE other; DELETE FROM other WHERE id = 1",
+        );
+        let before = WAITING.map(|table| bed.rig.table(&bed.up, table));
+        bed.sql(&WAITING.map(|table| format!("INSERT INTO {table} (id) VALUES (3);")).concat());
+        let log = bed.rig.run().stderr;
+        assert_eq!(WAITING.map(|table| bed.rig.table(&bed.up, table)), before, "{log}");
+        assert!(bed.differences("other").is_empty() && bed.history("own") == "r1 r2 c3", "{log}");
+        let status = bed.status();
+        for table in WAITING {
+            assert_says(&status, &[&format!("`millstream resync -c FILE --truncate sc_more.{table}`")]);
+            bed.command(&["resync", "--truncate", &format!("sc_more.{table}")]);
+        }
+        bed.ends_equal(&WAITING);
+        assert_eq!(WAITING.map(|table| bed.columns(table)), ["id v w mine", "id v", "id v", "id v w", "id v w mine"]);
+        // They keep nothing any more.
+        bed.sql("ALTER TABLE kept MODIFY v TEXT; ALTER TABLE rows_ MODIFY v TEXT");
+        bed.ends_equal(&["kept", "rows_"]);
+    }
+}
+
+#[test]
+fn the_last_target_waits_without_ending_the_run() {
+    for mut bed in beds("sc_ask", &plain(&["t"])) {
+        bed.rig.top = "[[table]]\nmatch = \"sc_ask.t\"\nmode = \"upsert\"\nreread = \"ask\"".to_owned();
+        bed.rig.run_well();
+        let mut engine = bed.start();
+        bed.sql("ALTER TABLE t MODIFY v TEXT; UPDATE t SET v = 'x'");
+        wait_until(&mut engine, "word of it", || bed.status().contains("--truncate sc_ask.t"));
+        bed.command(&["resync", "--truncate", "sc_ask.t"]);
+        bed.stop_when_equal(engine, &["t"]);
+    }
+}
+
+#[test]
+fn a_table_that_cannot_be_captured_for_a_while_stops_no_other() {
+    for mut bed in beds("sc_unfit", &plain(&["t", "other"])) {
+        bed.rig.top = "[[table]]\nmatch = \"sc_unfit.*\"\nmode = \"upsert\"".to_owned();
+        bed.rig.run_well();
+        bed.sql("ALTER TABLE t DROP PRIMARY KEY; DELETE FROM t WHERE id = 1; DELETE FROM other WHERE id = 1");
+        let mut engine = bed.start();
+        engine.wait_for_log("word of it", PATIENCE, |log| log.contains("its rows are skipped"));
+        wait_until(&mut engine, "equal table", || bed.differences("other").is_empty());
+        bed.sql("ALTER TABLE t ADD PRIMARY KEY (v)");
+        bed.stop_when_equal(engine, &["t"]);
+    }
+}
+
+#[test]
+fn an_excluded_column_stays_excluded_under_any_name() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, card VARCHAR(20)); INSERT INTO t VALUES (1, 'secret')";
+    for mut bed in beds("sc_card", table) {
+        bed.rig.top = "[[table]]\nmatch = \"sc_card.t\"\nexclude = [\"card\"]".to_owned();
+        bed.rig.run_well();
+        let rounds = [
+            ("ALTER TABLE t RENAME COLUMN card TO c2", "c2 = 'secret'"),
+            // By the catalog; while the table has another name; before every table is read again.
+            ("ALTER TABLE t CHANGE c2 c3 VARCHAR(30) BINARY FIRST, ADD w INT", "c3 = 'secret'"),
+            ("RENAME TABLE t TO u; ALTER TABLE u RENAME COLUMN c3 TO c4, RENAME TO t", "c4 = 'secret'"),
+            ("ALTER TABLE t RENAME COLUMN c4 TO c5", "c5 = 'secret'"),
+            ("ALTER TABLE t DROP c5", "w = 1"),
+        ];
+        for (id, (statement, value)) in (2..).zip(rounds) {
+            bed.sql(&format!("{statement}; INSERT INTO t SET id = {id}, {value}"));
+            if id == 5 {
+                bed.rig.begin_anew();
+            }
+            let log = bed.rig.run_well().stderr;
+            let all = format!("{:?} {:?} {log}", bed.rig.table(&bed.up, "t"), bed.rig.table(&bed.log, "t"));
+            assert!(!all.contains("secret") && bed.rig.row_count(&bed.up, "t") == id, "{statement}: {all}");
+        }
+        assert_eq!(bed.columns("t"), "id w");
+    }
+}

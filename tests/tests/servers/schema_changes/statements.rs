@@ -1,0 +1,187 @@
+//! Forty kinds of statement, each on a table of its own: what is done for it, and what both kinds of target hold then.
+
+use millstream_tests::server::{self, Flavor, Server, ServerOptions};
+
+use crate::schema_changes::bed::{Bed, is_long};
+
+/// `$` is the table.
+const TABLE: &str = "CREATE TABLE $ (id INT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY, shop INT NOT NULL DEFAULT 1, total DECIMAL(10,2), \
+    title VARCHAR(255), qty INT DEFAULT 0, a INT, b INT, state ENUM('new','paid') NOT NULL DEFAULT 'new', note TEXT, \
+    old VARCHAR(9) CHARACTER SET latin1, tags SET('x','y'), f DOUBLE) ENGINE=InnoDB;
+    INSERT INTO $ VALUES (1, 1, 1.25, 'ä ', 1, 5, 6, 'new', 'x', 'é', 'x,y', 1.256), (12, 1, NULL, NULL, 2, NULL, 7, 'paid', NULL, NULL, '', NULL);";
+const PARTS: &str = "ALTER TABLE $ PARTITION BY RANGE (id) (PARTITION p1 VALUES LESS THAN (10), PARTITION pmax VALUES LESS THAN MAXVALUE)";
+
+/// What the log says of the upsert target.
+const NOTHING: &str = "needs no change";
+const SILENT: &str = "";
+const STEPS: &str = "gets the same columns";
+const KEEPS: &str = "keeps the old columns";
+const REFILL: &str = "has the new columns, and every row is read again";
+const REBUILD: &str = "is filled anew";
+
+/// The history of a table whose rows stay.
+const WHOLE: &str = "r1 r12 c13 c14";
+
+#[derive(Clone, Copy)]
+struct Case {
+    /// A statement, or what follows `ALTER TABLE $`.
+    sql: &'static str,
+    /// Values of the row that is inserted behind it.
+    values: &'static str,
+    done: &'static str,
+    history: &'static str,
+    /// Rows that the upsert target keeps.
+    kept: usize,
+    before: &'static str,
+    on: fn(Flavor) -> bool,
+}
+
+const fn case(sql: &'static str, values: &'static str, done: &'static str) -> Case {
+    Case { sql, values, done, history: WHOLE, kept: 0, before: "DO 1", on: |_| true }
+}
+
+fn renames(flavor: Flavor) -> bool {
+    flavor != Flavor::Mysql57
+}
+
+#[rustfmt::skip]
+const FORTY: [Case; 40] = [
+    case("ADD COLUMN `coupon` varchar(32) DEFAULT NULL COMMENT 'a; b' AFTER `total`", "coupon = 'c'", STEPS),
+    case("add (source varchar(16) not null default 'web', medium tinyint unsigned), add index i (source), algorithm=inplace", "medium = 200", STEPS),
+    case("ADD shipped DATETIME(3) NULL FIRST /*!80029 , ALGORITHM=INSTANT */", "shipped = '2020-01-01'", STEPS),
+    case("ADD is_gift BIT(1) NOT NULL DEFAULT b'0'", "is_gift = 1", STEPS),
+    case("ADD created TIMESTAMP DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP", "a = 1", REFILL),
+    case("ADD vat DECIMAL(12,2) GENERATED ALWAYS AS (total * 0.2) STORED", "total = 5", REFILL),
+    Case { on: Flavor::is_mariadb, ..case("ADD ref CHAR(36) CHARACTER SET ascii COLLATE ascii_bin DEFAULT (uuid())", "a = 1", REFILL) },
+    case("ADD meta JSON, ADD ids JSON /*!80017 , ADD INDEX mv ((CAST(ids AS UNSIGNED ARRAY))) */", "ids = '[1, 2]'", STEPS),
+    case("DROP COLUMN shop, DROP `note`", "a = 1", KEEPS),
+    case("DROP note, ADD note TEXT", "note = 'z'", KEEPS),
+    // 11
+    Case { on: renames, ..case("RENAME COLUMN total TO amount", "amount = 7", STEPS) },
+    case("CHANGE `qty` `quantity` INT UNSIGNED NOT NULL DEFAULT '0'", "quantity = 3000000000", STEPS),
+    Case { on: renames, ..case("RENAME COLUMN a TO b, RENAME COLUMN b TO a", "a = 1, b = 2", STEPS) },
+    case("MODIFY COLUMN qty BIGINT NOT NULL", "qty = 3000000000", STEPS),
+    case("MODIFY `id` BIGINT UNSIGNED NOT NULL AUTO_INCREMENT", "a = 1", REBUILD),
+    case("MODIFY title VARCHAR(512) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", "title = REPEAT('😀', 512)", STEPS),
+    case("MODIFY title VARCHAR(20)", "title = 't'", NOTHING),
+    case("MODIFY total DECIMAL(10,1), MODIFY qty VARCHAR(20)", "qty = 'many', total = 1.5", REBUILD),
+    case("MODIFY state ENUM('new','paid','sent','back') NOT NULL DEFAULT 'new'", "state = 'back'", NOTHING),
+    case("MODIFY state ENUM('paid','new') NOT NULL", "state = 'paid'", NOTHING),
+    // 21
+    case("MODIFY note TEXT AFTER id", "note = 'moved'", NOTHING),
+    case("ALTER COLUMN title SET DEFAULT 'app', ALTER state DROP DEFAULT", "state = 'new'", NOTHING),
+    case("DROP PRIMARY KEY, ADD PRIMARY KEY (shop, id), ADD KEY (id)", "a = 1", REBUILD),
+    case("CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_unicode_ci", "old = '😀'", NOTHING),
+    case("ENGINE=InnoDB ROW_FORMAT=DYNAMIC KEY_BLOCK_SIZE=0, COMMENT='x'", "a = 1", SILENT),
+    case(PARTS, "a = 1", SILENT),
+    Case { before: PARTS, ..case("REORGANIZE PARTITION pmax INTO (PARTITION p2 VALUES LESS THAN (20), PARTITION pmax VALUES LESS THAN MAXVALUE)", "a = 1", SILENT) },
+    Case { before: PARTS, kept: 1, ..case("DROP PARTITION p1", "a = 1", "keeps the rows") },
+    Case { before: PARTS, kept: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "keeps the rows that left") },
+    case("TRUNCATE TABLE `$`", "a = 1", "is emptied"),
+    // 31
+    Case { history: "r1 r12 c13 r14", ..case("DROP TABLE $; CREATE TABLE $ (id INT PRIMARY KEY, a INT)", "a = 1", SILENT) },
+    Case { history: "r1 r12 c13 r7 r14", ..case("CREATE TABLE $_new LIKE $; INSERT INTO $_new SET id = 7; RENAME TABLE $ TO $_2023, $_new TO $", "a = 1", SILENT) },
+    case("create /* gh-ost */ table _$_gho like $; alter /* gh-ost */ table _$_gho add z int default 7; alter /* gh-ost */ table _$_gho AUTO_INCREMENT=14;
+          INSERT INTO _$_gho SELECT *, 7 FROM $; rename /* gh-ost */ table `$` to `_$_del`, `_$_gho` to `$`", "z = 1", STEPS),
+    case("CREATE TABLE _$_new LIKE $; ALTER TABLE _$_new ADD z INT; INSERT INTO _$_new SELECT *, NULL FROM $; RENAME TABLE $ TO _$_old, _$_new TO $", "z = 1", STEPS),
+    Case { history: "r1 r12 c13 r14", ..case("ALTER TABLE $ RENAME TO $_v2, ADD COLUMN v INT; CREATE TABLE $ LIKE $_v2", "v = 1", SILENT) },
+    Case { on: |f| !matches!(f, Flavor::Mysql57 | Flavor::Mysql8019), ..case("CREATE TABLE $_v2 (PRIMARY KEY (id)) SELECT id, a FROM $", "a = 1", SILENT) },
+    Case { on: Flavor::is_mariadb, history: "r1 r12 c13 r14", ..case("CREATE OR REPLACE TABLE $ (id INT PRIMARY KEY, x CHAR(36) DEFAULT uuid())", "x = 'x'", SILENT) },
+    Case { on: Flavor::is_mariadb, ..case("ALTER TABLE IF EXISTS $ WAIT 5 ADD COLUMN IF NOT EXISTS b INT, ADD IF NOT EXISTS z INT, DROP COLUMN IF EXISTS c", "z = 1", STEPS) },
+    case("/* app=billing */ ALTER /*M!100100 IGNORE */ TABLE $ ADD z INT /*!80023 INVISIBLE */ -- trailing\n", "z = 1", STEPS),
+    // Servers refuse NOT NULL, and with it the index, for a table that has rows.
+    case("ADD loc POINT /*!80003 SRID 0 */", "loc = POINT(1, 2)", STEPS),
+];
+
+/// Statements that change values, though they do not look so; and constants that the server does not keep as they are written.
+#[rustfmt::skip]
+const SUBTLE: [Case; 14] = [
+    case("MODIFY title CHAR(255)", "a = 1", REFILL),
+    case("MODIFY tags SET('y','x')", "a = 1", REFILL),
+    case("MODIFY state ENUM('PAID','NEW') NOT NULL", "state = 'NEW'", REFILL),
+    case("MODIFY f DOUBLE(7,1)", "a = 1", REFILL),
+    case("SET sql_mode = ''; ALTER TABLE $ MODIFY a TINYINT NOT NULL; SET sql_mode = DEFAULT", "a = 1", REFILL),
+    case("ADD z INT DEFAULT 0x31", "a = 1", REFILL),
+    case("ADD z YEAR DEFAULT 24", "a = 1", REFILL),
+    case("ADD z VARCHAR(9) DEFAULT 'it''s \\\\'", "a = 1", REFILL),
+    case("ADD y BOOL NOT NULL DEFAULT TRUE, ADD z CHAR(4) DEFAULT 'a ', ADD d DECIMAL(30,2) DEFAULT 12345678901234567890123.5", "a = 1", STEPS),
+    case("ADD x INT NOT NULL, ADD y VARCHAR(9) NOT NULL, ADD z ENUM('x','y') NOT NULL", "x = 1, y = 'y', z = 'y'", STEPS),
+    case("ALTER TABLE $ MODIFY title VARCHAR(20); ALTER TABLE $ MODIFY title VARCHAR(30)", "title = 't'", STEPS),
+    case("MODIFY title TEXT", "title = REPEAT('x', 3000)", STEPS),
+    case("CHANGE a b INT, CHANGE b qty INT, CHANGE qty a INT", "a = 1, b = 2, qty = 3", STEPS),
+    case("ADD z REAL DEFAULT 2, CHANGE a c INT", "c = 1", REFILL),
+];
+
+impl Case {
+    fn script(&self) -> String {
+        let alter = if self.sql.contains('$') { "" } else { "ALTER TABLE $ " };
+        format!(
+            "INSERT INTO $ SET id = 13, state = 'paid', a = 3, note = 'n'; {alter}{}; INSERT INTO $ SET id = 14, {};",
+            self.sql, self.values
+        )
+    }
+
+    fn faults(&self, bed: &Bed<'_>, table: &str, log: &str) -> Vec<String> {
+        let mut faults = bed.differences(table);
+        if faults.iter().filter(|fault| fault.ends_with("is too much")).count() == self.kept {
+            faults.retain(|fault| !fault.ends_with("is too much"));
+        } else {
+            faults.push(format!("{} rows are to be kept", self.kept));
+        }
+        if log.contains(&format!("{}.{table} {}", bed.up, self.done)) == (self.done == SILENT) {
+            faults.push(format!("the log does not say {:?}", self.done));
+        }
+        if bed.history(table) != self.history || !bed.history_ends_true(table) {
+            faults.push(format!("the history is {:?}", bed.rig.table(&bed.log, table)));
+        }
+        if self.sql.contains("$_v2") {
+            faults.extend(bed.differences(&format!("{table}_v2")));
+        }
+        faults.iter().map(|fault| format!("{table} {}: {fault}", self.sql)).collect()
+    }
+}
+
+fn all_statements(server: &Server) {
+    let cases = (1..).zip(FORTY.iter().chain(&SUBTLE)).filter(|(_, case)| (case.on)(server.flavor()));
+    let cases: Vec<(String, &Case)> = cases.map(|(n, case)| (format!("t{n:02}"), case)).collect();
+    let each =
+        |sql: fn(&Case) -> String| cases.iter().map(|(table, case)| sql(case).replace('$', table)).collect::<String>();
+    let Some(bed) = Bed::new(server, "sc_forty", &each(|case| format!("{TABLE} {};", case.before))) else { return };
+    bed.rig.run_well();
+    bed.sql(&each(Case::script));
+    let log = bed.rig.run_well().stderr;
+    let faults: Vec<String> = cases.iter().flat_map(|(table, case)| case.faults(&bed, table, &log)).collect();
+    assert!(faults.is_empty() && !log.contains("looked at again"), "{}\n{log}", faults.join("\n"));
+    // The next start finds every target as it expects it.
+    bed.ends_equal(&[]);
+}
+
+/// On a server of its own, whose log describes columns in full or does not.
+fn on(flavor: Flavor, full_metadata: bool) {
+    let options = ServerOptions::new().flavor(flavor).full_row_metadata(full_metadata).durable(false);
+    let Some(server) = server::or_skip(Server::start(options)) else { return };
+    if flavor == Flavor::Mysql8019 {
+        server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
+    }
+    all_statements(&server);
+}
+
+/// The short form has the first of them, with MINIMAL metadata.
+fn on_each(flavors: &[Flavor]) {
+    for flavor in &flavors[..if is_long() { flavors.len() } else { 1 }] {
+        on(*flavor, false);
+        if is_long() && flavor.has_row_metadata() {
+            on(*flavor, true);
+        }
+    }
+}
+
+#[test]
+fn forty_statements_on_mysql() {
+    on_each(&[Flavor::Mysql97, Flavor::Mysql57, Flavor::Mysql8019, Flavor::Mysql8033, Flavor::Mysql84]);
+}
+
+#[test]
+fn forty_statements_on_mariadb() {
+    on_each(&[Flavor::Mariadb118, Flavor::Mariadb105, Flavor::Mariadb1011]);
+}

@@ -1,0 +1,85 @@
+//! gh-ost, by its statements, and pt-online-schema-change itself.
+
+use std::process::Command;
+
+use crate::schema_changes::bed::{assert_says, beds, is_long, plain, report};
+
+/// What gh-ost does to `$` before it copies rows.
+fn begin(table: &str, alter: &str) -> String {
+    let sql = format!(
+        "drop /* gh-ost */ table if exists _$_gho, _$_ghc; create /* gh-ost */ table _$_ghc (id bigint primary key);
+         create /* gh-ost */ table _$_gho like $; alter /* gh-ost */ table _$_gho {alter}; alter /* gh-ost */ table _$_gho AUTO_INCREMENT=3;"
+    );
+    sql.replace('$', table)
+}
+
+/// And from there on.
+fn finish(table: &str) -> String {
+    let sql = "insert ignore into _$_gho (id, v, w) select id, v, w from $; rename /* gh-ost */ table $ to _$_del, _$_gho to $;
+               drop table _$_ghc; INSERT INTO $ (id, v) VALUES (9, 9);";
+    sql.replace('$', table)
+}
+
+#[test]
+fn a_migration_outlives_a_restart_and_a_second_try() {
+    for bed in beds("sc_ghost", &plain(&["t"])) {
+        bed.rig.run_well();
+        bed.sql(&(begin("t", "drop w") + &begin("t", "add z int default 7")));
+        assert_says(&bed.rig.run_well().stderr, &["left out", "sc_ghost._t_gho"]);
+        assert_says(&bed.status(), &["sc_ghost._t_ghc, sc_ghost._t_gho"]);
+        bed.sql(&finish("t"));
+        assert_eq!(report(&bed.ends_equal(&["t"]))["chunks"], 0);
+        assert!(!bed.rig.sim().tables(&bed.up).iter().any(|table| table.starts_with("_t_")));
+        assert_eq!(bed.history("t"), "r1 r2 c9");
+    }
+}
+
+#[test]
+fn migrations_that_may_have_lost_rows_are_rebuilds() {
+    let tables = plain(&["seen", "early", "hand"])
+        + "UPDATE seen SET v = 1; UPDATE early SET v = 1;"
+        + &begin("early", "add z int, add unique (v)");
+    for bed in beds("sc_lossy", &tables) {
+        bed.rig.run_well();
+        bed.sql(&(begin("seen", "add unique (v)") + &finish("seen") + &finish("early")));
+        bed.sql("CREATE TABLE _hand_new LIKE hand; INSERT INTO _hand_new VALUES (5, 5, 5); RENAME TABLE hand TO _hand_old, _hand_new TO hand");
+        bed.ends_equal(&["seen", "early", "hand"]);
+        assert!(bed.rig.table(&bed.up, "_early_gho").is_none());
+        assert_eq!(bed.history("early"), "r1 r2 c9");
+    }
+}
+
+#[test]
+fn a_captured_table_with_a_tools_name_stays_captured() {
+    for bed in beds("sc_named", &plain(&["_t_new"])) {
+        bed.rig.run_well();
+        bed.sql(&plain(&["t"]));
+        bed.rig.run_well();
+        bed.sql("ALTER TABLE _t_new ADD z INT; UPDATE _t_new SET z = 1");
+        bed.ends_equal(&["t", "_t_new"]);
+    }
+}
+
+/// The short form has its statements, among the forty.
+#[test]
+fn pt_online_schema_change_under_load() {
+    if !is_long() {
+        return millstream_test_runner::skip("needs pt-online-schema-change: run `.ci/long schema`");
+    }
+    for bed in beds("sc_pt", &plain(&["t"])) {
+        let migrate = |alter: &str| {
+            let table = format!("S={},u=root,D=sc_pt,t=t", bed.server.socket().display());
+            let alone = ["--no-version-check", "--recursion-method=none", "--no-check-unique-key-change", "--execute"];
+            let ran =
+                Command::new("pt-online-schema-change").args(alone).args(["--alter", alter, &table]).output().unwrap();
+            assert!(ran.status.success(), "{ran:?}");
+        };
+        let output =
+            bed.under_load("t", |_| ["ADD a INT NOT NULL DEFAULT 7", "ADD b VARCHAR(9)"].into_iter().for_each(migrate));
+        assert_eq!(report(&output)["chunks"], 0, "{}", output.stderr);
+        assert!(!bed.rig.sim().tables(&bed.up).iter().any(|table| table.starts_with("_t_")));
+        migrate("ADD UNIQUE (a)");
+        bed.ends_equal(&["t"]);
+        assert_eq!(bed.rig.row_count(&bed.up, "t"), 1);
+    }
+}

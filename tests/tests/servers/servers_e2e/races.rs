@@ -1,0 +1,366 @@
+//! A commit that is in the log, and not visible for as long as a test wants: semi-synchronous replication that waits after
+//! the sync of the log (AFTER_SYNC) for a replica that is not there.
+//!
+//! With its fence a chunk waits for it, or holds it; without, the row is lost. Nothing here depends on who is faster: the
+//! commit is released by the test.
+
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use millstream_binlog::Position;
+use millstream_engine::merge::Xid;
+use millstream_engine::pipeline::RunOptions;
+use millstream_engine::pipeline::hooks::{Action, Point};
+use millstream_engine::snapshot::dialect::ChunkReadMode;
+use millstream_engine::snapshot::{fence, reader};
+use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::Rig;
+use millstream_tests::server::{self, Flavor, Server, ServerOptions, Session};
+use millstream_wire::Connection;
+
+use crate::hooks::script::Run;
+
+/// A commit that waits for a replica.
+struct Held<'s> {
+    server: &'s Server,
+    commit: JoinHandle<()>,
+}
+
+impl<'s> Held<'s> {
+    /// Inserts row 1000 into `database.t`: when this returns the log has it, and nobody sees it.
+    fn insert(server: &'s Server, database: &str) -> Self {
+        let held = Self::commit(
+            server,
+            server.session().unwrap(),
+            format!("INSERT INTO `{database}`.t VALUES (1000, 'held')"),
+        );
+        assert_eq!(server.value(&format!("SELECT COUNT(*) FROM `{database}`.t WHERE id = 1000")), "0");
+        held
+    }
+
+    /// The same for any statement that commits.
+    fn commit(server: &'s Server, mut session: Session, statement: String) -> Self {
+        Self::at("AFTER_SYNC", server, move || {
+            session.sql(&statement).unwrap();
+        })
+    }
+
+    /// The same with another point at which it waits.
+    fn at(point: &str, server: &'s Server, commit: impl FnOnce() + Send + 'static) -> Self {
+        // The names of semi-sync's variables: `rpl_semi_sync_{role}_…` and `…_wait_no_{replica}`.
+        let (role, replica) = server.flavor().semi_sync_words();
+        server.sql(&format!(
+            "SET GLOBAL rpl_semi_sync_{role}_wait_point = '{point}', GLOBAL rpl_semi_sync_{role}_timeout = 600000, GLOBAL \
+             rpl_semi_sync_{role}_wait_no_{replica} = ON, GLOBAL rpl_semi_sync_{role}_enabled = ON"
+        ));
+        let before = server.position();
+        let commit = std::thread::spawn(commit);
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while server.position() == before {
+            assert!(Instant::now() < deadline, "the commit does not reach the log");
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        Self { server, commit }
+    }
+
+    fn release(self) {
+        self.server
+            .sql(&format!("SET GLOBAL rpl_semi_sync_{}_enabled = OFF", self.server.flavor().semi_sync_words().0));
+        self.commit.join().unwrap();
+    }
+}
+
+fn table(server: &Server, database: &str) -> Rig {
+    let rows: Vec<String> = (0..200).map(|id| format!("({id}, 'row')")).collect();
+    server.sql(&format!(
+        "CREATE DATABASE `{database}`; CREATE TABLE `{database}`.t (id INT PRIMARY KEY, v VARCHAR(20)); \
+         INSERT INTO `{database}`.t VALUES {}",
+        rows.join(",")
+    ));
+    let mut rig = Rig::new(server, &[&format!("{database}.*")]);
+    rig.snapshot = "chunk_rows = 1000\nworkers = 1".to_owned();
+    rig
+}
+
+/// Waits until the engine runs a statement with these words.
+fn runs(server: &Server, words: &str) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let statement =
+        format!("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'repl' AND INFO LIKE '%{words}%'");
+    while server.value(&statement) == "0" {
+        assert!(Instant::now() < deadline, "no statement with {words}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// The chunk with the row is at its fence while the commit is held.
+fn held_commit_is_not_lost(server: &Server, database: &str, dialect: ChunkReadMode) {
+    let rig = table(server, database);
+    let held = Held::insert(server, database);
+    let run = Run::with(&rig, RunOptions { dialect: Some(dialect), ..RunOptions::default() });
+    match dialect {
+        // Each waits in the statement, again and again.
+        ChunkReadMode::LockingRead => runs(server, " SHARE"),
+        ChunkReadMode::LogStatus => runs(server, "log_status"),
+        _ => {
+            let fence = run.script.gate(|seen| seen.point == Point::BeforeLowWatermark);
+            run.script.reached(fence);
+            run.script.open(fence, Action::GoOn);
+        }
+    }
+    held.release();
+    run.finish().unwrap();
+    rig.run_well();
+    rig.assert_exact(&server.endpoint(), database, &["t"]);
+}
+
+/// The same without a fence, which ends while the commit is held: the row never comes.
+fn without_the_fence_it_is_lost(server: &Server, database: &str) {
+    let rig = table(server, database);
+    let held = Held::insert(server, database);
+    Run::with(&rig, RunOptions { unfenced: true, ..RunOptions::default() }).finish().unwrap();
+    held.release();
+    rig.run_well();
+    let differences = rig.upsert_differences(&server.endpoint(), database, "t");
+    assert_eq!(differences, [r#"[Some("1000")] is missing"#]);
+}
+
+/// An XA COMMIT that one run has judged, of a row that was Unread then, and that nobody sees when the next run reads that row: its
+/// chunk waits.
+fn decided_before_a_restart(server: &Server, database: &str) {
+    let mut rig = table(server, database);
+    rig.snapshot = "chunk_rows = 50\nworkers = 1".to_owned();
+    rig.flush = "{ interval = \"50ms\" }".to_owned();
+    let options = || RunOptions { dialect: Some(ChunkReadMode::ConsistentSnapshot), ..RunOptions::default() };
+    let run = Run::with(&rig, options());
+    let second = run.script.gate(|seen| seen.point == Point::AfterSelect && seen.range.lo.is_some());
+    run.script.reached(second);
+    run.script.read_at_most(0);
+    let mut session = server.session().unwrap();
+    session
+        .sql(&format!(
+            "XA START 'late'; UPDATE `{database}`.t SET v = 'late' WHERE id = 199; XA END 'late'; XA PREPARE 'late'"
+        ))
+        .unwrap();
+    let held = Held::commit(server, session, "XA COMMIT 'late'".to_owned());
+    run.script.judged(server.position());
+    let marked = run.script.gate(|seen| seen.point == Point::AfterMark);
+    run.script.open(second, Action::GoOn);
+    run.script.reached(marked);
+    run.script.open(marked, Action::Die);
+    run.finish().unwrap_err();
+
+    let run = Run::with(&rig, options());
+    lists_xa(server);
+    held.release();
+    run.finish().unwrap();
+    rig.run_well();
+    rig.assert_exact(&server.endpoint(), database, &["t"]);
+}
+
+/// Waits until XA RECOVER was asked for again and again.
+fn lists_xa(server: &Server) {
+    let asked = || server.sql("SHOW GLOBAL STATUS LIKE 'Com_xa_recover'")[0][1].parse::<u64>().unwrap();
+    let (before, deadline) = (asked(), Instant::now() + Duration::from_secs(60));
+    while asked() < before + 10 {
+        assert!(Instant::now() < deadline, "nothing waits for the XA COMMIT");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// An XA COMMIT by another session than the one that prepared, which gtid_executed lists and nobody sees, while a snapshot reads.
+/// Without a fence that knows of that order the row stays as it was, for ever.
+fn listed_before_it_is_visible(server: &Server, database: &str, dialect: Option<ChunkReadMode>) {
+    let mut rig = table(server, database);
+    rig.snapshot = "chunk_rows = 50\nworkers = 1".to_owned();
+    let run = Run::with(&rig, RunOptions { dialect, ..RunOptions::default() });
+    let second = run.script.gate(|seen| seen.point == Point::AfterSelect && seen.range.lo.is_some());
+    run.script.reached(second);
+    server.prepare_xa(&format!(
+        "XA START 'late'; UPDATE `{database}`.t SET v = 'late' WHERE id = 199; XA END 'late'; XA PREPARE 'late'"
+    ));
+    let listed = || server.value("SELECT @@GLOBAL.gtid_executed");
+    let (before, endpoint) = (listed(), server.endpoint());
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let held = Held::at("AFTER_COMMIT", server, move || {
+        // Until the session that prepared has wholly ended.
+        while let Err(e) = endpoint.session().unwrap().sql("XA COMMIT 'late'") {
+            assert!(e.to_string().contains("XAER_NOTA") && Instant::now() < deadline, "{e}");
+        }
+    });
+    while listed() == before {
+        assert!(Instant::now() < deadline, "the commit is not listed");
+    }
+    assert_eq!(server.value(&format!("SELECT v FROM `{database}`.t WHERE id = 199")), "row");
+    run.script.judged(server.position());
+    run.script.open(second, Action::GoOn);
+    match dialect {
+        None => lists_xa(server),
+        Some(ChunkReadMode::LockingRead) => runs(server, " SHARE"),
+        Some(_) => {
+            run.finish().unwrap();
+            held.release();
+            rig.run_well();
+            let differences = rig.upsert_differences(&server.endpoint(), database, "t");
+            assert!(differences.len() == 1 && differences[0].contains("late"), "{differences:?}");
+            return;
+        }
+    }
+    held.release();
+    run.finish().unwrap();
+    rig.run_well();
+    rig.assert_exact(&server.endpoint(), database, &["t"]);
+}
+
+#[test]
+fn mysql_8_0_early_lists_xa_before_it_is_visible() {
+    let options = ServerOptions::new().flavor(Flavor::Mysql8019).flag("--performance-schema=ON");
+    let Some(server) = server::or_skip(Server::start(options)) else { return };
+    server.sql("INSTALL PLUGIN rpl_semi_sync_master SONAME 'semisync_master.so'");
+    let rig = table(&server, "unseen");
+    let check = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
+    for words in
+        ["may read tables such as unseen.t and not lock their rows", "GRANT XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'"]
+    {
+        assert!(check.stderr.contains(words), "{words}: {check:?}");
+    }
+    server.sql("GRANT LOCK TABLES ON *.* TO 'repl'@'%'");
+    let check = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
+    for words in ["locking reads", "with shared row locks", "GRANT XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'"] {
+        assert!(check.stdout.contains(words) || check.stderr.contains(words), "{words}: {check:?}");
+    }
+    listed_before_it_is_visible(&server, "locked", Some(ChunkReadMode::LockingRead));
+    server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'");
+    listed_before_it_is_visible(&server, "fenced", None);
+    listed_before_it_is_visible(&server, "unfenced", Some(ChunkReadMode::ExecutedSet));
+}
+
+/// MySQL 5.7 shows the rows of an XA COMMIT by another session before they are in the log: HW can be below what a SELECT has seen, and
+/// the fence names the transactions of which that may be so.
+#[test]
+fn mysql_5_7_shows_xa_before_it_is_logged() {
+    let Some(server) = server::shared_of(Flavor::Mysql57) else { return };
+    server.sql("CREATE DATABASE early; CREATE TABLE early.t (id INT PRIMARY KEY)");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut connection = runtime.block_on(Connection::connect(&server.connect_options("repl"))).unwrap();
+    let (mut rounds, mut below) = (0, 0);
+    while below < 5 {
+        assert!(rounds < 500, "HW was below what was visible {below} times in {rounds} rounds");
+        rounds += 1;
+        let name = format!("early{rounds}");
+        server.prepare_xa(&format!(
+            "XA START '{name}'; INSERT INTO early.t VALUES ({rounds}); XA END '{name}'; XA PREPARE '{name}'"
+        ));
+        let (endpoint, statement) = (server.endpoint(), format!("XA COMMIT '{name}'"));
+        let commit = std::thread::spawn(move || {
+            endpoint.session().unwrap().sql(&statement).unwrap();
+        });
+        let (unlogged, hw) = runtime.block_on(async {
+            let query = format!("SELECT id FROM early.t WHERE id = {rounds}");
+            let deadline = Instant::now() + Duration::from_secs(60);
+            while connection.query_all(&query).await.unwrap().is_empty() {
+                assert!(Instant::now() < deadline, "{name} is not visible");
+            }
+            let unlogged = fence::unlogged(&mut connection).await.unwrap();
+            (unlogged, reader::high_watermark(&mut connection).await.unwrap())
+        });
+        commit.join().unwrap();
+        let (file, offset) = server.position();
+        if hw < Position::new(file.as_str(), offset) {
+            below += 1;
+            assert!(unlogged.contains(&Xid::new(1, name.as_bytes(), b"")), "{name}: {unlogged:?}");
+        }
+    }
+}
+
+/// A writer that waits for a row of a prepared transaction, on MySQL 5.7, is logged before the XA COMMIT that lets it go on. Nothing
+/// follows from such a log: the table is left out, or the run stops, by name.
+#[test]
+fn mysql_5_7_logs_xa_behind_what_came_later() {
+    let Some(server) = server::shared_of(Flavor::Mysql57) else { return };
+    let rig = table(server, "behind");
+    rig.run_well();
+    for round in 0..50 {
+        let xid = format!("behind{round}");
+        server.prepare_xa(&format!(
+            "XA START '{xid}'; UPDATE behind.t SET v = '{xid}' WHERE id = 7; XA END '{xid}'; XA PREPARE '{xid}'"
+        ));
+        let endpoint = server.endpoint();
+        let later = std::thread::spawn(move || {
+            endpoint.session().unwrap().sql(&format!("UPDATE behind.t SET v = 'later{round}' WHERE id = 7")).unwrap();
+        });
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let waits =
+            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'updating' AND INFO LIKE '%later%'";
+        while server.value(waits) == "0" {
+            assert!(Instant::now() < deadline, "nobody waits for the row");
+        }
+        server.sql(&format!("XA COMMIT '{xid}'"));
+        later.join().unwrap();
+        let output = rig.run();
+        if output.exit.success() {
+            // The log had the right order for once.
+            rig.assert_exact(&server.endpoint(), "behind", &["t"]);
+            continue;
+        }
+        for words in [
+            "behind.t: XA COMMIT X'",
+            "is logged behind a change of the same row",
+            "resync -c FILE --truncate behind.t",
+        ] {
+            assert!(output.stderr.contains(words), "{words}: {}", output.stderr);
+        }
+        rig.begin_anew();
+        rig.run_well();
+        rig.assert_exact(&server.endpoint(), "behind", &["t"]);
+        return;
+    }
+    panic!("the log had the right order every time");
+}
+
+fn mysql(gtid_mode: bool) -> Option<Server> {
+    let options = ServerOptions::new().gtid_mode(gtid_mode).flag("--performance-schema=ON");
+    let server = server::or_skip(Server::start(options))?;
+    server.sql("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'");
+    Some(server)
+}
+
+#[test]
+fn mysql_9_7_with_gtids() {
+    let Some(server) = mysql(true) else { return };
+    held_commit_is_not_lost(&server, "fenced", ChunkReadMode::ExecutedSet);
+    without_the_fence_it_is_lost(&server, "unfenced");
+}
+
+#[test]
+fn mysql_9_7_without_gtids() {
+    let Some(server) = mysql(false) else { return };
+    held_commit_is_not_lost(&server, "locked", ChunkReadMode::LockingRead);
+    // Before the grant: log_status itself waits for a commit that is held.
+    without_the_fence_it_is_lost(&server, "unfenced");
+    server.sql("GRANT BACKUP_ADMIN, XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'");
+    held_commit_is_not_lost(&server, "status", ChunkReadMode::LogStatus);
+}
+
+fn mariadb(flavor: Flavor) {
+    let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(flavor))) else { return };
+    held_commit_is_not_lost(&server, "snapshot", ChunkReadMode::ConsistentSnapshot);
+    decided_before_a_restart(&server, "decided");
+    held_commit_is_not_lost(&server, "locked", ChunkReadMode::LockingRead);
+    without_the_fence_it_is_lost(&server, "unfenced");
+}
+
+#[test]
+fn mariadb_10_5() {
+    mariadb(Flavor::Mariadb105);
+}
+
+#[test]
+fn mariadb_10_11() {
+    mariadb(Flavor::Mariadb1011);
+}
+
+#[test]
+fn mariadb_11_8() {
+    mariadb(Flavor::Mariadb118);
+}

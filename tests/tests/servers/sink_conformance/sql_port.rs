@@ -1,0 +1,85 @@
+//! The front end's SQL port.
+
+use std::path::Path;
+use std::time::Duration;
+
+use millstream_doris_sink::{ClientOptions, DorisClient, SinkError};
+use millstream_engine::config::{Config, Sink};
+use millstream_tests::doris::{DorisSim, SimOptions};
+use millstream_tests::server::fixture;
+
+/// What the configuration makes of these lines in `[sink]`.
+fn configured(sim: &DorisSim, lines: &str) -> ClientOptions {
+    let text = format!(
+        "name = \"x\"\n[source]\nurl = \"mysql://r@h\"\ntables = [\"a.b\"]\n[sink]\ntype = \"doris\"\nfe = [{:?}]\n\
+         sql = \"{}\"\nuser = {:?}\npassword = {:?}\n{lines}\n[state]\ndir = \"s\"\n",
+        sim.fe_url(),
+        sim.sql_addr(),
+        sim.user(),
+        sim.password(),
+    );
+    let config = Config::parse(Path::new("x.toml"), &text, &|_| None).unwrap_or_else(|e| panic!("{lines}: {e}"));
+    let Sink::Doris(doris) = config.sink else { panic!() };
+    ClientOptions { give_up: Duration::from_secs(1), ..doris.client_options() }
+}
+
+/// Everything that is said of an error.
+fn whole(error: &SinkError) -> String {
+    let mut text = error.to_string();
+    let mut cause = std::error::Error::source(error);
+    while let Some(error) = cause {
+        text.push_str(&format!(": {error}"));
+        cause = error.source();
+    }
+    text
+}
+
+/// `sink.sql_ssl_mode`: an own CA, a wrong one, another name, and a server that offers none of it.
+#[test]
+async fn tls_to_the_sql_port() {
+    let file = |name: &str| fixture(name).display().to_string();
+    let sql_tls = Some((fixture("server.pem"), fixture("server.key")));
+    let secret = DorisSim::start(SimOptions { sql_tls, ..SimOptions::default() }).await.unwrap();
+    let plain = DorisSim::start(SimOptions::default()).await.unwrap();
+    let hello = async |sim: &DorisSim, lines: &str| {
+        let client = DorisClient::new(configured(sim, lines)).unwrap();
+        client.ensure_database("d").await
+    };
+    let with = |mode: &str, ca: &str| format!("sql_ssl_mode = \"{mode}\"\ntls_ca = {:?}", file(ca));
+    for mode in ["disabled", "preferred", "required"] {
+        hello(&secret, &format!("sql_ssl_mode = \"{mode}\"")).await.unwrap();
+    }
+    for mode in ["verify-ca", "verify-identity"] {
+        hello(&secret, &with(mode, "ca.pem")).await.unwrap();
+        let error = hello(&secret, &with(mode, "stranger.pem")).await.unwrap_err();
+        let text = whole(&error);
+        assert!(!error.is_retryable() && text.contains("does not come from a CA"), "{mode}: {text}");
+    }
+    // A server without TLS, or somebody in between who says so: no password is sent.
+    hello(&plain, "sql_ssl_mode = \"preferred\"").await.unwrap();
+    for lines in
+        ["sql_ssl_mode = \"required\"".to_owned(), with("verify-ca", "ca.pem"), with("verify-identity", "ca.pem")]
+    {
+        let error = hello(&plain, &lines).await.unwrap_err();
+        let text = whole(&error);
+        assert!(!error.is_retryable() && text.contains("TLS"), "{lines}: {text}");
+    }
+}
+
+/// The port answers every other command than those it knows with an error, and takes no other proof of a password.
+///
+/// Conformance: T30
+#[test]
+async fn t30_the_password_is_native_and_the_commands_are_known_ones() {
+    let sim = DorisSim::start(SimOptions::default()).await.unwrap();
+    let client = DorisClient::new(configured(&sim, "")).unwrap();
+    client.ensure_database("d").await.unwrap();
+    assert!(client.describe_table("d", "none").await.unwrap().is_none());
+    assert!(!client.backends().await.unwrap().is_empty());
+
+    let wrong = ClientOptions { password: "not this one".into(), ..configured(&sim, "") };
+    let error = DorisClient::new(wrong).unwrap().ensure_database("d").await.unwrap_err();
+    let text = whole(&error);
+    assert!(!error.is_retryable() && text.contains("Access denied"), "{text}");
+    assert!(!text.contains("not this one") && !text.contains(sim.password()), "{text}");
+}

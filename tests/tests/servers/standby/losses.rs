@@ -1,0 +1,105 @@
+//! Each way to lose the owner. The long form has the default lease, and prints how long readers waited.
+
+use std::time::Instant;
+
+use millstream_tests::proxy::Proxy;
+
+use crate::standby::{Machine, Site, is_long};
+
+#[test]
+fn a_standby_goes_on_after_each_loss_and_the_owner_becomes_one() {
+    type Act = fn(&mut Machine);
+    fn cut(proxy: &Proxy) {
+        proxy.refuse();
+        proxy.cut_now();
+    }
+    let Some(mut site) = Site::open("sb_losses") else { return };
+    site.lease = if is_long() { "15s" } else { "3s" };
+    let [mut owner, mut standby] = [site.machine(), site.machine()];
+    owner.start();
+    owner.becomes("alone", "running");
+    owner.says(&["status"], 0, "nobody is waiting");
+    standby.start();
+    let losses: [(&str, Act, Act); 8] = [
+        ("SIGTERM", Machine::stop, Machine::start),
+        ("kill -9", |m| drop(m.engine().kill9()), Machine::start),
+        ("SIGSTOP", |m| m.engine().signal("STOP").unwrap(), |m| m.engine().signal("CONT").unwrap()),
+        ("a silent store", |m| m.store.freeze(), |m| m.store.thaw()),
+        ("no source", |m| cut(&m.source), |m| m.source.pass().unwrap()),
+        ("no Doris", |m| cut(&m.doris), |m| m.doris.pass().unwrap()),
+        ("a silent source", |m| m.source.freeze(), |m| m.source.thaw()),
+        ("a silent Doris", |m| m.doris.freeze(), |m| m.doris.thaw()),
+    ];
+    for (loss, strike, mend) in losses.into_iter().take(if is_long() { 8 } else { 6 }) {
+        owner.becomes("active", "running");
+        site.flows();
+        let began = Instant::now();
+        strike(&mut owner);
+        site.flows();
+        println!("{loss}: {:.1} s", began.elapsed().as_secs_f32());
+        standby.becomes("alone", "running");
+        mend(&mut owner);
+        owner.becomes("waiting", "standby");
+        (owner, standby) = (standby, owner);
+    }
+    owner.says(&["verify"], 0, "equal");
+    standby.stop();
+    owner.stop();
+    site.ends_exact(&standby);
+}
+
+#[test]
+fn commands_name_the_owner_and_nobody_waits_out_a_lease_for_nothing() {
+    let Some(mut site) = Site::open("sb_commands") else { return };
+    site.lease = "10m";
+    let [mut owner, mut standby, elsewhere] = [site.machine(), site.machine(), site.machine()];
+    elsewhere.says(&["status"], 2, "has not run yet");
+    owner.start();
+    site.flows();
+    // Its lock shows that the engine before it has ended.
+    owner.engine().kill9().unwrap();
+    owner.start();
+    site.flows();
+    let name = format!("(pid {})", owner.engine().pid());
+    standby.start();
+    standby.logs(&format!("{name} has this pipeline"));
+    for command in [&["pause"][..], &["set", "workers=1"], &["resync", "--all", "--truncate"], &["verify"]] {
+        standby.says(command, 2, &name);
+    }
+    println!("{}", [&owner, &standby, &elsewhere].map(|machine| machine.says(&["status"], 0, &name)).join("\n"));
+    println!("{}", elsewhere.says(&["check"], 0, &name));
+    elsewhere.says(&["pause"], 2, &name);
+    standby.stop();
+    // A second engine with the same directory.
+    let mut first = owner.engine.take().unwrap();
+    owner.start();
+    owner.logs("has this pipeline");
+    first.sigterm().unwrap();
+    owner.logs("which has let go");
+    owner.becomes("alone", "running");
+    owner.stop();
+    elsewhere.says(&["resync", "--all", "--truncate"], 0, "when an engine starts");
+    site.ends_exact(&elsewhere);
+}
+
+#[test]
+fn without_the_store_nothing_is_committed_and_nobody_ends() {
+    let Some(site) = Site::open("sb_outage") else { return };
+    let mut owner = site.machine();
+    owner.start();
+    site.flows();
+    owner.store.refuse();
+    owner.store.cut_now();
+    site.sql("INSERT INTO t (v) VALUES (8)");
+    owner.logs("the state store is away");
+    assert_eq!(owner.status()["store"]["state"], "away");
+    assert_eq!(site.rig.row_count("up_sb_outage", "t"), 3);
+    owner.store.pass().unwrap();
+    site.flows();
+    let objects = std::mem::take(&mut site.store.inside().objects);
+    owner.logs("the object is gone");
+    site.store.inside().objects = objects;
+    site.flows();
+    owner.stop();
+    site.ends_exact(&owner);
+}

@@ -1,0 +1,53 @@
+//! `millstream state move`.
+
+use millstream_tests::doris::{Fault, Knob};
+use millstream_tests::rig::PATIENCE;
+
+use crate::standby::{Machine, Site, until};
+
+#[track_caller]
+fn moves(machine: &Machine, flags: &[&str], code: i32, words: &str) {
+    std::fs::write(machine.home.path().join("both.toml"), &machine.config).unwrap();
+    let output = machine.home.finish(None, &[&["state", "move", "-c", "both.toml"], flags].concat(), PATIENCE);
+    assert!(output.exit.code == code && format!("{}{}", output.stdout, output.stderr).contains(words), "{output:?}");
+}
+
+/// Kills an engine whose record is written and whose loads are in its load log alone.
+fn killed_before_its_loads(site: &Site<'_>, machine: &mut Machine) {
+    let fired = site.rig.sim().knobs_fired();
+    site.rig.sim().set(Knob::always(Fault::Cut { at: 0 }));
+    site.sql("INSERT INTO t (v) VALUES (5)");
+    until("a load", || site.rig.sim().knobs_fired() > fired);
+    machine.engine().kill9().unwrap();
+    site.rig.sim().clear_knobs();
+}
+
+#[test]
+fn a_pipeline_moves_there_and_back_with_the_loads_of_its_last_record() {
+    let Some(mut site) = Site::open("sb_move") else { return };
+    site.rig.sink = "delivery = \"label\"".to_owned();
+    let [mut first, mut second] = [site.machine(), site.machine()];
+    let both = std::mem::replace(&mut first.config, site.rig.config());
+    moves(&first, &[], 2, "must name both");
+    moves(&second, &[], 2, "no state to move");
+    first.start();
+    site.flows();
+    first.config.clone_from(&both);
+    moves(&first, &[], 2, "in use");
+    killed_before_its_loads(&site, &mut first);
+    first.says(&["run"], 2, "millstream state move");
+    moves(&first, &[], 0, "the state is in s3://states/shop now");
+    first.config = site.rig.config();
+    first.says(&["run"], 2, "was moved to s3://states/shop");
+
+    first.config = both;
+    second.start();
+    site.flows();
+    moves(&first, &["--back"], 2, "has the pipeline");
+    until("an empty load log", || !site.store.inside().objects.keys().any(|path| path.contains("/loads/")));
+    killed_before_its_loads(&site, &mut second);
+    moves(&first, &["--back"], 0, "remove state.url");
+    second.says(&["run"], 2, "was moved to /");
+    first.config = site.rig.config();
+    site.ends_exact(&first);
+}

@@ -1,0 +1,56 @@
+//! Append targets: the journal of loads stays true through schema changes and restarted snapshots.
+
+use millstream_tests::doris::Damage;
+use millstream_tests::rig::PATIENCE;
+
+use crate::verify::bed::{Bed, fill, wait_until};
+use crate::verify::command::rig;
+
+#[test]
+fn rows_right_before_a_statement_that_reuses_a_column_name_are_no_difference() {
+    let Some((server, mut rig)) = rig("reused", 3) else { return };
+    server.sql("ALTER TABLE reused.t ADD w VARCHAR(40) NOT NULL DEFAULT 'w'");
+    // No load is cut before the statement asks for it.
+    rig.flush = "{ interval = \"5m\" }".to_owned();
+    rig.run_well();
+    server.sql(
+        "USE reused; INSERT INTO t VALUES (4, 'v4', 'w4'); ALTER TABLE t RENAME COLUMN v TO w, RENAME COLUMN w TO v;
+         INSERT INTO t VALUES (5, 'w5', 'v5'); ALTER TABLE t DROP v, ADD v VARCHAR(40) NOT NULL DEFAULT '';
+         INSERT INTO t VALUES (6, 'w6', 'v6')",
+    );
+    let bed = Bed::start(rig, "");
+    let results = bed.verify("log_reused.t", 0);
+    assert_eq!(["only_counted", "equal"].map(|count| results.target("log_reused.t")[count].clone()), [5, 1]);
+    // Loads after the last statement are still compared by value.
+    bed.damage("log_reused.t", "id = 6", &Damage::alter("v", "other"));
+    assert_eq!(bed.verify("log_reused.t", 3).ids(), ["- changed"]);
+}
+
+#[test]
+fn loads_of_an_interrupted_full_scan_are_not_missed() {
+    let Some((server, mut rig)) = rig("rescanned", 1) else { return };
+    server.sql(&format!("CREATE TABLE rescanned.bag (id INT, v VARCHAR(40)); {}", fill("rescanned.bag", 5000)));
+    server.sql("GRANT LOCK TABLES ON rescanned.* TO repl@'%'");
+    rig.snapshot = "rows_per_second = 20".to_owned();
+    let mut bed = Bed::running(rig, "[[table]]\nmatch = \"rescanned.bag\"\nmode = \"append\"\n");
+    wait_until("partial scan", || bed.rig.row_count("log_rescanned", "bag") > 0);
+    bed.says("resync --truncate rescanned.bag", 0);
+    bed.engine.wait_for_log("the second scan", PATIENCE, |log| log.contains("emptied"));
+    bed.says("set rows_per_second=0", 0);
+    bed.wait_until_live("rescanned.bag");
+    assert_eq!(bed.verify("log_rescanned.bag", 0).target("log_rescanned.bag")["equal"], 5000);
+    bed.damage("log_rescanned.bag", "id > 0", &Damage::Lose);
+    bed.verify("log_rescanned.bag", 3);
+}
+
+#[test]
+fn a_history_that_was_emptied_for_an_empty_table_is_equal_at_once() {
+    let Some((server, mut rig)) = rig("nothing_left", 3) else { return };
+    rig.flush = "{ interval = \"5m\" }".to_owned();
+    rig.run_well();
+    server.sql("DELETE FROM nothing_left.t");
+    let bed = Bed::start(rig, "");
+    bed.says("resync --truncate nothing_left.t", 0);
+    bed.wait_until_live("nothing_left.t");
+    assert_eq!(bed.verify("", 0).target("log_nothing_left.t")["rows"], 0);
+}

@@ -1,0 +1,109 @@
+//! The real proof in random histories, and under each broken rule of docs/internals/verify.md.
+
+mod sides;
+mod world;
+
+use std::collections::BTreeSet;
+use std::task::{Context, Poll, Waker};
+
+use millstream_doris_sink::verify::SinkRange;
+use millstream_engine::verify::proof::{self, Rule};
+
+use sides::{Flaw, Model, sink_key};
+use world::KEYS;
+
+/// Time passes inside the model's answers, so nothing ever waits.
+fn now<T>(future: impl Future<Output = T>) -> T {
+    let Poll::Ready(value) = std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) else {
+        panic!("it waits")
+    };
+    value
+}
+
+/// One sweep with its repairs, over any kills. Gives the keys that were reported.
+fn sweep(model: &mut Model) -> BTreeSet<u8> {
+    model.left = vec![SinkRange::default()];
+    loop {
+        model.attach();
+        model.reported.retain(|key| proof::find(&model.left, &sink_key(*key)).is_none());
+        let bounds: Vec<_> = (0..KEYS).filter(|_| model.world.rng.u8(..3) == 0).map(sink_key).collect();
+        let cells = proof::cut(&model.left, &bounds);
+        if now(proof::compare(model, &cells)).is_err() {
+            continue;
+        }
+        assert_eq!(model.left, [], "not all is settled");
+        let keys: Vec<_> = model.reported.iter().copied().map(sink_key).collect();
+        if keys.is_empty() || now(proof::repair(model, &keys)).is_ok() {
+            return std::mem::take(&mut model.reported);
+        }
+    }
+}
+
+/// Sweeps beside writers. Then at rest one must find exactly what differs, and the next one nothing.
+fn history(seed: u64, flaw: Flaw) -> Model {
+    let mut model = Model::new(seed, flaw);
+    for _ in 0..3 {
+        sweep(&mut model);
+    }
+    model.world.drain();
+    model.world.damage();
+    let world = &model.world;
+    let differs = |key: &u8| world.doris.get(key).cloned().unwrap_or_default() != world.truth(world.shown, *key);
+    let differing: BTreeSet<u8> = (0..KEYS).filter(differs).collect();
+    let harmless = flaw == Flaw::EngineLosesChanges || differing.is_subset(&world.damaged);
+    let ends = [
+        (harmless, "overwritten"),
+        (sweep(&mut model) == differing, "missed"),
+        (sweep(&mut model).is_empty(), "not repaired"),
+    ];
+    if let Some((_, what)) = ends.iter().find(|(is_right, _)| !is_right) {
+        model.wrong.get_or_insert_with(|| format!("{what}: at rest"));
+    }
+    model
+}
+
+fn histories(usual: u64) -> std::ops::Range<u64> {
+    0..if crate::verify::is_long() { usual * 48 } else { usual }
+}
+
+#[test]
+fn no_false_alarm_and_no_missed_difference() {
+    let mut reports = 0;
+    for seed in histories(500) {
+        let model = history(seed, Flaw::None);
+        assert_eq!((model.wrong, model.needless_recounts), (None, 0), "seed {seed}");
+        reports += model.reports;
+    }
+    println!("{} histories, {reports} keys reported", histories(500).end);
+    assert!(reports > 1000);
+}
+
+#[test]
+fn mixed_versions_absent_before_images_and_changes_that_the_engine_loses_end_right() {
+    for flaw in [Flaw::MixedVersions, Flaw::NoBeforeImages, Flaw::EngineLosesChanges] {
+        for seed in histories(60) {
+            assert_eq!(history(seed, flaw).wrong, None, "{flaw:?}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn every_broken_rule_is_noticed() {
+    for (flaw, what) in [
+        (Flaw::LwLacksD, "false alarm"),
+        (Flaw::HwBeforeSelect, "false alarm"),
+        (Flaw::HeldNotApplied, "false alarm"),
+        (Flaw::Without(Rule::VisibleBeforeSelect), "false alarm"),
+        (Flaw::Without(Rule::CutAfterAnswer), "false alarm"),
+        (Flaw::Without(Rule::WholeWindow), "false alarm"),
+        (Flaw::Without(Rule::WaitForLoad), "false alarm"),
+        (Flaw::Without(Rule::OnlyValuesReport), "false alarm"),
+        (Flaw::NoSync, "false alarm"),
+        (Flaw::RepairOutsideTheStream, "overwritten"),
+        (Flaw::RepairDoesNotDelete, "not repaired"),
+    ] {
+        let noticed = (0..50_000).find(|seed| history(*seed, flaw).wrong.is_some_and(|wrong| wrong.starts_with(what)));
+        println!("{flaw:?}: {what} in history {noticed:?}");
+        assert!(noticed.is_some(), "{flaw:?} does no harm");
+    }
+}

@@ -1,0 +1,127 @@
+//! Rows that are missing or kept by a setting, and every way of delivery.
+
+use millstream_tests::doris::Damage;
+use millstream_tests::rig::PATIENCE;
+
+use crate::verify::bed::{Bed, Results, assert_has, wait_until};
+use crate::verify::command::rig;
+
+#[test]
+fn rows_outside_of_where_are_no_difference_and_those_inside_are() {
+    let Some((server, rig)) = rig("filtered", 1000) else { return };
+    server.sql("ALTER TABLE filtered.t ADD hidden INT DEFAULT 1");
+    let bed =
+        Bed::start(rig, "[[table]]\nmatch = \"filtered.t\"\nwhere = \"id % 2 = 0 -- even\"\nexclude = [\"hidden\"]\n");
+    server.sql("UPDATE filtered.t SET v = 'came later' WHERE id = 1");
+    assert_has(
+        &bed.says("verify --repair", 0),
+        &["equal: 501 rows", "499 rows missing in Doris by a setting", "column hidden"],
+    );
+    bed.damage("up_filtered.t", "id = 1", &Damage::alter("v", "x"));
+    bed.damage("up_filtered.t", "id = 2", &Damage::Lose);
+    assert_eq!(bed.verify("--repair", 3).ids(), ["1 changed", "2 missing"]);
+    assert_eq!(bed.rig.row_count("up_filtered", "t"), 501);
+}
+
+#[test]
+fn rows_from_before_the_pipeline_stay_and_a_lost_delete_does_not() {
+    let Some((server, mut rig)) = rig("earlier", 100) else { return };
+    rig.run_well();
+    std::fs::remove_dir_all(rig.home.path().join("state")).unwrap();
+    server.sql("DELETE FROM earlier.t WHERE id > 90");
+    rig.sink = "on_existing = \"keep\"".to_owned();
+    let bed = Bed::start(rig, "");
+    server.sql("DELETE FROM earlier.t WHERE id = 4");
+    let results = bed.verify("", 0);
+    assert_eq!(["up_earlier.t", "log_earlier.t"].map(|name| results.target(name)["kept"].clone()), [10, 100]);
+    bed.damage("up_earlier.t", "id = 4", &Damage::Age);
+    assert_eq!(bed.verify("--repair", 3).ids(), ["4 extra"]);
+    assert_eq!(bed.rig.row_count("up_earlier", "t"), 99);
+}
+
+#[test]
+fn what_the_source_has_dropped_stays() {
+    let Some((server, rig)) = rig("dropped", 100) else { return };
+    server.sql(
+        "ALTER TABLE dropped.t ADD old INT DEFAULT 1 PARTITION BY RANGE (id) \
+         (PARTITION a VALUES LESS THAN (31), PARTITION b VALUES LESS THAN MAXVALUE)",
+    );
+    let bed = Bed::start(rig, "");
+    server.sql("ALTER TABLE dropped.t DROP PARTITION a; ALTER TABLE dropped.t DROP old; INSERT INTO dropped.t VALUES (101, '')");
+    assert_has(
+        &bed.says("verify --repair", 0),
+        &["equal: 71 rows", "30 rows kept in Doris", "column old is not compared"],
+    );
+    bed.damage("up_dropped.t", "id = 101", &Damage::add("id", "102"));
+    assert_eq!(bed.verify("--repair", 3).ids(), ["102 extra"]);
+    assert_eq!(bed.rig.row_count("up_dropped", "t"), 101);
+}
+
+#[test]
+fn a_table_that_is_being_read_is_refused_by_name() {
+    let Some((_, mut rig)) = rig("unread", 1000) else { return };
+    rig.snapshot = "rows_per_second = 1".to_owned();
+    let mut engine = rig.spawn();
+    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running era"));
+    let output = rig.home.finish(Some(&rig.config()), &["verify"], PATIENCE);
+    assert_eq!(output.exit.code, 2);
+    assert_has(&output.stderr, &["unread.t", "still being read"]);
+}
+
+#[test]
+fn every_delivery_is_verified_without_waiting_for_its_interval() {
+    for (database, sink, names) in [
+        ("by_label", "delivery = \"label\"", ""),
+        ("at_least", "delivery = \"at-least-once\"\nallow_duplicates = true", "up_at_least.t"),
+        ("together", "", ""),
+    ] {
+        let Some((server, mut rig)) = rig(database, 100) else { return };
+        (rig.sink, rig.flush) = (sink.to_owned(), "{ interval = \"5m\" }".to_owned());
+        let bed =
+            Bed::start(rig, if sink.is_empty() { "[[database]]\nname = \"up_together\"\natomic = true\n" } else { "" });
+        server.sql(&format!("UPDATE {database}.t SET v = 'new' WHERE id < 9"));
+        bed.damage(&format!("up_{database}.t"), "id = 50", &Damage::Lose);
+        assert_eq!(bed.verify(&format!("--repair {names}"), 3).ids(), ["50 missing"], "{database}");
+        bed.verify(names, 0);
+    }
+}
+
+#[test]
+fn tables_that_are_not_replicated_are_named_and_the_copy_is_not_called_equal() {
+    let Some((server, rig)) = rig("partly", 10) else { return };
+    server.sql("CREATE TABLE partly.bad (id INT PRIMARY KEY, d DATE)");
+    let bed = Bed::start(rig, "");
+    server
+        .sql("USE partly; CREATE TABLE odd (id DOUBLE PRIMARY KEY); SET sql_mode = ''; INSERT INTO bad VALUES (1, 0)");
+    let verify = || bed.spawn("verify partly.odd partly.bad").finish(PATIENCE).stderr;
+    wait_until("refusal", || ["it is not replicated", "it is quarantined"].iter().all(|why| verify().contains(why)));
+    let results = bed.verify("", 1);
+    assert_eq!(
+        ["partly.odd", "up_partly.bad", "up_partly.t"].map(|name| results.target(name)["result"].clone()),
+        ["refused", "refused", "equal"]
+    );
+}
+
+#[test]
+fn a_quarantine_clears_the_proof_and_fails_a_sweep_that_had_passed_the_table() {
+    let Some((server, rig)) = rig("spoiled", 600) else { return };
+    server.sql("CREATE TABLE spoiled.a (id INT PRIMARY KEY, d DATE); INSERT INTO spoiled.a VALUES (1, NULL)");
+    let mut bed = Bed::start(rig, "");
+    bed.verify("", 0);
+    assert!(!bed.status_of("spoiled.a")["verified"]["proved_since"].is_null());
+
+    let mut sweep = bed.spawn("verify --json --rows-per-second 2");
+    sweep.wait_for_log("the second table", PATIENCE, |log| log.contains("(target 3 of 4)"));
+    server.sql("USE spoiled; CREATE TABLE odd (id DOUBLE PRIMARY KEY); SET sql_mode = ''; UPDATE a SET d = 0");
+    wait_until("quarantine", || bed.status_of("spoiled.a")["state"] == "quarantined");
+    wait_until("refusal", || bed.status_of("spoiled.odd")["state"] == "refused");
+    bed.says("verify --detach", 0);
+    let results = Results::of(&bed.ends(sweep, 1));
+    assert_eq!(
+        ["up_spoiled.a", "spoiled.odd", "up_spoiled.t"].map(|name| results.target(name)["result"].clone()),
+        ["unfinished", "refused", "equal"]
+    );
+    bed.engine.kill9().unwrap();
+    assert!(bed.status_of("spoiled.a")["verified"].is_null());
+    assert!(!bed.status_of("spoiled.t")["verified"]["proved_since"].is_null());
+}
