@@ -132,6 +132,7 @@ impl<'a> Names<'a> {
             // Public modules of std have private ones inside.
             "alloc" | "core" | "std" => &["std", &defined[1], last],
             "bitflags" | "tokio" => &[first, &defined[1], last],
+            "rustls" if last == "ResolvesClientCert" => &["rustls", "client", last],
             "clap_builder" => &["clap", last],
             "serde_core" => &["serde", last],
             other => &[other, last],

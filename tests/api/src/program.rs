@@ -9,7 +9,7 @@ use crate::names::{Names, list, text, variant};
 use crate::types::{Generics, Place, Types};
 
 /// Structs that have more fields where our own tests run (feature `mutants`): they cannot be built here, and are less `const`.
-const WIDENED: &[&str] = &["Fence", "Rules", "RunOptions"];
+const WIDENED: &[&str] = &["Fence", "Rules", "RunOptions", "WatermarkReader"];
 
 /// Functions whose futures stay in their thread.
 const NOT_SEND: &[&str] = &["millstream_engine::pipeline::run", "millstream_engine::pipeline::run_over"];
@@ -247,6 +247,7 @@ impl Program<'_> {
                             self.function(&call, text(&item["name"]), of, generics.clone(), &own);
                         }
                         ("assoc_const", of) => {
+                            let place = Place { elided: Some("'static".to_owned()), ..place.clone() };
                             let ty = self.types.of(&of["type"], &place);
                             let (name, parameters) = (text(&item["name"]), generics.parameters());
                             self.line(&format!("const fn {name}{parameters}() -> {ty} {{ {call} }}"));

@@ -9,6 +9,7 @@
 #![allow(clippy::all, clippy::restriction, reason = "generated code that mirrors the signatures")]
 
 mod at_44d15e7;
+mod at_afdbf27;
 
 /// Asserts at compile time that a field has the type `T`.
 const fn is<T>(field: T) -> T {
