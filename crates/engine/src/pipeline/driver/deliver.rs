@@ -101,6 +101,8 @@ impl<B: Backend> Driver<'_, B> {
             self.session.board.committed();
         }
         self.core.drain_encoders()?;
+        // The encoders may have rejected a row just now. Its quarantine must be durable before a checkpoint passes the row.
+        self.quarantine_failed()?;
         self.observe_strain(clock);
         let overflow = self.core.select_throttled(&self.commits.schedule, close, clock);
         let closed = self.core.close_epoch(self.sink.output_bytes())?;
@@ -282,6 +284,7 @@ impl<B: Backend> Driver<'_, B> {
             && !self.core.is_inside()
             && self.core.delivery().is_at_rest()
             && self.core.is_clean(false)
+            && !self.core.outputs().has_failed()
             && (self.stop_seen.is_some() || !self.alters.is_any())
             && !self.sink.is_aborting()
             && self.commits.uploading_bytes == 0;

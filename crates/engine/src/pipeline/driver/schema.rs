@@ -86,6 +86,10 @@ impl<B: Backend> Driver<'_, B> {
             return Ok(false);
         }
         self.core.drain_encoders()?;
+        if self.core.outputs().has_failed() {
+            // The plans may be about a target that is to be quarantined.
+            return Ok(false);
+        }
         let moved = evolution.schema.columns.iter().map(|column| &column.name).ne(&before.column_names());
         if moved && !self.send_old_rows(left.table)? {
             return Ok(false);

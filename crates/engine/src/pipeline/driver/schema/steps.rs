@@ -149,6 +149,10 @@ impl<B: Backend> Driver<'_, B> {
         let table = ToCapture::new(&self.preparer.config, self.preparer.case, stored, &notes)?;
         // Its rows that wait are forgotten, those that are being encoded too: all of them are read.
         self.core.drain_encoders()?;
+        self.quarantine_failed()?;
+        if self.target_at(index)?.out {
+            return Ok(());
+        }
         self.carry_out(&table, &notes, &[(index, Plan::rebuild())], &change.statement, &place)
     }
 
