@@ -64,6 +64,7 @@ impl Dispatcher {
         }
         // One target after the other, so that a large row is in one batch at a time.
         for target in targets {
+            self.outputs.accept(*target, rows);
             for (row, ((_, held), seq)) in (0..).zip(entry.rows.iter().zip(&numbers)) {
                 let at = self.at.position();
                 let (file, pos) = (&*at.file, at.offset);
@@ -225,7 +226,7 @@ impl Dispatcher {
         let dirty = self.outputs.active().any(|(_, t)| t.dirty && !t.held);
         let has_news = dirty || self.outputs.has_emitted() || self.delivery.has_loads() || self.delivery.wants_record();
         if !has_news && next == self.closed_at {
-            return Ok(false);
+            return self.outputs.check_accounts().map(|()| false);
         }
         let active: Vec<usize> = self.outputs.active().map(|(index, _)| index).collect();
         for &target in &active {
@@ -233,6 +234,7 @@ impl Dispatcher {
                 self.seal_load(target)?;
             }
         }
+        self.outputs.check_accounts()?;
         let mut changes = Vec::new();
         for target in active {
             let Some(t) = self.outputs.target_mut(target) else { continue };

@@ -41,6 +41,7 @@ impl Dispatcher {
                 ts_micros: None,
             };
             for target in &targets {
+                self.outputs.accept(*target, 1);
                 if self.outputs.keeps_rows(*target) {
                     self.outputs.defer(*target, &meta, row.packet().len(), || None, || Some(selected(&schema, row)))?;
                     continue;

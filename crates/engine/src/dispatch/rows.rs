@@ -186,7 +186,9 @@ impl Dispatcher {
         *ordinal = ordinal.saturating_add(count);
         self.report.changes_in = self.report.changes_in.saturating_add(u64::from(count));
         self.report.changes_emitted = self.report.changes_emitted.saturating_add(u64::from(count));
-        self.outputs.encode(&change, captured.groups.iter().flat_map(|g| &g.targets));
+        let targets = || captured.groups.iter().flat_map(|g| &g.targets);
+        targets().for_each(|target| self.outputs.accept(*target, u64::from(count)));
+        self.outputs.encode(&change, targets());
         Ok(())
     }
 
@@ -344,6 +346,7 @@ impl Dispatcher {
                         ts_micros: open.origin.ts_micros,
                     };
                     for target in &group.targets {
+                        outputs.accept(*target, 1);
                         let was = || before.as_ref().map(RowImage::values);
                         let now = || after.as_ref().map(RowImage::values);
                         // JSON lines have both images.

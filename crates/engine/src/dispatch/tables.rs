@@ -102,6 +102,7 @@ impl Dispatcher {
     /// A target takes no part any more: no epoch waits for it, or speaks of it.
     pub(crate) fn retire(&mut self, index: usize) {
         self.outputs.leave(index);
+        self.outputs.write_off(index);
         if let Some(target) = self.outputs.target_mut(index) {
             (target.altering, target.held, target.last.ahead) = (false, false, None);
         }

@@ -1,15 +1,18 @@
 #![allow(clippy::arithmetic_side_effects, clippy::cast_possible_truncation, reason = "small numbers")]
 
+mod accounting_tests;
+
 use std::path::Path;
 
 use millstream_binlog::event::Checksum;
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, DecoderOptions};
-use millstream_doris_sink::{Batch, EncodeOptions, Mode, Op, RowEncoder, RowMeta, TargetTable};
+use millstream_doris_sink::{Batch, EncodeOptions, Op, RowEncoder, RowMeta, TargetTable};
 
-use crate::delivery::{CommitPermit, EpochRecord, SourceOffset, Step, TableMode, TargetNo, TargetState, TxnId};
+use crate::delivery::{CommitPermit, EpochRecord, SourceOffset, Step, TableMode, TargetNo, TargetState, TxnId, sink_mode};
 use crate::dispatch::xa_buffer::XaBuffer;
 use crate::dispatch::*;
 use crate::merge::{KeyRange, RecentXaDecisions, Rules, XaCheckpoint, XaTracker};
+use crate::sink::account::RowAccount;
 use crate::sink::projection::Projection;
 use crate::sink::schedule::Schedule;
 use crate::sink::spill::{Away, Pieces};
@@ -241,22 +244,28 @@ fn add_target(core: &mut Dispatcher, no: u32) {
         collation: 63,
     };
     let schema = TableSchema { database: "d".into(), table: format!("t{no}"), columns: vec![id], key: vec![0] };
-    let planned = TargetTable::plan(&schema, "d", &schema.table, Mode::Append).unwrap();
-    let encoder = Box::new(RowEncoder::new(&schema, &planned, &EncodeOptions::default()));
+    core.merge.add_table(GroupId(no), &[KeyRange::default()], false, None);
+    core.outputs.add_targets([target(no, &schema, TableMode::Append)]);
+}
+
+/// A live target in Doris.
+fn target(no: u32, schema: &TableSchema, mode: TableMode) -> Target {
+    let planned = TargetTable::plan(schema, "d", &schema.table, sink_mode(mode)).unwrap();
+    let options = EncodeOptions { string_limit: 16 << 20, ..EncodeOptions::default() };
+    let encoder = Box::new(RowEncoder::new(schema, &planned, &options));
     let live = TargetState { done: vec![KeyRange::default()], ..TargetState::default() };
-    core.merge.add_table(GroupId(no), &live.done, false, None);
     let columns = planned.columns_header();
-    core.outputs.add_targets([Target {
+    Target {
         no: TargetNo(no),
-        mode: TableMode::Append,
+        mode,
         database: "d".into(),
         table: schema.table.clone(),
         columns,
         staging: None,
         source: 0,
         group: GroupId(no),
-        writer: Writer::Doris { encoder, batch: Batch::new(Mode::Append), plan: Box::new(planned) },
-        shown: Projection::new(&schema, &[]),
+        writer: Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Box::new(planned) },
+        shown: Projection::new(schema, &[]),
         last: live,
         dirty: false,
         loads: 0,
@@ -270,7 +279,8 @@ fn add_target(core: &mut Dispatcher, no: u32) {
         created: false,
         below: false,
         altering: false,
-    }]);
+        account: RowAccount::default(),
+    }
 }
 
 /// A transaction with one row for each of these targets.
@@ -280,6 +290,7 @@ fn transaction(core: &mut Dispatcher, number: u32, targets: core::ops::Range<usi
         let seq = core.outputs.next_seq().unwrap();
         let meta = RowMeta { seq, op: Op::Create, gtid: None, file: "b", pos: 4, row: 0, ts_micros: None };
         let row = [(0, ColumnValue::Int(i64::from(number)))].into_iter();
+        core.outputs.accept(target, 1);
         core.outputs.emit(target, &meta, || None, || Some(row)).unwrap();
     }
     core.event(&event(16, 0, 400, &[0; 8])).unwrap();

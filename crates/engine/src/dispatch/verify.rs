@@ -218,6 +218,7 @@ impl Dispatcher {
         if !matches!(trial, Ok(Pushed::Whole)) {
             return Ok(());
         }
+        self.outputs.accept(target, 1);
         self.outputs.emit(target, &meta, || None, || Some(row.iter().copied()))
     }
 }

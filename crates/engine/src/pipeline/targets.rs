@@ -29,6 +29,7 @@ use crate::sink::deferred::Late;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::doris::empty::empty_for_snapshot;
 use crate::sink::evolve::run::{create_beside, rebuild_name};
+use crate::sink::account::RowAccount;
 use crate::sink::projection::Projection;
 use crate::sink::schedule::millis;
 use crate::sink::sequence::era_above;
@@ -647,5 +648,6 @@ pub(crate) fn output(
         created: false,
         below: false,
         altering: false,
+        account: RowAccount::default(),
     })
 }

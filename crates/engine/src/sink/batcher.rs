@@ -1,5 +1,6 @@
 //! Targets: rows become bytes of loads here, and loads are cut here.
 
+pub(crate) mod accounting;
 mod large;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -22,7 +23,7 @@ use crate::sink::encoder_job::{Change, Written};
 use crate::sink::encoder_pool::Encoding;
 use crate::sink::projection::shown;
 use crate::sink::sequence::Sequence;
-use crate::sink::spill::{MOST_ROWS, SpillFile, Sums, grows_when_sealed, lost};
+use crate::sink::spill::{MOST_ROWS, SpillFile, Sums, grows_when_sealed, lost, replaced_in};
 use crate::sink::target::{Target, Upload, Writer};
 use crate::sink::targets::Targets;
 use crate::sink::verify::LoadCounter;
@@ -103,6 +104,8 @@ pub(crate) struct Batcher {
     lines: Vec<u8>,
     /// jsonl: lines that come before them and lie in a file: of huge rows, and of tables that were read in one piece.
     pieces: VecDeque<LoadBody>,
+    /// jsonl: how many lines were put into either.
+    lines_queued: u64,
     /// Something was emitted since the last closed epoch.
     emitted: bool,
     /// The epoch is to be closed at the next transaction boundary.
@@ -151,6 +154,7 @@ impl Batcher {
             uploads: Vec::new(),
             lines: Vec::new(),
             pieces: VecDeque::new(),
+            lines_queued: 0,
             emitted: false,
             close_soon: false,
             rows_sent: 0,
@@ -323,6 +327,7 @@ impl Batcher {
     pub(crate) fn push_line(&mut self, line: &[u8]) {
         self.lines.extend_from_slice(line);
         self.lines.push(b'\n');
+        self.lines_queued = self.lines_queued.saturating_add(1);
         self.emitted = true;
     }
 
@@ -385,9 +390,10 @@ impl Batcher {
             }
             Writer::Jsonl { encoder } => {
                 let (before, after) = (before().map(shown), after().map(shown));
-                encoder
-                    .encode(before, after, meta, &mut self.lines)
-                    .map_err(|e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta))))
+                let encoded = encoder.encode(before, after, meta, &mut self.lines);
+                encoded.map_err(|e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta))))?;
+                self.queued(target, 1);
+                Ok(())
             }
         }
     }
@@ -530,7 +536,7 @@ impl Batcher {
             let waiting = t.leave();
             self.batches = self.batches.saturating_sub(waiting);
             let (pace, patched) = (core::mem::take(&mut t.pace), t.patched);
-            *t = Target { pace, patched, dirty: true, ..fresh };
+            *t = Target { pace, patched, account: t.account, dirty: true, ..fresh };
         }
     }
 
@@ -666,7 +672,7 @@ impl Batcher {
         let Writer::Doris { batch, plan, encoder } = &mut t.writer else { return Ok(()) };
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
-        let mut pushed = u64::try_from(full.rows()).unwrap_or(u64::MAX);
+        let mut replaced = replaced_in(&full);
         t.created |= full.creates();
         if core::mem::take(&mut t.below) {
             t.late.rows_in = Some(delivery.filling());
@@ -679,8 +685,9 @@ impl Batcher {
             drop(full);
             let away = core::mem::take(&mut t.away);
             let huge = away.huge;
-            (pushed, sums) = (away.pushed(), self.overflow.sums(&away).map_err(lost)?);
+            sums = self.overflow.sums(&away).map_err(lost)?;
             let load = self.overflow.load(away, sink_mode(t.mode)).map_err(lost)?;
+            replaced = load.as_ref().map_or(0, |load| load.replaced);
             load.map(|load| Cut { body: load.body, rows: load.rows, seq: load.seq, columns: None, huge })
                 .into_iter()
                 .collect()
@@ -730,7 +737,8 @@ impl Batcher {
             self.uploads.push(Upload { id, target, label, columns, body: body_of, rows: body.rows, sums, huge });
         }
         self.rows_sent = self.rows_sent.saturating_add(kept);
-        self.rows_collapsed = self.rows_collapsed.saturating_add(pushed.saturating_sub(kept));
+        self.rows_collapsed = self.rows_collapsed.saturating_add(replaced);
+        t.account.seal(kept, replaced);
         Ok(())
     }
 }
@@ -777,6 +785,7 @@ impl Batcher {
                     (before().map(|row| shown(&t.shown, row)), after().map(|row| shown(&t.shown, row)));
                 let lines = t.late.lines(meta.op);
                 let encoded = encoder.encode(before, after, meta, &mut lines.here);
+                lines.count = lines.count.saturating_add(u64::from(encoded.is_ok()));
                 lines.make_room(overflow).map_err(lost)?;
                 encoded.map(|()| Pushed::Whole)
             }
@@ -821,15 +830,18 @@ impl Batcher {
             *batch = last;
             return Ok(true);
         }
+        let lines = t.late.count();
         let pieces: Vec<LoadBody> = t.late.rows.take().chain(t.late.changes.take()).collect();
         self.push_pieces(pieces);
+        self.queued(target, lines);
         Ok(false)
     }
 
-    /// What waits of a target is not needed any more.
+    /// Drops the rows that wait for a target's full scan, which begins again.
     pub(crate) fn forget_late(&mut self, target: usize) {
         let Some(t) = self.targets.get_mut(target) else { return };
         let late = core::mem::take(&mut t.late);
+        t.account.give_up(late.count());
         self.batches = self.batches.saturating_sub(late.memory());
     }
 }

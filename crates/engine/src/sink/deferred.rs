@@ -8,6 +8,7 @@ use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::{Batch, Op};
 
 use crate::delivery::{TableMode, sink_mode};
+use crate::sink::account::count;
 use crate::sink::spill::{Away, MOST_ROWS, SpillFile};
 
 /// So many bytes of a target wait in memory, what is more in the file.
@@ -32,6 +33,8 @@ pub(crate) struct Late {
 pub(crate) struct Lines {
     away: Vec<LoadBody>,
     pub(crate) here: Vec<u8>,
+    /// How many there are in both.
+    pub(crate) count: u64,
 }
 
 impl Lines {
@@ -51,11 +54,13 @@ impl Lines {
             self.spill(overflow)?;
         }
         self.away.push(line);
+        self.count = self.count.saturating_add(1);
         Ok(())
     }
 
     pub(crate) fn take(&mut self) -> impl Iterator<Item = LoadBody> {
         let here = core::mem::take(&mut self.here);
+        self.count = 0;
         core::mem::take(&mut self.away).into_iter().chain((!here.is_empty()).then(|| LoadBody::from(Bytes::from(here))))
     }
 }
@@ -64,6 +69,12 @@ impl Late {
     pub(crate) fn is_empty(&self) -> bool {
         // Lines go to a file whose order is that of this process.
         self.batch.is_none() && self.loads.is_empty()
+    }
+
+    /// How many rows wait, replaced ones included.
+    pub(crate) fn count(&self) -> u64 {
+        let here = [self.batch.as_ref().map_or(0, |batch| count(batch.rows())), self.rows.count, self.changes.count];
+        self.loads.iter().map(Away::pushed).chain(here).sum()
     }
 
     pub(crate) fn lines(&mut self, of: Op) -> &mut Lines {

@@ -4,6 +4,7 @@ use std::io::Write as _;
 
 use crate::error::RunError;
 use crate::reason::StopReason;
+use crate::sink::account::count;
 
 /// Bytes of lines whose room is kept.
 const LINES: usize = 1 << 20;
@@ -15,6 +16,8 @@ pub(crate) struct JsonlSink {
     /// The output, for messages.
     name: String,
     written: u64,
+    /// Lines written since it was opened.
+    lines: u64,
     /// Something was written that may not be on the disk.
     unsynced: bool,
 }
@@ -27,6 +30,7 @@ impl JsonlSink {
             file: None,
             name: "standard output".to_owned(),
             written: 0,
+ lines: 0,
             unsynced: false,
         }
     }
@@ -42,13 +46,14 @@ impl JsonlSink {
         file.set_len(keep)?;
         file.seek(std::io::SeekFrom::End(0))?;
         let name = std::path::absolute(path)?.display().to_string();
-        Ok(Self { out: Box::new(file.try_clone()?), file: Some(file), name, written: keep, unsynced: false })
+        Ok(Self { out: Box::new(file.try_clone()?), file: Some(file), name, written: keep, lines: 0, unsynced: false })
     }
 
     /// Writes lines, which are not durable before [`Self::flush`].
     pub(crate) fn write(&mut self, lines: &[u8]) -> Result<(), RunError> {
         self.out.write_all(lines).and_then(|()| self.out.flush()).map_err(|e| unwritten(&self.name, e))?;
         self.written = self.written.saturating_add(u64::try_from(lines.len()).unwrap_or(u64::MAX));
+        self.lines = self.lines.saturating_add(count(memchr::memchr_iter(b'\n', lines).count()));
         self.unsynced |= !lines.is_empty();
         Ok(())
     }
@@ -63,6 +68,10 @@ impl JsonlSink {
             self.file.as_ref().map_or(Ok(()), std::fs::File::sync_data).map_err(|e| unwritten(&self.name, e))?;
         }
         Ok(())
+    }
+
+    pub(crate) const fn lines(&self) -> u64 {
+        self.lines
     }
 
     /// Bytes of the file so far, if there is one.

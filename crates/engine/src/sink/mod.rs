@@ -1,5 +1,6 @@
 //! The sinks' drivers: loads and commits run beside the loop and tell it how they ended.
 
+pub(crate) mod account;
 pub(crate) mod batcher;
 pub(crate) mod deferred;
 pub(crate) mod doris;
@@ -200,6 +201,11 @@ impl Sink {
             Self::Jsonl(jsonl) => jsonl.flush(lines),
             Self::Doris(_) => Ok(()),
         }
+    }
+
+    /// jsonl: how many lines this attempt has written.
+    pub(crate) const fn lines_written(&self) -> u64 {
+        if let Self::Jsonl(jsonl) = self { jsonl.lines() } else { 0 }
     }
 
     /// Bytes of the output file so far, if there is one.

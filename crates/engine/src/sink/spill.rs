@@ -18,6 +18,7 @@ use rustc_hash::FxHashMap;
 
 use crate::error::RunError;
 use crate::reason::StopReason;
+use crate::sink::account::count;
 
 /// Rows that waited in a file cannot be had.
 pub(crate) fn lost(e: io::Error) -> RunError {
@@ -191,8 +192,8 @@ pub(crate) struct Away {
     /// Of these, those of rows that came in pieces.
     pub(crate) huge: usize,
     rows: u64,
-    /// Rows that were pushed, replaced ones included.
-    pushed: u64,
+    /// Rows that were replaced in their batch, and so never came here.
+    replaced: u64,
     /// Least and greatest sequence number.
     seq: Option<(i64, i64)>,
     /// Set where CSV cannot carry one of the rows.
@@ -217,8 +218,9 @@ impl Away {
         self.parts.iter_mut().for_each(|part| part.sums = None);
     }
 
+    /// Its rows, replaced ones included.
     pub(crate) const fn pushed(&self) -> u64 {
-        self.pushed
+        self.rows.saturating_add(self.replaced)
     }
 }
 
@@ -227,6 +229,8 @@ impl Away {
 pub(crate) struct Waiting {
     pub(crate) body: LoadBody,
     pub(crate) rows: u64,
+    /// Rows that a later row of the same key replaced.
+    pub(crate) replaced: u64,
     pub(crate) seq: (i64, i64),
 }
 
@@ -242,6 +246,11 @@ pub(crate) struct Sums {
 /// Whether a batch is sealed by way of the file: as JSON it may be many times as large as the memory that was counted for it.
 pub(crate) fn grows_when_sealed(batch: &Batch) -> bool {
     batch.bytes() > BUFFER && batch.needs_json().is_some() && batch.live().is_some()
+}
+
+/// How many rows of a batch were replaced by a later row of the same key.
+pub(crate) fn replaced_in(batch: &Batch) -> u64 {
+    count(batch.rows().saturating_sub(batch.live_rows()))
 }
 
 fn wider(range: Option<(i64, i64)>, seq: i64) -> (i64, i64) {
@@ -296,7 +305,7 @@ impl SpillFile {
             away.seq = Some(wider(away.seq, row.seq));
         }
         away.bytes = away.bytes.saturating_add(usize::try_from(lines.length).unwrap_or(usize::MAX));
-        away.pushed = away.pushed.saturating_add(u64::try_from(batch.rows()).unwrap_or(u64::MAX));
+        away.replaced = away.replaced.saturating_add(replaced_in(batch));
         away.to_json = away.to_json.take().or_else(|| batch.needs_json().cloned());
         away.parts.push(Part { lines, keys, sums: batch.sums() });
         Ok(())
@@ -325,7 +334,7 @@ impl SpillFile {
         let length = u32::try_from(lines.length).map_err(io::Error::other)?;
         let key = RowKey { length, ..Self::key_of(&self.hashers, &BatchRow { line: &[], key: &row.key, seq })? };
         let keys = self.write(|out| out.write_all(&key.to_bytes()))?;
-        (away.rows, away.pushed) = (away.rows.saturating_add(1), away.pushed.saturating_add(1));
+        away.rows = away.rows.saturating_add(1);
         away.seq = Some(wider(away.seq, seq));
         let bytes = usize::try_from(length).unwrap_or(usize::MAX);
         (away.bytes, away.huge) = (away.bytes.saturating_add(bytes), away.huge.saturating_add(bytes));
@@ -378,7 +387,7 @@ impl SpillFile {
         // Each part has a key once.
         if mode == Mode::Append || away.parts.len() == 1 {
             let body = Pieces::of(away.parts.into_iter().map(|part| part.lines));
-            return Ok(Some(Waiting { body: LoadBody::Stored(Arc::new(body)), rows: away.rows, seq }));
+            return Ok(Some(Waiting { body: LoadBody::Stored(Arc::new(body)), rows: away.rows, replaced: away.replaced, seq }));
         }
         let replaced = replaced(&away, KEYS_AT_ONCE)?;
         let (mut copied, mut pieces): (Vec<Piece>, Vec<Piece>) = (Vec::new(), Vec::new());
@@ -411,7 +420,8 @@ impl SpillFile {
             })?;
         }
         let body = Pieces::of(copied.into_iter().chain(pieces));
-        Ok(seq.map(|seq| Waiting { body: LoadBody::Stored(Arc::new(body)), rows, seq }))
+        let replaced = away.replaced.saturating_add(replaced.len());
+        Ok(seq.map(|seq| Waiting { body: LoadBody::Stored(Arc::new(body)), rows, replaced, seq }))
     }
 
     fn copy(&mut self, pieces: &[Piece]) -> io::Result<Piece> {
@@ -433,6 +443,10 @@ struct Numbers(Vec<u64>);
 impl Numbers {
     fn place(number: u64) -> (usize, u64) {
         (usize::try_from(number / 64).unwrap_or(usize::MAX), 1 << (number % 64))
+    }
+
+    fn len(&self) -> u64 {
+        self.0.iter().map(|word| u64::from(word.count_ones())).sum()
     }
 
     fn has(&self, number: u64) -> bool {

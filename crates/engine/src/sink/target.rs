@@ -10,6 +10,7 @@ use crate::delivery::{LoadId, TableMode, TargetNo, TargetState, sink_mode};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::merge::{DeferPolicy, GroupId};
 use crate::reason::StopReason;
+use crate::sink::account::{RowAccount, count};
 use crate::sink::deferred::Late;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::projection::Projection;
@@ -97,6 +98,7 @@ pub(crate) struct Target {
     pub(crate) below: bool,
     /// Its table is being changed: nothing is loaded into it, and its rows wait.
     pub(crate) altering: bool,
+    pub(crate) account: RowAccount,
 }
 
 impl Target {
@@ -146,7 +148,17 @@ impl Target {
         let has_rows =
             matches!(&self.writer, Writer::Doris { batch, .. } if batch.bytes() > 0) || !self.away.is_empty();
         let stands_apart = self.held || self.altering || self.pace.is_behind() || self.last.ahead.is_some();
-        self.out || !(has_rows || stands_apart || self.dirty || self.loads > 0)
+        self.account.balances(0) && (self.out || !(has_rows || stands_apart || self.dirty || self.loads > 0))
+    }
+
+    /// Rows that the closing epoch leaves for a later load. The checkpoint does not pass them: the target keeps an earlier position, or
+    /// its full scan is not recorded as complete.
+    pub(crate) fn waiting_rows(&self) -> u64 {
+        let held = match &self.writer {
+            Writer::Doris { batch, .. } if self.held => count(batch.rows()).saturating_add(self.away.pushed()),
+            _ => 0,
+        };
+        held.saturating_add(self.late.count())
     }
 
     /// Which changes wait while its table is read in one piece.

@@ -100,6 +100,7 @@ impl<B: Backend> Driver<'_, B> {
         if matches!(self.sink, Sink::Jsonl(_)) && self.core.outputs().has_emitted() {
             self.session.board.committed();
         }
+        self.core.outputs().check_lines(self.sink.lines_written())?;
         self.core.drain_encoders()?;
         // The encoders may have rejected a row just now. Its quarantine must be durable before a checkpoint passes the row.
         self.quarantine_failed()?;

@@ -215,6 +215,9 @@ impl<B: Backend> Driver<'_, B> {
             self.alters.fills_beside(no, place);
             self.core.outputs_mut().forget_late(*index);
             self.core.outputs_mut().set_form(*index, fresh);
+            if plan.read == Read::Rebuild {
+                self.core.outputs_mut().write_off(*index);
+            }
             if let Some(change) = altering {
                 self.hold_target(*index, change, Instant::now());
             }

@@ -84,6 +84,7 @@ impl Batcher {
         self.emitted = true;
         if let Some(line) = self.event_in_pieces(target, meta, images)? {
             self.push_pieces([line]);
+            self.queued(target, 1);
             return Ok(true);
         }
         let Some((row, whole)) = row else { return Ok(true) };

@@ -1,0 +1,57 @@
+//! Row accounting: every row that a target accepts must be found again before a checkpoint passes it.
+//!
+//! The dispatcher counts rows where they enter. The batcher counts them independently where loads are sealed. A difference is a bug
+//! in between, and the run stops instead of writing the checkpoint.
+
+/// Row counts of one target.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RowAccount {
+    /// Changes, snapshot rows and repairs that were handed to the target.
+    accepted: u64,
+    /// Rows in sealed loads, or in the output of JSON lines.
+    sealed: u64,
+    /// Rows that a later row of the same key replaced within one load.
+    replaced: u64,
+    /// Rows that are not needed, because the state says that the target is quarantined or is read again.
+    given_up: u64,
+}
+
+impl RowAccount {
+    #[inline]
+    pub(crate) const fn accept(&mut self, rows: u64) {
+        self.accepted = self.accepted.saturating_add(rows);
+    }
+
+    pub(crate) const fn seal(&mut self, rows: u64, replaced: u64) {
+        self.sealed = self.sealed.saturating_add(rows);
+        self.replaced = self.replaced.saturating_add(replaced);
+    }
+
+    pub(crate) const fn give_up(&mut self, rows: u64) {
+        self.given_up = self.given_up.saturating_add(rows);
+    }
+
+    /// Gives up every row that is not sealed.
+    pub(crate) const fn write_off(&mut self) {
+        self.give_up(self.accepted.saturating_sub(self.settled()));
+    }
+
+    const fn settled(&self) -> u64 {
+        self.sealed.saturating_add(self.replaced).saturating_add(self.given_up)
+    }
+
+    /// Whether the counts agree while so many rows wait for a later load.
+    pub(crate) const fn balances(&self, waiting: u64) -> bool {
+        self.accepted == self.settled().saturating_add(waiting)
+    }
+
+    pub(crate) fn describe(&self, waiting: u64) -> String {
+        let Self { accepted, sealed, replaced, given_up } = self;
+        format!("{accepted} accepted, but {sealed} sealed, {replaced} replaced, {waiting} waiting and {given_up} given up")
+    }
+}
+
+/// A number of rows in memory.
+pub(crate) fn count(rows: usize) -> u64 {
+    u64::try_from(rows).unwrap_or(u64::MAX)
+}

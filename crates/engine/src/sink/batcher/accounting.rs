@@ -1,0 +1,85 @@
+//! Keeps each target's [`RowAccount`](crate::sink::account::RowAccount), and checks it before a checkpoint.
+
+use super::Batcher;
+use crate::error::RunError;
+use crate::reason::StopReason;
+
+fn unaccounted(what: &str) -> RunError {
+    StopReason::Fault.stopped(format!(
+        "internal error: {what}. No checkpoint was written, so no row is lost: the next start reads these rows again"
+    ))
+}
+
+impl Batcher {
+    /// Counts rows that are about to be handed to a target.
+    #[inline]
+    pub(crate) fn accept(&mut self, target: usize, rows: u64) {
+        if let Some(t) = self.targets.get_mut(target) {
+            t.account.accept(rows);
+        }
+    }
+
+    /// Gives up a target's rows that are in no load. The state must already say that it is quarantined, dropped or read again.
+    pub(crate) fn write_off(&mut self, target: usize) {
+        if let Some(t) = self.targets.get_mut(target) {
+            t.account.write_off();
+        }
+    }
+
+    /// jsonl: counts lines of a target that are now in the output.
+    pub(super) fn queued(&mut self, target: usize, lines: u64) {
+        self.lines_queued = self.lines_queued.saturating_add(lines);
+        if let Some(t) = self.targets.get_mut(target) {
+            t.account.seal(lines, 0);
+        }
+    }
+
+    /// Checks every account, after the last load of an epoch is sealed. A target whose account is open is never at rest, so the active
+    /// ones are all that can be wrong.
+    pub(crate) fn check_accounts(&self) -> Result<(), RunError> {
+        let Some((_, t)) = self.active().find(|(_, t)| !t.account.balances(t.waiting_rows())) else { return Ok(()) };
+        let counts = t.account.describe(t.waiting_rows());
+        Err(unaccounted(&format!("the row counts of {}.{} differ: {counts}", t.database, t.table)))
+    }
+
+    /// jsonl: compares the lines that were queued with those that the sink has `written`.
+    pub(crate) fn check_lines(&self, written: u64) -> Result<(), RunError> {
+        if written == self.lines_queued {
+            return Ok(());
+        }
+        Err(unaccounted(&format!("{} JSON lines were produced, but {written} were written", self.lines_queued)))
+    }
+}
+
+/// Where a test loses a row.
+#[cfg(test)]
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Leak {
+    EncoderPool,
+    Batch,
+    SpillFile,
+    Deferred,
+}
+
+#[cfg(test)]
+impl Batcher {
+    /// Drops what a target has at one place, as a bug would.
+    pub(crate) fn leak(&mut self, target: usize, at: Leak) {
+        let t = self.targets.get_mut(target).unwrap();
+        match (at, &mut t.writer) {
+            (Leak::EncoderPool, _) => assert!(!self.encoding.finish().unwrap().is_empty()),
+            (Leak::Batch, super::Writer::Doris { batch, .. }) => {
+                assert!(!core::mem::replace(batch, super::Batch::new(super::sink_mode(t.mode))).is_empty());
+            }
+            (Leak::Batch, super::Writer::Jsonl { .. }) => assert!(!core::mem::take(&mut self.lines).is_empty()),
+            (Leak::SpillFile, _) => assert!(!core::mem::take(&mut t.away).is_empty()),
+            (Leak::Deferred, _) => assert!(core::mem::take(&mut t.late).count() > 0),
+        }
+    }
+
+    /// Moves a target's batch to the spill file.
+    pub(crate) fn force_spill(&mut self, target: usize) {
+        self.join_encoders().unwrap();
+        assert!(self.put_away(target).unwrap());
+    }
+}
