@@ -83,8 +83,7 @@ async fn respond(method: &Method, path: &str, observer: &Observer) -> Response<F
         "/metrics" => (StatusCode::OK, metrics::CONTENT_TYPE, metrics::encode(observer.overview().await)),
         "/status" => (StatusCode::OK, JSON, serde_json::to_string(&observer.overview().await).unwrap_or_default()),
         "/history" => (StatusCode::OK, JSON, serde_json::to_string(&board.history()).unwrap_or_default()),
-        "/health/live" if board.is_alive() => health(true, "alive"),
-        "/health/live" => health(false, "the loop does not turn"),
+        "/health/live" => board.why_dead().map_or_else(|| health(true, "alive"), |why| health(false, &why)),
         "/health/ready" => {
             let summary = board.summary();
             health(board.is_alive() && summary.is_ready(), &summary.headline())

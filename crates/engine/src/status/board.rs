@@ -16,6 +16,7 @@ use crate::status::overview::{Counters, Disk, Overview, Paused, Phase, Tables};
 use crate::status::ownership::{Ownership, Role};
 use crate::status::snapshot::Snapshots;
 use crate::status::time::Time;
+use crate::status::watchdog::{Wait, Watchdog};
 use crate::text::rounded;
 
 /// The history has a sample every so many seconds, of one hour.
@@ -23,6 +24,10 @@ const SAMPLE_SECONDS: f64 = 5.0;
 const SAMPLES: usize = 720;
 /// A run whose loop has not turned for so long is not alive.
 const STALLED: Duration = Duration::from_secs(60);
+/// A loop that has not reported for so long is blocked in a request. An idle one reports every second or two.
+const BLOCKED: Duration = Duration::from_secs(10);
+/// A longer time between two ticks means that the process was suspended, which is no stall.
+const LONGEST_TICK: Duration = Duration::from_secs(2);
 /// Seconds for which "caught up" holds without being said again.
 const CAUGHT_UP_SECONDS: f64 = 2.0;
 
@@ -55,6 +60,8 @@ pub(crate) struct Pulse {
     /// The stream has not been read for some seconds, so it says nothing of the source.
     pub(crate) blocked: bool,
     pub(crate) counters: Counters,
+    /// `None`: it has no work, or is paused.
+    pub(crate) wait: Option<Wait>,
 }
 
 /// What the source said of its log when it was asked.
@@ -94,6 +101,9 @@ struct Notes {
     snapshots: Snapshots,
     history: VecDeque<Sample>,
     turned: Instant,
+    /// When the loop last reported.
+    pulsed: Instant,
+    watchdog: Watchdog,
 }
 
 impl Notes {
@@ -103,6 +113,13 @@ impl Notes {
             Side::Doris => self.overview.doris.as_mut(),
             Side::Store => self.overview.store.as_mut(),
         }
+    }
+
+    /// What a run waits for while its servers answer.
+    fn wait(&self) -> Option<Wait> {
+        let is_working = matches!(self.overview.state, Phase::Running | Phase::Stopping) && self.overview.away().is_empty();
+        let blocked = (self.pulsed.elapsed() >= BLOCKED).then_some(Wait::Short("a request to the source or to Doris"));
+        blocked.or(self.pulse.wait).filter(|_| is_working)
     }
 
     fn lag(&self, now: Time) -> Option<f64> {
@@ -142,6 +159,8 @@ impl Board {
             snapshots: Snapshots::default(),
             history: VecDeque::new(),
             turned: Instant::now(),
+            pulsed: Instant::now(),
+            watchdog: Watchdog::default(),
         })))
     }
 
@@ -198,6 +217,7 @@ impl Board {
     pub(crate) fn pulse(&self, pulse: Pulse) -> (Paused, f64) {
         let mut notes = self.notes();
         notes.pulse = Pulse { visible: pulse.visible.or(notes.pulse.visible), ..pulse };
+        notes.pulsed = Instant::now();
         (notes.overview.paused, notes.log.clock_ahead)
     }
 
@@ -216,7 +236,7 @@ impl Board {
     pub(crate) fn stand_by(&self) {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
-        (notes.overview.state, notes.overview.doing) = (Phase::Standby, None);
+        (notes.overview.state, notes.overview.doing, notes.watchdog) = (Phase::Standby, None, Watchdog::default());
         notes.overview.ownership = Ownership { role: Some(Role::Waiting), ..Ownership::default() };
     }
 
@@ -264,7 +284,9 @@ impl Board {
         self.report(Side::Doris, now);
         self.report(Side::Store, now);
         let mut notes = self.notes();
-        notes.turned = Instant::now();
+        let elapsed = core::mem::replace(&mut notes.turned, Instant::now()).elapsed().min(LONGEST_TICK);
+        let (progress, wait) = (notes.pulse.counters.progress(), notes.wait());
+        let stall = notes.watchdog.observe(elapsed, progress, wait).then(|| notes.watchdog.stall()).flatten();
         if notes.history.back().is_none_or(|last| (now.0 - last.time).abs() >= SAMPLE_SECONDS) {
             if notes.history.len() >= SAMPLES {
                 notes.history.pop_front();
@@ -272,10 +294,23 @@ impl Board {
             let sample = Sample { time: now.0, lag_seconds: notes.lag(now), counters: notes.pulse.counters };
             notes.history.push_back(sample);
         }
+        drop(notes);
+        if let Some(stall) = stall {
+            tracing::warn!("{stall}");
+        }
+    }
+
+    /// Why a supervisor should restart the process, or a standby take over.
+    pub(crate) fn why_dead(&self) -> Option<String> {
+        let notes = self.notes();
+        if notes.turned.elapsed() >= STALLED {
+            return Some("the loop does not turn".to_owned());
+        }
+        notes.watchdog.stall().filter(|_| notes.watchdog.has_given_up())
     }
 
     pub(crate) fn is_alive(&self) -> bool {
-        self.notes().turned.elapsed() < STALLED
+        self.why_dead().is_none()
     }
 
     pub(crate) fn history(&self) -> Vec<Sample> {
@@ -294,6 +329,7 @@ impl Board {
         };
         Overview {
             state,
+            doing: notes.watchdog.stall().or_else(|| notes.overview.doing.clone()),
             lag_seconds,
             backlog_bytes: if lag_seconds == Some(0.0) { Some(0) } else { behind() },
             log_retention_seconds: notes.log.retention_seconds,
@@ -317,5 +353,42 @@ impl Board {
             size_bytes: fs.f_blocks.saturating_mul(fs.f_frsize),
         });
         Overview { detail, disk, ..self.summary() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Ticks for so many seconds, in which the loop reports `wait`, or nothing at all.
+    async fn pass(board: &Board, seconds: u32, wait: Option<Option<Wait>>) {
+        for _ in 0..seconds {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            if let Some(wait) = wait {
+                board.pulse(Pulse { wait, ..Pulse::default() });
+            }
+            board.tick(Time::now());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_run_without_progress_is_not_alive_unless_it_is_idle_or_a_server_is_unreachable() {
+        let commit = Some(Wait::Short("a commit"));
+        for (wait, unreachable, dead) in [
+            (Some(commit), false, Some("waiting for a commit")),
+            (None, false, Some("waiting for a request to the source or to Doris")),
+            (Some(None), false, None),
+            (Some(commit), true, None),
+        ] {
+            let board = Board::named("p", true, PathBuf::new());
+            board.enter(Phase::Running, None);
+            if unreachable {
+                board.away(Side::Doris, Duration::ZERO, "refused");
+            }
+            pass(&board, 120, wait).await;
+            assert_eq!((board.is_alive(), board.summary().doing.is_some()), (true, dead.is_some()));
+            pass(&board, 500, wait).await;
+            assert_eq!(board.why_dead().as_deref().and_then(|why| Some(why.split_once(": ")?.1)), dead);
+        }
     }
 }

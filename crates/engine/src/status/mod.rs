@@ -8,6 +8,7 @@ mod ownership;
 mod print;
 mod snapshot;
 mod time;
+mod watchdog;
 
 pub(crate) use board::{Board, Pulse, Side};
 pub(crate) use freshness::{Freshness, Reached};
@@ -16,3 +17,4 @@ pub(crate) use overview::{Overview, Paused, Phase, Problem, Table, Tables, Verif
 pub(crate) use ownership::{Ownership, Role};
 pub(crate) use snapshot::Size;
 pub(crate) use time::Time;
+pub(crate) use watchdog::Wait;

@@ -184,6 +184,13 @@ pub(crate) struct Counters {
     pub(crate) restarts: u64,
 }
 
+impl Counters {
+    /// A number that changes whenever work gets done.
+    pub(crate) fn progress(&self) -> u64 {
+        [self.changes, self.snapshot_rows, self.loads, self.epochs].into_iter().fold(self.transactions, u64::wrapping_add)
+    }
+}
+
 impl From<&Report> for Counters {
     fn from(report: &Report) -> Self {
         let Report { transactions, changes_in: changes, snapshot_rows, loads, epochs, restarts, .. } = *report;

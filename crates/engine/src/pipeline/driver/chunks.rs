@@ -275,6 +275,7 @@ impl<B: Backend> Driver<'_, B> {
         if self.chunks.pause_until.is_some_and(|until| now < until) || self.stream.source.is_none() {
             return;
         }
+        self.chunks.pause_until = None;
         self.more_readers(now);
         while let Some(worker) = self.workers.idle() {
             let pending = self.chunks.pending.values().fold(0usize, |sum, b| sum.saturating_add(*b));

@@ -286,7 +286,7 @@ impl<B: Backend> Driver<'_, B> {
             && self.core.delivery().is_at_rest()
             && self.core.is_clean(false)
             && !self.core.outputs().has_failed()
-            && (self.stop_seen.is_some() || !self.alters.is_any())
+            && (self.stop_seen.is_some() || !self.alters.has_steps())
             && !self.sink.is_aborting()
             && self.commits.uploading_bytes == 0;
         let patience = LATE_PATIENCE.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));

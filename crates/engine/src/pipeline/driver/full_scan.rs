@@ -74,6 +74,11 @@ impl FullScans {
         self.reading.iter().any(|reading| reading.id == id)
     }
 
+    /// Whether a table could not be locked.
+    pub(super) fn waits_for_lock(&self) -> bool {
+        !self.paused.is_empty()
+    }
+
     fn is_paused(&self, id: GroupId, now: Instant) -> bool {
         self.paused.get(&id).is_some_and(|(until, _)| now < *until)
     }

@@ -167,8 +167,8 @@ pub(crate) struct Driver<'r, B> {
     /// The run is ending: nothing new is read, the epoch is closed.
     ending: bool,
     stop_seen: Option<Instant>,
-    /// An event that cannot be followed: why the run ends once everything before it is delivered.
-    stopped: Option<RunError>,
+    /// The error of an event that cannot be applied, and since when. The run ends with it once everything before it is delivered.
+    stopped: Option<(RunError, Instant)>,
     /// A change waits until everything judged is committed: nothing more is judged, no chunk begins or enters.
     pausing: bool,
 }
@@ -269,7 +269,7 @@ impl<B: Backend> Driver<'_, B> {
             self.make_changes().await?;
             if self.is_finished().await? {
                 self.report_snapshots(now, true)?;
-                return self.stopped.take().map_or(Ok(()), Err);
+                return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
             }
             self.poll_once(&mut ticks).await?;
         }
@@ -361,7 +361,7 @@ impl<B: Backend> Driver<'_, B> {
                 Ok(flow) => flow,
                 Err(e) if e.kind() == RunErrorKind::Stopped && self.core.discard_open_txn() => {
                     // What came before it is delivered first.
-                    self.stopped = Some(e);
+                    self.stopped = Some((e, Instant::now()));
                     self.ending = true;
                     self.stream.backlog = Events::default();
                     break;

@@ -123,6 +123,7 @@ impl<B: Backend> Driver<'_, B> {
             }
             None => self.session.board.connected(Side::Doris),
         }
+        let wait = self.wait();
         let (as_of, core, reporter) = (self.read_as_of(), &self.core, &mut self.reporter);
         let first = core.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);
         if let Some((position, first)) = core.merge().position().zip(first) {
@@ -140,6 +141,7 @@ impl<B: Backend> Driver<'_, B> {
             caught_up: at_end && nothing_new && held_back.is_none() && reporter.freshness.is_settled(),
             blocked: reporter.busy.saturating_duration_since(reporter.heard) > HEARTBEAT && reporter.busy == now,
             counters: core.report().into(),
+            wait,
         });
     }
 

@@ -1,4 +1,4 @@
-//! From a signal to the end of the loop.
+//! The end of a run, and what the loop waits for when it does not get on.
 
 use std::time::Duration;
 
@@ -8,21 +8,23 @@ use crate::checkpoint::Backend;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
-use crate::status::Phase;
+use crate::status::{Phase, Wait};
 
 /// How long a sink is waited for that takes nothing.
 const REFUSED_PATIENCE: Duration = Duration::from_secs(10);
 
 impl<B: Backend> Driver<'_, B> {
-    /// Begins to end where a stop is asked for, says what that waits for, and gives up where waiting is of no use.
+    /// Begins to end where a stop is asked for, says what an ending run waits for, and gives up where waiting is of no use.
     pub(super) fn heed_stop(&mut self, now: Instant) -> Result<(), RunError> {
+        let timeout = self.preparer.config.operation().shutdown_timeout;
         if *self.stop.borrow() && self.stop_seen.is_none() {
-            let within = humantime::format_duration(self.preparer.config.operation().shutdown_timeout);
-            tracing::info!(%within, "stopping: finishing the epoch");
+            tracing::info!(within = %humantime::format_duration(timeout), "stopping: finishing the epoch");
             self.stop_seen = Some(now);
             self.ending = true;
         }
-        let Some(seen) = self.stop_seen else { return Ok(()) };
+        if self.stop_seen.is_none() && self.stopped.is_none() {
+            return Ok(());
+        }
         let awaited = match self.sink.outage(now) {
             Some((_, reason)) => format!("Doris ({reason})"),
             None if self.core.is_inside() => "the end of the source's open transaction".to_owned(),
@@ -30,14 +32,52 @@ impl<B: Backend> Driver<'_, B> {
                 format!("Doris to commit {} load(s)", self.commits.committing.len())
             }
             None if !self.core.delivery().is_at_rest() => "Doris to take the last loads".to_owned(),
+            None if self.alters.has_steps() => "a schema change in Doris".to_owned(),
             None => "the last rows to become visible".to_owned(),
         };
         self.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
-        if self.sink.is_refused() && now.duration_since(seen) > REFUSED_PATIENCE {
+        // The error is the news. Rows in front of it that are not committed by now come again at the next start.
+        if let Some((error, _)) = self.stopped.take_if(|(_, since)| now.duration_since(*since) > timeout) {
+            tracing::warn!("stopping after an error, without waiting any longer for {awaited}");
+            return Err(error);
+        }
+        if self.sink.is_refused() && self.stop_seen.is_some_and(|seen| now.duration_since(seen) > REFUSED_PATIENCE) {
             return Err(StopReason::StoppedInside.stopped(format!(
                 "stopped while waiting for {awaited}: what it has not committed is sent again at the next start"
             )));
         }
         Ok(())
+    }
+
+    /// What the loop waits for, for the watchdog; `None` if it has no work that is due.
+    pub(super) fn wait(&self) -> Option<Wait> {
+        let (core, paused) = (&self.core, self.reporter.paused());
+        let reads = !paused.is_any() && !core.is_live();
+        let wait = if !self.commits.stuck.is_empty() {
+            Wait::Long("Doris to accept the loads of a table")
+        } else if !core.delivery().is_at_rest() {
+            Wait::Short("Doris to commit the loads of an epoch")
+        } else if self.alters.has_steps() {
+            Wait::Long("a schema change in Doris")
+        } else if core.is_waiting() {
+            Wait::Short("the source to answer a catalog query")
+        } else if self.ending {
+            Wait::Short("the last epoch of the run")
+        } else if !paused.stream && !self.may_read() {
+            Wait::Short("pending rows to be loaded, before more of the binlog is read")
+        } else if reads && core.xa_book().undecided().next().is_some() {
+            Wait::Long("a prepared XA transaction, before a table is read")
+        } else if reads && (self.chunks.in_one_piece.waits_for_lock() || self.chunks.pause_until.is_some()) {
+            Wait::Long("the source to allow a snapshot query")
+        } else if reads && (self.workers.running() > 0 || self.chunks.in_one_piece.count() > 0) {
+            Wait::Long("the rows of a snapshot query")
+        } else if reads {
+            Wait::Short("a snapshot to continue")
+        } else if !paused.stream && self.change.is_any() {
+            Wait::Long("a table to be added or resynced")
+        } else {
+            return None;
+        };
+        Some(if self.ending { Wait::Short(wait.what()) } else { wait })
     }
 }

@@ -102,7 +102,12 @@ impl Alters {
         !self.tasks.is_empty()
     }
 
-    /// Whether anything is left to do before a run may end.
+    /// Whether a table in Doris is being changed.
+    pub(crate) fn has_steps(&self) -> bool {
+        !self.all.is_empty()
+    }
+
+    /// Whether a table is being changed or rebuilt.
     pub(crate) fn is_any(&self) -> bool {
         !self.all.is_empty() || !self.beside.is_empty()
     }
