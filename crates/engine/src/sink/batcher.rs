@@ -410,7 +410,11 @@ impl Batcher {
             Ok(Pushed::Whole) if !t.patched => Ok(()),
             Ok(Pushed::Alone) if t.staging.is_some() => Err(t.not_whole()),
             Ok(Pushed::Onto) if t.staging.is_some() => Ok(()),
-            Ok(Pushed::Alone) if t.created || !t.away.is_empty() => Err(t.unfindable()),
+            Ok(Pushed::Alone) if t.created || !t.away.is_empty() => {
+                let error = t.unfindable();
+                t.patched = true;
+                Err(error)
+            }
             Ok(_) => {
                 t.patched = true;
                 // Half of it is left for the transaction that is open.
@@ -571,10 +575,10 @@ impl Batcher {
         t.pace.limit(full)
     }
 
-    /// Rows may come that have some of their columns.
-    pub(crate) fn expect_parts(&mut self) {
+    /// These targets may get rows that have only some of their columns.
+    pub(crate) fn expect_parts(&mut self, of: impl Fn(TargetNo) -> bool) {
         for target in self.targets.all_mut() {
-            target.patched = target.mode == TableMode::Upsert && target.staging.is_none();
+            target.patched = target.mode == TableMode::Upsert && target.staging.is_none() && of(target.no);
         }
     }
 

@@ -17,6 +17,7 @@ mod tables;
 mod verify;
 mod xa;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,7 +53,7 @@ use statements::Questions;
 use tables::Changes;
 
 use crate::checkpoint::{Backend, PendingChanges, Remark, Store};
-use crate::delivery::{PrecommitAge, SourceOffset};
+use crate::delivery::{PrecommitAge, SourceOffset, TargetNo};
 use crate::source::events::Events;
 use crate::source::unwanted::Unwanted;
 use crate::source::{SourceReader, StreamPlan};
@@ -135,6 +136,15 @@ pub(crate) struct LeftOver {
     pub(crate) allowed: Vec<TableKey>,
     /// Tables that appeared.
     pub(crate) appeared: Vec<TableKey>,
+}
+
+/// How an attempt ended, and what the next one keeps of it.
+pub(crate) struct Ended {
+    pub(crate) result: Result<(), RunError>,
+    pub(crate) report: Report,
+    pub(crate) paces: Throttles,
+    /// Targets that get partial row images.
+    pub(crate) partial_updates: BTreeSet<TargetNo>,
 }
 
 pub(crate) struct Driver<'r, B> {
@@ -222,8 +232,8 @@ impl<'r, B: Backend> Driver<'r, B> {
         })
     }
 
-    /// Runs to its end, however that comes; with what was counted, and how fast targets were loaded.
-    pub(crate) async fn run(mut self) -> (Result<(), RunError>, Report, Throttles) {
+    /// Runs to its end, however that comes.
+    pub(crate) async fn run(mut self) -> Ended {
         tracing::info!(
             era = self.era,
             tables = self.core.tables().len(),
@@ -236,7 +246,8 @@ impl<'r, B: Backend> Driver<'r, B> {
         let result = self.turn().await;
         self.core.finish_report();
         let paces = self.core.targets().iter().map(|t| (t.no, t.pace.carried())).collect();
-        (result, core::mem::take(self.core.report_mut()), paces)
+        let partial_updates = self.core.targets().iter().filter(|t| t.patched).map(|t| t.no).collect();
+        Ended { result, report: core::mem::take(self.core.report_mut()), paces, partial_updates }
     }
 }
 

@@ -112,9 +112,7 @@ pub(crate) async fn build<'r, B: Backend>(
         }
         captured.push(Captured { version, groups: of_table, snapshot_rows: 0 });
     }
-    if parts_are_logged || carried.total.restarts > 0 {
-        outputs.expect_parts();
-    }
+    outputs.expect_parts(|no| parts_are_logged || carried.partial_updates.contains(&no));
     let wanted = Box::new(Patterns { patterns: config.source.tables.clone(), case: facts.case });
     let delivery = Delivery::new(era, epoch);
     let limits = Limits { away: hosts.are_several().then_some(FAILOVER_AFTER), ..limits(config, session.workers) };

@@ -12,6 +12,8 @@ mod persist;
 mod recover;
 mod unchanged;
 
+use std::collections::BTreeSet;
+
 use tokio::sync::watch;
 
 use build::build;
@@ -22,10 +24,11 @@ use persist::persist;
 
 use crate::checkpoint::{Backend, Store};
 use crate::config::{self, Config};
+use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::metrics::Report;
 use crate::pipeline::RunOptions;
-use crate::pipeline::driver::StopCondition;
+use crate::pipeline::driver::{Ended, StopCondition};
 use crate::pipeline::session::RunContext;
 use crate::sink::doris::takeover::Hold;
 use crate::sink::throttle::Throttles;
@@ -41,6 +44,8 @@ pub(crate) struct RetryState {
     pub(crate) total: Report,
     /// How fast targets are loaded.
     paces: Throttles,
+    /// Targets that got partial row images, although the server's default is FULL.
+    partial_updates: BTreeSet<TargetNo>,
     /// Whether the pipeline is this process' own.
     hold: Hold,
     /// It was said that no mark can be left.
@@ -54,6 +59,7 @@ impl RetryState {
             goal: None,
             total: Report::default(),
             paces: Throttles::default(),
+            partial_updates: BTreeSet::new(),
             hold: Hold::default(),
             told: false,
         }
@@ -79,7 +85,7 @@ pub(crate) async fn run_once<B: Backend>(
     persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
     session.board.starting("aborting loads that earlier runs left open");
     let driver = Box::pin(build(known, layout, offset, (store, options, stop), session, carried)).await?;
-    let (result, report, paces) = Box::pin(driver.run()).await;
-    (carried.total, carried.paces) = (report, paces);
+    let Ended { result, report, paces, partial_updates } = Box::pin(driver.run()).await;
+    (carried.total, carried.paces, carried.partial_updates) = (report, paces, partial_updates);
     result
 }
