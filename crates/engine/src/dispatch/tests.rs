@@ -8,7 +8,9 @@ use millstream_binlog::event::Checksum;
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, DecoderOptions};
 use millstream_doris_sink::{Batch, EncodeOptions, Op, RowEncoder, RowMeta, TargetTable};
 
-use crate::delivery::{CommitPermit, EpochRecord, SourceOffset, Step, TableMode, TargetNo, TargetState, TxnId, sink_mode};
+use crate::delivery::{
+    CommitPermit, EpochRecord, SourceOffset, Step, TableMode, TargetNo, TargetState, TxnId, sink_mode,
+};
 use crate::dispatch::xa_buffer::XaBuffer;
 use crate::dispatch::*;
 use crate::merge::{KeyRange, RecentXaDecisions, Rules, XaCheckpoint, XaTracker};

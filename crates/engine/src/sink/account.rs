@@ -47,7 +47,9 @@ impl RowAccount {
 
     pub(crate) fn describe(&self, waiting: u64) -> String {
         let Self { accepted, sealed, replaced, given_up } = self;
-        format!("{accepted} accepted, but {sealed} sealed, {replaced} replaced, {waiting} waiting and {given_up} given up")
+        format!(
+            "{accepted} accepted, but {sealed} sealed, {replaced} replaced, {waiting} waiting and {given_up} given up"
+        )
     }
 }
 

@@ -30,7 +30,7 @@ impl JsonlSink {
             file: None,
             name: "standard output".to_owned(),
             written: 0,
- lines: 0,
+            lines: 0,
             unsynced: false,
         }
     }

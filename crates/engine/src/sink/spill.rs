@@ -387,7 +387,12 @@ impl SpillFile {
         // Each part has a key once.
         if mode == Mode::Append || away.parts.len() == 1 {
             let body = Pieces::of(away.parts.into_iter().map(|part| part.lines));
-            return Ok(Some(Waiting { body: LoadBody::Stored(Arc::new(body)), rows: away.rows, replaced: away.replaced, seq }));
+            return Ok(Some(Waiting {
+                body: LoadBody::Stored(Arc::new(body)),
+                rows: away.rows,
+                replaced: away.replaced,
+                seq,
+            }));
         }
         let replaced = replaced(&away, KEYS_AT_ONCE)?;
         let (mut copied, mut pieces): (Vec<Piece>, Vec<Piece>) = (Vec::new(), Vec::new());

@@ -117,7 +117,8 @@ impl Notes {
 
     /// What a run waits for while its servers answer.
     fn wait(&self) -> Option<Wait> {
-        let is_working = matches!(self.overview.state, Phase::Running | Phase::Stopping) && self.overview.away().is_empty();
+        let is_working =
+            matches!(self.overview.state, Phase::Running | Phase::Stopping) && self.overview.away().is_empty();
         let blocked = (self.pulsed.elapsed() >= BLOCKED).then_some(Wait::Short("a request to the source or to Doris"));
         blocked.or(self.pulse.wait).filter(|_| is_working)
     }

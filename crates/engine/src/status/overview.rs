@@ -187,7 +187,9 @@ pub(crate) struct Counters {
 impl Counters {
     /// A number that changes whenever work gets done.
     pub(crate) fn progress(&self) -> u64 {
-        [self.changes, self.snapshot_rows, self.loads, self.epochs].into_iter().fold(self.transactions, u64::wrapping_add)
+        [self.changes, self.snapshot_rows, self.loads, self.epochs]
+            .into_iter()
+            .fold(self.transactions, u64::wrapping_add)
     }
 }
 

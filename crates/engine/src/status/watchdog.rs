@@ -44,7 +44,8 @@ impl Watchdog {
         let before = reports(self.stalled);
         self.wait = wait;
         self.stalled = self.stalled.saturating_add(elapsed);
-        self.overdue = if let Some(Wait::Short(_)) = wait { self.overdue.saturating_add(elapsed) } else { Duration::ZERO };
+        self.overdue =
+            if let Some(Wait::Short(_)) = wait { self.overdue.saturating_add(elapsed) } else { Duration::ZERO };
         reports(self.stalled) > before
     }
 

@@ -18,7 +18,8 @@ enum Kind {
 fn capturing(kind: Kind, spill_dir: &Path) -> Dispatcher {
     let column =
         |name: &str, ty| Column { name: name.into(), ty, nullable: false, charset: Charset::Binary, collation: 63 };
-    let columns = vec![column("id", ColumnType::Int { unsigned: false }), column("v", ColumnType::Blob { length_bytes: 4 })];
+    let columns =
+        vec![column("id", ColumnType::Int { unsigned: false }), column("v", ColumnType::Blob { length_bytes: 4 })];
     let schema = Arc::new(TableSchema { database: "d".into(), table: "t".into(), columns, key: vec![0] });
     let codec = KeyCodec::new(&schema, &Collations::default()).unwrap();
     let access = TableReader { schema: Arc::clone(&schema), sql: TableSql::new(&schema, &codec, None), codec };
