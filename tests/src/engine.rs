@@ -2,7 +2,7 @@
 //! file, in a directory of its own.
 
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use crate::paths::{self, FileLock};
 /// The `millstream` binary in the profile of the running program.
 ///
 /// Built by cargo once per process, and the path is the one that cargo reports, so it is never a
-/// stale one. Panics with cargo's messages when it does not build.
+/// stale one. `MILLSTREAM_BINARY` names one that is already built, as in CI. Panics with cargo's messages when it does not build.
 pub fn binary() -> &'static Path {
     try_binary().unwrap_or_else(|error| panic!("{error}"))
 }
@@ -27,6 +27,9 @@ pub fn try_binary() -> Result<&'static Path, String> {
 }
 
 fn build() -> Result<PathBuf, String> {
+    if let Some(built) = std::env::var_os("MILLSTREAM_BINARY") {
+        return Ok(built.into());
+    }
     let target = paths::target_dir();
     let _lock = FileLock::acquire(&target.join("engine-build.lock"))
         .map_err(|error| format!("locking {}: {error}", target.display()))?;
@@ -71,6 +74,7 @@ pub struct Home {
     dir: DirGuard,
     env: Vec<(String, String)>,
     data_limit: Option<u64>,
+    program: Option<PathBuf>,
     runs: AtomicU32,
 }
 
@@ -80,7 +84,13 @@ const LIMITED: &str = r#"ulimit -d "$1" && shift && exec "$@""#;
 impl Home {
     /// A new, empty directory.
     pub fn new() -> io::Result<Self> {
-        Ok(Self { dir: DirGuard::temp()?, env: Vec::new(), data_limit: None, runs: AtomicU32::new(0) })
+        Ok(Self { dir: DirGuard::temp()?, env: Vec::new(), data_limit: None, program: None, runs: AtomicU32::new(0) })
+    }
+
+    /// Runs another binary than [`binary`], such as an earlier release.
+    pub fn program(mut self, path: &Path) -> Self {
+        self.program = Some(path.to_owned());
+        self
     }
 
     /// Sets a variable in the environment of every run, such as one that `${…}` in the config
@@ -106,11 +116,12 @@ impl Home {
     /// Starts `millstream ARGS…` in the directory. With `config`, it is written to
     /// `millstream.toml` and `-c millstream.toml` follows the first argument.
     pub fn spawn(&self, config: Option<&str>, args: &[&str]) -> io::Result<Engine> {
+        let program = self.program.as_deref().unwrap_or_else(|| binary());
         let mut command = match self.data_limit {
-            None => Command::new(binary()),
+            None => Command::new(program),
             Some(bytes) => {
                 let mut shell = Command::new("/bin/sh");
-                shell.args(["-c", LIMITED, "millstream-limit", &(bytes / 1024).to_string()]).arg(binary());
+                shell.args(["-c", LIMITED, "millstream-limit", &(bytes / 1024).to_string()]).arg(program);
                 shell
             }
         };
@@ -119,12 +130,10 @@ impl Home {
         let (first, rest) = args.split_at(args.len().min(1));
         command.args(first);
         if let Some(config) = config {
-            fs::write(self.path().join("millstream.toml"), config)?;
-            // It holds passwords.
-            fs::set_permissions(
-                self.path().join("millstream.toml"),
-                std::os::unix::fs::PermissionsExt::from_mode(0o600),
-            )?;
+            // Replaced atomically, as an earlier run may be reading it. The temporary file has mode 0600, which suits its passwords.
+            let mut file = tempfile::NamedTempFile::new_in(self.path())?;
+            file.write_all(config.as_bytes())?;
+            file.persist(self.path().join("millstream.toml"))?;
             command.args(["-c", "millstream.toml"]);
         }
         command.args(rest);
