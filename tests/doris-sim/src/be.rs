@@ -18,7 +18,11 @@ pub(crate) enum After {
 pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>, index: usize) {
     let mut conn = Conn::new(stream);
     while let Ok(Some(head)) = conn.read_head().await {
+        conn.exchange = shared.is_journaling().then(Default::default);
         let after = Box::pin(request(&mut conn, &head, &shared, index)).await;
+        if let Some(exchange) = conn.exchange.take() {
+            shared.journal_request(&head, exchange);
+        }
         shared.seen(Port::Be(index), &head, conn.body_bytes);
         match after {
             Ok(After::Keep) => {

@@ -2,6 +2,7 @@
 //! hides: whether both framing headers were sent, when the body is read, when `100 Continue` goes out, and how many
 //! body bytes ever reached the front end.
 
+use super::journal::Exchange;
 use super::socket::Socket;
 use std::io;
 use std::time::Duration;
@@ -89,11 +90,22 @@ pub(crate) struct Conn {
     pub(crate) framing: (bool, bool),
     /// Body bytes of the current request that arrived.
     pub(crate) body_bytes: u64,
+    /// Collects the body and the reply if the request is journaled.
+    pub(crate) exchange: Option<Exchange>,
 }
 
 impl Conn {
     pub(crate) fn new(stream: Socket) -> Self {
-        Self { stream, buf: Vec::new(), at: 0, body: Body::Done, close: false, framing: (false, false), body_bytes: 0 }
+        Self {
+            stream,
+            buf: Vec::new(),
+            at: 0,
+            body: Body::Done,
+            close: false,
+            framing: (false, false),
+            body_bytes: 0,
+            exchange: None,
+        }
     }
 
     pub(crate) fn peer(&self) -> String {
@@ -188,6 +200,9 @@ impl Conn {
                         (true, 0) => Body::ChunkEnd,
                         (true, n) => Body::Chunk(n),
                     };
+                    if let Some(exchange) = &mut self.exchange {
+                        exchange.body.extend_from_slice(&self.buf[part.clone()]);
+                    }
                     return Ok(&self.buf[part]);
                 }
                 Body::ChunkEnd => {
@@ -255,6 +270,9 @@ impl Conn {
 
     /// Writes a whole response.
     pub(crate) async fn respond(&mut self, status: &str, headers: &[(&str, &str)], body: &[u8]) -> io::Result<()> {
+        if let Some(exchange) = &mut self.exchange {
+            exchange.reply = body.to_vec();
+        }
         let mut out = format!("HTTP/1.1 {status}\r\n");
         for (name, value) in headers {
             out.push_str(&format!("{name}: {value}\r\n"));

@@ -29,6 +29,7 @@ mod damage;
 mod expr;
 mod fe;
 mod http1;
+mod journal;
 mod json;
 mod knob;
 mod load;
@@ -57,6 +58,7 @@ mod words;
 mod world;
 
 pub use damage::Damage;
+pub use journal::JournalEntry;
 pub use knob::{Fault, Garbage, Knob, LostAt, Op, Side};
 pub use load::sum;
 pub use options::{Dialect, Profile, Release, SimOptions};
@@ -118,6 +120,7 @@ pub(crate) struct Shared {
     world: Mutex<World>,
     knobs: Mutex<Knobs>,
     log: Mutex<Vec<SeenRequest>>,
+    journal: Mutex<Option<Vec<JournalEntry>>>,
     error_pages: Mutex<HashMap<String, String>>,
     row_counts: Mutex<rest::RowCounts>,
     fe_body_bytes: AtomicU64,
@@ -362,6 +365,7 @@ impl DorisSim {
             world: Mutex::new(World::new(opts.limits).with_account(&opts)),
             knobs: Mutex::default(),
             log: Mutex::default(),
+            journal: Mutex::default(),
             error_pages: Mutex::default(),
             row_counts: Mutex::default(),
             fe_body_bytes: AtomicU64::new(0),

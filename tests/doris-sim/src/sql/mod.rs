@@ -223,6 +223,9 @@ async fn answered(shared: &Shared, session: &mut Session, text: &str) -> Result<
         shared.clock.sleep(before).await;
     }
     let outcome = exec::run(shared, session, text);
+    if outcome.is_ok() {
+        shared.journal_statement(text);
+    }
     if let Some((_, after)) = slow {
         shared.clock.sleep(after).await;
     }
