@@ -55,11 +55,15 @@ use std::process::ExitCode;
 const THREADS_PER_CORE: usize = 2;
 
 /// The suites with the longest tests.
-const FIRST: &[&str] = &["torture", "big"];
+const FIRST: &[&str] = &["operations", "big", "standby", "torture", "failover", "cuts"];
 
 fn main() -> ExitCode {
     if std::env::var_os(server::HOLD).is_some() {
         server::hold_a_server_until_killed();
+        return ExitCode::SUCCESS;
+    }
+    if let Some(binary) = std::env::var_os(released::afdbf27::record::BINARY) {
+        released::afdbf27::record::write_fixtures(binary.as_ref());
         return ExitCode::SUCCESS;
     }
     millstream_test_runner::run(THREADS_PER_CORE, FIRST)

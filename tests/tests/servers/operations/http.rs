@@ -69,7 +69,7 @@ fn metrics_health_and_the_page_tell_what_status_tells() {
         }
     }
     let Some(tools) = std::env::var_os("MILLSTREAM_PAGE_TOOLS") else {
-        return millstream_test_runner::skip(
+        return millstream_test_runner::missing(
             "needs Chromium: run `.ci/monitoring DIR` and set MILLSTREAM_PAGE_TOOLS=DIR",
         );
     };

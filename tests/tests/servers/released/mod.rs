@@ -1,6 +1,7 @@
 //! A pipeline that an earlier release began goes on with this one: its state directory, its targets and its labels, as they were
 //! when it was killed in the middle of its work (`tests/fixtures/released`).
 
+pub(crate) mod afdbf27;
 mod source;
 
 use std::io::Read as _;

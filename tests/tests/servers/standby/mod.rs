@@ -3,7 +3,7 @@
 mod late;
 mod losses;
 mod moving;
-mod store;
+pub(crate) mod store;
 mod stores;
 mod torture;
 

@@ -55,6 +55,12 @@ fn read(stream: &mut BufReader<TcpStream>) -> Option<Request> {
 }
 
 impl Inside {
+    /// Stores a new version of an object.
+    pub(crate) fn put(&mut self, path: String, body: Vec<u8>) {
+        self.versions += 1;
+        self.objects.insert(path, (self.versions, body));
+    }
+
     /// Status, version and body.
     fn answer(&mut self, Request { method, path, headers, body }: Request) -> (u16, u64, Vec<u8>) {
         let refusal = |status, code| (status, 0, format!("<Error><Code>{code}</Code>{headers:?}</Error>").into_bytes());
@@ -90,8 +96,7 @@ impl Inside {
             }
             ("PUT", _) => {
                 self.unconditional_writes += u64::from(named.is_none());
-                self.versions += 1;
-                self.objects.insert(path, (self.versions, body));
+                self.put(path, body);
                 (200, self.versions, Vec::new())
             }
             ("DELETE", _) => (204, self.objects.remove(&path).unwrap_or_default().0, Vec::new()),
