@@ -1,0 +1,43 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    # The tests unpack MySQL and MariaDB from the machine's own Debian mirror, and .ci/run installs packages as root.
+    container:
+      image: rust:1.95-bookworm
+      options: --init
+    timeout-minutes: 90
+    env:
+      XDG_CACHE_HOME: /tmp/cache
+      # The recordings in ../shared are not part of the repository. Their tests are reported as ignored.
+      MILLSTREAM_WITHOUT_RECORDINGS: "1"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - uses: actions/cache@v4
+        with:
+          path: /tmp/cache/millstream-ci
+          key: ci-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'fuzz/Cargo.lock') }}
+      - run: rustup component add rustfmt clippy
+      - run: .ci/run
