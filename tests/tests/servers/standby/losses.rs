@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use millstream_tests::proxy::Proxy;
+use millstream_tests::rig::PATIENCE;
 
 use crate::standby::{Machine, Site, is_long};
 
@@ -46,6 +47,24 @@ fn a_standby_goes_on_after_each_loss_and_the_owner_becomes_one() {
     standby.stop();
     owner.stop();
     site.ends_exact(&standby);
+}
+
+#[test]
+fn a_takeover_ends_the_verify_command_of_the_old_owner() {
+    let Some(site) = Site::open("sb_verify") else { return };
+    site.sql(&format!("INSERT INTO t (v) VALUES (0){}", ", (0)".repeat(1000)));
+    let [mut owner, mut standby] = [site.machine(), site.machine()];
+    owner.says(&["run", "--until", "current"], 0, "");
+    owner.start();
+    owner.becomes("alone", "running");
+    let mut verify = owner.home.spawn(Some(&owner.config), &["verify", "--rows-per-second", "1"]).unwrap();
+    verify.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
+    owner.store.freeze();
+    standby.start();
+    standby.becomes("alone", "running");
+    owner.store.thaw();
+    let output = verify.finish(PATIENCE);
+    assert!(output.exit.code == 1 && output.stdout.contains("has taken over"), "{output:?}");
 }
 
 #[test]

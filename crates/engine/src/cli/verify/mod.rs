@@ -15,6 +15,7 @@ use crate::cli::{FAILED, Failure, NEEDS_A_PERSON, ignore_closed, load, print_rep
 use crate::config::{Config, Sink, Until};
 use crate::control::command::{Answer, Command};
 use crate::control::exchange;
+use crate::status::Phase;
 use crate::verify::NEEDS_DORIS;
 use crate::verify::protocol::{Reply, Request};
 use crate::verify::report::{Options, Stage};
@@ -102,6 +103,10 @@ fn ask(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
     }
 }
 
+fn is_standby(dir: &Path) -> bool {
+    matches!(exchange(dir, &Command::Overview), Ok(Some(Answer::Overview(overview))) if overview.state == Phase::Standby)
+}
+
 /// Whether the pipeline has targets that can be verified.
 fn check_sink(config: &Config) -> Result<(), Failure> {
     if matches!(config.sink, Sink::Doris(_)) { Ok(()) } else { Err(Failure::refused(NEEDS_DORIS.to_owned())) }
@@ -161,6 +166,11 @@ async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
             Ok(Some(Reply::Refused(reason))) => return Err(reason),
             Ok(Some(_)) => return Ok(()),
             Ok(None) => return Err("the engine has ended; it goes on verifying when it starts again".to_owned()),
+            Err(_) if is_standby(dir) => {
+                return Err(
+                    "another process has taken over the pipeline; run `millstream verify` on its host".to_owned()
+                );
+            }
             Err(problem) if answered.elapsed() > PATIENCE => return Err(problem),
             Err(problem) => meter.show(&problem),
         }
