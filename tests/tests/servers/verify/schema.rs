@@ -1,8 +1,9 @@
 //! The stored schema is compared with the source's catalog.
 
-use millstream_tests::rig::PATIENCE;
+use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::server::{Flavor, Server, ServerOptions, or_skip};
 
-use crate::verify::bed::{Bed, Results, assert_has};
+use crate::verify::bed::{Bed, Results, assert_has, wait_until};
 use crate::verify::command::rig;
 
 #[test]
@@ -48,4 +49,53 @@ fn a_stream_that_is_behind_an_alter_is_waited_for() {
     sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: the stream is behind"));
     bed.says("resume", 0);
     assert_eq!(Results::of(&bed.ends(sweep, 0)).target("up_lagging.t")["equal"], 3);
+}
+
+/// millstream predicts the schema after an ALTER from its text, so the prediction must agree with the catalog.
+#[test]
+fn logged_schema_changes_and_hidden_columns_are_no_difference() {
+    const ALTERS: &[&str] = &[
+        "ADD a BOOL, ADD b FLOAT(30), ADD c REAL, ADD d DEC, ADD e NUMERIC(7), ADD f BIT, ADD g INT ZEROFILL, ADD h YEAR",
+        "ADD a TEXT(100), ADD b BLOB(70000), ADD c LONG, ADD d LONG VARBINARY, ADD e TEXT(100) CHARSET latin1",
+        "ADD a CHAR, ADD b NCHAR(3), ADD c NVARCHAR(3), ADD d CHAR(3) BINARY, ADD e CHAR(3) ASCII, ADD f BINARY",
+        "ADD a VARCHAR(5) CHARSET binary, ADD b TEXT CHARSET binary, ADD c VARCHAR(5) COLLATE latin1_bin, ADD d CHAR(2) BYTE",
+        r"ADD a ENUM('x ', 'it''s', 'b\\s', 'é', ''), ADD b SET('p ', 'q') CHARSET latin1",
+        "ADD a JSON, ADD b POINT, ADD c TIME(3), ADD d TIMESTAMP(6) NULL, ADD e DATETIME(0)",
+        "ADD a INT AS (id + 1) VIRTUAL, ADD b INT AS (id + 2) STORED, ADD c INT INVISIBLE",
+        "CONVERT TO CHARACTER SET utf8mb4",
+        "CONVERT TO CHARACTER SET utf8mb3",
+        "CONVERT TO CHARACTER SET ascii",
+        "DEFAULT CHARSET utf8mb4, ADD a VARCHAR(5)",
+        "MODIFY v VARCHAR(9) CHARSET utf8mb4, CHANGE t T TEXT",
+        "ADD UNIQUE (v), ADD FULLTEXT (t)",
+    ];
+    for (flavor, own) in [
+        (Flavor::Mysql97, &["ADD INDEX ((id + 1))"][..]),
+        (Flavor::Mariadb1011, &["ADD UNIQUE (t)", "ADD SYSTEM VERSIONING", "ADD a UUID, ADD b INET6"]),
+    ] {
+        let Some(server) = or_skip(Server::start(ServerOptions::new().flavor(flavor).durable(false))) else { continue };
+        let alters = || ALTERS.iter().chain(own).enumerate();
+        server.sql("CREATE DATABASE predicted");
+        for (n, _) in alters() {
+            server.sql(&format!(
+                "CREATE TABLE predicted.t{n} (id INT PRIMARY KEY, v VARCHAR(9), t TEXT, tiny TINYTEXT, kind ENUM('a')) CHARSET latin1"
+            ));
+        }
+        let Some(rig) = Rig::simulated(&server, &["predicted.*"]) else { return };
+        let bed = Bed::start(rig, "");
+        for (n, alter) in alters() {
+            server.sql(&format!("ALTER TABLE predicted.t{n} {alter}"));
+        }
+        // Some of the tables are read again first.
+        wait_until("verification", || {
+            let output = bed.spawn("verify --json").finish(PATIENCE);
+            assert_ne!(
+                output.exit.code,
+                3,
+                "{flavor}: {}",
+                output.stdout.lines().filter(|line| line.contains("different")).collect::<Vec<_>>().join("\n")
+            );
+            output.exit.success()
+        });
+    }
 }
