@@ -83,7 +83,7 @@ fn paths(tree: &str) -> Vec<String> {
 fn imports(code: &str) -> (Vec<String>, Vec<String>) {
     let (mut used, mut shown) = (Vec::new(), Vec::new());
     let mut rest = code;
-    while let Some(at) = rest.find("use ").into_iter().chain(rest.find("crate::rooms::")).min() {
+    while let Some(at) = rest.find("use ").into_iter().chain(rest.find("crate::")).min() {
         let public = rest[..at].trim_end().ends_with("pub") || rest[..at].trim_end().ends_with("pub(crate)");
         rest = &rest[at..];
         let end = if let Some(tree) = rest.strip_prefix("use ") {
@@ -102,7 +102,7 @@ fn imports(code: &str) -> (Vec<String>, Vec<String>) {
 
 /// The file where something is made, through exports.
 fn home(path: &str, files: &Files, exports: &BTreeMap<String, String>) -> Option<String> {
-    let mut path = path.strip_prefix("crate::rooms::")?.to_owned();
+    let mut path = path.strip_prefix("crate::")?.to_owned();
     for _ in 0..9 {
         let parts: Vec<&str> = path.split("::").collect();
         let at = (1..=parts.len()).rev().find(|n| files.contains_key(&parts[..*n].join("::")))?;
@@ -125,7 +125,7 @@ fn graph() -> BTreeMap<String, BTreeSet<String>> {
     for (module, (_, shown)) in &all {
         for path in shown {
             let name = path.rsplit("::").next().unwrap();
-            let full = path.strip_prefix("crate::rooms::").map_or_else(|| format!("{module}::{path}"), str::to_owned);
+            let full = path.strip_prefix("crate::").map_or_else(|| format!("{module}::{path}"), str::to_owned);
             exports.insert(format!("{module}::{name}"), full);
         }
     }
@@ -174,12 +174,9 @@ fn no_files_go_round_in_a_circle() {
 #[test]
 fn paths_are_read() {
     assert_eq!(
-        paths("crate::rooms::a::{self, b as c, d::{E, F}}"),
-        ["crate::rooms::a", "crate::rooms::a::b", "crate::rooms::a::d::E", "crate::rooms::a::d::F"]
+        paths("crate::a::{self, b as c, d::{E, F}}"),
+        ["crate::a", "crate::a::b", "crate::a::d::E", "crate::a::d::F"]
     );
-    let (used, shown) = imports("pub use a::B; use crate::rooms::c::D; fn f() { crate::rooms::e::g() }");
-    assert_eq!(
-        (used, shown),
-        (vec!["crate::rooms::c::D".to_owned(), "crate::rooms::e::g".to_owned()], vec!["a::B".to_owned()])
-    );
+    let (used, shown) = imports("pub use a::B; use crate::c::D; fn f() { crate::e::g() }");
+    assert_eq!((used, shown), (vec!["crate::c::D".to_owned(), "crate::e::g".to_owned()], vec!["a::B".to_owned()]));
 }
