@@ -1,4 +1,5 @@
-//! Logs in to a MySQL or MariaDB server and asks for its version, over a blocking `std::net::TcpStream`: no tokio, no TLS.
+//! Logs in to a MySQL or MariaDB server and queries its version. Uses a blocking `std::net::TcpStream`, without tokio
+//! or TLS.
 //!
 //! ```sh
 //! MYSQL_PWD=secret cargo run -p millstream-wire --no-default-features --features auth --example handshake -- 127.0.0.1:3306 user
@@ -16,7 +17,7 @@ use millstream_wire::packet::{MAX_PACKET, PacketCodec};
 use millstream_wire::query::{QueryEvent, ResultReader};
 use millstream_wire::{RowFormat, command};
 
-/// All the I/O there is: frames in, frames out.
+/// Does all the I/O of this example: reads and writes packets.
 struct Client {
     stream: TcpStream,
     codec: PacketCodec,
@@ -55,7 +56,7 @@ pub(crate) fn run(stream: TcpStream, user: &str, password: &str, sql: &str) -> R
         max_packet: 1 << 24,
         ..Login::default()
     };
-    // The state machine takes packets and says what to do; it never touches the socket.
+    // The state machine consumes packets and returns the next action. It never uses the socket.
     let mut connect = Connect::new(login)?;
     let mut action = Action::Wait;
     let session = loop {
@@ -66,7 +67,7 @@ pub(crate) fn run(stream: TcpStream, user: &str, password: &str, sql: &str) -> R
                 Action::Wait
             }
             Action::Done(session) => break session,
-            // caching_sha2_password without TLS, when the server does not remember the user yet.
+            // Full caching_sha2_password authentication without TLS: the server has not cached the account yet.
             Action::Encrypt { .. } => return Err("this login needs RSA: feature `client` has it".into()),
             _ => return Err("this login needs more than this example does".into()),
         };

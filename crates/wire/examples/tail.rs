@@ -1,10 +1,10 @@
-//! Follows a server's binlog from its current end and prints what comes: type code, size and end of each event.
+//! Streams a server's binlog from its current position. Prints the type code, size and end position of each event.
 //!
 //! ```sh
 //! MYSQL_PWD=secret cargo run -p millstream-wire --example tail -- 127.0.0.1 3306 repl
 //! ```
 //!
-//! `millstream-binlog` decodes the events: hand each to its `EventDecoder::decode`.
+//! To decode the events, pass each one to `EventDecoder::decode` in `millstream-binlog`.
 
 #![allow(clippy::print_stdout, reason = "an example prints")]
 
@@ -15,7 +15,7 @@ use millstream_wire::codec::Reader;
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, ConnectOptions, Connection, DumpStart};
 
-/// Prints events to `out` until one of type `until` has come.
+/// Prints events to `out`, and stops after the first event of type `until`.
 pub(crate) async fn run(
     options: &ConnectOptions,
     until: Option<u8>,
@@ -27,13 +27,13 @@ pub(crate) async fn run(
     let (Some(file), Some(position)) = (file, position) else { return Err("the server writes no binlog".into()) };
     writeln!(out, "from {file}:{position} of {}", connection.server_version())?;
 
-    // A replica needs a number and a UUID that no other replica of the server has.
+    // The server id and the UUID must be unique among the replicas of the server.
     let start = DumpStart::Position { file: file.to_owned(), position: position.parse()? };
     let mut dump = BinlogDump::new(start, 4_294_000_001, "b9a6d0f2-5e0c-4c8e-9f57-3b7c1f3f9a10");
     dump.register = false;
     let mut stream = connection.dump(dump).await?;
     while let Some(event) = stream.next().await? {
-        // The 19 bytes that every event begins with.
+        // Every event starts with a 19-byte header.
         let mut header = Reader::new(&event);
         let timestamp = header.u32_le("timestamp")?;
         let event_type = header.u8("event type")?;

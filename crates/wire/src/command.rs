@@ -1,4 +1,4 @@
-//! What a client asks: each function is one command's payload (`page_protocol_command_phase`).
+//! Client commands. Each function builds the payload of one command (`page_protocol_command_phase`).
 
 use crate::codec::{Bitmap, Writer};
 use crate::error::Error;
@@ -19,14 +19,14 @@ const COM_BINLOG_DUMP_GTID: u8 = 0x1e;
 const CURSOR_TYPE_NO_CURSOR: u8 = 0;
 const CURSOR_TYPE_READ_ONLY: u8 = 1;
 
-/// Dump flag: end with an EOF at the log's end instead of waiting (`BINLOG_DUMP_NON_BLOCK`).
+/// Dump flag: at the end of the binlog, send an EOF packet instead of waiting (`BINLOG_DUMP_NON_BLOCK`).
 pub const DUMP_NON_BLOCK: u16 = 1;
-/// Dump flag: heartbeats of version 2, whose positions go beyond 4 GiB (`USE_HEARTBEAT_EVENT_V2`, since 8.0.26). Never
-/// for MariaDB, where the bit asks for something else.
+/// Dump flag: request version 2 heartbeats, which support positions beyond 4 GiB (`USE_HEARTBEAT_EVENT_V2`, since
+/// 8.0.26). Do not send it to MariaDB, where this bit has a different meaning.
 pub const DUMP_HEARTBEAT_V2: u16 = 2;
 
-/// Dump flag: MariaDB's ANNOTATE_ROWS too (`BINLOG_SEND_ANNOTATE_ROWS_EVENT`). Never for MySQL, where the bit asks for
-/// something else.
+/// Dump flag: request MariaDB's ANNOTATE_ROWS events (`BINLOG_SEND_ANNOTATE_ROWS_EVENT`). Do not send it to MySQL,
+/// where this bit has a different meaning.
 pub const DUMP_ANNOTATE_ROWS: u16 = 2;
 
 /// Begins an acknowledgement of a replica (`kPacketMagicNum` in `plugin/semisync/semisync.cc`).
@@ -44,7 +44,7 @@ pub fn quit() -> Vec<u8> {
     vec![COM_QUIT]
 }
 
-/// COM_PING: answered by OK.
+/// COM_PING. The server responds with OK.
 #[must_use]
 pub fn ping() -> Vec<u8> {
     vec![COM_PING]
@@ -62,19 +62,19 @@ pub fn prepare(sql: &[u8]) -> Vec<u8> {
     text(COM_STMT_PREPARE, sql)
 }
 
-/// COM_STMT_CLOSE: not answered.
+/// COM_STMT_CLOSE. The server does not respond.
 #[must_use]
 pub fn close_statement(id: u32) -> Vec<u8> {
     text(COM_STMT_CLOSE, &id.to_le_bytes())
 }
 
-/// COM_STMT_RESET: closes the statement's cursor; answered by OK.
+/// COM_STMT_RESET: closes the statement's cursor. The server responds with OK.
 #[must_use]
 pub fn reset_statement(id: u32) -> Vec<u8> {
     text(COM_STMT_RESET, &id.to_le_bytes())
 }
 
-/// COM_STMT_FETCH: the next rows of a cursor, at most this many (`page_protocol_com_stmt_fetch`).
+/// COM_STMT_FETCH: fetches up to `rows` rows from a cursor (`page_protocol_com_stmt_fetch`).
 #[must_use]
 pub fn fetch(id: u32, rows: u32) -> Vec<u8> {
     let mut w = Writer::new();
@@ -82,7 +82,7 @@ pub fn fetch(id: u32, rows: u32) -> Vec<u8> {
     w.into_bytes()
 }
 
-/// The answer to a request for a local file: an empty packet, which stands for an empty file
+/// The response to a LOCAL INFILE request: an empty packet, which means an empty file
 /// (`page_protocol_com_query_response_local_infile_request`).
 #[must_use]
 pub const fn no_file() -> [u8; 0] {
@@ -96,8 +96,8 @@ pub fn execute(id: u32, params: &[Value<'_>]) -> Vec<u8> {
     execute_with(id, CURSOR_TYPE_NO_CURSOR, params)
 }
 
-/// COM_STMT_EXECUTE that asks for a cursor: the rows stay on the server until [`fetch`] asks for them. For what gives no
-/// rows, or cannot have a cursor, the server answers as without one.
+/// COM_STMT_EXECUTE with a cursor. The rows stay on the server until [`fetch`] requests them. If the statement returns
+/// no result set or does not support cursors, the server responds as if no cursor was requested.
 #[must_use]
 pub fn execute_with_cursor(id: u32, params: &[Value<'_>]) -> Vec<u8> {
     execute_with(id, CURSOR_TYPE_READ_ONLY, params)
@@ -174,8 +174,8 @@ fn param_value(w: &mut Writer, value: &Value<'_>) {
     }
 }
 
-/// COM_REGISTER_SLAVE: shows the replica in SHOW REPLICAS (`com_register_slave` in `sql/rpl_source.cc`). Host, user and
-/// password stay empty: they would only be shown to others.
+/// COM_REGISTER_SLAVE: lists the replica in SHOW REPLICAS (`com_register_slave` in `sql/rpl_source.cc`). Host, user and
+/// password are left empty, because the server would only display them to other users.
 #[must_use]
 pub fn register_replica(server_id: u32) -> Vec<u8> {
     let mut w = Writer::new();
@@ -183,10 +183,11 @@ pub fn register_replica(server_id: u32) -> Vec<u8> {
     w.into_bytes()
 }
 
-/// COM_BINLOG_DUMP: from a place in a file. The position has 32 bits on the wire.
+/// COM_BINLOG_DUMP: starts a dump at a binlog file and position. The protocol limits the position to 32 bits.
 ///
 /// # Errors
-/// A position beyond 4 GiB: start at the file's beginning (4) and skip, or by GTID.
+/// Fails if the position is beyond 4 GiB. In that case, start by GTID, or start at the beginning of the file (4) and
+/// skip events.
 pub fn binlog_dump(file: &str, position: u64, flags: u16, server_id: u32) -> Result<Vec<u8>, Error> {
     let position = u32::try_from(position).map_err(|_| {
         Error::usage("a dump by file cannot start beyond 4 GiB: start at the file's beginning, or by GTID")
@@ -196,8 +197,8 @@ pub fn binlog_dump(file: &str, position: u64, flags: u16, server_id: u32) -> Res
     Ok(w.into_bytes())
 }
 
-/// COM_BINLOG_DUMP_GTID: all transactions but those of an encoded set (`com_binlog_dump_gtid`). File and position are
-/// left to the server.
+/// COM_BINLOG_DUMP_GTID: requests all transactions that are not in the encoded GTID set (`com_binlog_dump_gtid`). The
+/// server determines the file and position.
 #[must_use]
 pub fn binlog_dump_gtid(encoded_set: &[u8], flags: u16, server_id: u32) -> Vec<u8> {
     let mut w = Writer::new();
@@ -208,9 +209,9 @@ pub fn binlog_dump_gtid(encoded_set: &[u8], flags: u16, server_id: u32) -> Vec<u
     w.into_bytes()
 }
 
-/// A replica's acknowledgement of all events up to a place, the end of the last of them, in a semi-synchronous dump:
-/// `ef`, u64 position, file name (`slave_reply` in `plugin/semisync/semisync_replica.cc`). It is a packet of sequence id 0
-/// that is not answered.
+/// Builds a semi-synchronous acknowledgement for all events up to `position`, the end position of the last event. The
+/// layout is `ef`, u64 position, file name (`slave_reply` in `plugin/semisync/semisync_replica.cc`). Send it with
+/// sequence id 0. The server does not respond.
 #[must_use]
 pub fn acknowledge(file: &str, position: u64) -> Vec<u8> {
     let mut w = Writer::new();

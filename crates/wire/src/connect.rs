@@ -1,11 +1,11 @@
-//! From the greeting to an open session, without a socket.
+//! The connection phase as a state machine without I/O, from the server greeting to an authenticated session.
 //!
 //! ```text
 //! greeting -> [StartTls -> tls_ready] -> login -> { AuthSwitchRequest | AuthMoreData }* -> OK | ERR
 //! ```
 //!
-//! The caller hands every packet to [`Connect::handle`] and carries out the [`Action`] it gets: send bytes and wait for
-//! the next packet, change to TLS and call [`Connect::tls_ready`], or encrypt and call [`Connect::encrypted`].
+//! Pass every packet to [`Connect::handle`] and perform the [`Action`] that it returns: send bytes and wait for the
+//! next packet, switch to TLS and call [`Connect::tls_ready`], or encrypt the password and call [`Connect::encrypted`].
 
 mod types;
 
@@ -33,7 +33,7 @@ enum State {
     Finished,
 }
 
-/// The login as a state machine. After an error it is of no more use.
+/// The login state machine. It cannot be used after an error.
 #[derive(Debug)]
 pub struct Connect {
     login: Login,
@@ -44,11 +44,11 @@ pub struct Connect {
 }
 
 impl Connect {
-    /// A login that has not begun.
+    /// Creates a state machine that waits for the server greeting.
     ///
     /// # Errors
-    /// A user, database or attribute that cannot be sent (a NUL inside, or more than 32 KiB of attributes), or a
-    /// compression that this build does not have.
+    /// Fails if the user or database name contains a NUL, if the attributes exceed 32 KiB, or if this build does not
+    /// support the requested compression.
     pub fn new(login: Login) -> Result<Self, Error> {
         login.compression.check()?;
         let nul = |s: &str| s.bytes().any(|b| b == 0);
@@ -78,10 +78,11 @@ impl Connect {
         }
     }
 
-    /// Takes the next packet of the server.
+    /// Processes the next packet from the server.
     ///
     /// # Errors
-    /// The server refused, broke the protocol, or asked for something that is not given to it on this channel.
+    /// Fails if the server rejects the login, violates the protocol, or requests something that is not allowed on this
+    /// connection, such as a cleartext password.
     pub fn handle(&mut self, packet: &[u8]) -> Result<Action, Error> {
         match core::mem::replace(&mut self.state, State::Finished) {
             State::Greeting => self.greeting(packet),
@@ -152,11 +153,11 @@ impl Connect {
         self.send_login(greeting)
     }
 
-    /// The TLS handshake is done: what to send next.
+    /// Call this when the TLS handshake has completed. Returns the next action.
     ///
     /// # Errors
-    /// Misuse: TLS was not asked for. A server that has to prove itself and cannot: no MariaDB 11.4 or later, or an
-    /// account without a password.
+    /// Fails if TLS was not requested, which is a usage error. Also fails if the certificate must be verified with the
+    /// password and that is impossible: the server is not MariaDB 11.4 or later, or the account has no password.
     pub fn tls_ready(&mut self, certificate: Certificate) -> Result<Action, Error> {
         let State::Tls(greeting) = core::mem::replace(&mut self.state, State::Finished) else {
             return Err(Error::usage("TLS was not asked for"));
@@ -287,10 +288,10 @@ impl Connect {
         Err(Error::new(Kind::Tls { what, source: None }))
     }
 
-    /// The result of [`Action::Encrypt`]: what to send next.
+    /// Call this with the result of [`Action::Encrypt`]. Returns the next action.
     ///
     /// # Errors
-    /// Misuse: nothing was to be encrypted.
+    /// Fails if authentication is not in progress, which is a usage error.
     pub fn encrypted(&mut self, ciphertext: Vec<u8>) -> Result<Action, Error> {
         match &self.state {
             State::Auth { .. } => Ok(Action::Send(Zeroizing::new(ciphertext))),

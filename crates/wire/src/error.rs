@@ -3,10 +3,10 @@ use core::time::Duration;
 
 use crate::codec::ParseError;
 
-/// What went wrong on a MySQL connection.
+/// An error on a MySQL connection.
 ///
-/// Opaque: callers branch on the predicates. Texts name what was being done and what to do about it; they never carry
-/// a password, and control bytes of the server's texts are escaped.
+/// The type is opaque: use the `is_*` methods to classify it. Messages describe the failed operation and how to fix the
+/// problem. They never contain a password, and control characters in text from the server are escaped.
 pub struct Error(Box<Kind>);
 
 /// An ERR packet (`page_protocol_basic_err_packet`).
@@ -17,7 +17,7 @@ pub struct ServerError {
     pub code: u16,
     /// Five characters; `HY000` where the server sent none (before login).
     pub sqlstate: [u8; 5],
-    /// The server's text, control bytes escaped.
+    /// The server's error message, with control characters escaped.
     pub message: String,
 }
 
@@ -111,7 +111,7 @@ impl Error {
         Self::new(Kind::Usage(what))
     }
 
-    /// The ERR packet, if that is what this is.
+    /// The ERR packet, if the server reported this error.
     #[must_use]
     pub fn server_error(&self) -> Option<&ServerError> {
         match &*self.0 {
@@ -124,7 +124,7 @@ impl Error {
         self.server_error().map(|e| e.code)
     }
 
-    /// The login was refused, or no permitted way to log in is left. Trying again does not help.
+    /// The server rejected the login, or no permitted authentication method is available. Retrying does not help.
     #[must_use]
     pub fn is_auth(&self) -> bool {
         match &*self.0 {
@@ -136,20 +136,20 @@ impl Error {
         }
     }
 
-    /// The session lacks a privilege for what it asked. The server's text may name it; for a dump, which is refused with
-    /// the text of a failed login, it is REPLICATION SLAVE.
+    /// The account lacks a required privilege. The server's message may name it. A dump needs REPLICATION SLAVE, but
+    /// the server rejects it with the same message as a failed login.
     #[must_use]
     pub fn is_access_denied(&self) -> bool {
         !self.is_auth() && matches!(self.code(), Some(1044 | 1045 | 1142 | 1143 | 1227 | 1370))
     }
 
-    /// The network failed, closed or stayed silent: a new connection may work.
+    /// The connection failed, was closed or timed out. A new connection may succeed.
     #[must_use]
     pub fn is_transport(&self) -> bool {
         matches!(&*self.0, Kind::Transport { .. } | Kind::Timeout { .. })
     }
 
-    /// No connection could be made at all (refused, unreachable, unknown host, no answer in time).
+    /// The connection could not be established: it was refused or timed out, or the host is unreachable or unknown.
     #[must_use]
     pub fn is_connect(&self) -> bool {
         matches!(
@@ -158,14 +158,15 @@ impl Error {
         )
     }
 
-    /// TLS was asked for and the server has none, or its certificate was refused. Never answered by plain text.
+    /// TLS is required but the server does not support it, or a certificate was rejected. The client never falls back
+    /// to an unencrypted connection after this error.
     #[must_use]
     pub fn is_tls(&self) -> bool {
         matches!(&*self.0, Kind::Tls { .. })
     }
 
-    /// Another client replicates with the same server id or replica uuid; the server ended this dump for it. Each of them
-    /// needs an id and a uuid of its own, or they end each other's dumps for ever: back off.
+    /// The server ended this dump because another client connected with the same server id or replica UUID. Give each
+    /// client a unique id and UUID, or they will keep disconnecting each other. Back off before you retry.
     #[must_use]
     pub fn is_duplicate_replica(&self) -> bool {
         // "… with the same server_uuid/server_id as this replica has connected …"; newer MariaDBs: "… with the same
@@ -176,16 +177,16 @@ impl Error {
             || self.server_error().is_some_and(|e| e.code == 4052 && e.message.contains(SAME_ID))
     }
 
-    /// The server no longer has, or never had, what the dump asked for: [`is_purged`](Self::is_purged),
-    /// [`is_bad_position`](Self::is_bad_position) or [`is_diverged`](Self::is_diverged). Only a new snapshot or another
-    /// position helps.
+    /// The requested position is not available on the server: see [`is_purged`](Self::is_purged),
+    /// [`is_bad_position`](Self::is_bad_position) and [`is_diverged`](Self::is_diverged). To recover, take a new
+    /// snapshot or start from a different position.
     #[must_use]
     pub fn is_position_lost(&self) -> bool {
         self.is_purged() || self.is_bad_position() || self.is_diverged()
     }
 
-    /// The log that the dump asked for, or transactions that it lacks, are no longer there: purged, or a file that never
-    /// was.
+    /// The requested binlog file, or transactions that the replica needs, are not on the server. They were purged, or
+    /// the file never existed.
     #[must_use]
     pub fn is_purged(&self) -> bool {
         // ER_MASTER_HAS_PURGED_REQUIRED_GTIDS.
@@ -198,7 +199,7 @@ impl Error {
             ]))
     }
 
-    /// The position is outside its file, or no event begins there.
+    /// The position is outside the binlog file, or is not the start of an event.
     #[must_use]
     pub fn is_bad_position(&self) -> bool {
         self.dump_error(says(&[
@@ -213,8 +214,8 @@ impl Error {
         ]))
     }
 
-    /// The replica has transactions that the server lacks: the server lost the end of its log, is another one, or was
-    /// reset.
+    /// The replica has transactions that the server does not have. The server lost the end of its binlog, was reset, or
+    /// is a different server.
     #[must_use]
     pub fn is_diverged(&self) -> bool {
         self.dump_error(says(&[
@@ -225,7 +226,7 @@ impl Error {
         ]))
     }
 
-    /// The log has checksums, and the replica did not declare that it reads them.
+    /// The binlog has checksums, but the replica did not declare checksum support.
     #[must_use]
     pub fn is_checksum_undeclared(&self) -> bool {
         self.dump_error(says(&["can not handle replication events with the checksum"]))
@@ -238,15 +239,15 @@ impl Error {
         self.server_error().is_some_and(|e| e.code == 1236 && cause(&e.message))
     }
 
-    /// The server asked for a file of this machine. It was given nothing, which it takes for an empty file. No honest server
-    /// asks, since the capability is never agreed on.
+    /// The server requested a local file (LOCAL INFILE). The client sent no data, which the server treats as an empty
+    /// file. A well-behaved server never makes this request, because the client never enables the capability.
     #[must_use]
     pub fn is_file_request(&self) -> bool {
         matches!(&*self.0, Kind::LocalFile { .. })
     }
 
-    /// Connecting again later may succeed: the network, a server that is full, going down or starting, a killed
-    /// session, a duplicate replica (back off for that one).
+    /// Reconnecting later may succeed. This covers network errors, too many connections, a server that is starting or
+    /// shutting down, a killed session, and a duplicate replica (back off in that case).
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         self.is_transport()
@@ -260,8 +261,8 @@ impl Error {
             )
     }
 
-    /// Whether the connection can still be used: true for errors that the server reported in good order and for
-    /// misuse that was noticed before anything was sent.
+    /// Whether the connection can still be used. True for non-fatal errors that the server reported, for a declined
+    /// LOCAL INFILE request, and for usage errors detected before anything was sent.
     #[must_use]
     pub fn is_connection_usable(&self) -> bool {
         match &*self.0 {

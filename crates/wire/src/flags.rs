@@ -3,7 +3,7 @@
 use bitflags::bitflags;
 
 bitflags! {
-    /// What both sides of a session may use. Unknown bits are kept and never sent.
+    /// Protocol features that client and server negotiate. Unknown bits are preserved but never sent.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
     pub struct CapabilityFlags: u32 {
         /// Always set by clients of MySQL; MariaDB servers clear it.
@@ -18,9 +18,9 @@ bitflags! {
         const COMPRESS = 1 << 5;
         /// The client would read local files. Never set by this crate.
         const LOCAL_FILES = 1 << 7;
-        /// The protocol since 4.1, the only one spoken here.
+        /// The 4.1 protocol, the only one that this crate supports.
         const PROTOCOL_41 = 1 << 9;
-        /// The connection changes to TLS after the greeting.
+        /// The connection switches to TLS after the greeting.
         const SSL = 1 << 11;
         /// OK and EOF packets carry status flags.
         const TRANSACTIONS = 1 << 13;
@@ -36,7 +36,7 @@ bitflags! {
         const PLUGIN_AUTH = 1 << 19;
         /// The login packet carries attributes.
         const CONNECT_ATTRS = 1 << 20;
-        /// The authentication answer has a length-encoded length.
+        /// The authentication response is a length-encoded string.
         const PLUGIN_AUTH_LENENC = 1 << 21;
         /// OK packets carry session changes.
         const SESSION_TRACK = 1 << 23;

@@ -1,24 +1,25 @@
 #![cfg_attr(feature = "client", doc = include_str!("../README.md"))]
 #![cfg_attr(not(feature = "client"), doc = "MySQL client protocol: a sans-IO core.")]
 //!
-//! # How it is put together
+//! # Architecture
 //!
 //! ```text
 //! socket bytes -> PacketCodec -> payload -> Connect | ResultReader | PrepareReader | DumpReader -> what happened
 //! command      -> payload     -> PacketCodec -> socket bytes
 //! ```
 //!
-//! The core (everything but feature `client`) has no socket, no clock and no randomness:
+//! The core (everything outside the `client` feature) uses no sockets, clocks or randomness:
 //!
-//! * [`codec`]: the cursor, the writer and the errors that every parser here and in `millstream-binlog` is built on;
-//! * [`packet`]: frames, split and joined at 16 MiB; [`compress`]: the frames around them (features `zlib`, `zstd`);
-//! * [`flags`], [`handshake`], `auth`, `connect`: the way from the greeting to an open session (the last two: feature `auth`);
-//! * [`command`]: what a client may ask; [`response`]: what a server may answer;
-//! * [`query`], [`prepare`], [`dump`]: the state machines over those answers;
-//! * [`statements`]: what servers of different age and flavor word differently;
-//! * [`server`]: the few packets that a server for tests has to write and read.
+//! * [`codec`]: the reader, writer and error types that all parsers here and in `millstream-binlog` use;
+//! * [`packet`]: packet framing, with splitting and joining at 16 MiB;
+//! * [`compress`]: the compressed protocol (features `zlib`, `zstd`);
+//! * [`flags`], [`handshake`], `auth`, `connect`: the connection phase (the last two need the `auth` feature);
+//! * [`command`] and [`response`]: client commands and server responses;
+//! * [`query`], [`prepare`], [`dump`]: state machines that parse those responses;
+//! * [`statements`]: SQL whose syntax depends on the server version and flavor;
+//! * [`server`]: the few packets that a test server needs to write and read.
 //!
-//! Feature `client` (default) adds `Connection`, `Rows` and `BinlogStream` over tokio and rustls.
+//! The `client` feature, enabled by default, adds `Connection`, `Rows` and `BinlogStream`, built on tokio and rustls.
 #![forbid(unsafe_code)]
 #![cfg_attr(not(feature = "auth"), allow(dead_code, reason = "logins alone need some of it"))]
 

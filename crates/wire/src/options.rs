@@ -7,24 +7,25 @@ use crate::io::{ClientCertificate, Dialer, LargePackets};
 use crate::packet::MAX_PACKET;
 use crate::password::Password;
 
-/// How a connection is protected, named as in MySQL's own clients.
+/// The TLS mode of a connection. The names match those of MySQL's own clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SslMode {
-    /// Plain text.
+    /// No encryption.
     Disabled,
-    /// TLS if the server offers it, plain text if not. The server's certificate is not looked at: it protects against
-    /// listening, not against somebody in between. Over a unix socket: plain.
+    /// Use TLS if the server offers it, otherwise connect unencrypted. The certificate is not verified, so this
+    /// protects against eavesdropping but not against a man-in-the-middle attack. A Unix socket connection is not
+    /// encrypted.
     #[default]
     Preferred,
-    /// TLS or nothing. The certificate is not looked at.
+    /// Require TLS. The certificate is not verified.
     Required,
-    /// TLS or nothing, and the certificate must come from the CA of [`ConnectOptions::ssl_ca`]. Its name is not
-    /// compared: the certificates that MySQL makes for itself carry none. Without `ssl_ca` the server has to prove by the
-    /// password that the certificate is its own, as MariaDB does since 11.4.
+    /// Require TLS and a certificate issued by a CA in [`ConnectOptions::ssl_ca`]. The host name is not checked,
+    /// because the certificates that MySQL generates automatically do not contain one. Without `ssl_ca`, the server
+    /// must use the account's password hash to prove that it owns the certificate, as MariaDB 11.4 and later do.
     VerifyCa,
-    /// As [`VerifyCa`](Self::VerifyCa), and the certificate must be for the host that is connected to (`localhost` over a
-    /// unix socket), by its subjectAltName. Without `ssl_ca` the server's proof by the password stands for both.
+    /// Like [`VerifyCa`](Self::VerifyCa), but the certificate's subjectAltName must also match the host (`localhost`
+    /// for a Unix socket). Without `ssl_ca`, the password-based proof replaces both checks.
     VerifyIdentity,
 }
 
@@ -88,19 +89,19 @@ impl ConnectOptions {
         }
     }
 
-    /// A server at a TCP address: a name or an address without brackets.
+    /// Connects over TCP. `host` is a host name or an IP address without brackets.
     #[must_use]
     pub fn tcp(host: impl Into<String>, port: u16) -> Self {
         Self::new(Endpoint::Tcp { host: host.into(), port })
     }
 
-    /// A server at a unix socket.
+    /// Connects over a Unix socket.
     #[must_use]
     pub fn unix(path: impl Into<PathBuf>) -> Self {
         Self::new(Endpoint::Unix(path.into()))
     }
 
-    /// How the TCP stream is opened: through a tunnel, for example. By the system's sockets by default.
+    /// Sets a custom way to open the TCP stream, such as a tunnel. The default uses the operating system's sockets.
     #[must_use]
     pub fn dialer(mut self, dialer: Dialer) -> Self {
         self.dialer = dialer;
@@ -128,107 +129,107 @@ impl ConnectOptions {
         self
     }
 
-    /// Protection; [`SslMode::Preferred`] by default.
+    /// The TLS mode; [`SslMode::Preferred`] by default.
     #[must_use]
     pub fn ssl_mode(mut self, mode: SslMode) -> Self {
         self.ssl_mode = mode;
         self
     }
 
-    /// A PEM file with the certificates of the CAs to believe, for [`SslMode::VerifyCa`] and
-    /// [`SslMode::VerifyIdentity`].
+    /// A PEM file with the trusted CA certificates, for [`SslMode::VerifyCa`] and [`SslMode::VerifyIdentity`].
     #[must_use]
     pub fn ssl_ca(mut self, path: impl Into<PathBuf>) -> Self {
         self.ssl_ca = Some(path.into());
         self
     }
 
-    /// The certificate that is shown to the server, for accounts with `REQUIRE X509`; none by default.
+    /// The client certificate, for accounts with `REQUIRE X509`; none by default.
     #[must_use]
     pub fn client_certificate(mut self, certificate: Option<ClientCertificate>) -> Self {
         self.client_certificate = certificate;
         self
     }
 
-    /// Believe an RSA key that the server sends on a connection without TLS; off by default, since whoever stands in
-    /// between could send his own and read the password.
+    /// Trusts the RSA key that the server sends over a connection without TLS. Off by default, because a
+    /// man-in-the-middle attacker could substitute another key and read the password.
     #[must_use]
     pub fn allow_public_key_retrieval(mut self, allow: bool) -> Self {
         self.allow_public_key_retrieval = allow;
         self
     }
 
-    /// A PEM file with the server's RSA public key (`public_key.pem` of its data directory): the password is encrypted with
-    /// it on connections without TLS, and no other key is believed. For `caching_sha2_password` and `sha256_password`.
+    /// A PEM file with the server's RSA public key (`public_key.pem` in its data directory). On connections without
+    /// TLS, `caching_sha2_password` and `sha256_password` encrypt the password with this key and trust no other.
     #[must_use]
     pub fn server_public_key(mut self, path: impl Into<PathBuf>) -> Self {
         self.server_public_key = Some(path.into());
         self
     }
 
-    /// Give the password as it is to a server that asks for it (`mysql_clear_password`, for PAM and LDAP), inside TLS or
-    /// over a unix socket; off by default. Use it with [`SslMode::VerifyIdentity`]: whoever can stand in between could ask
-    /// for it too.
+    /// Allows sending the password in cleartext over TLS or a Unix socket if the server requests it
+    /// (`mysql_clear_password`, for PAM and LDAP). Off by default. Use it with [`SslMode::VerifyIdentity`], because a
+    /// man-in-the-middle attacker could also request the password.
     #[must_use]
     pub fn allow_cleartext_password(mut self, allow: bool) -> Self {
         self.allow_cleartext_password = allow;
         self
     }
 
-    /// The longest that connecting, TLS and the login may take together; 10 s by default.
+    /// The total timeout for connecting, the TLS handshake and the login; 10 s by default.
     #[must_use]
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// The longest wait for the server's next bytes, and for room to send; `None` (the default) waits for ever. A
-    /// statement that takes longer than this before its first row fails. A dump has its own rule.
+    /// The timeout for each socket read and write. `None`, the default, means no timeout. A statement fails if it needs
+    /// longer than this to produce its first row. A binlog dump has its own timeout for reads.
     #[must_use]
     pub fn read_timeout(mut self, timeout: Option<Duration>) -> Self {
         self.read_timeout = timeout;
         self
     }
 
-    /// The largest packet (a row, an event) taken, in bytes; 1 GiB by default and at most.
+    /// The maximum size in bytes of a received packet (a row or an event). The default, 1 GiB, is also the upper limit.
     #[must_use]
     pub fn max_packet(mut self, bytes: usize) -> Self {
         self.max_packet = bytes.clamp(1024, MAX_PACKET);
         self
     }
 
-    /// What rows and events over a size wait for, together with those of other connections. By default they wait for nothing.
+    /// Shares a limit on large rows and events with other connections. By default there is no limit.
     #[must_use]
     pub fn large_packets(mut self, shared: LargePackets) -> Self {
         self.large_packets = Some(shared);
         self
     }
 
-    /// Compress what travels after the login, inside TLS if there is TLS; [`Compression::None`] by default. Worth it where
-    /// the network is slower than about 100 MB/s. Connecting fails if the server does not offer it.
+    /// Compresses all traffic after login, before any TLS encryption; [`Compression::None`] by default. It is useful on
+    /// networks slower than about 100 MB/s. Connecting fails if the server does not offer the algorithm.
     #[must_use]
     pub fn compression(mut self, compression: Compression) -> Self {
         self.compression = compression;
         self
     }
 
-    /// Have the server tell what a statement changed in the session ([`OkPacket::changes`](crate::OkPacket::changes)): its
-    /// `session_track_…` variables say what of. Off by default; a server that cannot is not refused.
+    /// Asks the server to report session state changes ([`OkPacket::changes`](crate::OkPacket::changes)). The server's
+    /// `session_track_…` variables select what is reported. Off by default. Connecting still succeeds if the server
+    /// does not support it.
     #[must_use]
     pub fn session_tracking(mut self, on: bool) -> Self {
         self.session_tracking = on;
         self
     }
 
-    /// Take rows of the text protocol that have more values than the result has columns, without what follows the last column.
-    /// Off by default: such a row is an error then. Apache Doris sends them for DESC (3.0.7 to 4.0.1).
+    /// Accepts text protocol rows that have more values than the result has columns, and ignores the extra values. Off
+    /// by default, which makes such a row an error. Apache Doris 3.0.7 to 4.0.1 sends such rows for DESC.
     #[must_use]
     pub fn allow_extra_values(mut self, allow: bool) -> Self {
         self.allow_extra_values = allow;
         self
     }
 
-    /// Shown in `performance_schema.session_connect_attrs`, such as `program_name`.
+    /// Adds a connection attribute, such as `program_name`. It is shown in `performance_schema.session_connect_attrs`.
     #[must_use]
     pub fn attribute(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.attributes.push((name.into(), value.into()));

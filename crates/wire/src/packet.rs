@@ -1,5 +1,6 @@
-//! Frames (`page_protocol_basic_packets`): `u24` length, `u8` sequence id, payload. A payload of 0xffffff bytes or more
-//! is split; the last frame is the first one shorter than that, and may be empty.
+//! Packet framing (`page_protocol_basic_packets`). A frame is a `u24` length, a `u8` sequence id and a payload. A
+//! payload of 0xffffff bytes or more is split into several frames. The first frame that is shorter than 0xffffff bytes
+//! ends the packet, and can be empty.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -7,11 +8,11 @@ use crate::error::{Error, Kind};
 
 /// The longest payload of one frame.
 pub const MAX_FRAME: usize = 0xff_ffff;
-/// Bytes before each frame's payload.
+/// Length of the frame header in bytes.
 pub const HEADER_LEN: usize = 4;
-/// Cap on a packet before the login has succeeded: greetings, keys and plugin data are small.
+/// The maximum packet size before login has succeeded. Greetings, keys and plugin data are small.
 pub const LOGIN_LIMIT: usize = 64 * 1024;
-/// The most a server sends in one packet (`max_log_event_size`, which a dump always allows).
+/// The largest packet that a server sends (`max_log_event_size`, which is always allowed in a dump).
 pub const MAX_PACKET: usize = 1 << 30;
 
 /// The longest packet that is waited for in the read buffer.
@@ -19,11 +20,11 @@ const MAX_IN_PLACE: usize = 256 * 1024;
 /// The first room of a packet's own buffer.
 const FIRST_ROOM: usize = 2 * 1024 * 1024;
 
-/// Cuts packets out of a byte stream and writes packets into one. It keeps the sequence id, which both sides share.
+/// Splits a byte stream into packets, and encodes packets. Tracks the sequence id, which client and server share.
 ///
-/// A packet that is there as a whole is a slice of the read buffer, without a copy. One of more than 256 KiB that is not, or
-/// that has several frames, is gathered in a buffer of its own, which in the end is as large as the packet. On the way it
-/// grows with the bytes that arrive, never by what a header declares alone.
+/// A fully buffered packet is returned as a zero-copy slice of the read buffer. A packet is assembled in its own buffer
+/// if it has several frames, or if it exceeds 256 KiB and has not fully arrived. That buffer grows to the packet's size
+/// as bytes arrive. The length in a header is not trusted for allocation.
 #[derive(Debug)]
 pub struct PacketCodec {
     sequence: u8,
@@ -64,18 +65,18 @@ impl Joining {
 }
 
 impl PacketCodec {
-    /// A codec for a connection's first packet, with a cap on the size of a packet.
+    /// Creates a codec for a new connection. `limit` is the maximum packet size in bytes.
     #[must_use]
     pub const fn new(limit: usize) -> Self {
         Self { sequence: 0, fresh: true, any_order: false, unordered: false, limit, joining: None }
     }
 
-    /// Changes the cap on the size of a packet.
+    /// Changes the maximum packet size.
     pub fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
     }
 
-    /// The sequence id of the next packet, whoever sends it.
+    /// The sequence id of the next packet, in either direction.
     #[must_use]
     pub const fn sequence(&self) -> u8 {
         self.sequence
@@ -88,21 +89,22 @@ impl PacketCodec {
         self.any_order = false;
     }
 
-    /// Goes back to where a command was just sent: the server's next packet has sequence id 1. A source of
-    /// semi-synchronous replication begins again so after each event that it wants acknowledged.
+    /// Resets the sequence as if a command was just sent, so the server's next packet has sequence id 1. A
+    /// semi-synchronous source restarts the sequence like this after each event that requests an acknowledgement.
     pub fn begin_answer(&mut self) {
         self.sequence = 1;
         self.fresh = true;
         self.any_order = false;
     }
 
-    /// Takes the next packet whatever its sequence id: the answer to a command that was cut short.
+    /// Accepts any sequence id on the next packet. Use this to read the response to a command that was only partly
+    /// sent.
     pub fn skip_order_check(&mut self) {
         self.any_order = true;
     }
 
-    /// Takes packets whatever their sequence ids from now on: under compression servers begin anew at each flush, and
-    /// the order shows in the compressed frames.
+    /// Stops checking sequence ids. With compression, servers reset them at each flush, and the order is checked on the
+    /// compressed frames instead.
     pub fn ignore_order(&mut self) {
         self.unordered = true;
     }
@@ -122,16 +124,16 @@ impl PacketCodec {
         }
     }
 
-    /// Appends `payload` to `out` as a packet apart from the conversation: its frames count from sequence id 0, and what is
-    /// due next does not change. For acknowledgements in a dump.
+    /// Appends `payload` to `out` as an out-of-band packet. Its frames start at sequence id 0, and the next expected
+    /// sequence id does not change. Used for acknowledgements during a dump.
     pub fn encode_apart(&self, payload: &[u8], out: &mut Vec<u8>) {
         Self::new(self.limit).encode(payload, out);
     }
 
-    /// The next whole packet at the front of `buf`, or `None` if more bytes are needed.
+    /// Removes and returns the next complete packet from `buf`. Returns `None` if more bytes are needed.
     ///
     /// # Errors
-    /// Frames out of order, or a packet over the limit. The stream is then of no more use.
+    /// Fails if frames are out of order or the packet exceeds the limit. The stream is unusable after an error.
     pub fn decode(&mut self, buf: &mut BytesMut) -> Result<Option<Bytes>, Error> {
         loop {
             if let Some(joining) = &mut self.joining {
@@ -178,8 +180,9 @@ impl PacketCodec {
         }
     }
 
-    /// Takes whole packets of one frame from the front of `buf` for as long as `take` says so of each. It gets the packet and where
-    /// it begins in the bytes that are returned. What is out of the ordinary is left to [`decode`](Self::decode).
+    /// Removes complete single-frame packets from the front of `buf` while `take` returns true, and returns them in one
+    /// buffer. `take` receives the payload's offset in that buffer, and the payload. Stops at any other packet, which
+    /// [`decode`](Self::decode) must handle.
     #[inline]
     pub fn decode_many(&mut self, buf: &mut BytesMut, mut take: impl FnMut(usize, &[u8]) -> bool) -> Bytes {
         let mut rest: &[u8] = buf;
@@ -195,8 +198,8 @@ impl PacketCodec {
         buf.split_to(buf.len().wrapping_sub(rest.len())).freeze()
     }
 
-    /// How many bytes, counted from the front of `buf`, must be there before [`decode`](Self::decode) can make
-    /// progress: a hint for sizing reads.
+    /// The number of bytes that `buf` must contain before [`decode`](Self::decode) can make progress. Use it as a hint
+    /// for sizing reads.
     #[must_use]
     pub fn needed(&self, buf: &[u8]) -> usize {
         match (&self.joining, buf.first_chunk::<HEADER_LEN>()) {
@@ -209,7 +212,8 @@ impl PacketCodec {
         }
     }
 
-    /// The size of the packet that is being gathered, as far as its frames have said; 0 if there is none.
+    /// The size of the packet being assembled, according to the frame headers read so far. 0 if there is no such
+    /// packet.
     #[must_use]
     pub fn gathering(&self) -> usize {
         self.joining
@@ -218,13 +222,13 @@ impl PacketCodec {
             .map_or(0, |joining| joining.body.len().saturating_add(joining.left))
     }
 
-    /// What has come of the packet that is being gathered.
+    /// The bytes received so far of the packet being assembled.
     #[must_use]
     pub fn gathered(&self) -> &[u8] {
         self.joining.as_ref().map_or(&[], |joining| &joining.body)
     }
 
-    /// The packet that is being gathered is cut after `keep` bytes: the rest is read and dropped.
+    /// Truncates the packet being assembled to `keep` bytes. The rest is read and discarded.
     pub fn skip_rest(&mut self, keep: usize) {
         if let Some(joining) = &mut self.joining {
             joining.body.truncate(keep);
@@ -233,7 +237,7 @@ impl PacketCodec {
         }
     }
 
-    /// The packet that is being gathered will have so many bytes: it gets its room at once, and is not moved as it grows.
+    /// Reserves `bytes` bytes for the packet being assembled, so that its buffer is not reallocated as it grows.
     pub fn expect_size(&mut self, bytes: usize) {
         if let Some(joining) = &mut self.joining {
             // Without that room it grows as ever.

@@ -7,13 +7,13 @@ use zeroize::Zeroizing;
 pub struct Password(Zeroizing<Vec<u8>>);
 
 impl Password {
-    /// Takes over the bytes of a password.
+    /// Creates a password from its bytes.
     #[must_use]
     pub fn new(bytes: impl Into<Vec<u8>>) -> Self {
         Self(Zeroizing::new(bytes.into()))
     }
 
-    /// The secret itself. Never let it reach a log or an error.
+    /// The password in cleartext. Never write it to a log or an error message.
     #[must_use]
     pub fn expose(&self) -> &[u8] {
         &self.0

@@ -1,5 +1,5 @@
-//! The answer to COM_STMT_PREPARE (`page_protocol_com_stmt_prepare`): a head, parameter definitions, column definitions,
-//! each list with an EOF unless DEPRECATE_EOF was agreed.
+//! Parses the response to COM_STMT_PREPARE (`page_protocol_com_stmt_prepare`): a header, the parameter definitions and
+//! the column definitions. Each list ends with an EOF packet unless DEPRECATE_EOF was negotiated.
 
 use std::sync::Arc;
 
@@ -10,18 +10,18 @@ use crate::response::{ColumnDefinition, Phase, Reply, classify, parse_err};
 
 const DURING: &str = "preparing a statement";
 
-/// A prepared statement, known by the session that made it.
+/// A prepared statement. It is valid only in the session that prepared it.
 #[derive(Clone, Debug)]
 pub struct Prepared {
-    /// Its number in the session.
+    /// The statement id.
     pub id: u32,
-    /// Placeholders.
+    /// The number of placeholders.
     pub params: u16,
-    /// Columns of its result; the ones sent with the rows are what counts.
+    /// The result columns at prepare time. The definitions sent with each result take precedence.
     pub columns: Arc<[ColumnDefinition]>,
 }
 
-/// Follows the answer to one COM_STMT_PREPARE.
+/// Parses the response to one COM_STMT_PREPARE.
 #[derive(Debug)]
 pub struct PrepareReader {
     capabilities: CapabilityFlags,
@@ -32,16 +32,16 @@ pub struct PrepareReader {
 }
 
 impl PrepareReader {
-    /// A reader for the first packet of an answer.
+    /// Creates a reader that expects the first packet of a response.
     #[must_use]
     pub const fn new(capabilities: CapabilityFlags) -> Self {
         Self { capabilities, head: None, left: (0, 0), columns: Vec::new() }
     }
 
-    /// Takes the next packet; the statement once all of the answer has come.
+    /// Processes the next packet. Returns the statement when the response is complete.
     ///
     /// # Errors
-    /// An ERR packet or a malformed one.
+    /// Fails on an ERR packet or a malformed packet.
     pub fn handle(&mut self, packet: &[u8]) -> Result<Option<Prepared>, Error> {
         let malformed = |e| Error::malformed(DURING, e);
         let phase = if self.head.is_none() { Phase::Prepare } else { Phase::Column };

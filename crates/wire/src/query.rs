@@ -1,4 +1,4 @@
-//! The answer to COM_QUERY or COM_STMT_EXECUTE as a state machine over packets.
+//! A state machine that parses the response to COM_QUERY or COM_STMT_EXECUTE, packet by packet.
 //!
 //! ```text
 //! OK | ERR | LOCAL INFILE
@@ -18,22 +18,22 @@ use crate::response::{ColumnDefinition, EofPacket, OkPacket, Phase, Reply, RowFo
 const MAX_COLUMNS: u64 = 4096;
 const DURING: &str = "running a statement";
 
-/// What a packet was.
+/// The result of processing one packet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum QueryEvent {
-    /// Nothing to tell yet: hand over the next packet.
+    /// Nothing to report yet. Pass in the next packet.
     Pending,
     /// All columns of a result set are known; rows follow.
     Columns(Arc<[ColumnDefinition]>),
     /// The packet is a row of the current result set.
     Row,
-    /// The server asks for a file of this machine: send [`no_file`](crate::command::no_file) as the next packet, then hand
-    /// over what comes. The answer ends in an error that [`is_file_request`](Error::is_file_request).
+    /// The server requests a local file. Send [`no_file`](crate::command::no_file) as the next packet, then continue to
+    /// pass in packets. The response ends with an error for which [`is_file_request`](Error::is_file_request) is true.
     FileRequested,
-    /// A result is done; another follows if `more`.
+    /// A result is complete. Another one follows if `more` is true.
     Done {
-        /// The end of the result.
+        /// The final status of the result.
         ok: OkPacket,
         /// Another result follows.
         more: bool,
@@ -53,7 +53,7 @@ enum State {
     Finished,
 }
 
-/// Follows the answer to one statement.
+/// Parses the response to one statement.
 #[derive(Debug)]
 pub struct ResultReader {
     capabilities: CapabilityFlags,
@@ -70,7 +70,7 @@ pub struct ResultReader {
 }
 
 impl ResultReader {
-    /// A reader for the first packet of an answer.
+    /// Creates a reader that expects the first packet of a response.
     #[must_use]
     pub const fn new(capabilities: CapabilityFlags, format: RowFormat) -> Self {
         Self {
@@ -84,38 +84,38 @@ impl ResultReader {
         }
     }
 
-    /// A reader for the answer to [`execute_with_cursor`](crate::command::execute_with_cursor). If the answer is over with
-    /// its columns, or ends with [`CURSOR_EXISTS`](StatusFlags::CURSOR_EXISTS), a cursor is open; otherwise the rows came
-    /// at once.
+    /// Creates a reader for the response to [`execute_with_cursor`](crate::command::execute_with_cursor). A cursor is
+    /// open if the response ends after the column definitions, or ends with
+    /// [`CURSOR_EXISTS`](StatusFlags::CURSOR_EXISTS). Otherwise the response contains all the rows.
     #[must_use]
     pub fn with_cursor(capabilities: CapabilityFlags) -> Self {
         Self { cursor: true, ..Self::new(capabilities, RowFormat::Binary) }
     }
 
-    /// A reader for the answer to [`fetch`](crate::command::fetch): rows of columns that are known, and an end whose
-    /// [`LAST_ROW_SENT`](StatusFlags::LAST_ROW_SENT) says whether there are more.
+    /// Creates a reader for the response to [`fetch`](crate::command::fetch). This response has rows but no column
+    /// definitions. [`LAST_ROW_SENT`](StatusFlags::LAST_ROW_SENT) is set in its final packet if there are no more rows.
     #[must_use]
     pub fn fetched(capabilities: CapabilityFlags) -> Self {
         Self { state: State::Rows, ..Self::new(capabilities, RowFormat::Binary) }
     }
 
-    /// How the rows are written.
+    /// The encoding of the rows.
     #[must_use]
     pub const fn format(&self) -> RowFormat {
         self.format
     }
 
-    /// The whole answer has been read.
+    /// Whether the whole response has been read.
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.state == State::Finished
     }
 
-    /// Takes the next packet.
+    /// Processes the next packet.
     ///
     /// # Errors
-    /// An ERR packet (it may come in place of any row; the answer is then over and the connection is in order), a
-    /// malformed packet, or the end of an answer that asked for a local file.
+    /// Fails on an ERR packet, which can arrive instead of any row. It ends the response and leaves the protocol in
+    /// sync. Also fails on a malformed packet, and at the end of a response that requested a local file.
     pub fn handle(&mut self, packet: &[u8]) -> Result<QueryEvent, Error> {
         let result = self.step(packet);
         if result.is_err() {

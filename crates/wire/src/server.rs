@@ -1,5 +1,5 @@
-//! The server's side, as far as a server for tests needs it: payloads only, framed by
-//! [`PacketCodec`](crate::packet::PacketCodec).
+//! The server side of the protocol, as far as a test server needs it. These functions build payloads;
+//! [`PacketCodec`](crate::packet::PacketCodec) adds the framing.
 //!
 //! ```text
 //! send greeting(..)            receive HandshakeResponse41::parse, check_native_password
@@ -73,7 +73,7 @@ where
     result_set_of(&columns, rows)
 }
 
-/// The same with column definitions of one's own.
+/// Like `result_set`, with custom column definitions.
 #[must_use]
 pub fn result_set_of<R, V>(columns: &[ColumnDefinition], rows: R) -> Vec<Vec<u8>>
 where

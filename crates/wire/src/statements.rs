@@ -1,32 +1,35 @@
-//! Statements that servers of different age and flavor word differently, as a function of the version.
+//! Selects the SQL syntax for a server's version and flavor.
 //!
-//! MySQL 8.4 refuses the old words and servers before 8.0.22 (or 8.2) do not know the new ones; MariaDB went its own way.
+//! MySQL 8.4 rejects the old replication keywords, and servers before 8.0.22 (8.2 for some statements) do not support
+//! the new ones. MariaDB has its own syntax.
 
 use crate::version::{Flavor, ServerVersion};
 
-/// What to ask a server for.
+/// An operation whose SQL syntax depends on the server version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Ask {
-    /// The end of the binary log: `File`, `Position`, `Binlog_Do_DB`, `Binlog_Ignore_DB`, on MySQL since 5.6 also
-    /// `Executed_Gtid_Set`. No row where the log is off. Needs REPLICATION CLIENT (MariaDB since 10.5: BINLOG MONITOR).
+    /// The current binlog position: `File`, `Position`, `Binlog_Do_DB`, `Binlog_Ignore_DB`, and on MySQL 5.6 and later
+    /// `Executed_Gtid_Set`. Returns no row if the binlog is disabled. Requires REPLICATION CLIENT (BINLOG MONITOR on
+    /// MariaDB 10.5 and later).
     BinlogStatus,
-    /// The log's files: `Log_name`, `File_size`, on MySQL since 8.0.14 also `Encrypted`. An error where the log is off.
+    /// The binlog files: `Log_name`, `File_size`, and on MySQL 8.0.14 and later `Encrypted`. Fails if the binlog is
+    /// disabled.
     BinlogFiles,
-    /// Replicas that registered: take the columns by name, they differ. Needs what a dump needs: REPLICATION SLAVE
-    /// (MariaDB since 10.5: REPLICATION MASTER ADMIN).
+    /// The registered replicas. The columns differ between servers, so read them by name. Requires REPLICATION SLAVE,
+    /// like a dump (REPLICATION MASTER ADMIN on MariaDB 10.5 and later).
     Replicas,
-    /// What the server is a replica of: a row for each of its own sources, none where it has none. Needs REPLICATION CLIENT
-    /// (MariaDB since 10.5: REPLICA MONITOR).
+    /// The server's own replication status: one row for each of its sources, and no rows if it is not a replica.
+    /// Requires REPLICATION CLIENT (REPLICA MONITOR on MariaDB 10.5 and later).
     ReplicaStatus,
     /// Deletes all binary logs and, on MySQL, the GTID history.
     ResetBinlog,
-    /// One value: the GTIDs that are in the log's past. MySQL since 5.6: the executed set; MariaDB since 10.0: the last
-    /// GTID of each domain and server in the binary log.
+    /// The current GTID position, as a single value. On MySQL 5.6 and later it is the executed GTID set. On MariaDB
+    /// 10.0 and later it is the last GTID of each domain in the binlog.
     GtidPosition,
 }
 
-/// The statement that asks a server of this version.
+/// Returns the SQL statement for `ask` on a server of this version.
 #[must_use]
 pub fn statement(ask: Ask, version: ServerVersion) -> &'static str {
     let mysql = |since| version.is_at_least(Flavor::MySql, since);
@@ -50,11 +53,11 @@ pub fn statement(ask: Ask, version: ServerVersion) -> &'static str {
     }
 }
 
-/// A user variable by which a replica tells the source something before a dump.
+/// A user variable that a replica sets to configure its dump.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ReplicaVariable {
-    /// `'CRC32'` or `'NONE'`: which checksums the replica reads.
+    /// The checksum algorithm that the replica supports: `'CRC32'` or `'NONE'`.
     Checksum,
     /// Nanoseconds between heartbeats.
     HeartbeatPeriod,
@@ -64,9 +67,9 @@ pub enum ReplicaVariable {
     SemiSync,
 }
 
-/// The name (without `@`) under which a server of this version looks for a variable. MySQL since 8.0.26 looks for the
-/// new name and then for the old one (`get_user_var_from_alternatives` in `sql/rpl_binlog_sender.cc`); nothing happens
-/// to a name that nobody looks for.
+/// The variable's name (without `@`) on a server of this version. MySQL 8.0.26 and later try the new name first, then
+/// the old one (`get_user_var_from_alternatives` in `sql/rpl_binlog_sender.cc`). Setting a name that the server does
+/// not use has no effect.
 #[must_use]
 pub fn variable(variable: ReplicaVariable, version: ServerVersion) -> &'static str {
     match (variable, version.is_at_least(Flavor::MySql, (8, 0, 26))) {

@@ -2,17 +2,17 @@ use core::fmt;
 
 use crate::flags::CapabilityFlags;
 
-/// Whose server it is: the two went apart after 5.5 and differ in statements, GTIDs and events.
+/// MySQL or MariaDB. The two diverged after 5.5 and differ in statements, GTIDs and binlog events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Flavor {
-    /// MySQL, and what is built from it (Percona Server, Aurora).
+    /// MySQL and its derivatives (Percona Server, Aurora).
     MySql,
     /// MariaDB.
     MariaDb,
 }
 
-/// A server's version as numbers. Compare it by [`is_at_least`](Self::is_at_least), which knows the flavor.
+/// A parsed server version. Compare it with [`is_at_least`](Self::is_at_least), which also checks the flavor.
 ///
 /// ```
 /// use millstream_wire::{Flavor, ServerVersion};
@@ -23,13 +23,13 @@ pub enum Flavor {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ServerVersion {
-    /// Whose server it is.
+    /// MySQL or MariaDB.
     pub flavor: Flavor,
-    /// The first number; 0 where the text has none.
+    /// The major version, or 0 if the string has none.
     pub major: u16,
-    /// The second number.
+    /// The minor version.
     pub minor: u16,
-    /// The third number.
+    /// The patch version.
     pub patch: u16,
 }
 
@@ -38,9 +38,10 @@ pub struct ServerVersion {
 const MARIADB_PREFIX: &str = "5.5.5-";
 
 impl ServerVersion {
-    /// Reads a version text (of the greeting or of `SELECT VERSION()`). Never fails: what is no number counts as 0.
+    /// Parses a version string from the greeting or from `SELECT VERSION()`. Never fails: a part that is not a number
+    /// becomes 0.
     ///
-    /// A MariaDB that was built under a name of its own shows only in the greeting's capabilities: see
+    /// A MariaDB build with a custom name can be recognized only by the capabilities in its greeting. See
     /// [`from_greeting`](Self::from_greeting).
     #[must_use]
     pub fn parse(text: &str) -> Self {
@@ -53,7 +54,8 @@ impl ServerVersion {
         }
     }
 
-    /// The version of a greeting. MariaDB leaves the capability LONG_PASSWORD out, which MySQL and its kin always set.
+    /// Parses the version in a greeting. Also detects MariaDB by the missing LONG_PASSWORD capability, which MySQL and
+    /// its derivatives always set.
     #[must_use]
     pub fn from_greeting(text: &str, capabilities: CapabilityFlags) -> Self {
         let version = Self::parse(text);
@@ -70,13 +72,13 @@ impl ServerVersion {
         Self { flavor, major: next(), minor: next(), patch: next() }
     }
 
-    /// Whether this is a MariaDB.
+    /// Whether the server is MariaDB.
     #[must_use]
     pub const fn is_mariadb(self) -> bool {
         matches!(self.flavor, Flavor::MariaDb)
     }
 
-    /// Whether this is a server of that flavor, and of that version or a later one.
+    /// Whether the server has this flavor and at least this version.
     #[must_use]
     pub fn is_at_least(self, flavor: Flavor, version: (u16, u16, u16)) -> bool {
         self.flavor == flavor && (self.major, self.minor, self.patch) >= version

@@ -3,7 +3,7 @@ use ed25519_dalek::{SigningKey, VerifyingKey};
 use sha2::{Digest, Sha512};
 use zeroize::Zeroizing;
 
-/// Bytes of the challenge that comes with the AuthSwitchRequest.
+/// Length in bytes of the challenge in the AuthSwitchRequest.
 pub const CHALLENGE_LEN: usize = 32;
 
 /// Ed25519 as RFC 8032 has it, but with a password of any length where the RFC has a seed of 32 bytes: SHA-512 makes the
@@ -13,7 +13,8 @@ fn key(password: &[u8]) -> ExpandedSecretKey {
     ExpandedSecretKey::from_bytes(&hash)
 }
 
-/// `client_ed25519`: the signature of the server's challenge (MariaDB: `plugin/auth_ed25519`).
+/// Computes the `client_ed25519` response, which is the signature of the server's challenge (MariaDB:
+/// `plugin/auth_ed25519`).
 #[must_use]
 pub fn sign(password: &[u8], challenge: &[u8; CHALLENGE_LEN]) -> [u8; 64] {
     let key = key(password);

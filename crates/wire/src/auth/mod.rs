@@ -1,8 +1,8 @@
-//! Authentication plugins as pure exchanges: the server's bytes in, the client's answer out.
+//! Authentication plugins, without I/O: each computes the client's response from the bytes that the server sent.
 //!
-//! Spoken: `caching_sha2_password`, `sha256_password`, `mysql_native_password`, MariaDB's `client_ed25519` and `parsec`,
-//! and `mysql_clear_password` where it is allowed and nobody can listen. Any other plugin is named in the error, with what
-//! to do.
+//! The supported plugins are `caching_sha2_password`, `sha256_password`, `mysql_native_password`, and MariaDB's
+//! `client_ed25519` and `parsec`. `mysql_clear_password` is supported if the caller enables it and the connection is
+//! secure. Any other plugin causes an error that names the plugin and suggests a fix.
 
 mod caching_sha2;
 mod ed25519;

@@ -28,7 +28,8 @@ pub(crate) fn stored(password: &[u8]) -> [u8; 20] {
     sha1(&[&sha1(&[password])])
 }
 
-/// The server's side: whether `answer` proves knowledge of `password`. No password is an empty answer.
+/// Server-side check: returns whether `answer` proves that the client knows `password`. An empty password requires an
+/// empty answer.
 #[must_use]
 pub fn check(password: &[u8], nonce: &[u8; NONCE_LEN], answer: &[u8]) -> bool {
     if password.is_empty() { answer.is_empty() } else { answer == scramble(password, nonce) }

@@ -5,26 +5,27 @@ use zeroize::Zeroizing;
 use super::ed25519::{CHALLENGE_LEN, sign_with_seed};
 use crate::codec::{ParseError, ParseErrorKind, Reader};
 
-/// Bytes that the client adds to the server's challenge, at random.
+/// Length in bytes of the random nonce that the client appends to the server's challenge.
 pub const CLIENT_NONCE_LEN: usize = 32;
 const SALT_LEN: usize = 18;
 /// 8192 rounds: the most that a server of today asks for (MariaDB: `plugin/auth_parsec`).
 const MAX_FACTOR: u8 = 3;
 
-/// How the server has the password hashed: `'P'`, `u8 n` for 1024 << n rounds, `salt[18]`.
+/// Password hashing parameters sent by the server: `'P'`, `u8 n` for 1024 << n iterations, `salt[18]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Parameters {
-    /// The rounds of PBKDF2 are 1024 times two to the power of this, at most 3.
+    /// Iteration factor, at most 3. PBKDF2 runs `1024 << factor` iterations.
     pub factor: u8,
     /// The account's salt.
     pub salt: [u8; SALT_LEN],
 }
 
 impl Parameters {
-    /// Reads what the server sends of them.
+    /// Parses the parameters that the server sent.
     ///
     /// # Errors
-    /// Another algorithm, more rounds than a server asks for (each factor doubles the work), another length.
+    /// Fails if the algorithm is unknown, the length is wrong, or the factor is higher than any server uses (each
+    /// increment doubles the work).
     pub fn parse(data: &[u8]) -> Result<Self, ParseError> {
         let mut r = Reader::new(data);
         match r.u8("parsec algorithm")? {
@@ -48,8 +49,8 @@ impl Parameters {
     }
 }
 
-/// `parsec`: the client's nonce and the signature of both sides' nonces, and what the server keeps of the password: the
-/// parameters and the public key.
+/// Computes the `parsec` response. Returns two values: the response (the client nonce, then the signature of both
+/// nonces), and the credential that the server stores (the parameters, then the public key).
 #[must_use]
 pub fn answer(
     password: &[u8],

@@ -11,7 +11,7 @@ impl<'a> Bitmap<'a> {
         Self { bytes }
     }
 
-    /// Bytes that a bitmap of `bits` bits takes.
+    /// The number of bytes needed for a bitmap of `bits` bits.
     #[must_use]
     pub const fn byte_len(bits: usize) -> usize {
         bits.div_ceil(8)
@@ -24,7 +24,7 @@ impl<'a> Bitmap<'a> {
         self.bytes.get(i >> 3).is_some_and(|b| (b >> (i & 7)) & 1 == 1)
     }
 
-    /// The first set bit from `from` on. Bytes of zeros are passed over as such.
+    /// The index of the first set bit at or after `from`. Skips zero bytes without testing each bit.
     #[inline]
     #[must_use]
     pub fn next_set(&self, from: usize) -> Option<usize> {
@@ -72,14 +72,14 @@ impl<'a> Bitmap<'a> {
         usize::try_from(full.saturating_add(rest)).unwrap_or(usize::MAX)
     }
 
-    /// All bits, those up to the end of the last byte included.
+    /// Iterates over all bits, including the padding bits of the last byte.
     #[inline]
     #[must_use]
     pub fn bits(&self) -> Bits<'a> {
         Bits { bytes: self.bytes.iter(), byte: 1 }
     }
 
-    /// The bytes underneath.
+    /// The underlying bytes.
     #[must_use]
     pub const fn as_bytes(&self) -> &'a [u8] {
         self.bytes

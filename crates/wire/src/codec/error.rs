@@ -11,23 +11,23 @@ pub enum ParseErrorKind {
     },
     /// Bytes are left where the structure should have ended.
     Trailing,
-    /// A length or a count contradicts the bytes around it.
+    /// A length or count is inconsistent with the surrounding data.
     BadLength,
     /// A tag, type or version this field does not allow.
     BadTag(u8),
-    /// Text that must be UTF-8 is not.
+    /// The field is not valid UTF-8.
     BadUtf8,
-    /// Text that is no value of its type.
+    /// The text is not a valid value of the field's type.
     BadText,
-    /// A valid construct that this crate does not read.
+    /// The input is valid, but this crate does not support it.
     Unsupported,
     /// A limit that protects against hostile input was reached.
     Limit,
 }
 
-/// A field that could not be parsed: its name, the reason, and how many bytes were left before it.
+/// A parse error: the field name, the reason, and the number of unread bytes at the start of the field.
 ///
-/// The caller that knows the whole packet turns `left` into an offset.
+/// A caller that knows the packet length can compute the field's offset from `left`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ParseError {
     /// The field's name in the protocol's own documentation.

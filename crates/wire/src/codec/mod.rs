@@ -1,7 +1,8 @@
-//! The byte primitives of the MySQL protocol and of the binlog: one checked cursor, one writer, one small error.
+//! Byte-level primitives for the MySQL protocol and the binlog: a bounds-checked reader, a writer and a small error
+//! type.
 //!
-//! Every read names the field it reads, no read panics, and nothing is sized from a number on the wire before that
-//! number has been compared with the bytes that are really there.
+//! Every read is given a field name for error messages, and no read panics. A length from the input is checked against
+//! the available bytes before it is used to size anything.
 
 mod bitmap;
 mod error;

@@ -1,7 +1,7 @@
 use super::error::GRAMMAR;
 use super::{ParseError, ParseErrorKind};
 
-/// A cursor over borrowed bytes. Every read is checked and names its field; nothing panics.
+/// A cursor over borrowed bytes. Every read is bounds-checked and reports the field name on error. No method panics.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -38,8 +38,8 @@ impl<'a> Reader<'a> {
         self.rest.first().copied()
     }
 
-    /// An error at the current place. (In line, so that a cursor that is read from stays in registers: its address would be
-    /// taken by the call.)
+    /// Creates an error at the current position. Inlined so that the cursor can stay in registers: a call would need
+    /// its address.
     #[inline(always)]
     #[must_use]
     pub fn error(&self, field: &'static str, kind: ParseErrorKind) -> ParseError {
@@ -70,13 +70,13 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Passes over `n` bytes.
+    /// Skips `n` bytes.
     #[inline]
     pub fn skip(&mut self, n: usize, field: &'static str) -> Result<(), ParseError> {
         self.bytes(n, field).map(|_| ())
     }
 
-    /// Everything that is left.
+    /// Reads all remaining bytes.
     #[inline]
     pub fn rest(&mut self) -> &'a [u8] {
         core::mem::take(&mut self.rest)
@@ -88,7 +88,7 @@ impl<'a> Reader<'a> {
         self.bytes(n, field).map(Self::new)
     }
 
-    /// Ends the structure: bytes that are left are an error.
+    /// Checks that all bytes were read. Trailing bytes are an error.
     pub fn finish(self, field: &'static str) -> Result<(), ParseError> {
         if self.rest.is_empty() { Ok(()) } else { Err(self.error(field, ParseErrorKind::Trailing)) }
     }
@@ -147,8 +147,8 @@ impl<'a> Reader<'a> {
         Ok(self.bytes(n, field)?.iter().fold(0, |acc, b| (acc << 8) | u64::from(*b)))
     }
 
-    /// Length-encoded integer (`page_protocol_basic_dt_integers`). 0xfb and 0xff are errors: a NULL marker belongs to
-    /// text rows alone.
+    /// Length-encoded integer (`page_protocol_basic_dt_integers`). A first byte of 0xfb or 0xff is an error, because
+    /// the NULL marker is valid only in text rows.
     #[inline]
     pub fn lenenc(&mut self, field: &'static str) -> Result<u64, ParseError> {
         let left = self.rest.len();
@@ -161,8 +161,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Length-encoded integer used as a length or a count of things that take at least one byte each: at most the
-    /// bytes left.
+    /// Length-encoded integer that is a length, or a count of items of at least one byte each. Fails if it exceeds the
+    /// number of remaining bytes.
     #[inline]
     pub fn lenenc_len(&mut self, field: &'static str) -> Result<usize, ParseError> {
         let n = self.lenenc(field)?;
@@ -179,7 +179,7 @@ impl<'a> Reader<'a> {
         self.bytes(n, field)
     }
 
-    /// Bytes up to a NUL, which is read and not returned.
+    /// A NUL-terminated string. The NUL is consumed but not returned.
     pub fn nul_bytes(&mut self, field: &'static str) -> Result<&'a [u8], ParseError> {
         let Some(at) = memchr::memchr(0, self.rest) else {
             return Err(ParseError::short(field, self.rest.len().saturating_add(1), self.rest.len()));
@@ -195,8 +195,9 @@ impl<'a> Reader<'a> {
         core::str::from_utf8(self.bytes(n, field)?).map_err(|_| ParseError::new(field, ParseErrorKind::BadUtf8, left))
     }
 
-    /// Runs a grammar on the bytes that are left: it returns what it leaves, which is left here too, and a value. (The shape
-    /// of a nom parser as a function; any other will do.) An error that names no field of its own is given `field`.
+    /// Runs a parser on the remaining bytes and advances past what it consumed. `grammar` returns the unconsumed input
+    /// and a value, like a nom parser; any function with that signature works. If its error has no field name, `field`
+    /// is used.
     pub fn parse<O, E: Into<ParseError>>(
         &mut self,
         field: &'static str,

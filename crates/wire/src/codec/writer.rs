@@ -4,7 +4,7 @@ pub struct Writer {
     out: Vec<u8>,
 }
 
-/// The place of a length that is filled in by [`Writer::fill_u32_le`] once it is known.
+/// The offset of a length placeholder. [`Writer::fill_u32_le`] fills it in when the length is known.
 #[derive(Debug)]
 #[must_use = "the length stays zero until it is filled in"]
 pub struct LengthMark(usize);
@@ -16,7 +16,7 @@ impl Writer {
         Self { out: Vec::new() }
     }
 
-    /// What was written.
+    /// Returns the bytes written.
     #[must_use]
     pub fn into_bytes(self) -> Vec<u8> {
         self.out
@@ -55,7 +55,7 @@ impl Writer {
         self.bytes(&v.to_le_bytes())
     }
 
-    /// Bytes as they are.
+    /// Raw bytes.
     pub fn bytes(&mut self, v: &[u8]) -> &mut Self {
         self.out.extend_from_slice(v);
         self
@@ -67,7 +67,7 @@ impl Writer {
         self
     }
 
-    /// Bytes and a NUL. A NUL inside ends the field early for the reader: callers refuse it before.
+    /// A NUL-terminated string. Callers must reject values that contain a NUL, because it would end the field early.
     pub fn nul_bytes(&mut self, v: &[u8]) -> &mut Self {
         self.bytes(v).u8(0)
     }
@@ -88,7 +88,7 @@ impl Writer {
         self.lenenc(v.len() as u64).bytes(v)
     }
 
-    /// Leaves room for a 32-bit length of what follows.
+    /// Writes a placeholder for the 32-bit length of the data that follows.
     pub fn mark_u32_le(&mut self) -> LengthMark {
         let at = self.out.len();
         self.u32_le(0);

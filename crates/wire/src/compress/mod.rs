@@ -1,12 +1,13 @@
-//! The compressed protocol (`page_protocol_basic_compression`): after the login all bytes travel in frames of their own.
+//! The compressed protocol (`page_protocol_basic_compression`). After login, all traffic is wrapped in compressed
+//! frames.
 //!
 //! ```text
 //! u24 length of the body   u8 sequence   u24 length when inflated, 0: the body is stored as it is   body
 //! ```
 //!
-//! Frames and packets are two layers that are not aligned: a frame holds many packets, or a piece of one. Both sides
-//! number frames through one command; the packets inside have numbers that mean nothing, since servers reset them at each
-//! flush (`net_flush` in `sql-common/net_serv.cc`).
+//! Frame boundaries are independent of packet boundaries: a frame can contain many packets, or part of one. Both sides
+//! share one frame sequence, which restarts with each command. The sequence ids of the packets inside are meaningless,
+//! because servers reset them at each flush (`net_flush` in `sql-common/net_serv.cc`).
 
 mod algorithm;
 
@@ -17,7 +18,7 @@ use crate::error::{Error, Kind};
 use crate::packet::MAX_FRAME;
 use algorithm::Algorithm;
 
-/// Bytes before each frame's body.
+/// Length of the frame header in bytes.
 pub const HEADER_LEN: usize = 7;
 /// Shorter payloads are stored: they would not shrink (`MIN_COMPRESS_LENGTH`).
 const MIN_LEN: usize = 50;
@@ -25,18 +26,18 @@ const MIN_LEN: usize = 50;
 const FIRST_ROOM: usize = 64 * 1024;
 const DURING: &str = "reading a compressed frame";
 
-/// What the bytes after the login are compressed with.
+/// The compression algorithm used after login.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Compression {
-    /// Nothing.
+    /// No compression.
     #[default]
     None,
-    /// zlib, known to every server. Needs feature `zlib`.
+    /// zlib, supported by all servers. Requires the `zlib` feature.
     Zlib,
-    /// zstd, known to MySQL since 8.0.18 and to no MariaDB. Needs feature `zstd`.
+    /// zstd, supported by MySQL 8.0.18 and later, but not by MariaDB. Requires the `zstd` feature.
     Zstd {
-        /// For both directions, 1 to 22; 3 is the usual one.
+        /// Compression level for both directions, from 1 to 22. The usual value is 3.
         level: u8,
     },
 }
@@ -53,7 +54,7 @@ impl Compression {
     }
 }
 
-/// Puts bytes into frames and takes them out of frames. Both sides of a session share the numbers of a command.
+/// Encodes and decodes compressed frames. Tracks the sequence number, which client and server share within a command.
 #[derive(Debug)]
 pub struct CompressedFrames {
     algorithm: Algorithm,
@@ -65,10 +66,11 @@ pub struct CompressedFrames {
 }
 
 impl CompressedFrames {
-    /// Frames of a session that is past its login. [`Compression::None`] stores everything and inflates nothing.
+    /// Creates a codec for a session that has completed login. With [`Compression::None`], it writes uncompressed
+    /// frames and cannot decompress any.
     ///
     /// # Errors
-    /// An algorithm that is not part of this build, or a level that does not exist.
+    /// Fails if the algorithm's feature is not enabled in this build, or if the level is invalid.
     pub fn new(compression: Compression) -> Result<Self, Error> {
         compression.check()?;
         Ok(Self { algorithm: Algorithm::new(compression)?, sequence: 0, fresh: true, any_order: false })
@@ -81,7 +83,8 @@ impl CompressedFrames {
         self.any_order = false;
     }
 
-    /// Takes the next frame whatever its number: the answer to a command that was cut short.
+    /// Accepts any sequence number on the next frame. Use this to read the response to a command that was only partly
+    /// sent.
     pub fn skip_order_check(&mut self) {
         self.any_order = true;
     }
@@ -101,23 +104,23 @@ impl CompressedFrames {
         }
     }
 
-    /// Appends `bytes` to `out` as frames apart from the conversation: they count from number 0, and what is due next does
-    /// not change.
+    /// Appends `bytes` to `out` as out-of-band frames. Their sequence numbers start at 0, and the next expected
+    /// sequence number does not change.
     pub fn encode_apart(&mut self, bytes: &[u8], out: &mut Vec<u8>) {
         let due = core::mem::replace(&mut self.sequence, 0);
         self.encode(bytes, out);
         self.sequence = due;
     }
 
-    /// Takes the whole frame at the front of `frames`, if there is one, and appends its bytes to `out`. Says whether there
-    /// was one.
+    /// If `frames` starts with a complete frame, removes it and appends its decompressed contents to `out`. Returns
+    /// whether there was a complete frame.
     ///
-    /// Room is made as bytes come out, never by what the header declares alone: at most 64 KiB, 8 times the body, or
-    /// twice of what has come out.
+    /// The length in the header is not trusted for allocation. The buffer grows with the output, to at most the largest
+    /// of 64 KiB, 8 times the body size, and twice the output so far.
     ///
     /// # Errors
-    /// Frames out of order, or a body that does not inflate to exactly what its header declares. The stream is then of no
-    /// more use.
+    /// Fails if frames are out of order, or if the body does not decompress to exactly the declared length. The stream
+    /// is unusable after an error.
     pub fn decode(&mut self, frames: &mut BytesMut, out: &mut BytesMut) -> Result<bool, Error> {
         let Some(&[a, b, c, sequence, d, e, f]) = frames.first_chunk::<HEADER_LEN>() else {
             return Ok(false);
@@ -166,8 +169,8 @@ impl CompressedFrames {
         }
     }
 
-    /// How many bytes, counted from the front of `frames`, must be there before [`decode`](Self::decode) can take a
-    /// frame: a hint for sizing reads.
+    /// The number of bytes that `frames` must contain before [`decode`](Self::decode) can decode a frame. Use it as a
+    /// hint for sizing reads.
     #[must_use]
     pub fn needed(&self, frames: &[u8]) -> usize {
         match frames.first_chunk::<HEADER_LEN>() {

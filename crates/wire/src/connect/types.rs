@@ -6,7 +6,7 @@ use crate::flags::{CapabilityFlags, StatusFlags};
 use crate::password::Password;
 use crate::version::ServerVersion;
 
-/// When to change to TLS.
+/// When to switch to TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TlsUse {
@@ -15,11 +15,11 @@ pub enum TlsUse {
     /// If the server offers it.
     #[default]
     IfOffered,
-    /// Always; a server without TLS is refused.
+    /// Always. Connecting fails if the server does not support TLS.
     Always,
 }
 
-/// Who logs in, and how.
+/// Credentials and options for a login.
 #[derive(Clone, Debug, Default)]
 pub struct Login {
     /// Account name.
@@ -28,24 +28,24 @@ pub struct Login {
     pub password: Password,
     /// Default database.
     pub database: Option<String>,
-    /// When to change to TLS.
+    /// When to switch to TLS.
     pub tls: TlsUse,
-    /// The transport cannot be listened to even without TLS (a unix socket).
+    /// The transport is secure even without TLS, such as a Unix socket.
     pub local: bool,
-    /// Believe the RSA key that the server sends on a connection without TLS. Whoever can stand in between can then
+    /// Trust the RSA key that the server sends over a connection without TLS. A man-in-the-middle attacker can then
     /// read the password.
     pub allow_public_key_retrieval: bool,
-    /// The server's RSA key (`public_key.pem`) as PEM, known beforehand: it is used instead of one that the server sends.
+    /// The server's RSA public key (`public_key.pem`) in PEM format. If set, no key is requested from the server.
     pub server_public_key: Option<Vec<u8>>,
-    /// Answer `mysql_clear_password`, inside TLS or where nobody can listen.
+    /// Allow `mysql_clear_password` over TLS or a local transport.
     pub allow_cleartext_password: bool,
-    /// Bytes from a source of randomness, new for each login. Without them `parsec` is refused.
+    /// Random bytes, which must be new for each login. A `parsec` login fails without them.
     pub client_nonce: Option<[u8; CLIENT_NONCE_LEN]>,
-    /// The largest packet the client takes, in bytes.
+    /// The maximum packet size that the client accepts, in bytes.
     pub max_packet: u32,
-    /// What the session is compressed with; a server that does not offer it is refused.
+    /// The compression algorithm for the session. Connecting fails if the server does not offer it.
     pub compression: Compression,
-    /// Have OK packets tell what changed in the session.
+    /// Ask the server to report session state changes in OK packets.
     pub session_track: bool,
     /// Shown in `performance_schema.session_connect_attrs`.
     pub attributes: Vec<(String, String)>,
@@ -57,50 +57,52 @@ pub struct Login {
 pub struct Session {
     /// The server's version text.
     pub server_version: String,
-    /// The same as numbers, with its flavor.
+    /// The parsed version and flavor.
     pub version: ServerVersion,
     /// The session's id on the server.
     pub connection_id: u32,
-    /// What both sides use.
+    /// The negotiated capabilities.
     pub capabilities: CapabilityFlags,
     /// The session's state after the login.
     pub status: StatusFlags,
-    /// Whether the session is inside TLS.
+    /// Whether the session uses TLS.
     pub tls: bool,
-    /// Who says that the server is the right one.
+    /// How the server's identity was verified.
     pub identity: Identity,
-    /// What all bytes from here on are compressed with, inside TLS if there is TLS.
+    /// The compression algorithm for all further traffic. With TLS, data is compressed before it is encrypted.
     pub compression: Compression,
 }
 
-/// What the TLS handshake found out about the server's certificate.
+/// The result of checking the server certificate in the TLS handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Certificate {
-    /// It comes from a CA that is believed.
+    /// The certificate was issued by a trusted CA.
     Verified,
-    /// Nobody asked whose it is. A server that proves by the password that it is another's is refused all the same.
+    /// The certificate was not checked. The login still fails if the server sends a password-based proof for a
+    /// different certificate.
     Unchecked {
         /// SHA-256 of the certificate in DER.
         sha256: [u8; 32],
     },
-    /// No CA vouches for it: the server must prove by the password that it is its own, as MariaDB does since 11.4. Until
-    /// then nothing is sent from which somebody in between could read the password.
+    /// The certificate was not verified against a CA. The server must use the account's password hash to prove that it
+    /// owns the certificate, as MariaDB 11.4 and later do. Until then, the client sends nothing that would reveal the
+    /// password to a man-in-the-middle attacker.
     ToBeProven {
         /// SHA-256 of the certificate in DER.
         sha256: [u8; 32],
     },
 }
 
-/// Who says that the server is the right one.
+/// How the server's identity was verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Identity {
-    /// Nobody: plain text, or a certificate that was not checked.
+    /// Not verified: the connection is unencrypted, or the certificate was not checked.
     Unknown,
-    /// A CA, for the certificate.
+    /// The certificate was verified against a trusted CA.
     Certificate,
-    /// The server itself, which knows what it keeps of the password and has bound the certificate to it.
+    /// The server proved that it knows the account's password hash, and that proof covers the certificate.
     Password,
 }
 
@@ -108,19 +110,21 @@ pub enum Identity {
 #[must_use]
 #[non_exhaustive]
 pub enum Action {
-    /// Send this payload as one packet, then hand over the next packet. It may hold the password: wipe copies of it.
+    /// Send this payload as one packet, then pass in the next packet from the server. The payload can contain the
+    /// password, so zeroize any copies.
     Send(Zeroizing<Vec<u8>>),
-    /// Send this payload, run the TLS handshake, then call [`Connect::tls_ready`](super::Connect::tls_ready). Bytes that came before the TLS
-    /// handshake belong to nobody: refuse them.
+    /// Send this payload, run the TLS handshake, then call [`Connect::tls_ready`](super::Connect::tls_ready). Reject
+    /// any unread bytes that arrived before the TLS handshake, because they are not authenticated.
     StartTls(Vec<u8>),
-    /// Encrypt `plaintext` by RSA-OAEP with SHA-1 under the key, then call [`Connect::encrypted`](super::Connect::encrypted).
+    /// Encrypt `plaintext` with the key, using RSA-OAEP with SHA-1. Then call
+    /// [`Connect::encrypted`](super::Connect::encrypted).
     Encrypt {
-        /// The server's public key, `SubjectPublicKeyInfo` in PEM, not checked.
+        /// The server's public key as a PEM-encoded `SubjectPublicKeyInfo`. It has not been validated.
         public_key_pem: Vec<u8>,
-        /// The password, obfuscated but not secret without the encryption.
+        /// The obfuscated password. Obfuscation does not protect it; only the encryption does.
         plaintext: Zeroizing<Vec<u8>>,
     },
-    /// Hand over the next packet.
+    /// Pass in the next packet from the server.
     Wait,
     /// Logged in.
     Done(Session),

@@ -1,4 +1,4 @@
-//! A binlog dump: how it is asked for, and what its packets are.
+//! Binlog dumps: building the request and parsing the packets of the response.
 //!
 //! ```text
 //! BinlogDump: statements() -> COM_QUERY, one after the other
@@ -11,12 +11,12 @@
 //!
 //! | | MySQL | MariaDB |
 //! |---|---|---|
-//! | by file and position | below 4 GiB | below 4 GiB |
-//! | by GTIDs | the set of all that the replica has | the last one of each domain |
-//! | checksums | as declared, or refused | as declared, or refused |
-//! | heartbeats | version 1; since 8.0.26 version 2 | version 1 |
-//! | the same UUID again | ends the older dump | not looked at |
-//! | the same server id again | ends the older dump, unless both gave a UUID | ends the older dump |
+//! | start by file and position | below 4 GiB | below 4 GiB |
+//! | start by GTID | the replica's full GTID set | the last GTID of each domain |
+//! | checksums | the replica must declare support | the replica must declare support |
+//! | heartbeats | version 1; version 2 since 8.0.26 | version 1 |
+//! | duplicate UUID | ends the older dump | ignored |
+//! | duplicate server id | ends the older dump, unless both sent a UUID | ends the older dump |
 
 mod options;
 mod reader;

@@ -8,71 +8,77 @@ use crate::version::{Flavor, ServerVersion};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DumpStart {
-    /// MySQL: all transactions the server has but those of this set, in the binary encoding of COM_BINLOG_DUMP_GTID (the
-    /// binlog crate makes it). An empty set is eight zero bytes.
+    /// MySQL: send all transactions that are not in this GTID set. The set uses the binary encoding of
+    /// COM_BINLOG_DUMP_GTID, which `millstream-binlog` produces. An empty set is eight zero bytes.
     Gtid(Vec<u8>),
-    /// MariaDB: what comes after these GTIDs, the last one of each domain, as text (`0-1-42,7-3-9`); all of a domain that
-    /// is not named. Empty for all that the server has.
+    /// MariaDB: send the transactions after these GTIDs. The text lists the last GTID of each domain (`0-1-42,7-3-9`).
+    /// A domain that is not listed is sent in full, so an empty string requests everything.
     MariaGtid(String),
-    /// A place in a file.
+    /// A binlog file and position.
     Position {
-        /// The binlog file's name; empty for the server's first.
+        /// The name of the binlog file. An empty name selects the server's first file.
         file: String,
         /// Offset of an event, at least 4 and below 4 GiB.
         position: u64,
     },
 }
 
-/// What a replica says about checksums (`@source_binlog_checksum`).
+/// The checksum support that the replica declares (`@source_binlog_checksum`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum DumpChecksum {
-    /// It reads CRC32: what a server with `binlog_checksum=CRC32` asks for. The first artificial ROTATE has one.
+    /// Declare CRC32, which matches a server with `binlog_checksum=CRC32`. The first artificial ROTATE event has a
+    /// checksum.
     #[default]
     Crc32,
-    /// It reads none, and yet takes the events of a log that has them with their checksums. Only the first artificial
-    /// ROTATE differs: it has none.
+    /// Declare no checksum. If the binlog has checksums, events still arrive with them. The only difference is that the
+    /// first artificial ROTATE event has none.
     None,
-    /// It says nothing, as a replica older than checksums: a server whose log has them refuses the dump.
+    /// Declare nothing, like a replica that predates checksums. The server rejects the dump if its binlog has
+    /// checksums.
     Undeclared,
 }
 
-/// How to open a dump. Build it with [`new`](Self::new) and change what differs.
+/// Options for a binlog dump. Create them with [`new`](Self::new), then change fields as needed.
 #[derive(Clone, Debug)]
 pub struct BinlogDump {
     /// Where to start.
     pub start: DumpStart,
-    /// The replica's number: stable, and no other replica's. Never 0.
+    /// The replica's server id. It must be stable, unique among the replicas, and not 0.
     pub server_id: u32,
-    /// The replica's UUID as text. A later dump with the same one ends this one. MariaDB does not look at it.
+    /// The replica's UUID as text. A later dump with the same UUID terminates this one. MariaDB ignores it.
     pub replica_uuid: String,
-    /// What to say about checksums.
+    /// The checksum support to declare.
     pub checksum: DumpChecksum,
-    /// An idle server sends a heartbeat this often; zero asks for none.
+    /// The interval at which an idle server sends heartbeats. Zero disables heartbeats.
     pub heartbeat: Duration,
-    /// The longest silence before the stream counts as dead. `None`: three heartbeats and at least 10 s; without
-    /// heartbeats, the connection's read timeout.
+    /// How long to wait for data before the stream is considered dead. `None` means three heartbeat intervals but at
+    /// least 10 s, or the connection's read timeout if heartbeats are disabled.
     pub silence: Option<Duration>,
-    /// End at the end of the log instead of waiting for more.
+    /// Stop at the end of the binlog instead of waiting for new events.
     pub non_blocking: bool,
-    /// Show up in SHOW REPLICAS.
+    /// Register as a replica, so that SHOW REPLICAS lists this client.
     pub register: bool,
-    /// Take part in semi-synchronous replication: a commit on the source waits until a replica acknowledges. Off by
-    /// default. Whoever turns it on acknowledges each event that asks for it, or the source's commits wait until
-    /// `rpl_semi_sync_source_timeout`. Not for a non-blocking dump: nobody should wait for a replica that leaves, and
-    /// MariaDB since 10.11 never ends it.
+    /// Enable semi-synchronous replication, in which a commit on the source waits for a replica's acknowledgement. Off
+    /// by default.
+    ///
+    /// If you enable it, acknowledge every event that requests it. Otherwise commits on the source block until
+    /// `rpl_semi_sync_source_timeout`. It cannot be used with a non-blocking dump: commits should not wait for a
+    /// replica that is about to disconnect, and MariaDB 10.11 and later never end such a dump.
     pub semi_sync: bool,
-    /// MariaDB: send ANNOTATE_ROWS, the statements that made rows. MySQL sends its ROWS_QUERY unasked.
+    /// MariaDB: request ANNOTATE_ROWS events, which contain the statements that produced the row events. MySQL sends
+    /// its ROWS_QUERY events without a request.
     pub annotate_rows: bool,
-    /// MariaDB: refuse to start by a GTID that is missing between others of its domain (`gtid_strict_mode`).
+    /// MariaDB: fail if the start GTID falls into a gap in the sequence of its domain (`gtid_strict_mode`).
     pub gtid_strict: bool,
-    /// How long the server waits for a reader that does not read (`net_write_timeout`), so that back-pressure is not
-    /// taken for death; the server's default is 60 s.
+    /// How long the server waits when the client stops reading (`net_write_timeout`). A high value prevents the server
+    /// from treating backpressure as a dead connection. The server's default is 60 s.
     pub net_write_timeout: Duration,
 }
 
 impl BinlogDump {
-    /// A blocking dump with heartbeats every second and checksums that shows up in SHOW REPLICAS.
+    /// Creates options for a blocking dump with CRC32 checksums and a heartbeat every second. The replica is listed in
+    /// SHOW REPLICAS.
     #[must_use]
     pub fn new(start: DumpStart, server_id: u32, replica_uuid: impl Into<String>) -> Self {
         Self {
@@ -91,13 +97,13 @@ impl BinlogDump {
         }
     }
 
-    /// The statement that sets what the server reads before a dump.
+    /// Builds the SET statement to run before the dump.
     ///
-    /// For MySQL each variable is set under its old name and its new one (8.0.26): versions as proxies tell them are not
-    /// to be relied on, and nothing happens to a name that the server does not know.
+    /// For MySQL, each variable is set under both its old name and its new name (8.0.26). Proxies can report a
+    /// misleading version, and a name that the server does not use has no effect.
     ///
     /// # Errors
-    /// A wrong UUID, or a text that is no list of MariaDB's GTIDs.
+    /// Fails if the UUID is invalid, or if the MariaDB GTID list contains invalid characters.
     pub fn statement(&self, version: ServerVersion) -> Result<String, Error> {
         if !is_uuid(&self.replica_uuid) {
             return Err(Error::usage("a replica uuid must be a UUID with dashes"));
@@ -137,10 +143,11 @@ impl BinlogDump {
         Ok(format!("SET {}", set.join(", ")))
     }
 
-    /// The command that begins the dump.
+    /// Builds the command that starts the dump.
     ///
     /// # Errors
-    /// A server id of 0, a position beyond 4 GiB, semi-sync in a non-blocking dump, or a start that servers of this version do not know.
+    /// Fails if the server id is 0, the position is beyond 4 GiB, a non-blocking dump requests semi-sync, or this
+    /// server version does not support the kind of start position.
     pub fn request(&self, version: ServerVersion) -> Result<Vec<u8>, Error> {
         if self.server_id == 0 {
             return Err(Error::usage("server_id 0 cannot replicate: choose one between 1 and 4294967295"));
@@ -173,7 +180,7 @@ impl BinlogDump {
         }
     }
 
-    /// The longest silence before the stream counts as dead, where the connection's own limit is `read_timeout`.
+    /// The effective timeout after which an idle stream is considered dead, given the connection's `read_timeout`.
     #[must_use]
     pub fn silence(&self, read_timeout: Option<Duration>) -> Option<Duration> {
         match (self.silence, self.heartbeat) {

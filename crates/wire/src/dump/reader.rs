@@ -7,13 +7,14 @@ use crate::response::{Phase, Reply, classify, parse_err};
 /// An event of a dump.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DumpEvent {
-    /// Header, body and checksum, without the protocol's own bytes and without a copy.
+    /// The event's header, body and checksum, without the protocol prefix. The bytes are not copied.
     pub bytes: Bytes,
-    /// The source's commit waits for an acknowledgement of this event. Its packets then begin again at sequence id 1.
+    /// A commit on the source is waiting for an acknowledgement of this event. After such an event, the source's
+    /// packets restart at sequence id 1.
     pub wants_ack: bool,
 }
 
-/// Reads the packets of a dump: `00` and an event, an EOF at the end of a non-blocking one, or ERR.
+/// Parses the packets of a dump: `00` followed by an event, EOF at the end of a non-blocking dump, or ERR.
 #[derive(Clone, Debug)]
 pub struct DumpReader {
     semi_sync: bool,
@@ -28,23 +29,23 @@ const DURING: &str = "reading the binlog";
 const LENGTH_AT: usize = 9;
 
 impl DumpReader {
-    /// A reader for a dump that asked for semi-sync, or did not, and ends at the log's end, or waits there.
+    /// Creates a reader. `semi_sync` and `non_blocking` must match the dump request.
     #[must_use]
     pub const fn new(semi_sync: bool, non_blocking: bool) -> Self {
         Self { semi_sync, non_blocking, ended: false }
     }
 
-    /// Whether the end was read.
+    /// Whether the end of the dump was reached.
     #[must_use]
     pub const fn is_ended(&self) -> bool {
         self.ended
     }
 
-    /// What a packet is: an event, or `None` at the end of a non-blocking dump.
+    /// Parses one packet. Returns an event, or `None` at the end of a non-blocking dump.
     ///
     /// # Errors
-    /// An ERR packet, a packet that is neither, or the end of a dump that should have none. Nothing comes after any of
-    /// them.
+    /// Fails on an ERR packet, on an unexpected packet, or if the server ends a blocking dump. The dump cannot continue
+    /// after an error.
     pub fn handle(&mut self, mut packet: Bytes) -> Result<Option<DumpEvent>, Error> {
         let malformed = |e| Error::malformed(DURING, e);
         // The end of a dump is the classic EOF whatever was agreed.

@@ -6,7 +6,7 @@ use nom::number::complete::{le_u8, le_u16, le_u32};
 use crate::codec::{ParseError, ParseErrorKind, Reader, Writer};
 use crate::flags::{CapabilityFlags, StatusFlags};
 
-/// Bytes of the server's nonce that the SHA plugins use.
+/// Length in bytes of the server nonce that the SHA-based plugins use.
 pub const NONCE_LEN: usize = 20;
 
 /// The server's first packet (`page_protocol_connection_phase_packets_protocol_handshake_v10`).
@@ -17,19 +17,19 @@ pub const NONCE_LEN: usize = 20;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandshakeV10 {
-    /// Such as `9.7.4` or `5.5.5-10.11.18-MariaDB`; not checked to be anything but text.
+    /// The version string, such as `9.7.4` or `5.5.5-10.11.18-MariaDB`. Its format is not validated.
     pub server_version: String,
     /// The session's id, as in SHOW PROCESSLIST (its low 32 bits).
     pub connection_id: u32,
-    /// What the password is mixed with.
+    /// The nonce (scramble) for password authentication.
     pub nonce: [u8; NONCE_LEN],
-    /// What the server can do.
+    /// The capabilities that the server offers.
     pub capabilities: CapabilityFlags,
     /// Low byte of the server's default collation id.
     pub charset: u8,
     /// The session's state.
     pub status: StatusFlags,
-    /// The plugin the server would start with; empty if it named none.
+    /// The server's default authentication plugin. Empty if the greeting names none.
     pub auth_plugin: String,
 }
 
@@ -51,11 +51,12 @@ fn start_of_nonce(input: &[u8]) -> nom::IResult<&[u8], (&[u8], u16), ParseError>
 }
 
 impl HandshakeV10 {
-    /// Reads a greeting. Tolerant where servers and proxies differ: a nonce with or without its NUL, a plugin name
-    /// with or without its NUL.
+    /// Parses a greeting. The NUL terminators of the nonce and the plugin name are optional, because servers and
+    /// proxies differ here.
     ///
     /// # Errors
-    /// Another protocol version, a server older than 4.1, a nonce of fewer than 20 bytes, a short packet.
+    /// Fails if the protocol version is not 10, the server is older than 4.1, the nonce is shorter than 20 bytes, or
+    /// the packet is truncated.
     pub fn parse(payload: &[u8]) -> Result<Self, ParseError> {
         let mut r = Reader::new(payload);
         let version = r.u8("protocol version")?;

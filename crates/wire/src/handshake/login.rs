@@ -3,15 +3,15 @@ use zeroize::Zeroizing;
 use crate::codec::{ParseError, ParseErrorKind, Reader, Writer};
 use crate::flags::CapabilityFlags;
 
-/// `utf8mb4_general_ci`: known to every server since 5.5, and it fits the login packet's single byte.
+/// The id of `utf8mb4_general_ci`. All servers since 5.5 support it, and it fits in the login packet's one-byte field.
 pub const UTF8MB4_GENERAL_CI: u8 = 45;
 
-/// The client's request to go on in TLS: the first 32 bytes of the login packet.
+/// The client's request to switch to TLS. It consists of the first 32 bytes of the login packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SslRequest {
-    /// What the client will use; must hold [`CapabilityFlags::SSL`].
+    /// The client's capabilities. Must include [`CapabilityFlags::SSL`].
     pub capabilities: CapabilityFlags,
-    /// The largest packet the client takes, in bytes.
+    /// The maximum packet size that the client accepts, in bytes.
     pub max_packet: u32,
 }
 
@@ -34,15 +34,15 @@ impl SslRequest {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandshakeResponse41<'a> {
-    /// What both sides will use.
+    /// The negotiated capabilities.
     pub capabilities: CapabilityFlags,
-    /// The largest packet the client takes, in bytes.
+    /// The maximum packet size that the client accepts, in bytes.
     pub max_packet: u32,
     /// Low byte of the session's collation id.
     pub charset: u8,
     /// The account's name.
     pub user: &'a [u8],
-    /// First answer of the plugin.
+    /// The authentication plugin's first response.
     pub auth: &'a [u8],
     /// Default database.
     pub database: Option<&'a [u8]>,
@@ -50,12 +50,12 @@ pub struct HandshakeResponse41<'a> {
     pub plugin: Option<&'a [u8]>,
     /// Names and values shown in `performance_schema.session_connect_attrs`.
     pub attributes: Vec<(&'a [u8], &'a [u8])>,
-    /// Level that the server compresses with.
+    /// The zstd compression level for the server to use.
     pub zstd_level: Option<u8>,
 }
 
 impl<'a> HandshakeResponse41<'a> {
-    /// The packet's payload. The capability bits of optional parts follow from the parts.
+    /// Encodes the payload. The capability bits for optional fields are set according to which fields are present.
     #[must_use]
     pub fn encode(&self) -> Zeroizing<Vec<u8>> {
         let mut caps = self.capabilities;
@@ -93,11 +93,11 @@ impl<'a> HandshakeResponse41<'a> {
         Zeroizing::new(w.into_bytes())
     }
 
-    /// Reads a login packet, as a server does. An [`SslRequest`] is 32 bytes and ends before the user: check the
-    /// length first.
+    /// Parses a login packet, for use in a server. Check the length first: an [`SslRequest`] is 32 bytes long and ends
+    /// before the user name.
     ///
     /// # Errors
-    /// A packet that ends early or a client older than 4.1.
+    /// Fails if the packet is truncated or the client is older than 4.1.
     pub fn parse(payload: &'a [u8]) -> Result<Self, ParseError> {
         let mut r = Reader::new(payload);
         let capabilities = CapabilityFlags::from_bits_retain(r.u32_le("capabilities")?);

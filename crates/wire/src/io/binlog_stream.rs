@@ -21,12 +21,12 @@ const LENGTH_AT: usize = 9;
 impl Connection {
     /// Turns the connection into a stream of binlog events.
     ///
-    /// Sets checksum, heartbeat, uuid and `net_write_timeout`, registers if asked to, and sends COM_BINLOG_DUMP_GTID or
-    /// COM_BINLOG_DUMP. The server's refusal (missing right, purged position) comes with the first
-    /// [`next`](BinlogStream::next).
+    /// Sets the checksum, heartbeat, UUID and `net_write_timeout` variables, registers the replica if requested, and
+    /// sends COM_BINLOG_DUMP_GTID or COM_BINLOG_DUMP. If the server rejects the dump (missing privilege, purged
+    /// position), the first call to [`next`](BinlogStream::next) returns the error.
     ///
     /// # Errors
-    /// What [`BinlogDump`] tells of starts that cannot be, the server's error, or a broken connection.
+    /// Fails on invalid options (see [`BinlogDump`]), a server error or a broken connection.
     pub async fn dump(mut self, dump: BinlogDump) -> Result<BinlogStream, Error> {
         let version = self.version();
         let request = dump.request(version)?;
@@ -58,27 +58,29 @@ pub struct BinlogStream {
 }
 
 impl BinlogStream {
-    /// The bytes that [`next_skipping`](Self::next_skipping) keeps of an event that it skips.
+    /// The number of bytes that [`next_skipping`](Self::next_skipping) returns for a skipped event.
     pub const HEAD: usize = 32;
 
-    /// The next event: header, body and checksum, without the protocol's status byte; `None` at the end of a
-    /// non-blocking dump. Safe to cancel: no byte is lost.
+    /// Returns the next event (header, body and checksum, without the protocol's status byte), or `None` at the end of
+    /// a non-blocking dump. Cancel safe: no data is lost.
     ///
-    /// The event is a slice of the read buffer, not a copy, unless it came in several frames (16 MiB and more). It keeps
-    /// alive up to 256 KiB around it: copy what is kept for long.
+    /// The event is usually a zero-copy slice of the read buffer. An event gets its own buffer if it spans several
+    /// frames (16 MiB or more), or if it exceeds 256 KiB and has not fully arrived yet. A slice keeps up to 256 KiB of
+    /// the read buffer allocated, so copy events that you keep for a long time.
     ///
     /// # Errors
-    /// The server's error (`is_position_lost`, `is_duplicate_replica`, `is_access_denied`), silence, a closed or broken
-    /// connection. The stream is then of no more use.
+    /// Fails on a server error (`is_position_lost`, `is_duplicate_replica`, `is_access_denied`), a timeout, or a closed
+    /// or broken connection. The stream is unusable after an error.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         self.next_skipping(|_| false).await
     }
 
-    /// The same, but an event of more than a MiB is not kept if `is_unwanted` says so of its first [`HEAD`](Self::HEAD) bytes. These alone
-    /// are returned for it: fewer than its header says, and without a checksum.
+    /// Like `next`, but can discard an event larger than 1 MiB while it arrives. `is_unwanted` receives the first
+    /// [`HEAD`](Self::HEAD) bytes of such an event. If it returns true, only those bytes are returned: the result is
+    /// shorter than the length in its header and has no checksum.
     ///
     /// # Errors
-    /// As [`next`](Self::next).
+    /// Same as [`next`](Self::next).
     pub async fn next_skipping(&mut self, is_unwanted: impl Fn(&[u8]) -> bool) -> Result<Option<Bytes>, Error> {
         loop {
             if let Some(event) = self.try_next()? {
@@ -106,10 +108,11 @@ impl BinlogStream {
         }
     }
 
-    /// The next event if all of it is here already; `None` if it is not, or at the end. Never waits and never reads.
+    /// Returns the next event if it is already fully buffered. Returns `None` if it is not, or at the end of the dump.
+    /// Never waits and never reads from the socket.
     ///
     /// # Errors
-    /// As [`next`](Self::next).
+    /// Same as [`next`](Self::next).
     #[inline]
     pub fn try_next(&mut self) -> Result<Option<Bytes>, Error> {
         if self.reader.is_ended() {
@@ -135,9 +138,9 @@ impl BinlogStream {
         }
     }
 
-    /// Takes events that are here already, for as long as `take` says so of each, with one reference count for all of them. It gets
-    /// the event and where it begins in the bytes that are returned. Errors, the end and all events of a semi-synchronous dump are
-    /// left to [`try_next`](Self::try_next).
+    /// Consumes buffered events while `take` returns true, and returns them in one buffer with a single reference
+    /// count. `take` receives the event's offset in that buffer, and the event. Errors, the end of the dump and all
+    /// events of a semi-synchronous dump must be read with [`try_next`](Self::try_next).
     #[inline]
     pub fn try_many(&mut self, mut take: impl FnMut(usize, &[u8]) -> bool) -> Bytes {
         if self.reader.is_ended() || self.prefix > 1 || !self.begun {
@@ -146,18 +149,19 @@ impl BinlogStream {
         self.channel.buffered_many(|at, packet| matches!(packet, [0, event @ ..] if take(at.wrapping_add(1), event)))
     }
 
-    /// Whether a commit on the source waits for an acknowledgement of the event that was read last. Only with
+    /// Whether a commit on the source is waiting for an acknowledgement of the last event read. Can be true only with
     /// [`BinlogDump::semi_sync`].
     #[must_use]
     pub const fn wants_ack(&self) -> bool {
         self.wants_ack
     }
 
-    /// Acknowledges all events up to the end of the last one, a place in the log: commits that wait for it go on. What
-    /// was read once counts as kept, also if it is asked for again later: acknowledge when that is safe to promise.
+    /// Acknowledges all events up to `position`, the end position of the last event. This releases the commits that
+    /// wait for them. The source considers acknowledged events stored, even if the replica requests them again later,
+    /// so acknowledge only when you can guarantee that.
     ///
     /// # Errors
-    /// A broken connection.
+    /// Fails if the connection is broken.
     pub async fn acknowledge(&mut self, file: &str, position: u64) -> Result<(), Error> {
         self.wants_ack = false;
         self.channel.send_apart(&command::acknowledge(file, position)).await

@@ -1,4 +1,4 @@
-//! The certificate by which a client proves who it is.
+//! Client certificates for mutual TLS.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,8 @@ use crate::error::{Error, Kind};
 /// Bytes of a PEM file at most; all public authorities together take a quarter of a MiB.
 const PEM_LIMIT: u64 = 16 << 20;
 
-/// A client certificate and its key, as PEM files. They are read for each connection, so renewed ones need no restart.
+/// A client certificate and its private key, as PEM files. The files are read for each new connection, so you can renew
+/// them without a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientCertificate {
     chain: PathBuf,
@@ -25,16 +26,17 @@ pub struct ClientCertificate {
 }
 
 impl ClientCertificate {
-    /// `chain` holds the certificate, then intermediate ones; `key` its key without a passphrase. They may be one file.
+    /// `chain` contains the certificate, followed by any intermediate certificates. `key` contains the private key,
+    /// without a passphrase. Both can be the same file.
     #[must_use]
     pub fn new(chain: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         Self { chain: chain.into(), key: key.into() }
     }
 
-    /// Reads both files.
+    /// Reads and validates both files.
     ///
     /// # Errors
-    /// `is_tls`: a file cannot be used, or the key is not the certificate's.
+    /// Returns an `is_tls` error if a file is unreadable or invalid, or if the key does not match the certificate.
     pub fn check(&self) -> Result<(), Error> {
         self.load().map(drop)
     }

@@ -22,9 +22,11 @@ const QUERY_ALL_LIMIT: usize = 64 * 1024 * 1024;
 
 /// A session with a MySQL server.
 ///
-/// One command runs at a time. A result that was not read to its end is read and thrown away by the next command; to
-/// be rid of a large one, drop the connection. A command whose future was dropped while it was being sent, and any error
-/// that is not the server's orderly answer, leave the connection broken: every later call says so.
+/// One command runs at a time. If a result is not read to the end, the next command reads and discards the rest. To
+/// abandon a large result, drop the connection.
+///
+/// The connection becomes unusable if a future is dropped while it is sending a command, or after a network error, a
+/// protocol error or a fatal server error. All later calls then fail.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), millstream_wire::Error> {
@@ -67,7 +69,7 @@ impl Connection {
     /// Connects, logs in and sets the character set to utf8mb4.
     ///
     /// # Errors
-    /// `is_connect` if the server was not reached, `is_tls`, `is_auth`, or the server's own error.
+    /// Returns an `is_connect` error if the server is unreachable, an `is_tls` or `is_auth` error, or a server error.
     pub async fn connect(options: &ConnectOptions) -> Result<Self, Error> {
         let after = options.connect_timeout;
         match tokio::time::timeout(after, Self::connect_now(options)).await {
@@ -93,11 +95,11 @@ impl Connection {
         }
     }
 
-    /// Logs in over a byte stream of the caller's: a tunnel, or a pipe in a test. The address in `options` is only used
-    /// for TLS. `local` says that nobody can listen to the stream.
+    /// Logs in over a stream that the caller provides, such as a tunnel or a pipe in a test. The address in `options`
+    /// is used only for TLS. Set `local` if the stream is secure without TLS.
     ///
     /// # Errors
-    /// As [`connect`](Self::connect); without its time limit.
+    /// Same as [`connect`](Self::connect), but the connect timeout does not apply.
     pub async fn login<S>(stream: S, options: &ConnectOptions, local: bool) -> Result<Self, Error>
     where
         S: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static,
@@ -182,34 +184,35 @@ impl Connection {
         self.session.connection_id
     }
 
-    /// Whether the connection is inside TLS.
+    /// Whether the connection uses TLS.
     #[must_use]
     pub const fn tls(&self) -> bool {
         self.session.tls
     }
 
-    /// Who says that the server is the right one.
+    /// How the server's identity was verified.
     #[must_use]
     pub const fn identity(&self) -> Identity {
         self.session.identity
     }
 
-    /// What the connection is compressed with.
+    /// The compression algorithm in use.
     #[must_use]
     pub const fn compression(&self) -> Compression {
         self.session.compression
     }
 
-    /// Whether the connection can still be used. False after an error that was not the server's orderly answer.
+    /// Whether the connection can still be used. False after a network error, a protocol error or a fatal server error.
     #[must_use]
     pub const fn is_usable(&self) -> bool {
         !self.channel.is_broken()
     }
 
-    /// Runs a statement and reads its whole answer; rows are thrown away. For several results, the last OK counts.
+    /// Runs a statement and reads the whole response, discarding any rows. If there are several results, returns the
+    /// last OK packet.
     ///
     /// # Errors
-    /// The server's error, or a broken connection.
+    /// Fails on a server error or a broken connection.
     pub async fn execute(&mut self, sql: &str) -> Result<OkPacket, Error> {
         self.start(&command::query(sql.as_bytes()), RowFormat::Text).await?;
         loop {
@@ -219,21 +222,21 @@ impl Connection {
         }
     }
 
-    /// Runs a statement and gives its rows one by one (text protocol). A statement without rows gives none; a CALL may give
-    /// several results, one after the other.
+    /// Runs a statement and streams its rows (text protocol). A statement without a result set yields no rows. A CALL
+    /// can return several results in sequence.
     ///
     /// # Errors
-    /// The server's error, or a broken connection.
+    /// Fails on a server error or a broken connection.
     pub async fn query(&mut self, sql: &str) -> Result<Rows<'_>, Error> {
         self.start(&command::query(sql.as_bytes()), RowFormat::Text).await?;
         self.rows(RowFormat::Text).await
     }
 
-    /// Runs a statement and gives all rows of its first result, owned. For small results: at most 64 MiB. Further results (of
-    /// a CALL) are read and thrown away.
+    /// Runs a statement and collects all rows of its first result in memory. Use it for small results: the limit is 64
+    /// MiB. Further results of a CALL are read and discarded.
     ///
     /// # Errors
-    /// The server's error, a result over the cap, or a broken connection.
+    /// Fails on a server error, a result over the limit, or a broken connection.
     pub async fn query_all(&mut self, sql: &str) -> Result<ResultSet, Error> {
         let mut rows = self.query(sql).await?;
         let mut result = ResultSet::new(rows.columns().iter().map(|c| c.name.clone()).collect());
@@ -252,17 +255,18 @@ impl Connection {
         Ok(result)
     }
 
-    /// Asks whether the server is there.
+    /// Checks that the server responds.
     ///
     /// # Errors
-    /// A broken connection.
+    /// Fails if the connection is broken.
     pub async fn ping(&mut self) -> Result<(), Error> {
         self.start(&command::ping(), RowFormat::Text).await?;
         while !matches!(self.step().await?, QueryEvent::Done { more: false, .. }) {}
         Ok(())
     }
 
-    /// Says goodbye and closes. Dropping the connection closes it too; the server then counts an aborted client.
+    /// Sends COM_QUIT and closes the connection. Dropping the connection also closes it, but the server then counts an
+    /// aborted client.
     pub async fn close(mut self) {
         // Nothing depends on the goodbye being heard.
         let goodbye = self.channel.send_command(&command::quit()).await;

@@ -7,9 +7,10 @@ use crate::flags::StatusFlags;
 use crate::query::{QueryEvent, ResultReader};
 use crate::response::{ColumnDefinition, Row, RowFormat, Value};
 
-/// The rows of a prepared statement, fetched from the server some at a time ([`Connection::open_cursor`]).
+/// A server-side cursor, which fetches the rows of a prepared statement in batches ([`Connection::open_cursor`]).
 ///
-/// Dropping this early leaves the cursor open on the server until the statement is reset, closed or executed again.
+/// If you drop it before the last row, the cursor stays open on the server until the statement is reset, closed or
+/// executed again.
 #[derive(Debug)]
 pub struct Cursor<'c> {
     connection: &'c mut Connection,
@@ -58,16 +59,16 @@ impl<'c> Cursor<'c> {
         }
     }
 
-    /// The columns, in the order of a row's values; none for a statement without rows.
+    /// The columns, in the same order as a row's values. Empty if the statement has no result set.
     #[must_use]
     pub fn columns(&self) -> &[ColumnDefinition] {
         &self.columns
     }
 
-    /// The next row; `None` after the last. Safe to cancel while it waits for rows.
+    /// Returns the next row, or `None` after the last one. Cancel safe while it waits for rows.
     ///
     /// # Errors
-    /// The server's error, or a broken connection.
+    /// Fails on a server error or a broken connection.
     pub async fn next(&mut self) -> Result<Option<Row>, Error> {
         loop {
             match self.place {
@@ -106,10 +107,10 @@ impl<'c> Cursor<'c> {
         Ok(())
     }
 
-    /// Frees what the server keeps for the rows that were not fetched.
+    /// Closes the cursor, so that the server frees the rows that were not fetched.
     ///
     /// # Errors
-    /// The server's error, or a broken connection.
+    /// Fails on a server error or a broken connection.
     pub async fn close(self) -> Result<(), Error> {
         match self.place {
             Place::After => Ok(()),

@@ -10,31 +10,30 @@ use tokio::net::TcpStream;
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> ByteStream for T {}
 
-/// What [`Dial::dial`] gives.
+/// The future that [`Dial::dial`] returns.
 pub type Dialing<'a> = Pin<Box<dyn Future<Output = io::Result<Box<dyn ByteStream>>> + Send + 'a>>;
 
-/// Opens streams to TCP addresses in another way than by the system's sockets: through a tunnel or a proxy, or as pipes in a
-/// test.
+/// A custom way to connect to a TCP address, for example through a tunnel or proxy, or over a pipe in a test.
 pub trait Dial: Send + Sync {
-    /// Opens a stream to `host`, a name or an address without brackets.
+    /// Opens a stream to `host`, which is a host name or an IP address without brackets.
     fn dial<'a>(&'a self, host: &'a str, port: u16) -> Dialing<'a>;
 }
 
-/// How streams to TCP addresses are opened; by default by the system's sockets.
+/// Opens streams to TCP addresses. The default uses the operating system's sockets.
 #[derive(Clone, Default)]
 pub struct Dialer(Option<Arc<dyn Dial>>);
 
 impl Dialer {
-    /// Opens streams by `dial`.
+    /// Creates a dialer that opens streams with `dial`.
     #[must_use]
     pub fn new(dial: Arc<dyn Dial>) -> Self {
         Self(Some(dial))
     }
 
-    /// Opens a stream. Without a time limit.
+    /// Opens a stream. No timeout applies.
     ///
     /// # Errors
-    /// The address cannot be reached.
+    /// Fails if the address is unreachable.
     pub async fn dial(&self, host: &str, port: u16) -> io::Result<Box<dyn ByteStream>> {
         match &self.0 {
             Some(dial) => dial.dial(host, port).await,

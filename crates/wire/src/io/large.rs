@@ -4,10 +4,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Lets the connections that share it have one large packet between them: the next one is read once the last slice of the one
-/// before is dropped. Meanwhile its server waits, as with any reader that does not read on.
+/// Limits a group of connections to one large packet in memory at a time. The next large packet is read only after all
+/// slices of the previous one are dropped. Until then, the server that is sending it waits, as it does for any slow
+/// client.
 ///
-/// Whoever keeps a large packet must not wait for another one: that would be for ever.
+/// Do not wait for a large packet while you hold another one: this deadlocks.
 #[derive(Clone, Debug)]
 pub struct LargePackets {
     over: usize,
@@ -16,14 +17,16 @@ pub struct LargePackets {
 }
 
 impl LargePackets {
-    /// Packets (rows, events) of more than `bytes` are large; at least 256 KiB.
+    /// Treats packets (rows, events) of more than `bytes` as large. `bytes` should be at least 256 KiB, because smaller
+    /// packets are never limited.
     #[must_use]
     pub fn over(bytes: usize) -> Self {
         Self { over: bytes, places: Arc::new(Semaphore::new(1)), patience: None }
     }
 
-    /// For connections that must not wait for long, as with locks on their server: one that has waited so long for the place fails,
-    /// like one whose server is silent. Clones without this share the place and wait for as long as it takes.
+    /// Sets how long a connection may wait for its turn to read a large packet. After that time it fails with a timeout
+    /// error. Use this for connections that must not block for long, such as those that hold locks on the server.
+    /// Clones without this setting share the same limit and wait indefinitely.
     #[must_use]
     pub fn patience(mut self, patience: Duration) -> Self {
         self.patience = Some(patience);

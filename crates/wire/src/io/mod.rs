@@ -1,4 +1,4 @@
-//! The driver: sockets, TLS and time around the pure core. It holds no decision of the protocol.
+//! The async client, which adds sockets, TLS and timeouts to the sans-IO core. It contains no protocol logic.
 
 mod binlog_stream;
 mod certificate;

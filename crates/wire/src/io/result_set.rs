@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use crate::error::Error;
 use crate::response::Row;
 
-/// A small result, owned: every value is the server's text, or `None` for NULL.
+/// A small result set held in memory. Each value is the text that the server sent, or `None` for NULL.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResultSet {
     columns: Vec<String>,
@@ -15,7 +15,7 @@ impl ResultSet {
         Self { columns, rows: Vec::new() }
     }
 
-    /// Its rows in groups, by what `key` says of each row's number; each group keeps their order.
+    /// Groups the rows by the key that `key` returns for each row index. Rows keep their order within a group.
     #[must_use]
     pub fn group_by<K: Ord>(self, key: impl Fn(&Self, usize) -> K) -> BTreeMap<K, Self> {
         let keys: Vec<K> = (0..self.len()).map(|row| key(&self, row)).collect();
@@ -55,19 +55,19 @@ impl ResultSet {
         self.rows.is_empty()
     }
 
-    /// The place of a column, by name without regard to ASCII case: servers differ in it.
+    /// The index of the column with this name. Ignores ASCII case, because servers differ in how they capitalize names.
     #[must_use]
     pub fn column(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|c| c.eq_ignore_ascii_case(name))
     }
 
-    /// A value by row number and column name; `None` for NULL and for a row or column that is not there.
+    /// The value at a row index and column name. `None` if it is NULL, or if the row or column does not exist.
     #[must_use]
     pub fn value(&self, row: usize, column: &str) -> Option<&[u8]> {
         self.rows.get(row)?.get(self.column(column)?)?.as_deref()
     }
 
-    /// The same as text; `None` also for what is not UTF-8.
+    /// Like `value`, but as a string. Also `None` if the value is not valid UTF-8.
     #[must_use]
     pub fn text(&self, row: usize, column: &str) -> Option<&str> {
         core::str::from_utf8(self.value(row, column)?).ok()

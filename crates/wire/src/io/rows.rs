@@ -5,11 +5,11 @@ use crate::error::Error;
 use crate::query::QueryEvent;
 use crate::response::{ColumnDefinition, OkPacket, Row, RowFormat};
 
-/// The rows of a statement, read from the connection as they are asked for.
+/// The rows of a statement, read from the connection on demand.
 ///
-/// A CALL may give several results: [`next`](Self::next) ends with the first, [`next_result`](Self::next_result) goes on
-/// to the others. Dropping this early leaves the rest to the connection's next command, which reads and throws it away
-/// first, errors in it included.
+/// A CALL can return several results. [`next`](Self::next) stops at the end of the current result, and
+/// [`next_result`](Self::next_result) advances to the next one. If you drop this value early, the connection's next
+/// command first reads and discards the rest of the response, including any server errors in it.
 #[derive(Debug)]
 pub struct Rows<'c> {
     connection: &'c mut Connection,
@@ -43,17 +43,18 @@ impl<'c> Rows<'c> {
         }
     }
 
-    /// The columns, in the order of a row's values; none for a result without rows.
+    /// The columns, in the same order as a row's values. Empty if the result is not a result set.
     #[must_use]
     pub fn columns(&self) -> &[ColumnDefinition] {
         &self.columns
     }
 
-    /// The next row of the current result; `None` after the last. Safe to cancel.
+    /// Returns the next row of the current result, or `None` after the last one. Cancel safe.
     ///
     /// # Errors
-    /// The server's error in place of a row (then there are no more rows, and the connection is in order), or a broken
-    /// connection. A closed socket is an error, never the end.
+    /// Fails if the server sends an error instead of a row. No more rows follow, and the connection stays usable unless
+    /// the error is fatal. Also fails if the connection is broken: a closed socket is always an error, never the end of
+    /// the rows.
     pub async fn next(&mut self) -> Result<Option<Row>, Error> {
         while self.end.is_none() && self.connection.answer.is_some() {
             let (event, packet) = self.connection.step_with_packet().await?;
@@ -69,11 +70,11 @@ impl<'c> Rows<'c> {
         Ok(None)
     }
 
-    /// Goes on to the next result, past rows of the current one that were not read; false after the last. The last result
-    /// of a CALL has no rows: it is the end of the procedure.
+    /// Advances to the next result, skipping unread rows of the current one. Returns false after the last result. The
+    /// last result of a CALL has no rows and marks the end of the procedure.
     ///
     /// # Errors
-    /// As [`next`](Self::next): an error ends the whole answer.
+    /// Same as [`next`](Self::next). An error ends the whole response.
     pub async fn next_result(&mut self) -> Result<bool, Error> {
         while self.next().await?.is_some() {}
         if self.connection.answer.is_none() {
@@ -83,9 +84,10 @@ impl<'c> Rows<'c> {
         Ok(true)
     }
 
-    /// How the current result ended: affected rows, warnings, the session's changes. `None` before [`next`](Self::next) has
-    /// given `None`. The status flag [`PS_OUT_PARAMS`](crate::flags::StatusFlags::PS_OUT_PARAMS) says that the rows were
-    /// the OUT parameters of a prepared CALL.
+    /// The final status of the current result: affected rows, warnings and session state changes. For a result set,
+    /// this is `None` until [`next`](Self::next) has returned `None`. The status flag
+    /// [`PS_OUT_PARAMS`](crate::flags::StatusFlags::PS_OUT_PARAMS) means that the rows were the OUT parameters of a
+    /// prepared CALL.
     #[must_use]
     pub const fn end(&self) -> Option<&OkPacket> {
         self.end.as_ref()

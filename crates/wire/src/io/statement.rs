@@ -34,10 +34,10 @@ impl Statement {
 }
 
 impl Connection {
-    /// Prepares a statement with `?` for parameters.
+    /// Prepares a statement. Use `?` as the placeholder for parameters.
     ///
     /// # Errors
-    /// The server's error, or a broken connection.
+    /// Fails on a server error or a broken connection.
     pub async fn prepare(&mut self, sql: &str) -> Result<Statement, Error> {
         self.drain().await?;
         self.channel.send_command(&command::prepare(sql.as_bytes())).await?;
@@ -50,12 +50,12 @@ impl Connection {
         }
     }
 
-    /// Runs a prepared statement and gives its rows one by one (binary protocol). A CALL may give several results, one after
-    /// the other; its OUT parameters come as the last one with rows.
+    /// Runs a prepared statement and streams its rows (binary protocol). A CALL can return several results in sequence.
+    /// Its OUT parameters are the last result that has rows.
     ///
     /// # Errors
-    /// A wrong number of parameters, a statement of another connection, or one that had a cursor; the server's error, or a
-    /// broken connection.
+    /// Fails if the number of parameters is wrong, or if the statement belongs to another connection or was used with a
+    /// cursor. Also fails on a server error or a broken connection.
     pub async fn execute_statement(&mut self, statement: &Statement, params: &[Value<'_>]) -> Result<Rows<'_>, Error> {
         self.check(statement, params)?;
         // MySQL 9.7.4 sends no rows then, puts an OK in place of their end, and adds the rows to the next cursor.
@@ -68,12 +68,14 @@ impl Connection {
         self.rows(RowFormat::Binary).await
     }
 
-    /// Runs a prepared statement and leaves its rows on the server, which gives `batch` of them at a time (at least 1). The
-    /// server keeps the whole result in a temporary table meanwhile; a statement that can have no cursor (SHOW, CALL) gives
-    /// its rows at once. The statement is one for cursors from then on.
+    /// Runs a prepared statement with a server-side cursor that fetches `batch` rows at a time (at least 1). The server
+    /// keeps the whole result in a temporary table while the cursor is open. A statement that does not support cursors
+    /// (SHOW, CALL) returns all its rows immediately. After this call, the statement can only be executed with a
+    /// cursor.
     ///
     /// # Errors
-    /// A wrong number of parameters or a statement of another connection, the server's error, or a broken connection.
+    /// Fails if the number of parameters is wrong or the statement belongs to another connection. Also fails on a
+    /// server error or a broken connection.
     pub async fn open_cursor(
         &mut self,
         statement: &Statement,
@@ -88,7 +90,7 @@ impl Connection {
     /// Closes the cursor of a prepared statement, if it has one.
     ///
     /// # Errors
-    /// A statement of another connection, the server's error, or a broken connection.
+    /// Fails if the statement belongs to another connection, on a server error, or on a broken connection.
     pub async fn reset_statement(&mut self, statement: &Statement) -> Result<(), Error> {
         self.check_owner(statement)?;
         self.reset(statement.prepared.id).await
@@ -100,10 +102,10 @@ impl Connection {
         Ok(())
     }
 
-    /// Forgets a prepared statement. The server does not answer.
+    /// Deallocates a prepared statement. The server does not respond.
     ///
     /// # Errors
-    /// A statement of another connection, or a broken connection.
+    /// Fails if the statement belongs to another connection, or if the connection is broken.
     pub async fn close_statement(&mut self, statement: Statement) -> Result<(), Error> {
         self.check_owner(&statement)?;
         self.drain().await?;

@@ -2,11 +2,11 @@ use crate::codec::{ParseError, ParseErrorKind};
 use crate::flags::CapabilityFlags;
 use crate::packet::MAX_FRAME;
 
-/// What the client is waiting for: the same first byte means different things at different times.
+/// What the client expects next. The meaning of a packet's first byte depends on the phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Phase {
-    /// An answer during the login.
+    /// A response during login.
     Login,
     /// OK or ERR: ping, SET, register.
     Simple,
@@ -24,7 +24,7 @@ pub enum Phase {
     Dump,
 }
 
-/// What a packet is.
+/// The type of a response packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reply {
@@ -44,18 +44,19 @@ pub enum Reply {
     AuthNextFactor,
     /// The server asks for a local file.
     LocalInfile,
-    /// What the phase is about: a column count, a prepare answer, a column definition, a row, an event.
+    /// The data expected in this phase: a column count, a prepare response, a column definition, a row or an event.
     Data,
 }
 
-/// The one place that decides what a packet is, from its first byte, its length, the capabilities and the phase.
+/// Determines a packet's type from its first byte, its length, the capabilities and the phase. All response parsers use
+/// this function.
 ///
-/// 0xfe is the hard one: it starts an EOF (fewer than 9 bytes), an OK that ends rows (DEPRECATE_EOF, less than one full
-/// frame), an AuthSwitchRequest, or a row whose first column has 16 MiB or more. 0xff is ERR in every phase, because no
-/// length-encoded integer starts with it.
+/// 0xfe is ambiguous. It can start an EOF packet (fewer than 9 bytes), an OK packet that ends the rows (DEPRECATE_EOF,
+/// shorter than one full frame), an AuthSwitchRequest, or a row whose first column is 16 MiB or larger. 0xff means ERR
+/// in every phase, because no length-encoded integer starts with it.
 ///
 /// # Errors
-/// An empty packet, or a first byte that has no place in the phase.
+/// Fails if the packet is empty or its first byte is not valid in this phase.
 pub fn classify(payload: &[u8], capabilities: CapabilityFlags, phase: Phase) -> Result<Reply, ParseError> {
     let Some(first) = payload.first().copied() else {
         return Err(ParseError::new("first byte", ParseErrorKind::Short { need: 1 }, 0));

@@ -49,17 +49,17 @@ pub struct ColumnDefinition {
     pub length: u32,
     /// Wire type.
     pub column_type: ColumnType,
-    /// Properties.
+    /// Column flags.
     pub flags: ColumnFlags,
-    /// Digits after the point; 31 where it says nothing.
+    /// The number of digits after the decimal point, or 31 if it is not fixed.
     pub decimals: u8,
 }
 
 impl ColumnDefinition {
-    /// Reads a column definition.
+    /// Parses a column definition.
     ///
     /// # Errors
-    /// A packet that ends early.
+    /// Fails if the packet is truncated.
     pub fn parse(payload: &[u8]) -> Result<Self, ParseError> {
         let mut r = Reader::new(payload);
         let mut name = |field| r.lenenc_bytes(field).map(|b| escape(b, 1024));
@@ -82,7 +82,7 @@ impl ColumnDefinition {
         })
     }
 
-    /// A text column in utf8mb4, for servers in tests.
+    /// Creates a utf8mb4 text column, for test servers.
     #[must_use]
     pub fn text(name: &str) -> Self {
         Self {

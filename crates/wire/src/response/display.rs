@@ -2,7 +2,8 @@ use core::fmt;
 
 use super::Value;
 
-/// As the `mysql` client prints it: text and numbers as they are, NULL as `NULL`, bytes that are no UTF-8 as `0x` and hex.
+/// Formats the value like the `mysql` client: text and numbers unchanged, NULL as `NULL`, and invalid UTF-8 as `0x`
+/// followed by hex digits.
 impl fmt::Display for Value<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {

@@ -1,20 +1,21 @@
 use crate::codec::{ParseError, Reader, Writer};
 use crate::flags::StatusFlags;
 
-/// The end of columns or rows without DEPRECATE_EOF, and of a dump (`page_protocol_basic_eof_packet`).
+/// An EOF packet (`page_protocol_basic_eof_packet`). It ends a dump and, without DEPRECATE_EOF, a list of columns or
+/// rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EofPacket {
-    /// Warnings to be had with SHOW WARNINGS.
+    /// The number of warnings. SHOW WARNINGS lists them.
     pub warnings: u16,
     /// The session's state.
     pub status: StatusFlags,
 }
 
 impl EofPacket {
-    /// Reads an EOF packet.
+    /// Parses an EOF packet.
     ///
     /// # Errors
-    /// A packet that ends early.
+    /// Fails if the packet is truncated.
     pub fn parse(payload: &[u8]) -> Result<Self, ParseError> {
         let mut r = Reader::new(payload);
         r.skip(1, "header")?;

@@ -1,11 +1,11 @@
 use crate::codec::{ParseError, Reader, Writer};
 use crate::error::{ServerError, escape};
 
-/// Reads an ERR packet (`page_protocol_basic_err_packet`): `ff`, `u16` code, `#` and five characters of SQLSTATE
-/// (absent before the login), text.
+/// Parses an ERR packet (`page_protocol_basic_err_packet`): `ff`, `u16` code, `#` and a five-character SQLSTATE (absent
+/// before login), message.
 ///
 /// # Errors
-/// A packet without a code.
+/// Fails if the packet has no error code.
 pub fn parse_err(payload: &[u8]) -> Result<ServerError, ParseError> {
     let mut r = Reader::new(payload);
     r.skip(1, "header")?;

@@ -1,4 +1,4 @@
-//! What a server answers: OK, ERR, EOF, column definitions, text and binary rows.
+//! Server responses: OK, ERR, EOF, column definitions, and text and binary rows.
 
 mod binary_row;
 mod classify;

@@ -3,28 +3,29 @@ use crate::codec::{ParseError, Reader, Writer};
 use crate::error::escape;
 use crate::flags::{CapabilityFlags, StatusFlags};
 
-/// A command is done (`page_protocol_basic_ok_packet`). Also ends rows under DEPRECATE_EOF, then with first byte 0xfe.
+/// An OK packet, which reports that a command succeeded (`page_protocol_basic_ok_packet`). With DEPRECATE_EOF it also
+/// ends a result set, and then starts with 0xfe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OkPacket {
     /// Rows changed.
     pub affected_rows: u64,
-    /// First AUTO_INCREMENT value given.
+    /// The first AUTO_INCREMENT value generated.
     pub last_insert_id: u64,
     /// The session's state.
     pub status: StatusFlags,
-    /// Warnings to be had with SHOW WARNINGS.
+    /// The number of warnings. SHOW WARNINGS lists them.
     pub warnings: u16,
-    /// The server's remark, such as `Rows matched: 1  Changed: 1`; control bytes escaped.
+    /// The server's info message, such as `Rows matched: 1  Changed: 1`, with control characters escaped.
     pub info: String,
-    /// What changed in the session; nothing without SESSION_TRACK.
+    /// Session state changes. Empty without SESSION_TRACK.
     pub changes: SessionChanges,
 }
 
 impl OkPacket {
-    /// Reads an OK packet.
+    /// Parses an OK packet.
     ///
     /// # Errors
-    /// A packet that ends early.
+    /// Fails if the packet is truncated.
     pub fn parse(payload: &[u8], capabilities: CapabilityFlags) -> Result<Self, ParseError> {
         let mut r = Reader::new(payload);
         r.skip(1, "header")?;
@@ -69,7 +70,7 @@ impl OkPacket {
         w.into_bytes()
     }
 
-    /// The same as the end of rows under DEPRECATE_EOF: the first byte is 0xfe.
+    /// Writes the OK packet that ends a result set with DEPRECATE_EOF. Its first byte is 0xfe.
     #[must_use]
     pub fn encode_end_of_rows(&self) -> Vec<u8> {
         let mut bytes = self.encode();

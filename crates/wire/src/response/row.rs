@@ -5,20 +5,21 @@ use bytes::Bytes;
 use super::{ColumnDefinition, Value, binary_row, text_row};
 use crate::codec::{Bitmap, ParseError, ParseErrorKind, Reader};
 
-/// How the values of a row are written.
+/// The encoding of a row's values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RowFormat {
     /// COM_QUERY: every value is written as text.
     Text,
-    /// COM_STMT_EXECUTE: values by type.
+    /// COM_STMT_EXECUTE: each value has a binary encoding that depends on its type.
     Binary,
 }
 
-/// A row: its packet (shared with the read buffer, not copied) and its columns. Cloning is two reference counts.
+/// A row: its packet and its column definitions. The packet shares memory with the read buffer. Cloning only increments
+/// two reference counts.
 ///
-/// A kept row keeps alive the piece of the read buffer it came in (up to 256 KiB): copy the values out to keep few rows
-/// of many.
+/// A row keeps its part of the read buffer allocated (up to 256 KiB). To keep a few rows of a large result, copy their
+/// values.
 #[derive(Clone, Debug)]
 pub struct Row {
     packet: Bytes,
@@ -50,7 +51,7 @@ impl Row {
         &self.columns
     }
 
-    /// How the values are written.
+    /// The encoding of the values.
     #[must_use]
     pub const fn format(&self) -> RowFormat {
         self.format
@@ -62,13 +63,14 @@ impl Row {
         &self.packet
     }
 
-    /// The values, decoded one by one as they are asked for. After the last, bytes left over are an error.
+    /// Iterates over the values and decodes each on demand. Trailing bytes after the last value are an error.
     #[must_use]
     pub fn values(&self) -> Values<'_> {
         Values::new(&self.packet, &self.columns, self.format)
     }
 
-    /// The server's text of each value of a text row, `None` for NULL. The first error ends it; a binary row is one.
+    /// Iterates over the raw text of each value in a text row, with `None` for NULL. Iteration stops after the first
+    /// error. A binary row yields an error.
     pub fn texts(&self) -> impl Iterator<Item = Result<Option<&[u8]>, ParseError>> + '_ {
         let mut rest = Reader::new(&self.packet);
         let mut left = self.columns.len();
@@ -97,7 +99,7 @@ impl Row {
     }
 }
 
-/// The values of a row. The first error ends it.
+/// An iterator over the values of a row. It stops after the first error.
 #[derive(Clone, Debug)]
 pub struct Values<'a> {
     rest: Reader<'a>,

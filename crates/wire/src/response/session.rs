@@ -2,8 +2,7 @@ use std::borrow::Cow;
 
 use crate::codec::{ParseError, Reader};
 
-/// What an OK packet says has changed in the session
-/// (`page_protocol_basic_ok_packet`, "session state information").
+/// The session state changes reported in an OK packet (`page_protocol_basic_ok_packet`, "session state information").
 ///
 /// ```text
 /// { u8 kind  lenenc length  data }*     data: texts with a lenenc length each, but for kind 2
@@ -14,7 +13,7 @@ pub struct SessionChanges {
     bytes: Vec<u8>,
 }
 
-/// One change. Texts are the server's, in the session's character set; bytes that are no UTF-8 are replaced.
+/// One session state change. The server sends text in the session's character set. Invalid UTF-8 is replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SessionChange<'a> {
@@ -25,31 +24,32 @@ pub enum SessionChange<'a> {
         /// Its new value.
         value: Cow<'a, str>,
     },
-    /// The default database is now this one (`session_track_schema`).
+    /// The new default database (`session_track_schema`).
     Schema(Cow<'a, str>),
-    /// Something changed or not: the only thing `session_track_state_change` tells.
+    /// Whether any session state changed. `session_track_state_change` reports no details.
     StateChanged(bool),
-    /// GTIDs as text (`session_track_gtids`): of this transaction, or all executed ones. MariaDB: `last_gtid` is a
-    /// system variable instead.
+    /// The GTIDs of this transaction, or all executed GTIDs, as text (`session_track_gtids`). MariaDB reports the
+    /// system variable `last_gtid` instead.
     Gtids(Cow<'a, str>),
-    /// Statements that would begin such a transaction elsewhere (`session_track_transaction_info = CHARACTERISTICS`).
+    /// The statements that start a transaction with the same characteristics in another session
+    /// (`session_track_transaction_info = CHARACTERISTICS`).
     TransactionCharacteristics(Cow<'a, str>),
-    /// How far the transaction is (`session_track_transaction_info`).
+    /// The state of the current transaction (`session_track_transaction_info`).
     TransactionState(TransactionState),
     /// A kind that this crate does not know.
     Other {
-        /// Its number.
+        /// The type code.
         kind: u8,
-        /// What was said.
+        /// The raw data.
         data: &'a [u8],
     },
 }
 
-/// How a transaction came to be.
+/// How a transaction was started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TransactionStart {
-    /// There is none.
+    /// No transaction is active.
     #[default]
     None,
     /// By START TRANSACTION or BEGIN.
@@ -63,17 +63,17 @@ pub enum TransactionStart {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "the wire has a character for each")]
 pub struct TransactionState {
-    /// Whether there is one, and by what.
+    /// Whether a transaction is active, and how it was started.
     pub start: TransactionStart,
-    /// Tables without transactions were read.
+    /// Non-transactional tables were read.
     pub read_unsafe: bool,
-    /// Tables with transactions were read.
+    /// Transactional tables were read.
     pub read: bool,
-    /// Tables without transactions were written.
+    /// Non-transactional tables were written.
     pub wrote_unsafe: bool,
-    /// Tables with transactions were written.
+    /// Transactional tables were written.
     pub wrote: bool,
-    /// A statement ran whose effect may differ elsewhere.
+    /// An unsafe (non-deterministic) statement was run.
     pub unsafe_statement: bool,
     /// Rows were sent to the client.
     pub sent_rows: bool,
@@ -141,7 +141,7 @@ impl SessionChanges {
         })
     }
 
-    /// GTIDs as text, if the server told any.
+    /// The GTIDs as text, if the server reported any.
     #[must_use]
     pub fn gtids(&self) -> Option<Cow<'_, str>> {
         self.iter().find_map(|change| match change {

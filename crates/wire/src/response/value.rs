@@ -1,8 +1,12 @@
-/// A value of a row or a parameter, borrowed from its packet.
+/// A column value borrowed from its packet, or a statement parameter.
 ///
-/// Rows yield integers, floats, dates and times by the column's type, and `Bytes` for everything else: strings, ENUM and
-/// SET in the results' character set, DECIMAL, JSON, UUID and INET6 as text, BIT (big-endian), blobs, GEOMETRY (SRID and
-/// WKB), VECTOR. Text rows and binary rows yield the same, but for FLOAT: its text has six digits only.
+/// Integers, floats, dates and times are decoded according to the column type. All other types are returned as `Bytes`:
+///
+/// * strings, ENUM and SET, in the character set of the results;
+/// * DECIMAL, JSON, UUID and INET6, as text;
+/// * BIT (big-endian), blobs, GEOMETRY (SRID and WKB) and VECTOR.
+///
+/// Text rows and binary rows yield the same values, except that a FLOAT has only six digits in a text row.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Value<'a> {
@@ -46,9 +50,9 @@ pub enum Value<'a> {
         /// Microseconds, 0 to 999999.
         micros: u32,
     },
-    /// TIME, a signed span of up to 838 hours.
+    /// TIME, a signed duration of up to 838 hours.
     Time {
-        /// Below zero.
+        /// Whether the duration is negative.
         negative: bool,
         /// Whole days.
         days: u32,
