@@ -1,4 +1,5 @@
-//! Counts the row changes of each table in a binlog file. Rows of tables that nobody asked for are never decoded.
+//! Counts the row changes per table in a binlog file. With a DATABASE argument, rows of other databases are not
+//! decoded.
 //!
 //! ```sh
 //! cargo run -p millstream-binlog --example count_rows -- /var/lib/mysql/binlog.000001 [DATABASE]
@@ -14,13 +15,13 @@ use std::io::Read;
 use millstream_binlog::event::{Event, EventBody, Inflater, PayloadReader};
 use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder, TableSchema};
 
-/// The server's own limit of an event.
+/// The server's maximum event size.
 const MAX_EVENT: usize = 1 << 30;
 
 /// Row changes by `database.table`.
 pub(crate) type Counts = BTreeMap<String, u64>;
 
-/// Reads a binlog from any reader; `database` leaves out all others.
+/// Reads a binlog from any reader. If `database` is set, other databases are skipped.
 pub(crate) fn run(input: impl Read, database: Option<&str>) -> Result<Counts, Box<dyn Error>> {
     let mut file = BinlogFile::new(input, MAX_EVENT)?;
     let mut decoder = EventDecoder::new(DecoderOptions::default());
@@ -30,7 +31,7 @@ pub(crate) fn run(input: impl Read, database: Option<&str>) -> Result<Counts, Bo
     let mut count = |event: &Event<'_>| -> Result<(), Box<dyn Error>> {
         match &event.body {
             EventBody::TableMap(map) => {
-                // An id may name another table later: what is not wanted is remembered too.
+                // A table id can be reused for another table, so record skipped tables too.
                 let wanted = database.is_none_or(|wanted| wanted == map.database);
                 tables.insert(map.table_id, if wanted { Some(map.schema()?) } else { None });
             }

@@ -14,7 +14,7 @@ use std::io::{Read, Write};
 use millstream_binlog::event::{Event, EventBody, Inflater, PayloadReader};
 use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder, Row, RowChange, TableSchema};
 
-/// The server's own limit of an event.
+/// The server's maximum event size.
 const MAX_EVENT: usize = 1 << 30;
 
 /// Reads a binlog from any reader and writes it as text.
@@ -26,7 +26,7 @@ pub(crate) fn run(input: impl Read, out: &mut impl Write) -> Result<(), Box<dyn 
     let mut tables = HashMap::new();
     while let Some(raw) = file.next()? {
         write!(out, "{}\t", raw.offset)?;
-        // MariaDB's compressed events are opened here, MySQL's compressed transactions below.
+        // This decompresses MariaDB's compressed events. MySQL's compressed transactions are handled below.
         let event = decoder.decode(raw.bytes)?.inflate(&mut inflater)?;
         print(&event, &mut tables, out)?;
         if let EventBody::TransactionPayload(payload) = event.body {
@@ -54,7 +54,7 @@ fn print(
         EventBody::MariaGtid(event) => writeln!(out, " {}", event.gtid)?,
         EventBody::Query(query) => writeln!(out, " {}", String::from_utf8_lossy(query.sql))?,
         EventBody::TableMap(map) => {
-            // The schema comes from the event alone: with binlog_row_metadata=FULL it has names, signs, labels and keys.
+            // With binlog_row_metadata=FULL, the event includes column names, signedness, ENUM/SET labels and the key.
             tables.insert(map.table_id, map.schema()?);
             writeln!(out, " {}.{}", map.database, map.table)?;
         }
@@ -77,7 +77,7 @@ fn print(
     Ok(())
 }
 
-/// The values borrow the event: nothing is copied or allocated to look at them.
+/// The values borrow from the event, so reading them does not copy or allocate.
 fn image(sign: &str, row: Row<'_, '_>, out: &mut impl Write) -> std::io::Result<()> {
     write!(out, "\t{sign}")?;
     for (ordinal, value) in row.values() {

@@ -1,4 +1,4 @@
-//! Reads binlog files, visits every value and prints how fast: `cargo run --release --example visit -- FILE…`
+//! Decodes every value in binlog files and prints the throughput: `cargo run --release --example visit -- FILE…`
 
 #![allow(clippy::print_stdout, reason = "an example prints")]
 
@@ -13,7 +13,7 @@ use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder, Row, RowChange
 
 const MAX_EVENT: usize = 1 << 30;
 
-/// Tables by their id, with the map they were made from.
+/// Caches each table's schema by table id, with the table map definition it was built from.
 #[derive(Default)]
 struct Visitor {
     tables: HashMap<u64, (Vec<u8>, TableSchema)>,
@@ -26,7 +26,7 @@ impl Visitor {
         match body {
             EventBody::TableMap(map) => {
                 let known = self.tables.get(&map.table_id);
-                // The same definition again: nearly every map of a busy log.
+                // In a busy binlog, almost every table map repeats a known definition.
                 if known.is_none_or(|(definition, _)| definition != map.definition()) {
                     self.tables.insert(map.table_id, (map.definition().to_vec(), map.schema()?));
                 }

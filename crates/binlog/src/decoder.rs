@@ -8,13 +8,13 @@ use crate::event::{
 };
 use crate::header::{EventHeader, EventType};
 
-/// How to read a log or a stream.
+/// Options for decoding a binlog file or stream.
 #[derive(Clone, Copy, Debug)]
 pub struct DecoderOptions {
-    /// Greatest event, bytes. The server's own limit is 1 GiB.
+    /// The maximum event size in bytes. The server's own limit is 1 GiB.
     pub max_event: usize,
-    /// What was negotiated for a stream (`@source_binlog_checksum`): it holds for the first artificial ROTATE, which
-    /// comes before any FORMAT_DESCRIPTION. Files have no need of it.
+    /// The checksum algorithm negotiated for a stream (`@source_binlog_checksum`). It applies to the first artificial
+    /// ROTATE event, which arrives before any FORMAT_DESCRIPTION. Not needed for files.
     pub stream_checksum: Option<Checksum>,
 }
 
@@ -24,10 +24,10 @@ impl Default for DecoderOptions {
     }
 }
 
-/// Turns raw events into [`Event`]s. It keeps what a log says about itself (the checksum and old layouts) and nothing of
-/// the events: table maps are the caller's to keep.
+/// Decodes raw bytes into [`Event`]s. It remembers only the binlog's format (the checksum algorithm and legacy
+/// layouts). The caller must keep track of table maps.
 ///
-/// The CRC32 of every event is checked whenever the log has them.
+/// If the binlog has checksums, the CRC32 of every event is verified.
 #[derive(Clone, Debug)]
 pub struct EventDecoder {
     max_event: usize,
@@ -55,7 +55,7 @@ impl EventDecoder {
         }
     }
 
-    /// Decodes one event: all of `raw`, header, body and checksum.
+    /// Decodes one event. `raw` must be exactly one event: header, body and checksum.
     pub fn decode<'a>(&mut self, raw: &'a [u8]) -> Result<Event<'a>, Error> {
         let (header, place) = self.header(raw)?;
         if header.event_type == EventType::FORMAT_DESCRIPTION {
@@ -68,8 +68,8 @@ impl EventDecoder {
         self.event(header, body.unwrap_or_default(), place)
     }
 
-    /// Decodes an event that [`decode`](Self::decode) has taken before, without computing its checksum again: for a large
-    /// [`TransactionPayload`] that is read a part at a time.
+    /// Decodes an event that [`decode`](Self::decode) has already accepted, without verifying its checksum again. Use
+    /// this for a large [`TransactionPayload`] that is read in several steps.
     pub fn decode_again<'a>(&self, raw: &'a [u8]) -> Result<Event<'a>, Error> {
         let (header, place) = self.header(raw)?;
         let crc = if self.checksum == Checksum::Crc32 { CRC_LEN } else { 0 };
@@ -77,7 +77,7 @@ impl EventDecoder {
         self.event(header, body, place)
     }
 
-    /// Decodes one event out of a [`TransactionPayload`]: it has no checksum.
+    /// Decodes an event from inside a [`TransactionPayload`]. Such events have no checksum.
     pub fn decode_inner<'a>(&self, raw: &'a [u8]) -> Result<Event<'a>, Error> {
         let (header, place) = self.header(raw)?;
         match header.event_type {

@@ -6,7 +6,8 @@ use millstream_wire::codec::{ParseError, ParseErrorKind};
 use crate::header::EventType;
 use crate::table::SchemaMismatch;
 
-/// Why an event, a row or a file could not be read. One word wide; ask the predicates, print the rest.
+/// An error in reading an event, a row or a file. It is opaque and pointer-sized: use the `is_*` methods to classify
+/// it, and `Display` for details.
 #[derive(Debug)]
 pub struct Error(Box<Kind>);
 
@@ -88,20 +89,20 @@ impl Error {
         Self(Box::new(Kind::Io { offset, source }))
     }
 
-    /// Bytes that contradict the format.
+    /// The input does not conform to the binlog format.
     #[must_use]
     pub fn is_malformed(&self) -> bool {
         matches!(*self.0, Kind::Malformed { .. } | Kind::Compressed { .. } | Kind::File { .. } | Kind::Cut { .. })
             && !self.is_unsupported()
     }
 
-    /// The event's CRC32 does not match its bytes: they were damaged on the way or at rest. Reading again may help.
+    /// The event's CRC32 does not match. The data was corrupted in transit or on disk. Reading it again may help.
     #[must_use]
     pub fn is_checksum(&self) -> bool {
         matches!(*self.0, Kind::Checksum { .. })
     }
 
-    /// A valid construct that this crate does not read, or an event type it does not know.
+    /// The input uses a feature that this crate does not support, or an unknown event type or collation.
     #[must_use]
     pub fn is_unsupported(&self) -> bool {
         match &*self.0 {
@@ -111,19 +112,19 @@ impl Error {
         }
     }
 
-    /// A limit of [`DecoderOptions`](crate::DecoderOptions) or of the format was reached.
+    /// A limit set in [`DecoderOptions`](crate::DecoderOptions), or a limit of the format, was exceeded.
     #[must_use]
     pub fn is_limit(&self) -> bool {
         matches!(*self.0, Kind::Limit { .. })
     }
 
-    /// The file could not be read (not: what is in it is wrong).
+    /// Reading the file failed with an I/O error. This says nothing about the file's contents.
     #[must_use]
     pub fn is_io(&self) -> bool {
         matches!(*self.0, Kind::Io { .. })
     }
 
-    /// A TABLE_MAP that contradicts the catalog's schema.
+    /// The details, if a TABLE_MAP does not match the schema from the catalog.
     #[must_use]
     pub fn schema_mismatch(&self) -> Option<&SchemaMismatch> {
         match &*self.0 {

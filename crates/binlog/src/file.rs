@@ -8,7 +8,7 @@ use crate::header::{EventHeader, EventType};
 const MAGIC: [u8; 4] = *b"\xfebin";
 const ENCRYPTED: [u8; 4] = *b"\xfdbin";
 
-/// Raw events of a binlog file, one after the other, from any reader.
+/// Reads the raw events of a binlog file in order, from any reader.
 #[derive(Debug)]
 pub struct BinlogFile<R> {
     input: R,
@@ -22,7 +22,7 @@ pub struct BinlogFile<R> {
     encrypted: bool,
 }
 
-/// A raw event and where it lies.
+/// A raw event and its offset in the file.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct RawEvent<'a> {
@@ -36,7 +36,7 @@ pub struct RawEvent<'a> {
 const STEP: usize = 256 << 10;
 
 impl<R: Read> BinlogFile<R> {
-    /// Reads and checks the file's first four bytes. Events over `max_event` bytes will be refused.
+    /// Reads and checks the file's four-byte magic number. Events larger than `max_event` bytes will cause an error.
     pub fn new(input: R, max_event: usize) -> Result<Self, Error> {
         let mut file = Self { input, buffer: Vec::new(), start: 0, end: 0, offset: 0, max_event, encrypted: false };
         file.fill(MAGIC.len())?;
@@ -51,8 +51,8 @@ impl<R: Read> BinlogFile<R> {
         Ok(file)
     }
 
-    /// The next event; `None` at the end of the file. A file that ends inside an event is an error, and so is an encrypted
-    /// event.
+    /// Returns the next event, or `None` at the end of the file. Fails if the file ends inside an event, or if the
+    /// event is encrypted.
     #[allow(clippy::should_implement_trait, reason = "lends the buffer, which Iterator cannot")]
     pub fn next(&mut self) -> Result<Option<RawEvent<'_>>, Error> {
         let (event, length) = match self.waiting_event() {

@@ -11,42 +11,42 @@ pub struct EventHeader {
     pub event_type: EventType,
     /// The server on which the event was first logged.
     pub server_id: u32,
-    /// Bytes of the whole event: header, body, checksum.
+    /// The size of the whole event in bytes: header, body and checksum.
     pub length: u32,
-    /// Offset of the event's end in its file, low 32 bits. 0 in artificial events and in MariaDB's transactions, meaningless
-    /// inside a [`TransactionPayload`](crate::event::TransactionPayload): see
-    /// [`PositionTracker`](crate::PositionTracker).
+    /// The low 32 bits of the event's end offset in its file. It is 0 in artificial events and inside MariaDB
+    /// transactions, and meaningless inside a [`TransactionPayload`](crate::event::TransactionPayload). Use
+    /// [`PositionTracker`](crate::PositionTracker) to get a reliable position.
     pub log_pos: u32,
-    /// Bits: see the constants.
+    /// Bit flags. See the associated constants.
     pub flags: u16,
 }
 
 impl EventHeader {
-    /// Bytes of a header.
+    /// Length of the header in bytes.
     pub const LEN: usize = 19;
-    /// FORMAT_DESCRIPTION of a log that is open or was not closed.
+    /// Set on the FORMAT_DESCRIPTION of a binlog file that is still open, or was not closed cleanly.
     pub const IN_USE: u16 = 0x1;
     /// The statement depends on the session (temporary tables).
     pub const THREAD_SPECIFIC: u16 = 0x4;
-    /// Made for the stream, not in the file.
+    /// The event was generated for the stream and is not in the file.
     pub const ARTIFICIAL: u16 = 0x20;
-    /// May be skipped by who does not know its type.
+    /// A reader that does not know the event type may skip the event.
     pub const IGNORABLE: u16 = 0x80;
 
-    /// Whether the event's `log_pos` must never become a position: the event was made for the stream, or it does not say
-    /// where it ends.
+    /// Whether `log_pos` must not be used as a position. True if the event was generated for the stream, or if it has
+    /// no end offset.
     #[must_use]
     pub const fn is_artificial(&self) -> bool {
         self.is_made_for_stream() || self.log_pos == 0
     }
 
-    /// Whether the event was made for the stream, so that it lies in no file.
+    /// Whether the event was generated for the stream and is not in any file.
     #[must_use]
     pub const fn is_made_for_stream(&self) -> bool {
         self.flags & Self::ARTIFICIAL != 0
     }
 
-    /// The header that `raw` begins with, whatever follows it; `None` if there are too few bytes.
+    /// Parses the header at the start of `raw` and ignores the rest. Returns `None` if `raw` is too short.
     #[must_use]
     pub fn of(raw: &[u8]) -> Option<Self> {
         Self::parse(&mut Reader::new(raw)).ok()

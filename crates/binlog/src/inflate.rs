@@ -1,4 +1,4 @@
-//! zlib data of MariaDB's compressed events and values.
+//! zlib decompression for MariaDB's compressed events and values.
 
 use core::fmt;
 
@@ -7,7 +7,7 @@ use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
 use crate::error::{Error, Place};
 
-/// Opens MariaDB's compressed events, with one context and one buffer for all of them.
+/// Decompresses MariaDB's compressed events. Reuses one zlib context and one buffer for all of them.
 pub struct Inflater {
     zlib: Decompress,
     buffer: Vec<u8>,
@@ -28,7 +28,7 @@ const ZLIB_RATIO: usize = 1032;
 const KEEP: usize = 1 << 20;
 
 impl Inflater {
-    /// An inflater that refuses what is over `max` bytes when opened.
+    /// Creates an inflater that rejects data that decompresses to more than `max` bytes.
     #[must_use]
     pub fn new(max: usize) -> Self {
         Self { zlib: Decompress::new(true), buffer: Vec::new(), max }

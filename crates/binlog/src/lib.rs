@@ -1,11 +1,11 @@
 #![doc = include_str!("../README.md")]
 //!
-//! # How it is put together
+//! # Architecture
 //!
-//! [`EventDecoder`] takes raw events, from a stream or a [`BinlogFile`], and returns [`Event`](event::Event)s that borrow
-//! them. A [`TableMap`](event::TableMap) gives a [`TableSchema`]; a [`RowsEvent`](event::RowsEvent) read with it gives
-//! [`RowChange`]s, and a [`Row`] gives [`ColumnValue`]s. Nothing is allocated per row, and whatever the bytes are,
-//! nothing panics.
+//! [`EventDecoder`] decodes raw events, from a stream or a [`BinlogFile`], into [`Event`](event::Event)s that borrow
+//! the input. To read rows, first build a [`TableSchema`] from a [`TableMap`](event::TableMap). With that schema, a
+//! [`RowsEvent`](event::RowsEvent) yields [`RowChange`]s, and each [`Row`] yields [`ColumnValue`]s. Decoding does not
+//! allocate per row and does not panic on any input.
 #![forbid(unsafe_code)]
 
 pub mod event;

@@ -1,4 +1,4 @@
-//! A place in the binlog of one server.
+//! Positions in the binlog of one server.
 
 use core::cmp::Ordering;
 use core::fmt;
@@ -12,7 +12,7 @@ use crate::event::{Event, EventBody};
 pub struct Position {
     /// File name as the server sends it, without a path.
     pub file: Arc<str>,
-    /// Byte offset: the end of the last event that lies at or below this position.
+    /// The byte offset. It is the end of the last event that this position includes.
     pub offset: u64,
 }
 
@@ -51,13 +51,15 @@ impl fmt::Display for Position {
     }
 }
 
-/// Where a stream or a file stands, of events that say so in 32 bits or not at all.
+/// Tracks the 64-bit binlog position of a stream or file, although event headers contain only 32 bits of it, or none.
 ///
-/// A header's `log_pos` is the low half of the event's end. MariaDB from 11.4 on writes 0 for every event inside a
-/// transaction: there the event's length is added. The server may leave events out (annotations that were not asked for,
-/// transactions that the replica has), so the next `log_pos` that is not 0 decides again. Events that were made for the
-/// stream, and those inside a [`TransactionPayload`](crate::event::TransactionPayload), which must not be passed in, move
-/// nothing.
+/// A header's `log_pos` is the low 32 bits of the event's end offset. MariaDB 11.4 and later write 0 for every event
+/// inside a transaction, so the tracker adds the event's length instead. The server can omit events (annotations that
+/// were not requested, transactions that the replica already has), so the next non-zero `log_pos` overrides the
+/// computed offset.
+///
+/// Events generated for the stream do not advance the position, except for ROTATE and heartbeats, which contain one. Do
+/// not pass in events from inside a [`TransactionPayload`](crate::event::TransactionPayload).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PositionTracker {
     position: Position,
@@ -65,27 +67,31 @@ pub struct PositionTracker {
 }
 
 impl PositionTracker {
-    /// A tracker at a known place. A stream's first event, an artificial ROTATE, states one in any case.
+    /// Creates a tracker at a known position. A stream always starts with an artificial ROTATE event, which sets the
+    /// position.
     #[must_use]
     pub const fn new(position: Position) -> Self {
         Self { position, stated: true }
     }
 
-    /// The end of the last event that lies in the log. Inside a transaction it is not a place to start from.
+    /// The end of the last event that is stored in the binlog. A position inside a transaction is not a valid start for
+    /// a dump.
     #[must_use]
     pub const fn position(&self) -> &Position {
         &self.position
     }
 
-    /// Whether the log itself said so. Where lengths were added up, the place is too low by what the server left out:
-    /// a MariaDB's COMMIT of tables without transactions may say nothing, and annotations come only when they are asked
-    /// for. Such a place is shown, and no dump is begun there; the next event group states its own.
+    /// Whether the position came from the binlog, as opposed to being computed from event lengths.
+    ///
+    /// A computed position is too low by the size of any events that the server omitted. For example, MariaDB's COMMIT
+    /// for non-transactional tables may have no position, and annotations are sent only on request. Such a position can
+    /// be displayed, but do not start a dump from it. The next event group has an exact position again.
     #[must_use]
     pub const fn is_stated(&self) -> bool {
         self.stated
     }
 
-    /// Moves behind `event`.
+    /// Advances the position past `event`.
     #[inline]
     pub fn follow(&mut self, event: &Event<'_>) {
         let header = &event.header;

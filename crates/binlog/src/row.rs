@@ -1,4 +1,4 @@
-//! Rows of a row event: validated once, then read without failing.
+//! The rows of a row event. Each row is validated once, so reading its values cannot fail.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ impl<'a> ImageShape<'a> {
     }
 }
 
-/// The row changes of one event. The first error ends them.
+/// An iterator over the row changes of one event. It stops after the first error.
 #[derive(Debug)]
 pub struct Rows<'a, 't> {
     kind: RowsKind,
@@ -64,9 +64,9 @@ pub enum RowChange<'a, 't> {
     Insert(Row<'a, 't>),
     /// A changed row; its key may have changed too.
     Update {
-        /// The row as it was.
+        /// The row before the update.
         before: Row<'a, 't>,
-        /// The row as it is.
+        /// The row after the update.
         after: Row<'a, 't>,
     },
     /// A removed row.
@@ -180,7 +180,7 @@ impl<'a, 't> Iterator for Rows<'a, 't> {
     }
 }
 
-/// One row image, validated: its values are read without failing and without allocating.
+/// A validated row image. Reading its values cannot fail and does not allocate.
 #[derive(Clone, Copy, Debug)]
 pub struct Row<'a, 't> {
     bytes: &'a [u8],
@@ -191,15 +191,16 @@ pub struct Row<'a, 't> {
 }
 
 impl<'a, 't> Row<'a, 't> {
-    /// A [full](Self::is_full) row again, out of what [`as_bytes`](Self::as_bytes) gave of it: nothing is looked at before its values
-    /// are asked for. Other bytes than those give other values, up to where one cannot be read.
+    /// Recreates a [full](Self::is_full) row from the bytes that [`as_bytes`](Self::as_bytes) returned. The bytes are
+    /// not validated. Any other input yields arbitrary values, and iteration stops at the first one that cannot be
+    /// decoded.
     #[inline]
     #[must_use]
     pub const fn of_image(bytes: &'a [u8], schema: &'t TableSchema) -> Self {
         Row { bytes, shape: ImageShape::whole(schema.columns.len()), partial: Bitmap::new(&[]), schema }
     }
 
-    /// The table.
+    /// The table's schema.
     #[must_use]
     pub const fn schema(&self) -> &'t TableSchema {
         self.schema
@@ -211,19 +212,20 @@ impl<'a, 't> Row<'a, 't> {
         self.shape.full
     }
 
-    /// Whether JSON columns are here as differences: [`complete`](Self::complete) makes them documents.
+    /// Whether any JSON column contains diffs. [`complete`](Self::complete) turns them into full documents.
     #[must_use]
     pub fn is_partial(&self) -> bool {
         self.partial.as_bytes().iter().any(|b| *b != 0)
     }
 
-    /// The image as it lies in the event: null bitmap and values.
+    /// The raw row image: null bitmap and values.
     #[must_use]
     pub const fn as_bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// The present columns' ordinals and values. An absent column is not yielded (it is unknown); NULL is a value.
+    /// Iterates over the ordinals and values of the columns in the image. A column that is absent from the image is
+    /// skipped, because its value is unknown. A NULL is yielded as a value.
     #[inline]
     #[must_use]
     pub fn values(&self) -> Values<'a, 't> {
@@ -243,15 +245,15 @@ impl<'a, 't> Row<'a, 't> {
         }
     }
 
-    /// The value of one column; `None` when it is absent. For several columns [`visit_columns`](Self::visit_columns)
-    /// passes over the row once.
+    /// The value of one column, or `None` if the column is absent. To read several columns in a single pass, use
+    /// [`visit_columns`](Self::visit_columns).
     #[must_use]
     pub fn value(&self, ordinal: usize) -> Option<ColumnValue<'a>> {
         self.values().take_while(|(at, _)| *at <= ordinal).find(|(at, _)| *at == ordinal).map(|(_, value)| value)
     }
 
-    /// Calls `f` for the `wanted` columns (ascending ordinals) that are present. What lies before the last one is
-    /// passed over, what lies behind it is not touched.
+    /// Calls `f` for each of the `wanted` columns that is present. The ordinals must be in ascending order. Scanning
+    /// stops after the last wanted column.
     #[inline]
     pub fn visit_columns(&self, wanted: &[usize], mut f: impl FnMut(usize, ColumnValue<'a>)) {
         let mut wanted = wanted.iter().copied();
@@ -273,8 +275,8 @@ impl<'a, 't> Row<'a, 't> {
         }
     }
 
-    /// Keeps the row by reference count. `packet` must be the buffer this row was decoded from, `schema` the schema it
-    /// was decoded with; otherwise the row's bytes are copied.
+    /// Returns an owned, reference-counted row. `schema` must be the schema that the row was decoded with. The row's
+    /// bytes are copied unless `packet` is the buffer that it was decoded from.
     #[must_use]
     pub fn share(&self, packet: &Bytes, schema: &Arc<TableSchema>) -> SharedRow {
         let slice = |part| shared(packet, part);
@@ -309,7 +311,7 @@ pub struct SharedRow {
 }
 
 impl SharedRow {
-    /// The row again.
+    /// Borrows the row.
     #[must_use]
     pub fn row(&self) -> Row<'_, '_> {
         let columns = self.schema.columns.len();
@@ -322,13 +324,13 @@ impl SharedRow {
         Row { bytes: &self.bytes, shape, partial: Bitmap::new(&self.partial), schema: &self.schema }
     }
 
-    /// The table.
+    /// The table's schema.
     #[must_use]
     pub const fn schema(&self) -> &Arc<TableSchema> {
         &self.schema
     }
 
-    /// Bytes of the row's own image; the packet that it keeps alive may be larger.
+    /// The size of the row image in bytes. The packet that the row keeps alive can be larger.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.bytes.len()

@@ -1,4 +1,4 @@
-//! Decompression of zstd frames, which feature `zstd` brings in. Without it a [`Context`] cannot be made.
+//! zstd decompression, enabled by the `zstd` feature. Without the feature, a [`Context`] cannot be created.
 
 use std::io;
 

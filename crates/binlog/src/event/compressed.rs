@@ -4,7 +4,7 @@ use super::{Query, RowsEvent, RowsKind};
 use crate::error::{Error, Place};
 use crate::inflate::Inflater;
 
-/// MariaDB's QUERY_COMPRESSED (165): a [`Query`] whose SQL is packed (`log_bin_compress`).
+/// MariaDB's QUERY_COMPRESSED (165): a [`Query`] with compressed SQL text (`log_bin_compress`).
 #[derive(Clone, Copy)]
 pub struct CompressedQuery<'a> {
     /// Its `sql` is still packed.
@@ -17,10 +17,10 @@ impl<'a> CompressedQuery<'a> {
         Self { packed, place }
     }
 
-    /// The statement.
+    /// Decompresses the statement.
     ///
     /// # Errors
-    /// Data that does not inflate to the size it states, or that is over the inflater's limit.
+    /// Fails if the data does not decompress to its declared size, or exceeds the inflater's limit.
     pub fn open<'b>(&self, inflater: &'b mut Inflater) -> Result<Query<'b>, Error>
     where
         'a: 'b,
@@ -36,8 +36,8 @@ impl fmt::Debug for CompressedQuery<'_> {
     }
 }
 
-/// MariaDB's compressed row events (166-168 of version 1, 169-171 of version 2): a [`RowsEvent`] whose images are packed
-/// (`log_bin_compress`).
+/// MariaDB's compressed row events (166-168 for version 1, 169-171 for version 2): a [`RowsEvent`] with compressed row
+/// images (`log_bin_compress`).
 #[derive(Clone, Copy)]
 pub struct CompressedRows<'a> {
     packed: RowsEvent<'a>,
@@ -49,13 +49,13 @@ impl<'a> CompressedRows<'a> {
         Self { packed, place }
     }
 
-    /// What happened.
+    /// The kind of row change.
     #[must_use]
     pub const fn kind(&self) -> RowsKind {
         self.packed.kind
     }
 
-    /// Names the table: rows of a table that nobody wants need not be opened.
+    /// The table id. Use it to skip unwanted tables without decompressing their rows.
     #[must_use]
     pub const fn table_id(&self) -> u64 {
         self.packed.table_id
@@ -67,16 +67,16 @@ impl<'a> CompressedRows<'a> {
         self.packed.is_statement_end()
     }
 
-    /// Bytes of the images as packed.
+    /// The compressed size of the row images in bytes.
     #[must_use]
     pub const fn compressed_len(&self) -> usize {
         self.packed.data().len()
     }
 
-    /// The row event.
+    /// Decompresses the row event.
     ///
     /// # Errors
-    /// Data that does not inflate to the size it states, or that is over the inflater's limit.
+    /// Fails if the data does not decompress to its declared size, or exceeds the inflater's limit.
     pub fn open<'b>(&self, inflater: &'b mut Inflater) -> Result<RowsEvent<'b>, Error>
     where
         'a: 'b,

@@ -2,7 +2,8 @@ use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
 use crate::header::EventType;
 
-/// FORMAT_DESCRIPTION (`Format_description_event`): what wrote the log and how its events end.
+/// FORMAT_DESCRIPTION (`Format_description_event`): the version of the server that wrote the binlog, and the checksum
+/// algorithm of its events.
 ///
 /// ```text
 /// u16 binlog version 4 | 50 bytes server version | u32 created | u8 header length | u8 post-header length per type …
@@ -12,9 +13,10 @@ use crate::header::EventType;
 pub struct FormatDescription<'a> {
     /// As the server prints it, e.g. `9.7.4-2`.
     pub server_version: &'a str,
-    /// When the log was created at server start, seconds UTC; 0 otherwise and in the middle of a dump.
+    /// The creation time in Unix seconds if the binlog file was created at server startup. Otherwise 0, and also 0 when
+    /// a dump starts in the middle of a file.
     pub created: u32,
-    /// How the events that follow end.
+    /// The checksum algorithm of the following events.
     pub checksum: Checksum,
     pub(crate) post_headers: PostHeaders,
     /// Bytes of the headers of the events that follow, beyond the 19 that this crate knows: patched servers had some.
@@ -22,13 +24,13 @@ pub struct FormatDescription<'a> {
     pub(crate) has_checksum_field: bool,
 }
 
-/// How events of a log end.
+/// The checksum algorithm of a binlog's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the server knows these two")]
 pub enum Checksum {
-    /// Nothing after the body.
+    /// No checksum follows the body.
     None,
-    /// Four bytes, CRC32 of everything before them.
+    /// The event ends with a four-byte CRC32 of all its preceding bytes.
     Crc32,
 }
 
@@ -50,7 +52,7 @@ impl Default for PostHeaders {
 }
 
 impl FormatDescription<'_> {
-    /// Whether a MariaDB server wrote the log.
+    /// Whether a MariaDB server wrote the binlog.
     #[must_use]
     pub fn is_mariadb(&self) -> bool {
         self.server_version.contains("MariaDB")

@@ -15,11 +15,11 @@ pub struct GtidEvent {
     pub last_committed: i64,
     /// Logical clock: this transaction.
     pub sequence_number: i64,
-    /// Commit time on this server, microseconds since 1970 UTC; 0 when not stated (before 8.0).
+    /// The commit time on this server, in microseconds since the Unix epoch. 0 if not logged (before 8.0).
     pub immediate_commit_micros: u64,
-    /// Commit time on the server where it was made, microseconds; equals the immediate one when not stated.
+    /// The commit time on the originating server, in microseconds. Equals the immediate commit time if not logged.
     pub original_commit_micros: u64,
-    /// Bytes of the whole transaction in the log, this event included; 0 when not stated (before 8.0.2).
+    /// The size in bytes of the whole transaction in the binlog, including this event. 0 if not logged (before 8.0.2).
     pub transaction_length: u64,
 }
 

@@ -2,15 +2,16 @@ use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
 use crate::gtid::{MariaGtid, MariaGtidList};
 
-/// MariaDB's GTID_LIST (163): the last GTIDs that earlier files hold, per domain and server (`Gtid_list_log_event`).
+/// MariaDB's GTID_LIST (163): the last GTID of each domain and server in all earlier binlog files
+/// (`Gtid_list_log_event`).
 ///
 /// ```text
 /// u32: low 28 bits count, high 4 bits flags | (u32 domain, u32 server, u64 sequence)…
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GtidList<'a> {
-    /// The high 4 bits of the first word. Bit 0: the position that a dump was told to end at is reached; bit 1: the
-    /// GTIDs are to be taken as replicated.
+    /// The high 4 bits of the first word. Bit 0: the dump has reached its requested end position. Bit 1: the GTIDs must
+    /// be treated as already replicated.
     pub flags: u8,
     entries: &'a [[u8; 16]],
 }
@@ -29,14 +30,14 @@ impl<'a> GtidList<'a> {
         Ok(Self { flags: high >> 4, entries })
     }
 
-    /// The state of the log before the file.
+    /// The binlog's GTID state at the start of this file.
     #[must_use]
     pub fn state(&self) -> MariaGtidList {
         self.iter().collect()
     }
 
-    /// The GTIDs as they lie in the event. A domain comes once for each server that wrote to it, the last writer at its
-    /// end: a position takes that one.
+    /// The GTIDs in event order. A domain appears once for each server that wrote to it. Its last entry is the most
+    /// recent one, and is the one to use for a position.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = MariaGtid> + 'a {
         self.entries.iter().map(|[d0, d1, d2, d3, s0, s1, s2, s3, sequence @ ..]| MariaGtid {
             domain: u32::from_le_bytes([*d0, *d1, *d2, *d3]),

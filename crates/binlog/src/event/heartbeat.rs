@@ -3,15 +3,15 @@ use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 use super::file_name;
 use crate::header::EventHeader;
 
-/// A sign of life (27 or 41) with the place the sender has reached. It is not in any file.
+/// A heartbeat (27 or 41) with the sender's current binlog position. Heartbeats occur only in streams, never in files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Heartbeat<'a> {
-    /// The sender's file.
+    /// The sender's current binlog file.
     pub file: &'a str,
-    /// The sender's offset; only its low 32 bits unless `is_whole`.
+    /// The sender's offset in that file. Contains only the low 32 bits unless `is_whole` is true.
     pub position: u64,
-    /// Whether the position has 64 bits.
+    /// Whether `position` has all 64 bits.
     pub is_whole: bool,
 }
 

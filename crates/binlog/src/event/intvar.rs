@@ -1,9 +1,9 @@
 use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
-/// INTVAR (`Intvar_event`): an id that the next statement uses. Only before statements that are logged as text.
+/// INTVAR (`Intvar_event`): an insert id that the next statement uses. Occurs only with statement-based logging.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IntVar {
-    /// Which.
+    /// Which id is set.
     pub kind: IntVarKind,
     /// The id.
     pub value: u64,
@@ -13,7 +13,7 @@ pub struct IntVar {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the protocol has these two")]
 pub enum IntVarKind {
-    /// What LAST_INSERT_ID() gives.
+    /// The value that LAST_INSERT_ID() returns.
     LastInsertId,
     /// The next AUTO_INCREMENT value.
     InsertId,

@@ -4,7 +4,7 @@ use super::XaId;
 use crate::gtid::MariaGtid;
 use crate::header::EventHeader;
 
-/// MariaDB's GTID (162): the start of an event group, in the place of BEGIN (`Gtid_log_event`).
+/// MariaDB's GTID (162): starts an event group and replaces BEGIN (`Gtid_log_event`).
 ///
 /// ```text
 /// u64 sequence | u32 domain | u8 flags
@@ -15,50 +15,50 @@ use crate::header::EventHeader;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MariaGtidEvent<'a> {
-    /// The group's id; the server is the header's `server_id`.
+    /// The group's GTID. Its server id comes from the event header's `server_id`.
     pub gtid: MariaGtid,
-    /// Bits: see the constants.
+    /// Bit flags. See the associated constants.
     pub flags: u8,
     /// Groups with the same id were committed together.
     pub commit_id: Option<u64>,
     /// The XA transaction that the group prepares, commits or rolls back.
     pub xid: Option<XaId<'a>>,
-    /// Transactional engines that take part beyond the first, when the group spans several.
+    /// The number of additional transactional storage engines, if the group involves more than one.
     pub extra_engines: Option<u8>,
-    /// The part of a two-phase ALTER TABLE that the group is (`binlog_alter_two_phase`).
+    /// The step of a two-phase ALTER TABLE that this group represents (`binlog_alter_two_phase`).
     pub alter: Option<TwoPhaseAlter>,
     /// The session that ran the group (11.5 and later).
     pub thread_id: Option<u32>,
 }
 
-/// A step of an ALTER TABLE that is logged when it starts and again when it ends (`FL_START_ALTER_E1` and its kin).
+/// A step of an ALTER TABLE that is logged twice, at its start and at its end (`FL_START_ALTER_E1` and related flags).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "an ALTER ends in one of two ways")]
 pub enum TwoPhaseAlter {
-    /// It begins; the table is as before.
+    /// The ALTER has started. The table is still unchanged.
     Start,
-    /// It is done.
+    /// The ALTER has completed.
     Commit {
-        /// Sequence number of the group with its start, in the same domain.
+        /// The sequence number of the group that started the ALTER, in the same domain.
         start: u64,
     },
-    /// It failed; the table is as before.
+    /// The ALTER has failed. The table is unchanged.
     Rollback {
-        /// Sequence number of the group with its start, in the same domain.
+        /// The sequence number of the group that started the ALTER, in the same domain.
         start: u64,
     },
 }
 
 impl<'a> MariaGtidEvent<'a> {
-    /// One statement that needs no COMMIT follows: DDL, or DML on a table without transactions.
+    /// The group is a single statement without a COMMIT: DDL, or DML on a non-transactional table.
     pub const STANDALONE: u8 = 1;
-    /// A commit id is there.
+    /// The event contains a commit id.
     pub const GROUP_COMMIT: u8 = 2;
-    /// All of the group can be rolled back.
+    /// The whole group can be rolled back.
     pub const TRANSACTIONAL: u8 = 4;
     /// The group may run in parallel with the one before it.
     pub const ALLOW_PARALLEL: u8 = 8;
-    /// The group had to wait for a row lock of another.
+    /// The group waited for a row lock held by another transaction.
     pub const WAITED: u8 = 16;
     /// The group holds DDL.
     pub const DDL: u8 = 32;
@@ -123,7 +123,7 @@ impl<'a> MariaGtidEvent<'a> {
         Ok(())
     }
 
-    /// Whether one statement without a COMMIT follows.
+    /// Whether the group is a single statement without a COMMIT.
     #[must_use]
     pub const fn is_standalone(&self) -> bool {
         self.flags & Self::STANDALONE != 0

@@ -1,4 +1,4 @@
-//! Events: a header and a body that borrows the packet.
+//! Binlog events. Each has a header, and a body that borrows from the input buffer.
 
 mod compressed;
 mod format_description;
@@ -54,15 +54,15 @@ use crate::header::EventHeader;
 pub struct Event<'a> {
     /// The common header.
     pub header: EventHeader,
-    /// What the event says.
+    /// The decoded body.
     pub body: EventBody<'a>,
 }
 
 impl<'a> Event<'a> {
-    /// The event with its body opened, if that is [compressed](EventBody::CompressedRows); any other as it is.
+    /// Decompresses the body if it is [compressed](EventBody::CompressedRows). Returns other events unchanged.
     ///
     /// # Errors
-    /// Data that does not inflate to the size it states, or that is over the inflater's limit.
+    /// Fails if the data does not decompress to its declared size, or exceeds the inflater's limit.
     pub fn inflate<'b>(self, inflater: &'b mut Inflater) -> Result<Event<'b>, Error>
     where
         'a: 'b,
@@ -76,31 +76,32 @@ impl<'a> Event<'a> {
     }
 }
 
-/// What an event says.
+/// The decoded body of an event.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum EventBody<'a> {
     /// First event of every file and stream.
     FormatDescription(FormatDescription<'a>),
-    /// The next file. Artificial when the header says so.
+    /// A switch to the next binlog file. The header shows whether the event is artificial.
     Rotate(Rotate<'a>),
-    /// Server shutdown; the stream goes on with the next file.
+    /// The server shut down. The stream continues with the next file.
     Stop,
     /// Start of a transaction: GTID, ANONYMOUS_GTID or GTID_TAGGED.
     Gtid(GtidEvent),
-    /// Everything that earlier files hold.
+    /// The GTIDs in all earlier binlog files.
     PreviousGtids(PreviousGtids<'a>),
     /// MariaDB: start of an event group. No BEGIN follows it.
     MariaGtid(MariaGtidEvent<'a>),
-    /// MariaDB: everything that earlier files hold.
+    /// MariaDB: the GTID state after all earlier binlog files.
     GtidList(GtidList<'a>),
     /// A statement: BEGIN, COMMIT, DDL, XA, or DML in statement format.
     Query(Query<'a>),
-    /// MariaDB: a packed statement.
+    /// MariaDB: a compressed statement.
     CompressedQuery(CompressedQuery<'a>),
-    /// LOAD DATA logged as a statement: the statement changes rows that no row event shows.
+    /// LOAD DATA logged as a statement. Its row changes do not appear in any row event.
     ExecuteLoadQuery(Query<'a>),
-    /// The statement that made the following rows (ROWS_QUERY, MariaDB's ANNOTATE_ROWS); for people only.
+    /// The statement that produced the following row events (ROWS_QUERY, or ANNOTATE_ROWS in MariaDB). Informational
+    /// only.
     RowsQuery(&'a [u8]),
     /// An id that the next statement uses.
     IntVar(IntVar),
@@ -108,34 +109,34 @@ pub enum EventBody<'a> {
     Rand(Rand),
     /// A user variable of the next statement.
     UserVar(UserVar<'a>),
-    /// Commit. The number's byte order is the server's: it identifies nothing outside it.
+    /// A commit. The number uses the server's native byte order and has no meaning outside that server.
     Xid(u64),
     /// End of a prepared XA transaction (of a committed one if `one_phase`).
     XaPrepare(XaPrepare<'a>),
-    /// A table that row events name by its id.
+    /// Maps a table id, which row events refer to, to a table definition.
     TableMap(TableMap<'a>),
     /// Rows.
     Rows(RowsEvent<'a>),
-    /// MariaDB: packed rows.
+    /// MariaDB: compressed rows.
     CompressedRows(CompressedRows<'a>),
-    /// A compressed transaction: [`PayloadReader`] opens it.
+    /// A compressed transaction. Read its events with [`PayloadReader`].
     TransactionPayload(TransactionPayload<'a>),
-    /// Sign of life with the sender's position.
+    /// A heartbeat with the sender's position.
     Heartbeat(Heartbeat<'a>),
-    /// The source says that its log lacks events: a fresh snapshot is needed.
+    /// The source reports that events are missing from its binlog. A new snapshot is needed.
     Incident {
         /// 1 is LOST_EVENTS.
         number: u16,
-        /// The server's text.
+        /// The server's message.
         message: &'a [u8],
     },
-    /// MariaDB: the oldest file that a server needs to recover from a crash. It says nothing about the rows.
+    /// MariaDB: the oldest binlog file that the server needs for crash recovery. It has no effect on row data.
     BinlogCheckpoint(&'a str),
-    /// MariaDB: the rest of the file is encrypted. A stream is not.
+    /// MariaDB: the rest of the file is encrypted. Events in a stream are not.
     StartEncryption(StartEncryption),
-    /// Skipped by a rule that has a name.
+    /// An event whose body is deliberately not decoded.
     Ignored {
-        /// The rule's name, for counters.
+        /// The name of the rule that ignores the event. Use it to label counters.
         rule: &'static str,
     },
 }
@@ -167,7 +168,7 @@ impl<'a> PreviousGtids<'a> {
         Self { bytes }
     }
 
-    /// The set.
+    /// Parses the GTID set.
     pub fn decode(&self) -> Result<GtidSet, ParseError> {
         GtidSet::decode(self.bytes)
     }

@@ -12,9 +12,9 @@ use super::StatusVars;
 pub struct Query<'a> {
     /// Session that ran it.
     pub thread_id: u32,
-    /// Seconds it took.
+    /// Execution time in seconds.
     pub exec_time: u32,
-    /// Not 0: the statement failed half way and left changes behind.
+    /// If not 0, the statement failed partway and left some changes applied.
     pub error_code: u16,
     /// Default schema, UTF-8; may be empty.
     pub schema: &'a [u8],

@@ -1,6 +1,6 @@
 use millstream_wire::codec::{ParseError, Reader};
 
-/// RAND (`Rand_event`): seeds of RAND() in the next statement. Only before statements that are logged as text.
+/// RAND (`Rand_event`): the seeds for RAND() in the next statement. Occurs only with statement-based logging.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rand {
     /// The two seeds.

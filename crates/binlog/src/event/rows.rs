@@ -7,7 +7,7 @@ use crate::row::{ImageShape, Row, RowChange, Rows, shared};
 use crate::table::{ColumnType, TableSchema};
 use crate::value::{ColumnValue, PLAIN_DOUBLE};
 
-/// What happened to the rows.
+/// The kind of row change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the protocol has these three")]
 pub enum RowsKind {
@@ -19,7 +19,7 @@ pub enum RowsKind {
     Delete,
 }
 
-/// A row event, version 1 or 2 (`Rows_event`), also one with differences of JSON documents
+/// A row event of version 1 or 2 (`Rows_event`). This includes partial updates, which contain JSON diffs
 /// (`binlog_row_value_options=PARTIAL_JSON`).
 ///
 /// ```text
@@ -28,15 +28,15 @@ pub enum RowsKind {
 /// ```
 #[derive(Clone, Copy, Debug)]
 pub struct RowsEvent<'a> {
-    /// What happened.
+    /// The kind of row change.
     pub kind: RowsKind,
-    /// Names the table: see [`TableMap`](super::TableMap).
+    /// The table id. See [`TableMap`](super::TableMap).
     pub table_id: u64,
-    /// Bits: see the constants.
+    /// Bit flags. See the associated constants.
     pub flags: u16,
     /// NDB or partition data of version 2: see [`extra_parts`](Self::extra_parts).
     pub extra: &'a [u8],
-    /// Columns of the table.
+    /// The number of columns in the table.
     pub columns: usize,
     /// A bit per column that images carry; of an UPDATE one bitmap for the before image and one for the after image.
     present: &'a [u8],
@@ -46,7 +46,7 @@ pub struct RowsEvent<'a> {
 }
 
 impl<'a> RowsEvent<'a> {
-    /// Last row event of its statement: the table maps before it end here.
+    /// Flag: this is the last row event of its statement. The preceding table maps expire after it.
     pub const STATEMENT_END: u16 = 1;
 
     #[inline(always)]
@@ -83,8 +83,8 @@ impl<'a> RowsEvent<'a> {
         Ok(Self { kind, table_id, flags, extra, columns, present, partial, data: r.rest(), place })
     }
 
-    /// The rows. `schema` is the one of the TABLE_MAP with this event's table id; with another number of columns the
-    /// first row is an error.
+    /// Iterates over the row changes. `schema` must come from the TABLE_MAP with this event's table id. If its column
+    /// count differs from the event's, the first item is an error.
     #[must_use]
     pub fn rows<'t>(&self, schema: &'t TableSchema) -> Rows<'a, 't> {
         let (before, after) = self.shapes();
@@ -92,8 +92,8 @@ impl<'a> RowsEvent<'a> {
         if self.partial { rows.with_differences() } else { rows }
     }
 
-    /// Whether after images may hold differences in the place of JSON documents (PARTIAL_UPDATE_ROWS): each row says
-    /// so ([`Row::is_partial`](crate::Row::is_partial)).
+    /// Whether after images can contain JSON diffs instead of full documents (PARTIAL_UPDATE_ROWS). Check each row with
+    /// [`Row::is_partial`](crate::Row::is_partial).
     #[must_use]
     pub const fn is_partial(&self) -> bool {
         self.partial
@@ -120,11 +120,12 @@ impl<'a> RowsEvent<'a> {
         (before, if after.is_empty() { before } else { ImageShape::new(Bitmap::new(after), self.columns) })
     }
 
-    /// The images, marked so that whole doubles inside of JSON documents are written as MySQL 5.7 prints them: `1` where later
-    /// servers print `1.0`. Read them by [`with_data`](Self::with_data). `None`: there is no such double.
+    /// Returns a copy of the row images in which whole-number doubles in JSON documents are marked to print as in MySQL
+    /// 5.7: `1`, where later versions print `1.0`. Read the copy with [`with_data`](Self::with_data). Returns `None` if
+    /// there are no such doubles.
     ///
     /// # Errors
-    /// As [`rows`](Self::rows).
+    /// Same as [`rows`](Self::rows).
     pub fn with_plain_doubles(&self, schema: &TableSchema) -> Result<Option<Vec<u8>>, Error> {
         let mut marked: Option<Vec<u8>> = None;
         if !schema.columns.iter().any(|column| matches!(column.ty, ColumnType::Json)) {
@@ -147,8 +148,8 @@ impl<'a> RowsEvent<'a> {
         Ok(marked)
     }
 
-    /// The same event with other images: those that were packed in it, or were marked. An error then counts its place as if they
-    /// had lain in the event.
+    /// Returns this event with different row images, such as decompressed or marked ones. Offsets in errors are
+    /// computed as if the new images were part of the event.
     #[must_use]
     pub fn with_data<'b>(&self, data: &'b [u8]) -> RowsEvent<'b>
     where
@@ -159,14 +160,15 @@ impl<'a> RowsEvent<'a> {
         RowsEvent { data, place: Place { end, ..self.place }, ..*self }
     }
 
-    /// The images, kept by reference count for another thread to read: [`Row::of_image`](crate::Row::of_image). `packet` must be the
-    /// buffer that the event was decoded from; otherwise their bytes are copied.
+    /// Returns the row images as reference-counted bytes, so that another thread can read them with
+    /// [`Row::of_image`](crate::Row::of_image). The bytes are copied unless `packet` is the buffer that the event was
+    /// decoded from.
     #[must_use]
     pub fn share(&self, packet: &Bytes) -> Bytes {
         shared(packet, self.data)
     }
 
-    /// Bytes of the images.
+    /// The raw row images.
     #[must_use]
     pub const fn data(&self) -> &'a [u8] {
         self.data

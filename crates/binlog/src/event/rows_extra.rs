@@ -2,11 +2,11 @@ use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
 use super::{RowsEvent, RowsKind};
 
-/// What a row event of version 2 says beside its rows (`Rows_event::Extra_row_info`).
+/// Extra information in a version 2 row event (`Rows_event::Extra_row_info`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RowsExtra<'a> {
-    /// NDB's own: about conflicts between clusters.
+    /// NDB-specific data about conflicts between clusters.
     Ndb {
         /// Layout of the data.
         format: u8,
@@ -15,18 +15,19 @@ pub enum RowsExtra<'a> {
     },
     /// The partition that holds the rows of a partitioned table.
     Partition {
-        /// Its number, from 0; of an UPDATE the one after it.
+        /// The partition number, starting at 0. For an UPDATE, this is the partition after the change.
         id: u16,
-        /// Of an UPDATE, the partition before it.
+        /// For an UPDATE, the partition before the change.
         source: Option<u16>,
     },
 }
 
 impl<'a> RowsEvent<'a> {
-    /// The parts of [`extra`](Self::extra).
+    /// Iterates over the parts of [`extra`](Self::extra).
     ///
     /// # Errors
-    /// A part that is cut off, and one of a later server; then nothing more comes. The rows are found in any case.
+    /// Yields an error and stops at a truncated part, or at an unknown part from a newer server. This does not affect
+    /// reading the rows.
     pub fn extra_parts(&self) -> impl Iterator<Item = Result<RowsExtra<'a>, ParseError>> + use<'a> {
         let (mut r, kind) = (Reader::new(self.extra), self.kind);
         core::iter::from_fn(move || {

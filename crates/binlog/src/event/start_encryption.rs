@@ -1,16 +1,16 @@
 use millstream_wire::codec::{ParseError, Reader};
 
-/// MariaDB's START_ENCRYPTION (164): what follows in the file is encrypted (`Start_encryption_log_event`).
+/// MariaDB's START_ENCRYPTION (164): the rest of the file is encrypted (`Start_encryption_log_event`).
 ///
-/// In a stream it says nothing, as the server decrypts what it sends; [`BinlogFile`](crate::BinlogFile) refuses the
-/// events behind it.
+/// It has no effect in a stream, because the server decrypts the events that it sends.
+/// [`BinlogFile`](crate::BinlogFile) returns an error for any event after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StartEncryption {
-    /// 1: AES in the mode that the server has for its log.
+    /// The encryption scheme. 1 is AES, in the mode that the server uses for its binlog.
     pub scheme: u8,
-    /// Version of the server's key 1.
+    /// The version of the server's encryption key with id 1.
     pub key_version: u32,
-    /// Begins every event's initialisation vector.
+    /// The first bytes of every event's initialisation vector.
     pub nonce: [u8; 12],
 }
 

@@ -1,9 +1,9 @@
 use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
-/// Session state beside a statement (`Query_event_status_vars`), not parsed until it is asked for.
+/// The session state logged with a statement (`Query_event_status_vars`). It is parsed on demand.
 ///
-/// Variables have no length of their own, so an unknown code hides all that follow it. The statement itself is found by
-/// the length of them all.
+/// The variables have no individual lengths, so parsing cannot continue after an unknown code. The statement text is
+/// not affected, because the total length of the variables is known.
 #[derive(Clone, Copy, Debug)]
 pub struct StatusVars<'a> {
     bytes: &'a [u8],
@@ -28,7 +28,7 @@ pub enum StatusVar<'a> {
     },
     /// 4: collation ids of the session.
     Charset {
-        /// `character_set_client`: what the SQL text is written in.
+        /// `character_set_client`: the encoding of the SQL text.
         client: u16,
         /// `collation_connection`.
         connection: u16,
@@ -43,9 +43,9 @@ pub enum StatusVar<'a> {
     DatabaseCollation(u16),
     /// 9: bits of the tables that a multi-table UPDATE changes.
     TablesUpdated(u64),
-    /// 10: size of the event on the server where it was made.
+    /// 10: the size of the event on the originating server.
     SourceDataWritten(u32),
-    /// 11: the account in whose name the statement runs.
+    /// 11: the account that invoked the statement.
     Invoker {
         /// User.
         user: &'a [u8],
@@ -56,11 +56,11 @@ pub enum StatusVar<'a> {
     Databases(Databases<'a>),
     /// 13, and MariaDB's 128: microseconds of the event's timestamp.
     Microseconds(u32),
-    /// 14 and 15: commit times, never written by a release.
+    /// 14 and 15: commit timestamps. No released server version writes them.
     CommitTimestamp(u64),
     /// 16: `explicit_defaults_for_timestamp`.
     ExplicitDefaults(bool),
-    /// 17: the transaction number of a DDL statement (8.0): the statement is its own commit.
+    /// 17: the XID of a DDL statement (8.0). The statement commits itself.
     DdlXid(u64),
     /// 18: `default_collation_for_utf8mb4`.
     DefaultUtf8mb4Collation(u16),
@@ -70,13 +70,13 @@ pub enum StatusVar<'a> {
     DefaultTableEncryption(u8),
     /// 21: whether foreign-key cascades fire triggers (9.7).
     CascadeTriggers(u8),
-    /// 129: MariaDB's transaction number of a DDL statement.
+    /// 129: MariaDB's XID of a DDL statement.
     MariaXid(u64),
     /// 130: MariaDB's extra GTID flags of a two-phase ALTER TABLE.
     MariaGtidFlags {
         /// As in [`MariaGtidEvent`](super::MariaGtidEvent)'s extra flags.
         flags: u8,
-        /// Sequence number of the ALTER's start, when the statement is its end.
+        /// If the statement ends an ALTER, the sequence number of that ALTER's start.
         start: Option<u64>,
     },
     /// 131: MariaDB's `character_set_collations`.
@@ -106,13 +106,14 @@ impl<'a> Databases<'a> {
         Ok(Self { names: start.peek().get(..start.left().saturating_sub(r.left())) })
     }
 
-    /// The names; `None` when the server did not list them: there were more than 16, or a foreign key leads to others.
+    /// The database names. `None` if the server did not list them, because there are more than 16 or a foreign key
+    /// refers to other databases.
     pub fn names(&self) -> Option<impl Iterator<Item = &'a [u8]> + use<'a>> {
         Some(self.names?.split(|b| *b == 0).filter(|n| !n.is_empty()))
     }
 }
 
-/// Pairs of a character set's default collation id and the one that the session uses in its place.
+/// Pairs of collation ids: a character set's default collation, and the one that the session uses instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CharsetCollations<'a> {
     pairs: &'a [u8],
@@ -142,10 +143,10 @@ impl<'a> StatusVars<'a> {
         self.bytes
     }
 
-    /// The variables in their order.
+    /// Iterates over the variables in order.
     ///
     /// # Errors
-    /// One that is cut off, and a code that this crate does not know; then nothing more comes.
+    /// Yields an error and stops at a truncated variable or an unknown code.
     pub fn iter(&self) -> impl Iterator<Item = Result<StatusVar<'a>, ParseError>> + use<'a> {
         let mut r = Reader::new(self.bytes);
         core::iter::from_fn(move || {
@@ -160,7 +161,7 @@ impl<'a> StatusVars<'a> {
         })
     }
 
-    /// `character_set_client` as a collation id: what the SQL text is written in.
+    /// `character_set_client` as a collation id. This is the encoding of the SQL text.
     #[must_use]
     pub fn client_charset(&self) -> Option<u16> {
         self.find(|var| if let StatusVar::Charset { client, .. } = var { Some(client) } else { None })
@@ -172,8 +173,8 @@ impl<'a> StatusVars<'a> {
         self.find(|var| if let StatusVar::SqlMode(bits) = var { Some(bits) } else { None })
     }
 
-    /// The databases of all tables that the server had to do with, those of triggers and functions included. MySQL writes them
-    /// since 5.6, MariaDB never.
+    /// The databases of all tables that the statement accessed, including through triggers and functions. MySQL logs
+    /// them since 5.6. MariaDB does not log them.
     #[must_use]
     pub fn databases(&self) -> Option<Databases<'a>> {
         self.find(|var| if let StatusVar::Databases(databases) = var { Some(databases) } else { None })
@@ -185,7 +186,7 @@ impl<'a> StatusVars<'a> {
         self.find(|var| if let StatusVar::TimeZone(name) = var { Some(name) } else { None })
     }
 
-    /// Transaction number of a DDL statement (MySQL 8.0, MariaDB 10.6): the statement is its own commit.
+    /// The XID of a DDL statement (MySQL 8.0, MariaDB 10.6). Such a statement commits itself.
     #[must_use]
     pub fn ddl_xid(&self) -> Option<u64> {
         self.find(|var| match var {

@@ -6,11 +6,11 @@ use crate::error::{Error, Place};
 use crate::table::metadata::{Definition, UNKNOWN_COLLATION};
 use crate::table::{ColumnHint, TableSchema, hints};
 
-/// TABLE_MAP: the table that the following row events name by its id (`Table_map_event`). Only the names are parsed;
-/// the columns wait until [`schema`](Self::schema) or [`resolve`](Self::resolve).
+/// TABLE_MAP (`Table_map_event`): defines the table that the following row events refer to by id. Only the database and
+/// table names are parsed immediately. [`schema`](Self::schema) and [`resolve`](Self::resolve) parse the columns.
 #[derive(Clone, Copy)]
 pub struct TableMap<'a> {
-    /// What row events call it. The same table gets a new id when its definition is opened anew.
+    /// The id that row events use. A table gets a new id whenever the server reopens its definition.
     pub table_id: u64,
     /// Bit 1: a table that a foreign key refers to; bit 2: a generated invisible primary key.
     pub flags: u16,
@@ -41,30 +41,35 @@ impl<'a> TableMap<'a> {
         Ok(Self { table_id, flags, database, table, definition, columns: r.rest(), mariadb, place })
     }
 
-    /// All bytes but the id: maps with equal definitions have equal schemas, so a schema can be kept for the next map.
+    /// All bytes of the body after the table id. Table maps with equal definitions have equal schemas, so this can
+    /// serve as the key of a schema cache.
     #[must_use]
     pub const fn definition(&self) -> &'a [u8] {
         self.definition
     }
 
-    /// The schema from the map alone. With `binlog_row_metadata=FULL` it is complete. With MINIMAL the columns are
-    /// named `@1`, `@2`, …, labels and key are empty. Logs without any metadata (5.7 and older) leave signedness and
-    /// character sets unknown too: integers read as signed, text as bytes with collation 0.
+    /// Builds the schema from the table map alone. The result depends on the metadata in the binlog:
     ///
-    /// What MariaDB's UUID, INET4, INET6 and VECTOR are, and how long the fractions of its old TIME, DATETIME and
-    /// TIMESTAMP are, no log says: the first are BINARY and VARBINARY here, and the last an error by name.
+    /// * With `binlog_row_metadata=FULL`, the schema is complete.
+    /// * With MINIMAL, the columns are named `@1`, `@2`, …, and ENUM/SET labels and the key are empty.
+    /// * Without any metadata (5.7 and older), signedness and character sets are also unknown. Integers are read as
+    ///   signed, and text as bytes with collation 0.
+    ///
+    /// The binlog never identifies MariaDB's UUID, INET4, INET6 and VECTOR types, so they appear as BINARY or
+    /// VARBINARY. It also omits the fractional precision of MariaDB's old TIME, DATETIME and TIMESTAMP formats, so such
+    /// a column causes an error that names the format.
     pub fn schema(&self) -> Result<TableSchema, Error> {
         let definition =
             Definition::parse(Reader::new(self.columns), self.mariadb).map_err(|e| self.place.malformed(e))?;
         definition.schema(self.database, self.table).map_err(|e| self.error(e, &definition))
     }
 
-    /// Checks everything the map states (number of columns, types and sizes, nullability, signedness, collations,
-    /// names, labels and key as far as they are there) against the catalog's schema and returns the complete one.
-    /// A difference is an error with [`Error::schema_mismatch`].
+    /// Checks the table map against the schema from the catalog and returns the combined schema. It compares everything
+    /// that the table map contains: column count, types, sizes, nullability, signedness, collations, names, labels and
+    /// key. Any difference is an error with [`Error::schema_mismatch`] set.
     ///
-    /// Row images of MariaDB have a column more for each long unique key (`DB_ROW_HASH_1`), which no catalog shows: the
-    /// schema has them behind the catalog's columns.
+    /// MariaDB row images have a hidden column for each long unique key (`DB_ROW_HASH_1`), which the catalog does not
+    /// list. The returned schema has these columns after those of the catalog.
     pub fn resolve(&self, catalog: &TableSchema) -> Result<TableSchema, Error> {
         let definition =
             Definition::parse(Reader::new(self.columns), self.mariadb).map_err(|e| self.place.malformed(e))?;
@@ -73,10 +78,10 @@ impl<'a> TableMap<'a> {
         resolved.map_err(Error::from)
     }
 
-    /// What the map says of its columns beyond what their values need, in their order.
+    /// Returns, in column order, the column metadata that is not needed for decoding values.
     ///
     /// # Errors
-    /// Metadata that does not fit the columns.
+    /// Fails if the metadata does not match the columns.
     pub fn hints(&self) -> Result<Vec<ColumnHint>, Error> {
         let definition =
             Definition::parse(Reader::new(self.columns), self.mariadb).map_err(|e| self.place.malformed(e))?;

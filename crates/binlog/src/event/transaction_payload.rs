@@ -15,19 +15,20 @@ use crate::zstd::Context;
 /// ```
 #[derive(Clone, Copy)]
 pub struct TransactionPayload<'a> {
-    /// How the payload is packed.
+    /// The compression algorithm.
     pub compression: Compression,
-    /// Size of the inner events as stated. Nothing is sized from it; another size at the end is an error.
+    /// The declared total size of the inner events. It is not used for allocation. If the actual size differs, reading
+    /// fails at the end of the payload.
     pub uncompressed_size: Option<u64>,
     payload: &'a [u8],
     place: Place,
 }
 
-/// How a payload is packed.
+/// The compression algorithm of a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Compression {
-    /// The events as they are.
+    /// Not compressed.
     None,
     /// One zstd frame or more.
     Zstd,
@@ -72,14 +73,14 @@ impl<'a> TransactionPayload<'a> {
         Ok(Self { compression, uncompressed_size, payload, place })
     }
 
-    /// Bytes of the payload as packed.
+    /// The compressed size of the payload in bytes.
     #[must_use]
     pub const fn compressed_len(&self) -> usize {
         self.payload.len()
     }
 }
 
-/// Opens payloads, with one decompression context and one buffer for all of them.
+/// Decompresses transaction payloads. Reuses one decompression context and one buffer for all of them.
 pub struct PayloadReader {
     zstd: Option<Context>,
     /// What was opened; `start..end` of it waits.
@@ -104,17 +105,19 @@ const STEP: usize = 128 << 10;
 const KEEP: usize = 1 << 20;
 
 impl PayloadReader {
-    /// A reader that refuses inner events over `max_event` bytes and payloads over `max_payload` bytes when opened.
+    /// Creates a reader that rejects inner events larger than `max_event` bytes, and payloads that decompress to more
+    /// than `max_payload` bytes.
     #[must_use]
     pub fn new(max_event: usize, max_payload: u64) -> Self {
         let (buffer, shared) = (Vec::new(), Bytes::new());
         Self { zstd: None, buffer, start: 0, end: 0, shared, max_event, max_payload }
     }
 
-    /// Begins a payload. Whatever was left of an earlier one is forgotten.
+    /// Starts reading a payload. Discards any unread data of the previous one.
     ///
     /// # Errors
-    /// Zstd in a build without the crate's feature `zstd` ([`Error::is_unsupported`]), or no memory for it.
+    /// Fails if the payload uses zstd and the `zstd` feature is disabled ([`Error::is_unsupported`]), or if the
+    /// decompression context cannot be allocated.
     pub fn open<'r, 'a>(&'r mut self, payload: &TransactionPayload<'a>) -> Result<PayloadEvents<'r, 'a>, Error> {
         (self.start, self.end) = (0, 0);
         self.shared.clear();
@@ -153,7 +156,7 @@ impl PayloadReader {
         opened.filter(|opened| *opened as u64 == size)
     }
 
-    /// Goes on with the payload that was opened last, from where [`PayloadEvents::pause`] left it.
+    /// Continues reading the most recently opened payload from where [`PayloadEvents::pause`] stopped.
     pub fn resume<'r, 'a>(
         &'r mut self,
         payload: &TransactionPayload<'a>,
@@ -206,7 +209,7 @@ impl PayloadReader {
     }
 }
 
-/// How far a payload was read, to go on later; what was opened and not taken stays in the [`PayloadReader`].
+/// A saved read position in a payload. Data that is decompressed but not yet read stays in the [`PayloadReader`].
 #[derive(Clone, Copy, Debug)]
 pub struct PayloadPlace {
     left: usize,
@@ -214,7 +217,8 @@ pub struct PayloadPlace {
     frame_open: bool,
 }
 
-/// The events of one payload. Memory holds one inner event and one step of decompression.
+/// The events of one payload. They are decompressed incrementally, so memory holds only one inner event and one
+/// decompressed chunk.
 #[derive(Debug)]
 pub struct PayloadEvents<'r, 'a> {
     reader: &'r mut PayloadReader,
@@ -234,7 +238,8 @@ impl PayloadEvents<'_, '_> {
         Ok(Some(self.reader.take(length)))
     }
 
-    /// The same event to keep. Events that were opened together share their memory; one of more than a MiB is not copied.
+    /// Like `next_borrowed`, but returns an owned event. Events that were decompressed together share memory. An event
+    /// larger than 1 MiB is not copied.
     pub fn next_event(&mut self) -> Result<Option<Bytes>, Error> {
         let Some(length) = self.await_event()? else { return Ok(None) };
         if length > KEEP {
@@ -247,14 +252,16 @@ impl PayloadEvents<'_, '_> {
         Ok(Some(self.reader.shared.split_to(length)))
     }
 
-    /// The first `n` bytes of the next event and of what follows it, fewer at the end. No more than these need be opened for that.
+    /// Returns the next `n` bytes, starting at the next event, without consuming them. Returns fewer at the end of the
+    /// payload. The rest of the event does not have to be decompressed for this.
     pub fn peek(&mut self, n: usize) -> Result<&[u8], Error> {
         self.fill(n)?;
         let waiting = self.reader.waiting();
         Ok(waiting.get(..n).unwrap_or(waiting))
     }
 
-    /// Passes over the next event, of which no more than a step is in memory at a time. `false` at the end.
+    /// Skips the next event, with at most one chunk of it in memory at a time. Returns `false` at the end of the
+    /// payload.
     pub fn skip_event(&mut self) -> Result<bool, Error> {
         let Some(mut left) = self.next_length()? else { return Ok(false) };
         self.reader.shared.clear();
@@ -366,13 +373,13 @@ impl PayloadEvents<'_, '_> {
         Ok(())
     }
 
-    /// Lets go of the reader and the payload; [`PayloadReader::resume`] goes on.
+    /// Releases the borrows of the reader and the payload. Continue with [`PayloadReader::resume`].
     #[must_use]
     pub const fn pause(self) -> PayloadPlace {
         PayloadPlace { left: self.input.len(), opened: self.opened, frame_open: self.frame_open }
     }
 
-    /// Bytes opened so far.
+    /// The number of bytes decompressed so far.
     #[must_use]
     pub const fn opened(&self) -> u64 {
         self.opened

@@ -1,6 +1,6 @@
 use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
-/// USER_VAR (`User_var_event`): a `@variable` of the next statement. Only before statements that are logged as text.
+/// USER_VAR (`User_var_event`): a `@variable` that the next statement uses. Occurs only with statement-based logging.
 ///
 /// ```text
 /// u32 name length | name | u8 is null | [u8 type | u32 collation | u32 value length | value | u8 flags]
@@ -8,7 +8,7 @@ use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UserVar<'a> {
-    /// Without `@`; UTF-8.
+    /// The name without `@`, in UTF-8.
     pub name: &'a [u8],
     /// `None` is NULL.
     pub value: Option<UserValue<'a>>,
@@ -17,13 +17,13 @@ pub struct UserVar<'a> {
 /// A user variable's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UserValue<'a> {
-    /// How the bytes are to be read.
+    /// The type, which determines how to interpret the bytes.
     pub kind: UserValueKind,
     /// Collation id of a string.
     pub collation: u32,
     /// The value: text, 8 bytes little endian (REAL, INT), or precision, scale and digits (DECIMAL).
     pub bytes: &'a [u8],
-    /// Of an integer. Logs before 5.6 do not say.
+    /// Whether an integer is unsigned. Binlogs before 5.6 do not record this.
     pub unsigned: bool,
 }
 

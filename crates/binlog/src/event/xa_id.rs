@@ -32,7 +32,7 @@ impl<'a> XaId<'a> {
 }
 
 impl fmt::Display for XaId<'_> {
-    /// As the server writes it into its XA START, COMMIT and ROLLBACK statements: `X'6762',X'',1`.
+    /// Formats the id as the server does in XA START, COMMIT and ROLLBACK statements: `X'6762',X'',1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for part in [self.gtrid, self.bqual] {
             f.write_str("X'")?;

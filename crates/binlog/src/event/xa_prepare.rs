@@ -9,7 +9,7 @@ use super::XaId;
 pub struct XaPrepare<'a> {
     /// XA COMMIT … ONE PHASE: the group ends as a commit.
     pub one_phase: bool,
-    /// Names the transaction. Its XA COMMIT or XA ROLLBACK is in another group, maybe files later.
+    /// The transaction's id. Its XA COMMIT or XA ROLLBACK is in a later event group, possibly several files later.
     pub xid: XaId<'a>,
 }
 

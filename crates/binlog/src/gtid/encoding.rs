@@ -8,8 +8,8 @@ use super::{GNO_END, GtidSet, Tag, Tsid, Uuid};
 // Byte 7 tells them apart: a plain count never reaches 2^56.
 
 impl GtidSet {
-    /// The binary form that COM_BINLOG_DUMP_GTID sends and PREVIOUS_GTIDS carries. The tagged format is used only
-    /// when a tag is present: servers before 8.3 do not read it.
+    /// Encodes the set in the binary format of COM_BINLOG_DUMP_GTID and PREVIOUS_GTIDS. Uses the tagged format only if
+    /// the set contains a tag, because servers before 8.3 cannot read it.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let tagged = self.tsids().any(|(tsid, _)| !tsid.tag.is_empty());
@@ -35,7 +35,7 @@ impl GtidSet {
         w.into_bytes()
     }
 
-    /// Reads either binary form. Everything must be used up.
+    /// Decodes the tagged or untagged binary format. Trailing bytes are an error.
     pub fn decode(bytes: &[u8]) -> Result<Self, ParseError> {
         let mut r = Reader::new(bytes);
         let head: [u8; 8] = r.array("gtid_set count")?;

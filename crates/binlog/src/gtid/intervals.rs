@@ -2,10 +2,10 @@ use std::collections::BTreeMap;
 
 use super::GNO_END;
 
-/// The transaction numbers of one TSID: intervals that neither touch nor overlap.
+/// The transaction numbers of one TSID, as intervals that neither overlap nor are adjacent.
 ///
-/// Every operation looks at the intervals that it changes and at one neighbour on each side, each found in logarithmic
-/// time: whatever the order, `n` changes cost `n log n`.
+/// An operation visits only the intervals that it changes and one neighbour on each side, and finds each in logarithmic
+/// time. So `n` changes cost `n log n`, in any order.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Intervals {
     /// Exclusive end by start.
@@ -30,13 +30,13 @@ impl Intervals {
         self.ends.is_empty()
     }
 
-    /// How many numbers there are.
+    /// The total count of transaction numbers.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.iter().map(|(start, end)| end.saturating_sub(start)).fold(0, u64::saturating_add)
     }
 
-    /// Whether a number is in.
+    /// Whether one of the intervals contains `number`.
     #[must_use]
     pub fn contains(&self, number: u64) -> bool {
         self.at_or_before(number).is_some_and(|(_, end)| number < end)

@@ -9,16 +9,16 @@ use nom::sequence::terminated;
 use super::GtidTextError;
 use super::text::{run, symbol, whole};
 
-/// One MariaDB transaction's identity (`rpl_gtid`): `domain-server-sequence`, e.g. `0-1-42`.
+/// A MariaDB GTID (`rpl_gtid`): `domain-server-sequence`, e.g. `0-1-42`.
 ///
-/// Sequence numbers rise within a domain, whichever server the transaction comes from.
+/// Sequence numbers increase within a domain, regardless of which server a transaction comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MariaGtid {
-    /// Replication domain: an order of transactions of its own.
+    /// The replication domain. Each domain orders its transactions independently.
     pub domain: u32,
     /// The server on which the transaction was first logged (`server_id`).
     pub server: u32,
-    /// Number, at least 1.
+    /// The sequence number, at least 1.
     pub sequence: u64,
 }
 

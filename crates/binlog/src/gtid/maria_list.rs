@@ -6,8 +6,8 @@ use super::maria::gtids;
 use super::maria_pos::write_gtids;
 use super::{GtidTextError, MariaGtid, MariaGtidPos};
 
-/// What a MariaDB's binlog holds: the last GTID of each domain and server, and which of them came last in its domain
-/// (`gtid_binlog_state`, and GTID_LIST at the head of each file).
+/// The GTID state of a MariaDB binlog: the last GTID of each domain and server, and which of these is the most recent
+/// in its domain. It corresponds to `gtid_binlog_state`, and to the GTID_LIST event at the start of each file.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct MariaGtidList {
     domains: BTreeMap<u32, Domain>,
@@ -21,19 +21,19 @@ struct Domain {
 }
 
 impl MariaGtidList {
-    /// The state of an empty log.
+    /// The state of an empty binlog.
     #[must_use]
     pub const fn new() -> Self {
         Self { domains: BTreeMap::new() }
     }
 
-    /// Whether the log is empty.
+    /// Whether the state contains no GTIDs.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.domains.is_empty()
     }
 
-    /// The last GTID of each domain and server; in each domain, the one that came last is at the end.
+    /// Iterates over the last GTID of each domain and server. Within a domain, the most recent GTID comes last.
     pub fn iter(&self) -> impl Iterator<Item = MariaGtid> + '_ {
         self.domains.iter().flat_map(|(&domain, state)| {
             let gtid = move |(&server, &sequence)| MariaGtid { domain, server, sequence };
@@ -42,7 +42,7 @@ impl MariaGtidList {
         })
     }
 
-    /// Adds a transaction to the log: it is then the last of its domain and of its server.
+    /// Records a transaction as the most recent one of its domain and of its server.
     pub fn insert(&mut self, gtid: MariaGtid) {
         let state = self.domains.entry(gtid.domain).or_insert_with(|| Domain { last: gtid, servers: BTreeMap::new() });
         state.last = gtid;
@@ -55,13 +55,14 @@ impl MariaGtidList {
         self.domains.get(&domain)?.servers.get(&server).copied()
     }
 
-    /// Whether the log has a transaction in its past, by its server's sequences.
+    /// Whether the binlog's history includes this transaction, judging by the last sequence number of its server in its
+    /// domain.
     #[must_use]
     pub fn contains(&self, gtid: MariaGtid) -> bool {
         self.last_of(gtid.domain, gtid.server).is_some_and(|last| gtid.sequence <= last)
     }
 
-    /// The place at the log's end (`gtid_binlog_pos`): the last GTID of each domain.
+    /// The position at the end of the binlog (`gtid_binlog_pos`): the last GTID of each domain.
     #[must_use]
     pub fn pos(&self) -> MariaGtidPos {
         self.domains.values().map(|state| state.last).collect()
@@ -75,7 +76,7 @@ impl Extend<MariaGtid> for MariaGtidList {
 }
 
 impl FromIterator<MariaGtid> for MariaGtidList {
-    /// In the order of a log, or of a GTID_LIST.
+    /// Expects the GTIDs in binlog order, or in the order of a GTID_LIST event.
     fn from_iter<T: IntoIterator<Item = MariaGtid>>(iter: T) -> Self {
         let mut list = Self::new();
         list.extend(iter);
@@ -86,7 +87,7 @@ impl FromIterator<MariaGtid> for MariaGtidList {
 impl FromStr for MariaGtidList {
     type Err = GtidTextError;
 
-    /// Reads what `@@gtid_binlog_state` prints. A server twice in one domain is an error.
+    /// Parses the format of `@@gtid_binlog_state`. Fails if a server appears twice in one domain.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let mut list = Self::new();
         gtids(text, "one GTID for each domain and server", |gtid| {

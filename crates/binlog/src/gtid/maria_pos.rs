@@ -5,25 +5,26 @@ use std::collections::BTreeMap;
 use super::maria::gtids;
 use super::{GtidTextError, MariaGtid};
 
-/// A place in MariaDB's streams of transactions: the last GTID of each domain (`gtid_slave_pos`, `gtid_binlog_pos`,
-/// `gtid_current_pos`, `@slave_connect_state`).
+/// A MariaDB GTID position: the last GTID of each domain (`gtid_slave_pos`, `gtid_binlog_pos`, `gtid_current_pos`,
+/// `@slave_connect_state`).
 ///
-/// It stands for all transactions of a domain up to that one: within a domain sequences rise, whichever server a
-/// transaction comes from (`gtid_strict_mode` refuses others; [`is_followed_by`](Self::is_followed_by) tells). A domain
-/// that is missing was not read at all: a dump begins at its first transaction.
+/// Each GTID represents all transactions of its domain up to and including itself. This assumes that sequence numbers
+/// increase within a domain, regardless of the originating server. `gtid_strict_mode` enforces that, and
+/// [`is_followed_by`](Self::is_followed_by) checks it. A missing domain has not been read at all, so a dump starts at
+/// its first transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct MariaGtidPos {
     domains: BTreeMap<u32, MariaGtid>,
 }
 
 impl MariaGtidPos {
-    /// The place before everything.
+    /// The empty position, before all transactions.
     #[must_use]
     pub const fn new() -> Self {
         Self { domains: BTreeMap::new() }
     }
 
-    /// Whether this is the place before everything.
+    /// Whether the position is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.domains.is_empty()
@@ -40,31 +41,34 @@ impl MariaGtidPos {
         self.domains.get(&domain).copied()
     }
 
-    /// Takes a transaction whose end was reached as the last of its domain, as a replica does, also if its sequence is
-    /// not above the one before, which is returned.
+    /// Records a completed transaction as the last one of its domain, and returns the previous one. Like a replica, it
+    /// does this even if the sequence number has not increased.
     pub fn advance(&mut self, gtid: MariaGtid) -> Option<MariaGtid> {
         self.domains.insert(gtid.domain, gtid)
     }
 
-    /// Whether a transaction may come next under `gtid_strict_mode`: its sequence is above the last of its domain.
+    /// Whether `gtid` may come next under `gtid_strict_mode`, that is, whether its sequence number is higher than the
+    /// last one of its domain.
     #[must_use]
     pub fn is_followed_by(&self, gtid: MariaGtid) -> bool {
         !self.contains(gtid)
     }
 
-    /// Whether the place is at or behind a transaction: what comes again after a reconnect.
+    /// Whether the position is at or after `gtid`. Use this to detect transactions that are sent again after a
+    /// reconnect.
     #[must_use]
     pub fn contains(&self, gtid: MariaGtid) -> bool {
         self.domain(gtid.domain).is_some_and(|last| gtid.sequence <= last.sequence)
     }
 
-    /// Whether the place is at or behind `other` in every domain.
+    /// Whether the position is at or after `other` in every domain.
     #[must_use]
     pub fn is_superset(&self, other: &Self) -> bool {
         other.iter().all(|gtid| self.contains(gtid))
     }
 
-    /// The later of both places in every domain. At the same sequence this one's server stays.
+    /// Advances each domain to the later of the two positions. If the sequence numbers are equal, keeps the server id
+    /// of `self`.
     pub fn union(&mut self, other: &Self) {
         for gtid in other.iter().filter(|gtid| !self.contains(*gtid)).collect::<Vec<_>>() {
             self.advance(gtid);
@@ -81,7 +85,7 @@ impl Extend<MariaGtid> for MariaGtidPos {
 }
 
 impl FromIterator<MariaGtid> for MariaGtidPos {
-    /// The last of each domain counts.
+    /// Keeps the last GTID of each domain.
     fn from_iter<T: IntoIterator<Item = MariaGtid>>(iter: T) -> Self {
         let mut pos = Self::new();
         pos.extend(iter);
@@ -92,7 +96,7 @@ impl FromIterator<MariaGtid> for MariaGtidPos {
 impl FromStr for MariaGtidPos {
     type Err = GtidTextError;
 
-    /// Reads `domain-server-sequence,…`. A domain twice is an error, as it is to the server.
+    /// Parses `domain-server-sequence,…`. Like the server, it rejects a domain that appears twice.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let mut pos = Self::new();
         gtids(text, "one GTID for each domain", |gtid| pos.advance(gtid).is_none())?;

@@ -1,6 +1,6 @@
-//! GTIDs and sets of them.
+//! GTIDs and GTID sets.
 //!
-//! Sets are exact interval arithmetic: gaps are never widened.
+//! Set operations are exact: they preserve the gaps between intervals.
 
 mod encoding;
 mod intervals;
@@ -24,7 +24,7 @@ pub(crate) const GNO_END: u64 = i64::MAX.unsigned_abs();
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Uuid(pub [u8; 16]);
 
-/// A GTID tag: empty, or `[a-z_][a-z0-9_]{0,31}`. Orders as its text does, the empty one first.
+/// A GTID tag: empty, or `[a-z_][a-z0-9_]{0,31}`. Tags sort by their text, with the empty tag first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Tag {
     // Zero padded: comparing the bytes, then the length, is comparing the text.
@@ -33,7 +33,7 @@ pub struct Tag {
 }
 
 impl Tag {
-    /// A tag from text; upper case is folded as the server does. `None` if the text is not a tag.
+    /// Parses a tag and converts it to lower case, as the server does. Returns `None` if the text is not a valid tag.
     #[must_use]
     pub fn new(text: &[u8]) -> Option<Self> {
         let mut bytes = [0; 32];
@@ -60,20 +60,20 @@ impl Tag {
     }
 }
 
-/// UUID and tag.
+/// A transaction source identifier (TSID): a server UUID and a tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tsid {
     /// The server's UUID.
     pub uuid: Uuid,
-    /// The tag; empty for most.
+    /// The tag, which is usually empty.
     pub tag: Tag,
 }
 
-/// One transaction's identity.
+/// A MySQL GTID, which identifies one transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Gtid {
     /// Origin and tag.
     pub tsid: Tsid,
-    /// Number, at least 1.
+    /// The transaction number, at least 1.
     pub gno: u64,
 }

@@ -3,9 +3,9 @@ use std::sync::Arc;
 
 use super::{Gtid, Intervals, Tsid};
 
-/// A set of GTIDs, as intervals of each TSID.
+/// A set of GTIDs, stored as intervals for each TSID.
 ///
-/// Exact: a gap stays a gap. No operation is quadratic, whatever the order in which numbers come.
+/// The set is exact and preserves gaps. No operation takes quadratic time, regardless of insertion order.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct GtidSet {
     /// None of them empty. Copies of a set share those that neither has changed.
@@ -41,13 +41,13 @@ impl GtidSet {
         self.sids.iter().map(|(tsid, list)| (tsid, &**list))
     }
 
-    /// Adds one transaction and returns whether it was new. Numbers that no transaction has (0, and the greatest of 63
-    /// bits and above) are never added.
+    /// Adds one transaction and returns whether it was new. Invalid transaction numbers (0, and 2^63 - 1 or higher) are
+    /// ignored.
     pub fn insert(&mut self, gtid: Gtid) -> bool {
         self.insert_interval(gtid.tsid, gtid.gno, gtid.gno.saturating_add(1))
     }
 
-    /// Adds `[start, end)` of one TSID, but for numbers that no transaction has. Returns whether something was new.
+    /// Adds `[start, end)` for one TSID, ignoring invalid transaction numbers. Returns whether the set changed.
     pub fn insert_interval(&mut self, tsid: Tsid, start: u64, end: u64) -> bool {
         if let Some(list) = self.sids.get_mut(&tsid) {
             return Arc::make_mut(list).insert(start, end);
@@ -95,7 +95,7 @@ impl GtidSet {
         }
     }
 
-    /// Takes away everything in `other`.
+    /// Removes all transactions that are in `other`.
     pub fn subtract(&mut self, other: &Self) {
         for (tsid, theirs) in &other.sids {
             if let Some(list) = self.sids.get_mut(tsid) {

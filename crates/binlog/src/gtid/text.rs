@@ -10,7 +10,7 @@ use nom::{IResult, Parser};
 
 use super::{GNO_END, Gtid, GtidSet, Tag, Tsid, Uuid};
 
-/// Text that is not a GTID, a set of them, or a part of one.
+/// An error in parsing a GTID, a GTID set, or a part of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GtidTextError {
     what: &'static str,
@@ -126,8 +126,8 @@ pub(super) fn whole<'a, T>(
 impl FromStr for GtidSet {
     type Err = GtidTextError;
 
-    /// Reads what servers print and people type: white space and new lines anywhere between the parts, upper case,
-    /// empty elements, intervals in any order, tags (`uuid:1-5:tag:7`).
+    /// Parses a GTID set as printed by a server or typed by a user. Accepts whitespace and newlines between any parts,
+    /// upper case, empty elements, intervals in any order, and tags (`uuid:1-5:tag:7`).
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         whole(text, |r| {
             let mut set = Self::new();
@@ -202,8 +202,8 @@ impl fmt::Display for Gtid {
 }
 
 impl fmt::Display for GtidSet {
-    /// The server's form: sorted, a UUID once, its untagged intervals first. On one line; the alternate form (`{:#}`)
-    /// begins a line for each UUID, as the server prints.
+    /// Formats the set as the server does: sorted, with each UUID once and its untagged intervals first. The output is
+    /// one line. The alternate form (`{:#}`) starts a new line for each UUID, like the server.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut last: Option<Uuid> = None;
         for (tsid, intervals) in self.tsids() {

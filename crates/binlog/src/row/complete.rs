@@ -6,11 +6,11 @@ use millstream_wire::codec::Bitmap;
 use super::{Row, Values};
 use crate::value::{ColumnValue, JsonDiffError, JsonDiffs};
 
-/// Why a row with differences cannot be completed.
+/// The reason why the JSON diffs of a row could not be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CompleteError {
-    /// The before image does not have the column: it must come from elsewhere, or `binlog_row_image=FULL` be set.
+    /// The before image lacks the column. Get the document from another source, or set `binlog_row_image=FULL`.
     Absent {
         /// Ordinal of the column.
         column: usize,
@@ -20,11 +20,11 @@ pub enum CompleteError {
         /// Ordinal of the column.
         column: usize,
     },
-    /// The differences do not give a document.
+    /// Applying the diffs to the document failed.
     Json {
         /// Ordinal of the column.
         column: usize,
-        /// Why.
+        /// The cause.
         source: JsonDiffError,
     },
 }
@@ -51,12 +51,12 @@ impl core::error::Error for CompleteError {
 }
 
 impl<'a, 't> Row<'a, 't> {
-    /// This after image with whole documents: every difference is applied to the document of the `before` image. What
-    /// `buffer` held is replaced by the new image. A row without differences comes out as it is.
+    /// Returns this after image with full JSON documents, by applying each diff to the document in the `before` image.
+    /// The new image replaces the contents of `buffer`. A row without diffs is returned unchanged.
     ///
     /// # Errors
-    /// When the before image lacks a document, as it does with `binlog_row_image` other than FULL, or when a difference
-    /// does not fit the document.
+    /// Fails if the before image lacks a document, which happens when `binlog_row_image` is not FULL, or if a diff does
+    /// not apply to the document.
     pub fn complete<'b>(&self, before: &Row<'_, '_>, buffer: &'b mut Vec<u8>) -> Result<Row<'b, 't>, CompleteError>
     where
         'a: 'b,

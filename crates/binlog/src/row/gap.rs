@@ -1,4 +1,4 @@
-//! The way to a column in a row's image by lengths alone.
+//! Finds a column in a row image by skipping over the preceding values, without decoding them.
 
 use millstream_wire::codec::{Bitmap, Reader};
 
@@ -6,14 +6,14 @@ use super::Row;
 use crate::table::{Column, ColumnType};
 use crate::value::{ColumnValue, packed_decimal, read_value};
 
-/// Columns between two others in the full image of a row, to be passed over by their lengths alone. None of them may be NULL:
-/// [`Row::packed`].
+/// A run of adjacent columns in a full row image that can be skipped using only their lengths. None of the columns may
+/// be NULL: see [`Row::packed`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gap {
     steps: Vec<Step>,
 }
 
-/// How far it is over one value, or over some of a length that is known and one that has its length before it.
+/// Describes how to skip one value, or several fixed-length values and an optional length-prefixed value after them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Step {
     /// Bytes.
@@ -23,7 +23,7 @@ pub struct Step {
 }
 
 impl Step {
-    /// Over a value of the type; `None` if its length, as that of a rare type, is not told so simply.
+    /// The step that skips one value of this type. Returns `None` for rare types whose length is harder to determine.
     #[must_use]
     pub fn over(ty: &ColumnType) -> Option<Self> {
         let known = |known: usize| Some(Self { known, length_bytes: 0 });
@@ -53,7 +53,8 @@ impl Step {
         }
     }
 
-    /// The value with a length before it, or all that has none, and what lies behind it. `None` if `bytes` end before.
+    /// Splits `bytes` into the value and the rest. The value is the length-prefixed value without its prefix if the
+    /// step has one, and otherwise all fixed-length bytes. Returns `None` if `bytes` is too short.
     #[inline]
     #[must_use]
     pub fn split(self, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
@@ -76,7 +77,8 @@ impl Step {
 }
 
 impl Gap {
-    /// Over `columns`, which follow each other. `None` if the length of one, which is of a rare type, is not told so simply.
+    /// The gap that skips `columns`, which must be adjacent. Returns `None` if one of them has a rare type whose length
+    /// is harder to determine.
     #[must_use]
     pub fn over(columns: &[Column]) -> Option<Self> {
         let mut steps = Vec::new();
@@ -94,7 +96,7 @@ impl Gap {
         Some(Self { steps })
     }
 
-    /// What lies behind the gap that `bytes` begin with; `None` if they end in it.
+    /// Skips the gap at the start of `bytes` and returns the rest. Returns `None` if `bytes` ends inside the gap.
     #[inline]
     #[must_use]
     pub fn pass<'a>(&self, bytes: &'a [u8]) -> Option<&'a [u8]> {
@@ -103,8 +105,8 @@ impl Gap {
 }
 
 impl<'a> Row<'a, '_> {
-    /// The values of a [full](Self::is_full) row one behind the other, if none of its first `columns` is NULL and no JSON is a
-    /// difference. [`Gap::pass`] and [`Column::read`] lead through them.
+    /// The concatenated values of a [full](Self::is_full) row. Returns `None` if the row is not full, has JSON diffs,
+    /// or has a NULL in its first `columns` columns. Use [`Gap::pass`] and [`Column::read`] to move through the values.
     #[inline]
     #[must_use]
     pub fn packed(&self, columns: usize) -> Option<&'a [u8]> {
@@ -115,8 +117,8 @@ impl<'a> Row<'a, '_> {
 }
 
 impl Column {
-    /// The column's value at the beginning of `bytes`, which are of a row's image, and what follows it. `None`: this is no value of
-    /// the column.
+    /// Decodes this column's value at the start of `bytes`, which is part of a row image. Returns the value and the
+    /// remaining bytes, or `None` if the bytes are not a valid value.
     #[inline]
     #[must_use]
     pub fn read<'a>(&self, bytes: &'a [u8]) -> Option<(ColumnValue<'a>, &'a [u8])> {

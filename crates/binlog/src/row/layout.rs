@@ -1,13 +1,13 @@
-//! Where the full images of an event end, by lengths alone.
+//! Finds the boundaries of full row images from value lengths, without decoding the values.
 
 use millstream_wire::codec::Bitmap;
 
 use super::{Gap, Step};
 use crate::table::TableSchema;
 
-/// Cuts the [data](crate::event::RowsEvent::data) of an event whose images are [full](crate::event::RowsEvent::is_full_image) and not
-/// [partial](crate::event::RowsEvent::is_partial) into these. Unlike [`Rows`](crate::Rows) it looks at no value: whoever reads them
-/// finds those that are malformed.
+/// Splits the [data](crate::event::RowsEvent::data) of a row event into row images. The images must be
+/// [full](crate::event::RowsEvent::is_full_image) and not [partial](crate::event::RowsEvent::is_partial). Unlike
+/// [`Rows`](crate::Rows), it does not validate values, so the code that reads them must detect malformed ones.
 #[derive(Clone, Debug)]
 pub struct RowLayout {
     columns: Vec<Step>,
@@ -19,7 +19,7 @@ pub struct RowLayout {
 }
 
 impl RowLayout {
-    /// `None` if a column is of a rare type ([`Step::over`]), or there is none.
+    /// Returns `None` if the table has no columns, or has a column of a rare type ([`Step::over`]).
     #[must_use]
     pub fn new(schema: &TableSchema) -> Option<Self> {
         schema.columns.first()?;
@@ -34,7 +34,7 @@ impl RowLayout {
         image.split_at_checked(Bitmap::byte_len(self.columns.len())).map(|(nulls, values)| (Bitmap::new(nulls), values))
     }
 
-    /// The first image and what follows it; `None` if `data` ends inside of it.
+    /// Splits `data` into the first image and the rest. Returns `None` if `data` ends inside the image.
     #[inline(always)]
     #[must_use]
     pub fn split<'a>(&self, data: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
@@ -48,7 +48,8 @@ impl RowLayout {
         data.split_at_checked(data.len().wrapping_sub(rest.len()))
     }
 
-    /// Whether the table has a key, and two images have the same bytes up to its end. If not, their keys may still be equal.
+    /// Whether the table has a key and the two images have identical bytes up to the end of the last key column. If
+    /// this is false, the keys may still be equal.
     #[inline]
     #[must_use]
     pub fn begin_alike(&self, one: &[u8], other: &[u8]) -> bool {

@@ -137,7 +137,7 @@ const NAMES: &[(&str, Charset)] = {
     ]
 };
 
-/// Bytes that are not text of their character set, or a set that cannot be decoded.
+/// The bytes are not valid in their character set, or the character set cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CharsetError {
     /// The character set.
@@ -177,13 +177,13 @@ impl Charset {
         NAMES.iter().find(|(n, _)| n.eq_ignore_ascii_case(name)).map(|(_, set)| *set)
     }
 
-    /// The server's name.
+    /// The name that the server uses.
     #[must_use]
     pub fn name(self) -> &'static str {
         NAMES.iter().find(|(_, set)| *set == self).map_or("binary", |(name, _)| name)
     }
 
-    /// The greatest number of bytes that a character takes (`SHOW CHARACTER SET`, Maxlen).
+    /// The maximum number of bytes per character (Maxlen in `SHOW CHARACTER SET`).
     #[must_use]
     pub const fn max_char_bytes(self) -> u32 {
         match self {
@@ -194,19 +194,20 @@ impl Charset {
         }
     }
 
-    /// Whether every valid text is already UTF-8: it needs a check, not a conversion.
+    /// Whether valid text is already UTF-8, so it needs only validation and no conversion.
     #[must_use]
     pub const fn is_utf8(self) -> bool {
         matches!(self, Self::Utf8mb4 | Self::Utf8mb3 | Self::Ascii)
     }
 
-    /// Whether bytes below 0x80 are the characters of ASCII, wherever only such bytes are: text of these alone is UTF-8 already.
+    /// Whether the character set is ASCII-compatible: text that has only bytes below 0x80 is ASCII, and therefore valid
+    /// UTF-8.
     #[must_use]
     pub const fn has_ascii(self) -> bool {
         !self.is_wide() && !matches!(self, Self::Swe7 | Self::Binary)
     }
 
-    /// Whether [`decode`](Self::decode) can read it: everything but `binary`.
+    /// Whether [`decode`](Self::decode) supports the character set. True for all except `binary`.
     #[must_use]
     pub const fn is_supported(self) -> bool {
         !matches!(self, Self::Binary)

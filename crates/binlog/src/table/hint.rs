@@ -3,16 +3,17 @@ use millstream_wire::codec::{ParseError, Reader};
 use super::metadata::Definition;
 use super::physical::code;
 
-/// What a TABLE_MAP says of a column beyond what its values need; `None` where it says nothing.
+/// Column metadata from a TABLE_MAP that is not needed for decoding values. A field is `None` if the event does not
+/// include it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct ColumnHint {
-    /// Whether `SELECT *` shows the column. Row images carry it in any case.
+    /// Whether `SELECT *` returns the column. Row images include invisible columns too.
     pub visible: Option<bool>,
-    /// Of a spatial column (`Field::geometry_type`): 0 GEOMETRY, 1 POINT, 2 LINESTRING, 3 POLYGON, 4 MULTIPOINT,
-    /// 5 MULTILINESTRING, 6 MULTIPOLYGON, 7 GEOMETRYCOLLECTION.
+    /// The type of a spatial column (`Field::geometry_type`): 0 GEOMETRY, 1 POINT, 2 LINESTRING, 3 POLYGON, 4
+    /// MULTIPOINT, 5 MULTILINESTRING, 6 MULTIPOLYGON, 7 GEOMETRYCOLLECTION.
     pub geometry_type: Option<u64>,
-    /// Of a VECTOR column: its elements at most.
+    /// The maximum number of elements of a VECTOR column.
     pub dimensions: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! What a TABLE_MAP says about its columns (`Table_map_event`, its fields and its optional metadata).
+//! Parses the column definitions of a TABLE_MAP, including its optional metadata (`Table_map_event`).
 
 use std::sync::Arc;
 

@@ -1,19 +1,19 @@
 use core::fmt;
 
-/// A TABLE_MAP says something else than the catalog: the schema used for the rows would be wrong.
+/// A TABLE_MAP does not match the schema from the catalog. Decoding rows with that schema would give wrong results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaMismatch {
     /// Database of the table.
     pub database: String,
     /// The table.
     pub table: String,
-    /// The column by the catalog's name, with its ordinal from 0; `None` when it is about the whole table.
+    /// The column's ordinal (from 0) and its name in the catalog. `None` if the mismatch concerns the whole table.
     pub column: Option<(usize, String)>,
     /// What differs.
     pub what: &'static str,
-    /// The log's side.
+    /// The value in the binlog.
     pub log: String,
-    /// The catalog's side.
+    /// The value in the catalog.
     pub catalog: String,
 }
 

@@ -1,4 +1,4 @@
-//! Tables as the decoder and the sinks see them.
+//! Table schemas, as used by the decoder and by sinks.
 
 mod charset;
 mod collations;

@@ -1,4 +1,4 @@
-//! How columns lie in a row, and the types that follow from it.
+//! The physical column types of a row image, and how they map to logical types.
 
 use std::sync::Arc;
 

@@ -19,7 +19,7 @@ pub struct TableSchema {
 /// One column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    /// Name, UTF-8; `@1`, `@2`, … when the log does not carry names.
+    /// The name in UTF-8, or `@1`, `@2`, … if the binlog has no column names.
     pub name: String,
     /// Logical type with its sizes.
     pub ty: ColumnType,
@@ -31,7 +31,7 @@ pub struct Column {
     pub collation: u16,
 }
 
-/// The logical type of a column. It also fixes how the value lies in a row image, so rows decode from it alone.
+/// The logical type of a column. It also determines the encoding in a row image, so it is enough for decoding rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "a sink must handle every type; a new one has to be a compile error there")]
 pub enum ColumnType {
@@ -45,7 +45,7 @@ pub enum ColumnType {
         /// UNSIGNED.
         unsigned: bool,
     },
-    /// 3 bytes in the log, 4 in binary result rows.
+    /// 3 bytes in the binlog, 4 in binary result rows.
     MediumInt {
         /// UNSIGNED.
         unsigned: bool,
@@ -66,7 +66,7 @@ pub enum ColumnType {
     Double,
     /// Fixed point.
     Decimal {
-        /// Digits in all, 1 to 65.
+        /// Total number of digits, 1 to 65.
         precision: u8,
         /// Digits after the point, 0 to 30.
         scale: u8,
@@ -97,12 +97,12 @@ pub enum ColumnType {
     },
     /// CHAR(n) of a text character set.
     Char {
-        /// Greatest length in bytes.
+        /// Maximum length in bytes.
         max_bytes: u32,
     },
     /// VARCHAR(n) of a text character set.
     VarChar {
-        /// Greatest length in bytes.
+        /// Maximum length in bytes.
         max_bytes: u32,
     },
     /// TINYTEXT to LONGTEXT.
@@ -110,14 +110,14 @@ pub enum ColumnType {
         /// Bytes of the length prefix, 1 to 4.
         length_bytes: u8,
     },
-    /// BINARY(n). The log strips trailing zero bytes; sinks pad them back.
+    /// BINARY(n). The binlog omits trailing zero bytes, so sinks must restore them.
     Binary {
         /// Declared length in bytes.
         bytes: u32,
     },
     /// VARBINARY(n).
     VarBinary {
-        /// Greatest length in bytes.
+        /// Maximum length in bytes.
         max_bytes: u32,
     },
     /// TINYBLOB to LONGBLOB.
@@ -139,42 +139,44 @@ pub enum ColumnType {
         /// Bytes of the value in a row image, 1 to 8.
         bytes: u8,
     },
-    /// JSON (JSONB in the log).
+    /// JSON, stored in MySQL's binary JSON format in the binlog.
     Json,
     /// Any spatial type: SRID and WKB.
     Geometry,
     /// VECTOR: little-endian 32-bit floats.
     Vector,
-    /// VECTOR of MariaDB, which the log calls a VARBINARY: known from the catalog alone.
+    /// MariaDB's VECTOR. The binlog reports it as VARBINARY, so only the catalog can identify it.
     VarVector {
-        /// Greatest length in bytes.
+        /// Maximum length in bytes.
         max_bytes: u32,
     },
-    /// TIME in the format of before MySQL 5.6, or of MariaDB with `mysql56_temporal_format=OFF`.
+    /// TIME in the format used before MySQL 5.6, and by MariaDB with `mysql56_temporal_format=OFF`.
     OldTime {
-        /// Digits of the fraction, 0 to 6; MySQL has none here.
+        /// Fractional digits, 0 to 6. Always 0 in MySQL.
         fsp: u8,
     },
     /// DATETIME in the old format.
     OldDateTime {
-        /// Digits of the fraction, 0 to 6; MySQL has none here.
+        /// Fractional digits, 0 to 6. Always 0 in MySQL.
         fsp: u8,
     },
     /// TIMESTAMP in the old format, UTC.
     OldTimestamp {
-        /// Digits of the fraction, 0 to 6; MySQL has none here.
+        /// Fractional digits, 0 to 6. Always 0 in MySQL.
         fsp: u8,
     },
-    /// VARCHAR, TEXT, VARBINARY or BLOB that is COMPRESSED in MariaDB; bytes if the column's character set is `binary`.
+    /// A COMPRESSED VARCHAR, TEXT, VARBINARY or BLOB in MariaDB. Values are bytes if the column's character set is
+    /// `binary`.
     Compressed {
         /// Bytes of the length prefix, 1 to 4.
         length_bytes: u8,
     },
-    /// UUID of MariaDB. The log calls it BINARY(16): known from the catalog alone, as the next two are.
+    /// MariaDB's UUID. The binlog reports it as BINARY(16), so only the catalog can identify it. The same applies to
+    /// INET4 and INET6.
     Uuid,
-    /// INET4 of MariaDB, BINARY(4) in the log.
+    /// MariaDB's INET4, which is BINARY(4) in the binlog.
     Inet4,
-    /// INET6 of MariaDB, BINARY(16) in the log.
+    /// MariaDB's INET6, which is BINARY(16) in the binlog.
     Inet6,
 }
 

@@ -18,8 +18,9 @@ pub fn write_inet4(address: [u8; 4], out: &mut Vec<u8>) {
     }
 }
 
-/// Appends an INET6 as MariaDB prints it (`Inet6::to_string` of `plugin/type_inet/sql_type_inet.cc`): the first longest
-/// run of zero groups, a single one too, is `::`; mapped and compatible IPv4 addresses end in four decimal numbers.
+/// Appends an INET6 as MariaDB prints it (`Inet6::to_string` in `plugin/type_inet/sql_type_inet.cc`). The first longest
+/// run of zero groups becomes `::`, even if it is a single group. IPv4-mapped and IPv4-compatible addresses end in
+/// dotted decimal notation.
 pub fn write_inet6(address: [u8; 16], out: &mut Vec<u8>) {
     let (pairs, _) = address.as_chunks::<2>();
     // (start, length) of the run that is left out.

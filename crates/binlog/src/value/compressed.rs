@@ -16,21 +16,21 @@ pub struct Compressed<'a> {
 }
 
 impl<'a> Compressed<'a> {
-    /// The value as it lies in the row: header and data.
+    /// The raw value from the row image: header and compressed data.
     #[must_use]
     pub const fn as_bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// The size that the header states. Nothing is sized by it.
+    /// The uncompressed size that the header declares. It is not used for allocation.
     #[must_use]
     pub fn stated_len(&self) -> u64 {
         let n = usize::from(self.bytes.first().copied().unwrap_or(0) & 7);
         Reader::new(self.bytes.get(1..).unwrap_or_default()).uint_be(n, "compressed size").unwrap_or(0)
     }
 
-    /// Appends the value. It is an error if it does not have the stated size or is larger than `limit` bytes; then
-    /// nothing is appended.
+    /// Appends the decompressed value. Fails, and appends nothing, if the value does not have the declared size or is
+    /// larger than `limit` bytes.
     pub fn inflate(&self, limit: usize, out: &mut Vec<u8>) -> Result<(), ParseError> {
         let start = out.len();
         let done = self.inflate_all(limit, out);

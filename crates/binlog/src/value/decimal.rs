@@ -2,19 +2,19 @@ use core::fmt;
 
 use super::digits::{push_padded, push_unsigned};
 
-/// A DECIMAL in MySQL's packed form: 9 digits per 4 bytes, big endian, first bit flipped, negatives inverted.
-/// Values of one column order as their bytes do.
+/// A DECIMAL in MySQL's packed format: 9 digits per 4 bytes, big endian, with the first bit flipped and all bits
+/// inverted for negative numbers. For values of the same column, byte order equals numeric order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decimal<'a> {
     /// The packed bytes.
     pub bytes: &'a [u8],
-    /// Digits in all.
+    /// Total number of digits.
     pub precision: u8,
     /// Digits after the point.
     pub scale: u8,
 }
 
-/// Text that does not fit the column.
+/// The text is not a decimal number that fits the column's precision and scale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DecimalTextError;
 
@@ -134,15 +134,15 @@ impl<'a> Decimal<'a> {
         (fits && bytes.len() == packed_len(precision, scale)).then_some(Self { bytes, precision, scale })
     }
 
-    /// [`new`](Self::new) and [`write_to`](Self::write_to) at once, for half of the work: `false`, and nothing is appended, unless the
-    /// bytes are valid.
+    /// Combines [`new`](Self::new) and [`write_to`](Self::write_to) in one pass, at half the cost. Returns `false` and
+    /// appends nothing if the bytes are invalid.
     #[must_use]
     pub fn write_packed(bytes: &'a [u8], precision: u8, scale: u8, out: &mut Vec<u8>) -> bool {
         Self::of_length(bytes, precision, scale).is_some_and(|decimal| decimal.write_valid(out))
     }
 
-    /// Appends the server's text: no leading zeros but one before the point, the column's scale after it, and no sign
-    /// before a zero.
+    /// Appends the number as the server prints it. There is at least one digit before the point and no other leading
+    /// zero, and exactly `scale` digits follow the point. Zero has no sign.
     pub fn write_to(&self, out: &mut Vec<u8>) {
         self.write_valid(out);
     }

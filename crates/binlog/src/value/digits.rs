@@ -1,5 +1,5 @@
-//! Whole numbers as text, written where they stay: eight bytes at a time, of which those too many are taken back. Formatting into a
-//! buffer and copying from there costs twice as much.
+//! Fast integer formatting. Digits are written directly to the output eight bytes at a time, and the excess is
+//! truncated. Formatting into a temporary buffer and copying costs twice as much.
 
 const EIGHT_DIGITS: u32 = 100_000_000;
 const ZEROS: u64 = 0x3030_3030_3030_3030;
@@ -46,7 +46,7 @@ pub fn push_unsigned(out: &mut Vec<u8>, value: u64) {
     }
 }
 
-/// Appends a number in decimal, with a minus if it has one.
+/// Appends a number in decimal, with a minus sign if it is negative.
 #[inline]
 pub fn push_signed(out: &mut Vec<u8>, value: i64) {
     if value < 0 {

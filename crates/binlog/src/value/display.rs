@@ -6,9 +6,9 @@ use crate::table::Charset;
 /// The most that a COMPRESSED value may open to: the server's own limit of a value that it sends.
 const MAX_OPENED: usize = 1 << 30;
 
-/// As the `mysql` client prints it: text in UTF-8 whatever its character set, numbers and times as they are (TIMESTAMP in UTC), NULL
-/// as `NULL`, bytes as `0x` and hex, and so is what its type does not allow. ENUM and SET are numbers: their labels are in the column's
-/// type.
+/// Formats the value like the `mysql` client. Text is converted to UTF-8, TIMESTAMP is shown in UTC, and NULL is
+/// `NULL`. Binary data, and values that are invalid for their type, are shown as `0x` followed by hex digits. ENUM and
+/// SET are shown as numbers, because their labels are part of the column type.
 impl fmt::Display for ColumnValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut out = Vec::new();

@@ -68,10 +68,10 @@ pub(super) enum Value<'a> {
 }
 
 impl JsonBinary<'_> {
-    /// Appends the document's text exactly as the server prints it. On malformed bytes nothing is appended.
+    /// Appends the document as text, exactly as the server prints it. Appends nothing if the document is malformed.
     ///
-    /// The work is bounded by the document's size: a hostile document whose entries all point at one large child is
-    /// refused when its text outgrows anything that an honest document of the size can have.
+    /// The work is bounded by the document's size. A malicious document whose entries all point to one large child is
+    /// rejected as soon as its text is longer than any valid document of that size could produce.
     pub fn write_to(&self, out: &mut Vec<u8>) -> Result<(), ParseError> {
         write_document::<false>(self.bytes, out)
     }
@@ -87,7 +87,7 @@ impl JsonBinary<'_> {
         }
     }
 
-    /// The same text as it stands inside of a JSON string, with its quotes and backslashes escaped once more.
+    /// Like `write_to`, but escapes quotes and backslashes again, so that the text can be embedded in a JSON string.
     pub fn write_nested_to(&self, out: &mut Vec<u8>) -> Result<(), ParseError> {
         write_document::<true>(self.bytes, out)
     }

@@ -6,50 +6,50 @@ use super::JsonBinary;
 use super::json_dom::{Budget, Node};
 use super::json_path;
 
-/// How a JSON document changed (`Json_diff_vector` of `sql/json_diff.h`): what a column of a PARTIAL_UPDATE_ROWS event
-/// holds instead of the document. Nothing at all means that it did not change.
+/// The changes to a JSON document (`Json_diff_vector` in `sql/json_diff.h`). A PARTIAL_UPDATE_ROWS event contains these
+/// diffs instead of the new document. An empty list means that the document is unchanged.
 ///
 /// ```text
 /// (u8 operation, lenenc path length, path, REPLACE and INSERT: lenenc value length, value)…
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JsonDiffs<'a> {
-    /// The differences as they lie in the event.
+    /// The raw diffs from the event.
     pub bytes: &'a [u8],
 }
 
-/// One difference.
+/// One change to a JSON document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JsonDiff<'a> {
-    /// What happens at the path.
+    /// The operation to apply at the path.
     pub operation: JsonOperation,
-    /// A single place in the document, as in `$.a."b c"[2]`.
+    /// The path to a single location in the document, such as `$.a."b c"[2]`.
     pub path: &'a str,
-    /// What is put there; JSON null for a removal.
+    /// The new value, or JSON null for a removal.
     pub value: JsonBinary<'a>,
 }
 
-/// What a difference does at its path.
+/// The operation of a JSON diff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the protocol has these three")]
 pub enum JsonOperation {
-    /// Puts a value in the place of another.
+    /// Replaces an existing value.
     Replace,
-    /// Adds a member to an object, or a cell before one of an array or at its end.
+    /// Adds a member to an object, or inserts or appends an array element.
     Insert,
-    /// Takes a member or a cell out.
+    /// Removes an object member or an array element.
     Remove,
 }
 
-/// Why differences do not give a document.
+/// The reason why JSON diffs could not be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JsonDiffError {
-    /// The document or the differences are malformed, or their work is over a limit.
+    /// The document or the diffs are malformed, or applying them exceeds a work limit.
     Malformed(ParseError),
-    /// A difference does not fit the document: it is not the one that the server changed. Counted from 0.
+    /// A diff does not apply, which means that the document is not the one that the server changed.
     Rejected {
-        /// Which difference.
+        /// The index of the diff, starting at 0.
         diff: usize,
     },
 }
@@ -81,7 +81,7 @@ impl core::error::Error for JsonDiffError {
 }
 
 impl<'a> JsonDiffs<'a> {
-    /// The differences in order. The first error ends them.
+    /// Iterates over the diffs in order. Stops after the first error.
     pub fn iter(&self) -> impl Iterator<Item = Result<JsonDiff<'a>, ParseError>> + use<'a> {
         let mut r = Reader::new(self.bytes);
         core::iter::from_fn(move || {
@@ -96,13 +96,14 @@ impl<'a> JsonDiffs<'a> {
         })
     }
 
-    /// Appends the changed document in the server's binary form, as a server without in-place updates would store it: its
-    /// text is the source's, its bytes may differ from the source's by holes. On an error nothing is appended.
+    /// Applies the diffs and appends the new document in the server's binary format, as a server without in-place
+    /// updates would store it. Its text equals that of the source's document. The bytes can differ, because in-place
+    /// updates leave unused space. Appends nothing on error.
     ///
-    /// Work and memory are bounded by a multiple of the sizes of both.
+    /// Time and memory are bounded by a multiple of the combined size of the document and the diffs.
     ///
     /// # Errors
-    /// When a difference does not fit `document`, or when one of them is malformed.
+    /// Fails if a diff does not apply to `document`, or if the document or a diff is malformed.
     pub fn apply(&self, document: JsonBinary<'_>, out: &mut Vec<u8>) -> Result<(), JsonDiffError> {
         if self.bytes.is_empty() {
             out.extend_from_slice(document.bytes);
@@ -131,7 +132,7 @@ impl<'a> JsonDiffs<'a> {
         Ok(root.write(&budget, out)?)
     }
 
-    /// Appends the differences as a JSON array like `[{"op": "replace", "path": "$.a", "value": 1}]`.
+    /// Appends the diffs as a JSON array like `[{"op": "replace", "path": "$.a", "value": 1}]`.
     pub fn write_to(&self, out: &mut Vec<u8>) -> Result<(), ParseError> {
         let start = out.len();
         let done = self.write_all(out);

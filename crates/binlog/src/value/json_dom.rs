@@ -1,4 +1,4 @@
-//! Documents taken apart, changed and put together again as the server does (`sql/json_binary.cc`).
+//! Parses, modifies and serializes binary JSON documents in the same way as the server (`sql/json_binary.cc`).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

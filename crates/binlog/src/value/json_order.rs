@@ -1,4 +1,5 @@
-//! The order of a container's members while some are inserted and removed. It takes memory for the changes, not for the members.
+//! Tracks the order of a JSON container's members across insertions and removals. Memory use depends on the number of
+//! changes, not on the number of members.
 
 use core::ops::Range;
 

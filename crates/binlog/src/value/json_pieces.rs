@@ -1,15 +1,17 @@
-//! The text of a large JSON document, a piece at a time: as a whole it may be several times as large as the document.
+//! Writes a large JSON document as text in chunks. The complete text can be several times larger than the binary
+//! document.
 
 use millstream_wire::codec::{ParseError, ParseErrorKind, Reader};
 
 use super::json::{Container, JsonBinary, MAX_DEPTH, Value, text_limit, ty, varint, write_string, write_value};
 
 impl JsonBinary<'_> {
-    /// Hands the text of [`write_to`](Self::write_to) to `write` in pieces, each made of about `size` bytes of the document. They end
-    /// between letters, never inside of an escape. A value that is printed as base64 is not cut.
+    /// Passes the output of [`write_to`](Self::write_to) to `write` in chunks, each produced from about `size` bytes of
+    /// the document. Chunks end on character boundaries and never inside an escape sequence. A value that is printed as
+    /// base64 is not split.
     ///
     /// # Errors
-    /// As [`write_to`](Self::write_to); what was written is to be thrown away.
+    /// Same as [`write_to`](Self::write_to). After an error, discard the chunks already written.
     pub fn write_in_pieces(&self, size: usize, write: &mut dyn FnMut(&[u8])) -> Result<(), ParseError> {
         let mut pieces = Pieces { size: size.max(1), text: Vec::new(), left: text_limit(self.bytes), write };
         match self.bytes.split_first() {

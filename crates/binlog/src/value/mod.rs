@@ -47,11 +47,12 @@ pub enum ColumnValue<'a> {
     Float(f32),
     /// DOUBLE.
     Double(f64),
-    /// DECIMAL as the log packs it; [`Decimal`] reads it. (Its fields stand here so that the value stays within 24 bytes.)
+    /// DECIMAL in the binlog's packed format. Read it with [`Decimal`]. The fields are inlined to keep the enum within
+    /// 24 bytes.
     Decimal {
         /// The packed bytes.
         bytes: &'a [u8],
-        /// Digits in all.
+        /// Total number of digits.
         precision: u8,
         /// Digits after the point.
         scale: u8,
@@ -83,9 +84,9 @@ pub enum ColumnValue<'a> {
     DateTime(DateTime),
     /// TIMESTAMP.
     Timestamp(Timestamp),
-    /// JSON as the log stores it.
+    /// JSON in the binlog's binary format.
     Json(JsonBinary<'a>),
-    /// How a JSON document changed, in the after image of a partial update: [`Row::complete`](crate::Row::complete).
+    /// JSON diffs in the after image of a partial update. Apply them with [`Row::complete`](crate::Row::complete).
     JsonDiffs(JsonDiffs<'a>),
     /// JSON as a result row prints it, UTF-8.
     JsonText(&'a [u8]),
@@ -93,14 +94,15 @@ pub enum ColumnValue<'a> {
     Geometry(&'a [u8]),
     /// Little-endian 32-bit floats.
     Vector(&'a [u8]),
-    /// A value of a COMPRESSED column that was worth compressing; others are plain text or bytes.
+    /// A compressed value of a COMPRESSED column. Values that the server stored uncompressed appear as plain text or
+    /// bytes.
     Compressed {
-        /// What to inflate.
+        /// The compressed data.
         value: Compressed<'a>,
-        /// The character set of what comes out; `binary` for bytes.
+        /// The character set of the decompressed data; `binary` for bytes.
         charset: Charset,
     },
-    /// UUID of MariaDB, in the order it is written in: [`write_uuid`].
+    /// MariaDB's UUID, with the bytes in display order. Format it with [`write_uuid`].
     Uuid([u8; 16]),
     /// INET4 of MariaDB: [`write_inet4`].
     Inet4([u8; 4]),

@@ -4,9 +4,9 @@ use super::text::push_short;
 /// (`MAX_DECPT_FOR_F_FORMAT` of `strings/dtoa.cc`).
 const PLAIN_DIGITS: i32 = 15;
 
-/// Appends a DOUBLE as the server prints it: the shortest digits that read back as the same number, plain from 1e-15 up
-/// to 15 digits before the point (more when some follow it), else `1.5e20` and `1.5e-20`. A number that is not finite
-/// prints as 0, as there.
+/// Appends a DOUBLE as the server prints it, using the shortest digits that parse back to the same number. Plain
+/// notation is used from 1e-15 up to 15 integer digits, or more if there is a fractional part. Other numbers use
+/// exponent notation, such as `1.5e20` and `1.5e-20`. A non-finite number prints as 0, as on the server.
 pub fn write_double(value: f64, out: &mut Vec<u8>) {
     if value.is_finite() {
         write_shortest(zmij::Buffer::new().format_finite(value), out);

@@ -1,5 +1,5 @@
-//! TIME, DATETIME and TIMESTAMP as they were before MySQL 5.6, and as MariaDB writes them with
-//! `mysql56_temporal_format=OFF` (`Field_time`, `Field_time_hires` and so on of its `sql/field.cc`).
+//! The TIME, DATETIME and TIMESTAMP formats used before MySQL 5.6, and by MariaDB with `mysql56_temporal_format=OFF`
+//! (`Field_time`, `Field_time_hires` and related classes in MariaDB's `sql/field.cc`).
 #![allow(
     clippy::arithmetic_side_effects,
     clippy::cast_possible_truncation,

@@ -148,7 +148,7 @@ impl Timestamp {
         self.seconds == 0 && self.micros == 0
     }
 
-    /// The moment as a UTC date and time; the zero value is all zeros. Seconds are taken modulo the year 9999's end.
+    /// Converts to a date and time in UTC. The zero value converts to all zeros. Times after the year 9999 wrap around.
     #[must_use]
     pub fn to_utc(&self) -> DateTime {
         let zero = DateTime { date: Date { year: 0, month: 0, day: 0 }, hour: 0, minute: 0, second: 0, micros: 0 };
@@ -174,7 +174,7 @@ impl Timestamp {
         }
     }
 
-    /// Appends the text of a session at UTC.
+    /// Appends the value as a session in the UTC time zone would show it.
     pub fn write_to(&self, fsp: u8, out: &mut Vec<u8>) {
         self.to_utc().write_to(fsp, out);
     }
@@ -241,7 +241,7 @@ pub(crate) fn read_datetime(fsp: u8, r: &mut Reader<'_>) -> Result<DateTime, Par
 }
 
 impl DateTime {
-    /// A DATETIME as a row's image has it: five bytes, and up to three of its fraction.
+    /// Decodes a DATETIME from its row image encoding: five bytes, plus up to three bytes for the fraction.
     #[inline]
     #[must_use]
     pub fn of_image(bytes: &[u8]) -> Option<Self> {

@@ -1,4 +1,4 @@
-//! What is done to nearly every value on its way to a text.
+//! Fast helpers for the common steps of converting values to text.
 
 /// Whether a byte does not stand for itself in a JSON string, or is not ASCII: as a signed number such a one is below every other.
 #[inline(always)]
@@ -6,7 +6,8 @@ const fn is_special(b: u8) -> bool {
     (b.cast_signed() < 0x20) | (b == b'"') | (b == b'\\')
 }
 
-/// How many bytes at the start stand for themselves in a JSON string: all up to the first quote, backslash or control character.
+/// The length of the prefix that needs no escaping in a JSON string, up to the first quote, backslash or control
+/// character.
 #[must_use]
 pub fn plain_json_len(bytes: &[u8]) -> usize {
     // Without a branch per byte, which the compiler makes a few instructions for all sixteen of.
@@ -22,7 +23,7 @@ pub fn plain_json_len(bytes: &[u8]) -> usize {
     plain.wrapping_add(rest.iter().position(|b| matches!(b, 0..0x20 | b'"' | b'\\')).unwrap_or(rest.len()))
 }
 
-/// Whether a text is ASCII and stands for itself in a JSON string, as most values do.
+/// Whether the text is ASCII and needs no escaping in a JSON string. This is true for most values.
 #[must_use]
 #[inline]
 pub fn is_plain_json(text: &[u8]) -> bool {
@@ -34,8 +35,8 @@ pub fn is_plain_json(text: &[u8]) -> bool {
     }
 }
 
-/// Appends a text that is short most of the time. Up to sixteen bytes are copied as two halves that may overlap: the compiler knows
-/// their length, and a call costs more than such a copy.
+/// Appends bytes, optimized for short input. Up to 16 bytes are copied as two fixed-size halves that may overlap, which
+/// is cheaper than a call to `memcpy`.
 #[inline]
 pub fn push_short(out: &mut Vec<u8>, text: &[u8]) {
     fn halves<const N: usize>(out: &mut Vec<u8>, text: &[u8]) -> bool {
