@@ -1,8 +1,9 @@
-//! Encodes the rows of a binlog file again and again, for `.ci/instructions` to count what that costs:
-//! `encode_cost FILE find|json|csv|auto|values append|upsert PASSES`. Prints the rows and the bytes of one pass.
+//! Encodes the rows of a binlog file repeatedly, so that `.ci/instructions` can measure the cost: `encode_cost FILE
+//! find|json|csv|auto|values append|upsert PASSES`. Prints the row count and byte count of one pass.
 //!
-//! `find` finds the same rows and writes nothing. What a format costs beyond it is decoding values, encoding them, the hash of an
-//! appended row and the batch. `values` is `auto` by the general writer, as rows of a snapshot go.
+//! `find` is the baseline: it locates the same rows but writes nothing. The extra cost of a format covers decoding and
+//! encoding the values, hashing appended rows, and batching. `values` is `auto` with the general encoder, which is the
+//! path that snapshot rows use.
 
 #![allow(clippy::print_stdout, reason = "its result")]
 
@@ -42,7 +43,7 @@ impl Table {
         let schema = Arc::new(schema);
         let images = encoder.as_ref().filter(|_| format != "values").map(|rows| ImageEncoder::new(rows, &schema, None));
         let mut lines = Lines::default();
-        // As the engine does: nothing is moved to make room.
+        // Reserve memory in advance, as millstream does, so that the buffers are not reallocated.
         images.iter().for_each(|images| lines.make_room(images.rows(), 20_000, 16 << 20));
         Ok(Self { schema, images, lines, encoder, batch: Batch::new(mode) })
     }

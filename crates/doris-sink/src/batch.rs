@@ -1,4 +1,4 @@
-//! Rows of one load, collapsed to the last change per key.
+//! Collects the rows of one load. In upsert mode, only the last change per key is kept.
 
 #[cfg(test)]
 mod formats;
@@ -77,23 +77,26 @@ fn index(n: u32) -> usize {
     usize::try_from(n).unwrap_or(usize::MAX)
 }
 
-/// How a row came into a batch.
+/// How a row was added to a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "whoever pushes rows that lack columns must know which")]
 pub enum Pushed {
-    /// With all of its columns.
+    /// As a full row.
     Whole,
-    /// With some, which went onto a row of the batch.
+    /// As a partial row, merged into an earlier row of the batch with the same key.
     Onto,
-    /// With some: those that its row in the table is to have from now on.
+    /// As a partial row with no earlier row to merge into. It updates only its columns of the existing row in the
+    /// table.
     Alone,
 }
 
-/// The rows of one load of one target while they gather.
+/// Accumulates the rows for one load into one target table.
 ///
-/// In an upsert batch only the row with the greatest sequence number of each key stays alive, so that neither the order
-/// of rows inside a load nor Doris' choice among them matters. A row that has some of its columns goes onto the row of its
-/// key that is there before it; where none is, it becomes part of a load of just these columns ([`Batch::bodies`]).
+/// An upsert batch keeps only the row with the highest sequence number for each key. The result therefore does not
+/// depend on the order of rows in a load, or on which duplicate Doris would choose.
+///
+/// A partial row is merged into an earlier row with the same key. If there is none, it is sent in a separate partial
+/// update load for its set of columns ([`Batch::bodies`]).
 #[derive(Debug)]
 pub struct Batch {
     mode: Mode,
@@ -117,27 +120,27 @@ pub struct Batch {
     dead_bytes: usize,
 }
 
-/// A row of a batch that would be sent.
+/// A row that the batch would send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchRow<'b> {
-    /// Its line.
+    /// The encoded line.
     pub line: &'b [u8],
-    /// Upsert: its key, as written; rows of one target have the same key if and only if these bytes are the same.
+    /// In upsert mode, the encoded key. Two rows of one target have the same key if and only if these bytes are equal.
     pub key: &'b [u8],
     /// Its sequence number.
     pub seq: i64,
 }
 
-/// A batch that is ready to be sent, the same bytes on every try.
+/// A sealed batch, ready to send. Every attempt sends the same bytes.
 #[derive(Clone, Debug)]
 pub struct Body {
-    /// The lines, in parts that begin and end with a line.
+    /// The encoded rows, in chunks of whole lines.
     pub parts: Vec<Bytes>,
-    /// How many rows they are; never 0.
+    /// The number of rows. Never 0.
     pub rows: u64,
-    /// Least and greatest sequence number among them.
+    /// The lowest and highest sequence number of the rows.
     pub seq_range: (i64, i64),
-    /// The ordinals of its columns beside the key, if these are not all.
+    /// For a partial update, the ordinals of the non-key columns in the load. `None` for full rows.
     pub columns: Option<Box<[usize]>>,
 }
 
@@ -180,11 +183,12 @@ impl Batch {
         }
     }
 
-    /// Encodes one row into the batch. `encoder` must be of this batch's target. A row may lack columns where
-    /// [`RowEncoder::encode_present`] takes it.
+    /// Encodes one row into the batch. `encoder` must belong to this batch's target. The row may be partial if
+    /// [`RowEncoder::encode_present`] accepts it.
     ///
     /// # Errors
-    /// As [`RowEncoder::encode_present`]; the batch is then as it was. A change of some columns after the delete of its row.
+    /// Fails like [`RowEncoder::encode_present`], and also for a partial update of a row that the batch has already
+    /// deleted. The batch is unchanged after an error.
     pub fn push<'a>(
         &mut self,
         encoder: &mut RowEncoder,
@@ -202,12 +206,12 @@ impl Batch {
         self.enter(page, start..end, key, extent, meta).ok_or_else(|| encoder.deleted(values))
     }
 
-    /// As [`push`](Self::push), but long values are handed to `write` and the line has references to them, which
-    /// [`RowEncoder::resolve`] replaces in the load. `before`: the bytes that were handed over for the same load. A delete must have
-    /// all columns.
+    /// Like [`push`](Self::push), but passes long values to `write` and stores references to them in the line.
+    /// [`RowEncoder::resolve`] later replaces the references with the values. `before` is the number of bytes already
+    /// passed to `write` for the same load. A delete must have all columns.
     ///
     /// # Errors
-    /// As [`push`](Self::push). What was written is to be thrown away.
+    /// Same as [`push`](Self::push). After an error, discard the bytes written for this row.
     #[doc(hidden)]
     pub fn push_with_references(
         &mut self,
@@ -270,8 +274,8 @@ impl Batch {
         Some(pushed)
     }
 
-    /// Makes room for one large row whose image has about so many bytes. A page that grew with each of its values would be copied each
-    /// time.
+    /// Reserves memory for one large row whose image has about `bytes` bytes. This avoids copying the buffer each time
+    /// a value makes it grow.
     pub fn make_room(&mut self, encoder: &RowEncoder, bytes: usize) {
         let page = self.open(encoder.room(1, bytes).saturating_add(ROOM));
         self.close(page);
@@ -332,8 +336,8 @@ impl Batch {
         self.pages.get(index(line.page)).and_then(|page| page.get(line.key_start..line.key_end)).unwrap_or_default()
     }
 
-    /// Takes rows that were encoded apart, as if each of them had been pushed now. Where they are many their memory becomes the
-    /// batch's.
+    /// Adds rows that were encoded separately, as if each were pushed now. A large buffer is moved into the batch
+    /// instead of being copied.
     pub fn append(&mut self, rows: Lines) {
         self.creates |= rows.creates;
         self.sums = self.sums.plus(rows.encoded.sums.finish());
@@ -437,7 +441,7 @@ impl Batch {
         }
     }
 
-    /// Rows pushed, dead ones included.
+    /// The number of rows pushed, including those replaced by later rows.
     #[must_use]
     pub fn rows(&self) -> usize {
         self.lines.len()
@@ -455,7 +459,7 @@ impl Batch {
         self.bytes.saturating_sub(self.dead_bytes)
     }
 
-    /// Bytes written, dead rows included: what a flush by size goes by.
+    /// The number of bytes written, including replaced rows. Use this for size-based flushing.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.bytes
@@ -469,20 +473,21 @@ impl Batch {
         self.room.saturating_add(lines).saturating_add(keys)
     }
 
-    /// Whether rows that were not there before may be among those pushed.
+    /// Whether the batch may create new rows, that is, whether a full insert or snapshot row was pushed.
     #[must_use]
     pub const fn creates(&self) -> bool {
         self.creates
     }
 
-    /// What `verify` keeps of an append load, if every row was hashed on its way here.
+    /// The checksum that `verify` records for an append load. `None` unless every row was hashed during encoding.
     #[doc(hidden)]
     #[must_use]
     pub fn sums(&self) -> Option<LoadSums> {
         (usize::try_from(self.sums.rows) == Ok(self.rows())).then_some(self.sums)
     }
 
-    /// The next rows may be hashed by other columns than those that are here.
+    /// Discards the checksum. Call this if later rows may be hashed over different columns than the rows already
+    /// pushed.
     #[doc(hidden)]
     pub fn forget_sums(&mut self) {
         self.sums = LoadSums::default();
@@ -500,24 +505,24 @@ impl Batch {
         Some((self.lines.get(0)?.seq, self.lines.last()?.seq))
     }
 
-    /// The converter that the lines of [`live`](Self::live) must go through, if CSV cannot carry one of them
-    /// ([`RowEncoder::auto`]). [`seal`](Self::seal) and [`bodies`](Self::bodies) convert by themselves.
+    /// If a row cannot be represented in CSV ([`RowEncoder::auto`]), returns the converter that the lines from
+    /// [`live`](Self::live) must pass through. [`seal`](Self::seal) and [`bodies`](Self::bodies) convert automatically.
     #[must_use]
     pub fn needs_json(&self) -> Option<&ToJson> {
         let needs = |line: &Line| line.live && line.shape == 0 && auto::has_placeholders(self.text(line));
         self.to_json.as_ref().filter(|_| self.lines.iter().any(needs))
     }
 
-    /// The rows that would be sent, in order; `None` if one of them has some of its columns.
+    /// The rows that would be sent, in order. `None` if any of them is a partial row.
     pub fn live(&self) -> Option<impl Iterator<Item = BatchRow<'_>>> {
         let live = self.lines.iter().filter(|line| line.live);
         let whole = live.clone().all(|line| line.shape == 0);
         whole.then(|| live.map(|line| BatchRow { line: self.text(line), key: self.key(line), seq: line.seq }))
     }
 
-    /// Squeezes out what a later row replaced and gives the bytes away: the rows that have all of their columns, then those
-    /// that have some, a load for each set of columns. Each key is in one of them. Empty for an empty batch: an empty load must
-    /// never be sent.
+    /// Consumes the batch, drops the replaced rows and returns the load bodies. The body with the full rows comes
+    /// first, followed by one body for each set of columns in partial rows. Each key appears in exactly one body. An
+    /// empty batch returns no bodies, because an empty load must never be sent.
     #[must_use]
     pub fn bodies(mut self) -> Vec<Body> {
         let shapes = core::mem::take(&mut self.shapes);
@@ -549,7 +554,7 @@ impl Batch {
         (extent.0 > 0).then_some(extent)
     }
 
-    /// [`bodies`](Self::bodies) of rows that all have all of their columns.
+    /// Like [`bodies`](Self::bodies), for a batch that contains only full rows.
     #[must_use]
     pub fn seal(mut self) -> Option<Body> {
         let (rows, seq_range) = self.extent(0)?;

@@ -1,178 +1,182 @@
-//! What a reply means for the load, the commit or the abort it answers. Pure functions from reply to outcome.
+//! Pure functions that classify Doris' reply to a load, commit or abort.
 //!
-//! Texts are matched by part and without case: versions word and wrap them differently.
+//! Messages are matched by case-insensitive substring, because their wording and wrapping vary between Doris versions.
 
 use core::fmt;
 
 use crate::request::TwoPhase;
 use crate::response::{Existing, LoadReply, LoadStatus, Message, NoReply, TxnReply, related_txn};
 
-/// Why a load is to be tried again later, unchanged.
+/// The reason why a load should be retried later, unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum RetryCause {
-    /// `-235`: too many loads into the table; loads should also become fewer and larger.
+    /// `-235`: the table has received too many loads. Besides retrying, send fewer and larger loads.
     TooManyVersions,
-    /// A quota of the database or its number of running transactions.
+    /// The database has reached a quota, or its limit of running transactions.
     Quota,
-    /// The FE is not the master, or none is known.
+    /// The FE is not the master, or no master is known.
     NotMaster,
-    /// Locks, missing replicas or BEs, cancelled by the server, out of memory.
+    /// A lock timed out, replicas or BEs are unavailable, the server cancelled the load, or it ran out of memory.
     Busy,
-    /// The transaction was aborted by the server (time-out, BE restarted); the label is free again.
+    /// The server aborted the transaction, for example after a timeout or a BE restart. The label can be reused.
     RolledBack,
-    /// A proxy or server says it is overloaded.
+    /// A proxy or server reports that it is overloaded.
     Overload,
 }
 
-/// Why a load, commit or abort can not succeed by trying again.
+/// The reason why retrying a load, commit or abort cannot succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FatalCause {
-    /// Rows were refused for their data.
+    /// Doris rejected rows because of invalid data.
     DataQuality,
     /// `-238`: too many segments in one load; the batch must be split.
     TooManySegments,
-    /// The body is larger than the server takes; the batch must be split.
+    /// The body exceeds the server's size limit; the batch must be split.
     TooLarge,
-    /// User, password or privileges.
+    /// The user or password is wrong, or a privilege is missing.
     Auth,
-    /// Database or table is not there.
+    /// The database or table does not exist.
     UnknownTable,
-    /// The table's columns are not those that the load names.
+    /// The table's columns do not match the columns of the load.
     UnknownColumn,
-    /// The cluster does not do two-phase commit for this table (storage and compute separated, merge-on-write).
+    /// The cluster does not support two-phase commit for this table (a merge-on-write table in compute-storage
+    /// decoupled mode).
     TwoPhaseUnsupported,
-    /// The cluster has no transactions over several tables, or not of so many.
+    /// The cluster does not support multi-table transactions, or not with this many tables.
     TransactionUnsupported,
-    /// The server did not do as the headers say: group commit, or one phase instead of two. The rows may be visible.
+    /// The server ignored the request headers: it used group commit, or one-phase instead of two-phase commit. The rows
+    /// may be visible.
     Disobeyed,
-    /// The request is refused as malformed.
+    /// The server rejected the request as malformed.
     BadRequest,
     /// The label belongs to a load that is already committed.
     LabelFinished,
     /// The transaction is in a state that forbids the operation.
     WrongState,
-    /// The same refusal, which this version does not know, again and again.
+    /// The server keeps returning an error that this crate does not recognize.
     Unknown,
-    /// The table is made so that it takes no load of some columns alone.
+    /// The table does not support partial updates.
     WholeRowsOnly,
-    /// Storage and compute are apart, and no compute group is named.
+    /// The cluster runs in compute-storage decoupled mode, and no compute group is selected.
     NoComputeGroup,
-    /// A redirect cannot or may not be followed.
+    /// A redirect is invalid or not allowed.
     Redirect,
 }
 
-/// What became of a load.
+/// The outcome of a load attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LoadOutcome {
-    /// PRECOMMITTED (two phases) or committed (one phase) with every row.
+    /// All rows were loaded. The transaction is PRECOMMITTED (two-phase) or committed (one-phase).
     Done {
         /// Transaction id.
         txn_id: u64,
     },
-    /// The label is taken by an earlier try, or by somebody else.
+    /// The label is already in use, by an earlier attempt or by another client.
     Exists {
-        /// What became of that.
+        /// The state of the existing load.
         existing: Existing,
-        /// Its transaction, when the text names it.
+        /// The existing load's transaction id, if the message includes it.
         txn_id: Option<u64>,
     },
-    /// Later, the same bytes under the same label.
+    /// Retry later with the same bytes and the same label.
     Retry {
-        /// Why.
+        /// The cause.
         cause: RetryCause,
-        /// Text.
+        /// The error message.
         message: Message,
     },
-    /// May have happened or not: the label's state decides.
+    /// The load may or may not have succeeded. Look up the label's state to find out.
     Ambiguous {
-        /// Text.
+        /// The error message.
         message: String,
     },
-    /// Loaded, but not every row: abort it.
+    /// The load succeeded, but not all rows were loaded. Abort it.
     WrongCount {
         /// Transaction id.
         txn_id: Option<u64>,
-        /// Counts.
+        /// A message with the row counts.
         message: String,
-        /// Where refused rows are explained.
+        /// The URL of the error log for the rejected rows.
         error_url: Option<String>,
     },
-    /// Trying again does not help.
+    /// A permanent failure. Retrying does not help.
     Fatal {
-        /// Why.
+        /// The cause.
         cause: FatalCause,
-        /// Text.
+        /// The error message.
         message: Message,
-        /// Where refused rows are explained.
+        /// The URL of the error log for the rejected rows.
         error_url: Option<String>,
     },
-    /// `Fail` with a text this version does not know: the label's state decides, and after some tries it is fatal.
+    /// Status `Fail` with an unrecognized message. Look up the label's state. After several attempts, this becomes
+    /// fatal.
     UnknownFailure {
-        /// Text.
+        /// The error message.
         message: Message,
     },
 }
 
-/// What became of a commit by transaction id.
+/// The outcome of a commit by transaction id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CommitOutcome {
-    /// Committed now.
+    /// This request committed the transaction.
     Done,
-    /// It was committed (or visible) before.
+    /// The transaction was already committed or visible.
     AlreadyDone,
-    /// Later again.
+    /// Retry later.
     Retry {
-        /// Text.
+        /// The error message.
         message: String,
     },
-    /// It was aborted: its rows are lost, and will never appear.
+    /// The transaction was aborted. Its rows will never become visible.
     Aborted {
-        /// Text.
+        /// The error message.
         message: String,
     },
-    /// No such transaction: aborted or committed long ago. The data itself must tell.
+    /// Doris does not know the transaction. It was aborted or committed long ago, and only the table's data can show
+    /// which.
     NotFound,
-    /// Trying again does not help.
+    /// A permanent failure. Retrying does not help.
     Fatal {
-        /// Why.
+        /// The cause.
         cause: FatalCause,
-        /// Text.
+        /// The error message.
         message: Message,
     },
 }
 
-/// What became of an abort.
+/// The outcome of an abort.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AbortOutcome {
-    /// Aborted now or before.
+    /// The transaction is aborted, by this request or an earlier one.
     Done,
-    /// No such transaction, or by label no running one.
+    /// The transaction does not exist, or no transaction with this label is running.
     NotFound,
     /// It is committed; it can no longer be aborted.
     AlreadyCommitted,
-    /// This FE aborts by id only (before 2.1).
+    /// This FE can abort only by transaction id (before 2.1).
     NeedsId,
-    /// Later again.
+    /// Retry later.
     Retry {
-        /// Text.
+        /// The error message.
         message: String,
     },
-    /// Trying again does not help.
+    /// A permanent failure. Retrying does not help.
     Fatal {
-        /// Why.
+        /// The cause.
         cause: FatalCause,
-        /// Text.
+        /// The error message.
         message: Message,
     },
 }
 
 impl fmt::Display for FatalCause {
-    /// What to do about it.
+    /// Describes the problem and how to fix it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::DataQuality => "Doris refused rows for their data; compare the table's columns with the source",
@@ -329,29 +333,29 @@ fn load_failure(message: Message, error_url: Option<String>) -> LoadOutcome {
     }
 }
 
-/// What the refusal of a statement of a transaction means.
+/// The meaning of an error returned for a statement in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StatementRefusal {
     /// Another transaction has the label.
     Taken {
-        /// That transaction, when the text names it.
+        /// The id of that transaction, if the message includes it.
         txn_id: Option<u64>,
     },
-    /// It is committed; its rows come later.
+    /// The transaction is committed, and its rows become visible later.
     VisibleLater,
-    /// Nothing is wrong with the statement: the whole transaction may be tried again.
+    /// The error is transient. The whole transaction can be retried.
     Retry,
-    /// Trying again does not help.
+    /// A permanent failure. Retrying does not help.
     Fatal {
-        /// Why.
+        /// The cause.
         cause: FatalCause,
-        /// Text.
+        /// The error message.
         message: Message,
     },
 }
 
-/// The text with which Doris refuses a statement of a transaction.
+/// Classifies the error message that Doris returned for a statement in a transaction.
 #[must_use]
 pub fn classify_statement(text: &str) -> StatementRefusal {
     let message = Message::parse(text);
@@ -393,7 +397,8 @@ fn http_message(status: u16, text: &str) -> Message {
     Message { code: None, text: format!("HTTP {status} {text}").trim_end().to_owned() }
 }
 
-/// A BE's reply to a load of `rows` rows. Every row sent must be loaded, and none filtered or left out.
+/// Classifies a BE's reply to a load of `rows` rows. The load succeeds only if every row was loaded, with none filtered
+/// or unselected.
 #[must_use]
 pub fn classify_load(reply: Result<LoadReply, NoReply>, rows: u64, two_phase: TwoPhase) -> LoadOutcome {
     let reply = match reply {
@@ -469,7 +474,8 @@ fn frontend_refusal(code: Option<i64>, message: Message) -> LoadOutcome {
     load_failure(message, None)
 }
 
-/// What the FE said instead of naming a BE. Nothing was begun, so whatever is not fatal is tried again.
+/// Classifies an FE's reply that is not the expected redirect to a BE. No transaction has started, so every non-fatal
+/// error can be retried.
 #[must_use]
 pub fn classify_no_redirect(reply: Result<LoadReply, NoReply>) -> LoadOutcome {
     let retry = |message| LoadOutcome::Retry { cause: RetryCause::Busy, message };
@@ -545,7 +551,7 @@ fn txn_failure(reply: Result<TxnReply, NoReply>) -> TxnFailure {
     }
 }
 
-/// A reply to a commit by transaction id. Committing twice is harmless, so what is not understood is tried again.
+/// Classifies the reply to a commit by transaction id. A commit is idempotent, so an unrecognized reply is retried.
 #[must_use]
 pub fn classify_commit(reply: Result<TxnReply, NoReply>) -> CommitOutcome {
     if reply.as_ref().is_ok_and(|reply| reply.success) {
@@ -576,7 +582,7 @@ pub fn classify_commit(reply: Result<TxnReply, NoReply>) -> CommitOutcome {
     }
 }
 
-/// A reply to an abort, by id or by label.
+/// Classifies the reply to an abort by id or by label.
 #[must_use]
 pub fn classify_abort(reply: Result<TxnReply, NoReply>) -> AbortOutcome {
     if reply.as_ref().is_ok_and(|reply| reply.success) {

@@ -1,4 +1,4 @@
-//! What follows from the version of a cluster: pure functions over what it says of itself.
+//! Version-dependent behaviour of a Doris cluster, derived from its version string without any I/O.
 
 use std::borrow::Cow;
 
@@ -6,7 +6,8 @@ use crate::columns;
 use crate::table::{Source, TargetTable, quote_name};
 use crate::types::RefusedColumn;
 
-/// What a cluster is, as far as its `version_comment` tells. The default is a cluster that tells nothing: it counts as a new one.
+/// A cluster's version and mode, parsed from `version_comment`. The default is an unknown version, which is generally
+/// treated as a recent one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Cluster {
     release: Option<(u16, u16, u16)>,
@@ -45,25 +46,27 @@ impl Cluster {
         Self { release, cloud: text.contains("cloud mode") }
     }
 
-    /// Whether storage and compute are known to be apart. (Clusters of 3.0 may not say so.)
+    /// Whether the cluster is known to run in compute-storage decoupled mode. Doris 3.0 may not report its mode.
     #[must_use]
     pub const fn is_cloud(self) -> bool {
         self.cloud
     }
 
-    /// Whether it is known to be of an earlier release line than this one.
+    /// Whether the version is known to be older than `major`.`minor`.
     #[must_use]
     pub fn is_before(self, major: u16, minor: u16) -> bool {
         self.release.is_some_and(|release| release < (major, minor, 0))
     }
 
-    /// The longest value of a STRING column that its back ends take unless they are configured otherwise, in bytes.
+    /// The default maximum length of a STRING value on this cluster's BEs, in bytes. For an unknown version, it is the
+    /// lower limit that applies before 4.0.
     #[must_use]
     pub fn string_limit(self) -> u32 {
         if self.release.is_none() || self.is_before(4, 0) { STRINGS.0 } else { STRINGS.1 }
     }
 
-    /// The names of `table` that this cluster does not take, or cannot load into, each with the way out.
+    /// The database, table and column names of `table` that this cluster rejects or cannot load into, each with a
+    /// suggested fix.
     #[must_use]
     pub fn refused_names(self, table: &TargetTable) -> Vec<RefusedColumn> {
         let beyond = needs_unicode(table);

@@ -1,4 +1,4 @@
-//! The `columns` header of a load, taken apart.
+//! Parses the `columns` header of a load.
 
 use crate::table::{APPEND_SEQ, DELETE_SIGN, SEQUENCE_COL, quote_name};
 

@@ -6,9 +6,9 @@ use crate::classify::FatalCause;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Domain {
-    /// The user: configuration, privileges, a table that is not as it should be.
+    /// The user: a problem with the configuration, privileges or a table's definition.
     User,
-    /// Doris or the network; mostly passes by itself.
+    /// Doris or the network. The problem is usually temporary.
     External,
     /// millstream itself.
     Internal,
@@ -37,7 +37,7 @@ pub(crate) enum Kind {
     Unexpected { what: String, text: String },
 }
 
-/// An error of the sink. Never carries a password.
+/// An error from the Doris sink. It never contains a password.
 #[derive(Debug)]
 pub struct SinkError(Box<Kind>);
 
@@ -74,7 +74,8 @@ impl SinkError {
         }
     }
 
-    /// Whether the same call may succeed later. (A worn-out label needs a new one: [`needs_new_label`](Self::needs_new_label).)
+    /// Whether the same call may succeed later. If the label was aborted too often, the retry needs a new label: see
+    /// [`needs_new_label`](Self::needs_new_label).
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match &*self.0 {
@@ -84,13 +85,13 @@ impl SinkError {
         }
     }
 
-    /// Whether the load has to be sent under another label, which is to say in a new epoch.
+    /// Whether the load must be sent again with a new label, which means in a new epoch.
     #[must_use]
     pub fn needs_new_label(&self) -> bool {
         matches!(&*self.0, Kind::LabelWornOut { .. })
     }
 
-    /// Why Doris refuses, when it is known that trying again does not help.
+    /// The cause, if Doris rejected the request permanently.
     #[must_use]
     pub fn fatal_cause(&self) -> Option<FatalCause> {
         match &*self.0 {
@@ -105,7 +106,7 @@ impl SinkError {
         matches!(self.fatal_cause(), Some(FatalCause::TooManySegments | FatalCause::TooLarge))
     }
 
-    /// Whether it lies in the one table or in its rows: what Doris says of it says nothing of other tables.
+    /// Whether the error is specific to one table or its rows, and implies nothing about other tables.
     #[must_use]
     pub fn is_of_table(&self) -> bool {
         self.is_row_count()
@@ -121,13 +122,13 @@ impl SinkError {
             )
     }
 
-    /// Whether user, password or privileges are refused.
+    /// Whether Doris rejected the user or password, or a privilege is missing.
     #[must_use]
     pub fn is_auth(&self) -> bool {
         self.fatal_cause() == Some(FatalCause::Auth)
     }
 
-    /// Whether rows sent and rows loaded differ.
+    /// Whether the number of rows loaded differs from the number sent.
     #[must_use]
     pub fn is_row_count(&self) -> bool {
         matches!(&*self.0, Kind::RowCount { .. })

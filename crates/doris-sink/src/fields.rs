@@ -1,4 +1,4 @@
-//! The fields of our own lines of JSON, taken apart and put together again.
+//! Splits and merges the fields of JSON lines that this crate has encoded.
 
 /// Writes `old` with the fields of `new` in place of its own, then what else `new` has. Both are lines of one encoder: an object
 /// whose last two fields are the hidden columns, for which `new` decides. Where the field that lies at `key_at` in `old` lies now.

@@ -1,11 +1,13 @@
-//! Change events as lines of JSON, for looking, piping and tests.
+//! Change events as JSON lines, for inspection, piping and tests.
 //!
 //! ```json
 //! {"op":"u","db":"shop","table":"orders","before":{"id":"7"},"after":{"id":"7"},
 //!  "source":{"gtid":"…:23","file":"binlog.000002","pos":1234,"row":0,"ts_ms":1796000000123,"snapshot":false},"seq":"17592186044417"}
 //! ```
-//! (on one line). 64-bit integers and decimals are strings, because many readers of JSON round numbers; binary values are
-//! hex, JSON values their text in a string, times are written as Doris reads them.
+//!
+//! The real output has one line per event. 64-bit integers and decimals are strings, because many JSON parsers round
+//! numbers. Binary values are hex by default. A JSON value is a string that contains the document's text. Dates and
+//! times use the format that Doris reads.
 
 use millstream_binlog::{ColumnValue, TableSchema};
 
@@ -25,7 +27,7 @@ pub struct EventEncoder {
 }
 
 impl EventEncoder {
-    /// An encoder for `schema`. Of the options only `invalid_date` counts.
+    /// Creates an encoder for `schema`. Of the options, only `invalid_date` and `binary` are used.
     #[must_use]
     pub fn new(schema: &TableSchema, options: &EncodeOptions) -> Self {
         let mut names_json = b",\"db\":".to_vec();
@@ -48,11 +50,12 @@ impl EventEncoder {
         }
     }
 
-    /// Appends one event. `before` and `after` are rows as (ordinal, value) in ordinal order; what an operation does not
-    /// have is `None` and written as null. A key change is two calls: [`Op::Delete`], then [`Op::Create`].
+    /// Appends one event. `before` and `after` yield (ordinal, value) in ordinal order. Pass `None` for an image that
+    /// the operation does not have, and it is written as null. Encode a key change with two calls: [`Op::Delete`], then
+    /// [`Op::Create`].
     ///
     /// # Errors
-    /// When a value has no faithful form. `out` is then as it was before.
+    /// Fails if a value cannot be represented without loss. `out` is unchanged after an error.
     pub fn encode<'a, R>(
         &mut self,
         before: Option<R>,
@@ -69,10 +72,10 @@ impl EventEncoder {
         written.inspect_err(|_| out.truncate(start))
     }
 
-    /// Hands the same event to `write`, a few KiB at a time.
+    /// Encodes the same event, but passes it to `write` in chunks of a few KiB.
     ///
     /// # Errors
-    /// As [`encode`](Self::encode). What was written is to be thrown away.
+    /// Same as [`encode`](Self::encode). After an error, discard the chunks already written.
     pub fn encode_in_pieces<'a, R>(
         &self,
         before: Option<R>,

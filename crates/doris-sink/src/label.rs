@@ -1,17 +1,18 @@
-//! Labels: the name of one Stream Load, by which Doris refuses to load the same bytes twice.
+//! Stream Load labels. A label identifies one load, and Doris uses it to reject duplicates.
 
 use core::fmt;
 use core::str::FromStr;
 
-/// Greatest era a label can carry: the era stands above 44 bits of a signed 64-bit sequence.
+/// The highest era that fits in a label. The era occupies the bits above the low 44 in a signed 64-bit sequence number.
 pub const MAX_ERA: u32 = (1 << 19) - 1;
-/// Greatest epoch a label can carry (48 bits).
+/// The highest epoch that fits in a label (48 bits).
 pub const MAX_EPOCH: u64 = (1 << 48) - 1;
 
-/// The label of one load: `ms1_<pipeline 16>_<target 8>_<era 5>_<epoch 12>_<part 4>`, all lower-case hex of fixed width.
+/// The label of one load: `ms1_<pipeline 16>_<target 8>_<era 5>_<epoch 12>_<part 4>`. Each field is lower-case hex with
+/// the fixed width shown.
 ///
-/// Fixed widths make it injective and keep it within Doris' `^[-_A-Za-z0-9:]{1,128}$` whatever the tables are called.
-/// [`Display`](fmt::Display) and [`FromStr`] are exact inverses.
+/// Fixed widths make labels unambiguous, and keep them within Doris' pattern `^[-_A-Za-z0-9:]{1,128}$` regardless of
+/// table names. [`Display`](fmt::Display) and [`FromStr`] are exact inverses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Label {
     pipeline: u64,
@@ -40,7 +41,7 @@ impl fmt::Display for LabelOverflow {
 
 impl std::error::Error for LabelOverflow {}
 
-/// Text that is not one of our labels.
+/// The text is not a millstream label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotALabel;
 
@@ -53,11 +54,11 @@ impl fmt::Display for NotALabel {
 impl std::error::Error for NotALabel {}
 
 impl Label {
-    /// A label of `pipeline` (64 random bits kept in the state), `target` (the state's number of the target table), the
-    /// writer's `era`, the `epoch` and the load's number in it.
+    /// Creates a label. `pipeline` is the pipeline's random 64-bit id and `target` is the target table's number, both
+    /// from the pipeline's state. `era` is the writer's era, and `part` is the load's number within the `epoch`.
     ///
     /// # Errors
-    /// When `era` or `epoch` exceed their widths.
+    /// Fails if `era` or `epoch` is too large for its field.
     pub const fn new(pipeline: u64, target: u32, era: u32, epoch: u64, part: u16) -> Result<Self, LabelOverflow> {
         if era > MAX_ERA {
             return Err(LabelOverflow { field: "era", value: era as u64 });
@@ -68,13 +69,13 @@ impl Label {
         Ok(Self { pipeline, target, era, epoch, part })
     }
 
-    /// The pipeline's 64 random bits.
+    /// The pipeline's random 64-bit id.
     #[must_use]
     pub const fn pipeline(self) -> u64 {
         self.pipeline
     }
 
-    /// The state's number of the target table.
+    /// The number of the target table in the pipeline's state.
     #[must_use]
     pub const fn target(self) -> u32 {
         self.target
@@ -103,13 +104,13 @@ impl Label {
         Some(Self { part: self.part.checked_add(parts)?, ..self })
     }
 
-    /// What every label of `pipeline` begins with.
+    /// The prefix shared by all labels of `pipeline`.
     #[must_use]
     pub fn prefix(pipeline: u64) -> String {
         format!("ms1_{pipeline:016x}_")
     }
 
-    /// The beginning of this label that names its target: `ms1_<pipeline>_<target>_`.
+    /// The prefix of this label that identifies its target: `ms1_<pipeline>_<target>_`.
     #[must_use]
     pub fn target_prefix(self) -> String {
         format!("ms1_{:016x}_{:08x}_", self.pipeline, self.target)

@@ -1,11 +1,24 @@
 //! Apache Doris Stream Load with labels and two-phase commit.
 //!
-//! A row's way: [`TargetTable::plan`] says what the target looks like, [`RowEncoder`] writes rows as lines of JSON,
-//! [`Batch`] gathers the lines of one load and keeps the last per key, and [`DorisClient::load`] sends the sealed [`Body`]
-//! under a [`Label`], the same bytes however often, until Doris has it once.
+//! A row reaches Doris in four steps:
 //!
-//! The decisions are pure: what a reply means is [`classify`], what to do next [`txn`], where a redirect leads and what goes
-//! into a request [`request`]. Only [`client`] has sockets.
+//! 1. [`TargetTable::plan`] derives the definition of the Doris table from the source schema.
+//! 2. [`RowEncoder`] encodes each row as a line of JSON or CSV.
+//! 3. [`Batch`] collects the lines of one load. In upsert mode it keeps only the last change per key.
+//! 4. [`DorisClient::load`] sends the sealed [`Body`] with a [`Label`] ([`DorisClient::load_as`] for CSV). Retries use
+//!    the same bytes and label, so Doris loads the rows only once.
+//!
+//! Decisions are made by code without I/O: [`classify`] interprets replies, [`txn`] chooses the next step, and
+//! [`request`] builds paths and headers. Only [`client`] opens connections.
+//!
+//! # Terms
+//!
+//! * **Target**: the Doris table that receives the rows of a source table.
+//! * **Load**: one Stream Load.
+//! * **Partial row**: a row image that lacks some columns, because `binlog_row_image` is not FULL.
+//! * **Epoch**: the loads that belong to one checkpoint and are committed together.
+//! * **Era**: a number that increases with each start of a pipeline. It forms the high bits of sequence numbers.
+//! * **Sequence number**: orders all row changes. In an upsert target, the highest one for a key wins.
 #![forbid(unsafe_code)]
 
 pub mod batch;

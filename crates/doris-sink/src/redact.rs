@@ -1,6 +1,7 @@
-//! What Doris says of refused rows, without the rows.
+//! Removes row data from Doris' messages about rejected rows.
 //!
-//! Its reasons quote values in many forms, so nothing of such a text is passed on but the column's name and a reason that is known.
+//! These messages quote values in many formats, so only the column name and a recognized reason are kept from the part
+//! that describes a row.
 
 /// Where a message begins to speak of one row, in lower case.
 const QUOTES: [&str; 9] = [

@@ -1,8 +1,9 @@
-//! Requests to the FE and the BE: paths and headers, no sockets.
+//! Builds the paths and headers of requests to the FE and BE. Does no I/O.
 //!
-//! A load is two requests. The FE gets all headers, `Expect: 100-continue` and `Content-Length: 0`, and answers 307; the BE
-//! it names gets the same headers, no `Expect`, and the body with its exact length. No byte of a body ever goes to the FE,
-//! and every header is sent twice, because a BE that does not see `two_phase_commit` loads in one phase.
+//! A load consists of two requests. The first goes to the FE with all load headers, `Expect: 100-continue` and
+//! `Content-Length: 0`, and the FE replies with a 307 redirect. The second goes to the BE with the same load headers,
+//! no `Expect`, and the body with its exact length. The body is never sent to the FE. The headers must be repeated,
+//! because a BE that does not receive `two_phase_commit` commits in one phase.
 
 use core::fmt;
 use core::time::Duration;
@@ -19,7 +20,7 @@ use crate::label::Label;
 /// Everything but unreserved characters.
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
-/// Basic credentials. The password is never printed.
+/// Credentials for HTTP Basic authentication. The password is never printed.
 #[derive(Clone)]
 pub struct Credentials {
     header: HeaderValue,
@@ -50,29 +51,29 @@ impl Credentials {
         &self.user
     }
 
-    /// Headers with nothing but the credentials.
+    /// A header map that contains only the `Authorization` header.
     #[must_use]
     pub fn headers(&self) -> HeaderMap {
         HeaderMap::from_iter([(AUTHORIZATION, self.header.clone())])
     }
 }
 
-/// Whether a load is committed by a second call or by itself.
+/// Whether a load uses two-phase commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(clippy::exhaustive_enums, reason = "there is no third way")]
 pub enum TwoPhase {
     /// The load stays PRECOMMITTED until [`TxnOperation::Commit`].
     Yes,
-    /// The load is committed and published by itself.
+    /// Doris commits and publishes the load automatically.
     No,
 }
 
-/// Whether the server gathers small loads into one transaction of its own. Then there is no label, so a load that is sent
-/// twice is loaded twice.
+/// Whether Doris combines small loads into one transaction (group commit). Such loads have no label, so a load that is
+/// sent twice is loaded twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 #[allow(clippy::exhaustive_enums, reason = "Doris knows these three")]
 pub enum GroupCommit {
-    /// Never.
+    /// No group commit.
     #[default]
     Off,
     /// The reply comes when the rows are visible.
@@ -92,19 +93,21 @@ pub struct LoadRequest<'a> {
     pub label: Label,
     /// [`TargetTable::columns_header`](crate::table::TargetTable::columns_header).
     pub columns: &'a str,
-    /// The load has some columns alone; the others stay as they are, and every key must have a row.
+    /// Whether this is a partial update. Columns that are not in the load keep their values, and every key must already
+    /// exist.
     pub partial: bool,
-    /// How the rows are written.
+    /// The format of the body.
     pub format: Format,
-    /// One phase or two.
+    /// Whether to use two-phase commit.
     pub two_phase: TwoPhase,
-    /// Off with two phases.
+    /// The group commit mode. It must be off with two-phase commit.
     pub group_commit: GroupCommit,
-    /// How long the server lets the load live before it is PRECOMMITTED. Whole seconds, at least 1, at most 259200.
+    /// The server-side timeout for the load to become PRECOMMITTED. It is sent in whole seconds, clamped to the range 1
+    /// to 259200.
     pub timeout: Duration,
 }
 
-/// A name or value that cannot be a header.
+/// The value for the named header is not valid in an HTTP header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadHeader(pub &'static str);
 
@@ -113,7 +116,7 @@ fn name_in_path(name: &str) -> impl fmt::Display {
 }
 
 impl LoadRequest<'_> {
-    /// Path at FE and BE.
+    /// The request path, which is the same for the FE and the BE.
     #[must_use]
     pub fn path(&self) -> String {
         format!("/api/{}/{}/_stream_load", name_in_path(self.database), name_in_path(self.table))
@@ -165,10 +168,10 @@ impl LoadRequest<'_> {
         Ok(headers)
     }
 
-    /// Headers of the request to the FE, which has no body.
+    /// The headers for the request to the FE, which has no body.
     ///
     /// # Errors
-    /// When a column name cannot be sent in a header.
+    /// Fails if a column name cannot be sent in an HTTP header.
     pub fn frontend_headers(&self, credentials: &Credentials) -> Result<HeaderMap, BadHeader> {
         let mut headers = self.headers(credentials)?;
         headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
@@ -176,10 +179,10 @@ impl LoadRequest<'_> {
         Ok(headers)
     }
 
-    /// Headers of the request to the BE, which carries `body_len` bytes.
+    /// The headers for the request to the BE, whose body has `body_len` bytes.
     ///
     /// # Errors
-    /// When a column name cannot be sent in a header.
+    /// Fails if a column name cannot be sent in an HTTP header.
     pub fn backend_headers(&self, credentials: &Credentials, body_len: u64) -> Result<HeaderMap, BadHeader> {
         let mut headers = self.headers(credentials)?;
         headers.insert(CONTENT_LENGTH, HeaderValue::from(body_len));
@@ -187,17 +190,18 @@ impl LoadRequest<'_> {
     }
 }
 
-/// The second phase.
+/// The operation in the second phase of a two-phase commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(clippy::exhaustive_enums, reason = "Doris knows these two")]
 pub enum TxnOperation {
-    /// Make it durable and visible.
+    /// Commit the load, which makes it durable and visible.
     Commit,
-    /// Undo it.
+    /// Abort the load.
     Abort,
 }
 
-/// Which transaction. Commits go by id only: after a lost reply a label cannot tell "committed already" from "gone".
+/// Identifies a transaction. Commits always use the id. After a lost reply, a retry by label cannot distinguish a
+/// committed transaction from one that no longer exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "Doris knows these two")]
 pub enum TxnRef {
@@ -207,13 +211,13 @@ pub enum TxnRef {
     Label(Label),
 }
 
-/// Path of the second phase.
+/// The request path for a commit or abort.
 #[must_use]
 pub fn txn_path(database: &str) -> String {
     format!("/api/{}/_stream_load_2pc", name_in_path(database))
 }
 
-/// Headers of the second phase. The body is empty, and `Expect` must not be sent with it.
+/// The headers for a commit or abort. The request has no body and must not include `Expect`.
 #[must_use]
 pub fn txn_headers(credentials: &Credentials, operation: TxnOperation, txn: TxnRef) -> HeaderMap {
     let mut headers = credentials.headers();
@@ -234,7 +238,7 @@ pub fn txn_headers(credentials: &Credentials, operation: TxnOperation, txn: TxnR
     headers
 }
 
-/// Path that tells a label's state at the FE.
+/// The FE request path that returns a label's state.
 #[must_use]
 pub fn load_state_path(database: &str, label: Label) -> String {
     format!("/api/{}/get_load_state?label={label}", name_in_path(database))

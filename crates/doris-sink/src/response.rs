@@ -1,8 +1,9 @@
-//! Replies of FE and BE, read without trust: unknown members, members twice, other servers' pages.
+//! Parses FE and BE replies defensively. It tolerates unknown fields, duplicate fields, and pages from servers other
+//! than Doris.
 
 use serde_json::{Map, Value};
 
-/// What became of an earlier load of the same label.
+/// The state of an earlier load with the same label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Existing {
@@ -12,7 +13,7 @@ pub enum Existing {
     PreCommitted,
     /// COMMITTED or VISIBLE.
     Finished,
-    /// A state this version does not know.
+    /// A state that this crate does not recognize.
     Unknown,
 }
 
@@ -20,19 +21,20 @@ pub enum Existing {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LoadStatus {
-    /// Visible, or PRECOMMITTED with two phases.
+    /// The load is visible, or PRECOMMITTED with two-phase commit.
     Success,
     /// Committed, visible a little later.
     PublishTimeout,
-    /// The label is taken.
+    /// The label is already in use.
     LabelExists(Existing),
-    /// Usually, but not surely, rolled back.
+    /// The load failed. It was usually rolled back, but this is not guaranteed.
     Fail,
-    /// A status this version does not know.
+    /// A status that this crate does not recognize.
     Other(String),
 }
 
-/// A text of Doris without its wrapping: `[CODE]`, `TStatus: `, `errCode = 2, detailMessage = `, in any combination.
+/// A message from Doris, without its prefixes: `[CODE]`, `TStatus: ` and `errCode = 2, detailMessage = `, in any
+/// combination.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Message {
     /// `CODE` of `[CODE]…`, if there was one.
@@ -42,7 +44,7 @@ pub struct Message {
 }
 
 impl Message {
-    /// Takes the wrapping off.
+    /// Parses a raw message and strips the prefixes.
     #[must_use]
     pub fn parse(raw: &str) -> Self {
         let mut text = raw.trim();
@@ -86,11 +88,12 @@ impl core::fmt::Display for Message {
 /// A BE's reply to a load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoadReply {
-    /// Transaction id; `None` for the −1 of a refused begin, which must never be used.
+    /// The transaction id. `None` if Doris returned −1 because the transaction did not start; −1 must never be used as
+    /// an id.
     pub txn_id: Option<u64>,
     /// Label as the server knows it.
     pub label: Option<String>,
-    /// What the server says about two phases; `None` when it does not say.
+    /// Whether the server used two-phase commit. `None` if the reply does not say.
     pub two_phase: Option<bool>,
     /// Whether the load became a group commit.
     pub group_commit: bool,
@@ -102,17 +105,17 @@ pub struct LoadReply {
     pub total: Option<u64>,
     /// Rows loaded.
     pub loaded: Option<u64>,
-    /// Rows refused for their data.
+    /// Rows rejected because of invalid data.
     pub filtered: Option<u64>,
-    /// Rows left out by a WHERE.
+    /// Rows excluded by a WHERE condition.
     pub unselected: Option<u64>,
-    /// Where the refused rows are explained.
+    /// The URL of the error log for the rejected rows.
     pub error_url: Option<String>,
-    /// The first refused row's explanation (newest versions).
+    /// The error for the first rejected row. Only recent Doris versions report it.
     pub first_error: Option<String>,
 }
 
-/// Why a reply says nothing about the load.
+/// A response that does not contain the expected result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NoReply {
@@ -130,7 +133,7 @@ pub enum NoReply {
         /// Text.
         message: Message,
     },
-    /// Not what a Doris server sends, or not all of it.
+    /// A response that is not from Doris, or is incomplete.
     Unreadable {
         /// The beginning of the body.
         text: String,
@@ -183,10 +186,10 @@ fn frontend_error(object: &Map<String, Value>) -> NoReply {
     NoReply::Frontend { code, message: Message::parse(&whole) }
 }
 
-/// Reads a BE's reply to a load. Without a `Status` nothing is a success, whatever HTTP says.
+/// Parses a BE's reply to a load. A reply without a `Status` field is never a success, regardless of the HTTP status.
 ///
 /// # Errors
-/// With what came instead.
+/// Returns a description of the response if it is not a load result.
 pub fn parse_load(status: u16, body: &[u8]) -> Result<LoadReply, NoReply> {
     if status != 200 {
         return Err(NoReply::Http { status, text: excerpt(body) });
@@ -232,7 +235,7 @@ pub fn parse_load(status: u16, body: &[u8]) -> Result<LoadReply, NoReply> {
     })
 }
 
-/// The transaction a "label already used" text names: `… relate to txn [N]`.
+/// Extracts the transaction id from a "label already used" message: `… relate to txn [N]`.
 #[must_use]
 pub fn related_txn(message: &Message) -> Option<u64> {
     let (_, rest) = message.text.rsplit_once("relate to txn [")?;
@@ -244,14 +247,14 @@ pub fn related_txn(message: &Message) -> Option<u64> {
 pub struct TxnReply {
     /// Whether `status` is `Success`.
     pub success: bool,
-    /// Text.
+    /// The message.
     pub message: Message,
 }
 
-/// Reads a reply to a commit or abort.
+/// Parses the reply to a commit or abort.
 ///
 /// # Errors
-/// With what came instead.
+/// Returns a description of the response if it is not such a reply.
 pub fn parse_txn(status: u16, body: &[u8]) -> Result<TxnReply, NoReply> {
     if status != 200 {
         return Err(NoReply::Http { status, text: excerpt(body) });
@@ -265,10 +268,10 @@ pub fn parse_txn(status: u16, body: &[u8]) -> Result<TxnReply, NoReply> {
     }
 }
 
-/// The `data` of an FE's `{"msg": "success", "code": 0, "data": …}`.
+/// Extracts `data` from an FE's `{"msg": "success", "code": 0, "data": …}`.
 ///
 /// # Errors
-/// With what came instead.
+/// Returns a description of the response if it is not a successful FE reply.
 pub fn parse_frontend(status: u16, body: &[u8]) -> Result<Value, NoReply> {
     if status != 200 {
         return Err(NoReply::Http { status, text: excerpt(body) });
@@ -288,11 +291,11 @@ pub struct Backend {
     pub host: String,
     /// HTTP port.
     pub http_port: u16,
-    /// Whether the FE takes it for alive.
+    /// Whether the FE considers it alive.
     pub alive: bool,
 }
 
-/// The BEs of `/api/backends`.
+/// Parses the list of BEs returned by `/api/backends`.
 #[must_use]
 pub fn backends(data: &Value) -> Vec<Backend> {
     let list = data.get("backends").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();

@@ -1,8 +1,9 @@
-//! Waiting times between tries.
+//! Delays between retries.
 
 use core::time::Duration;
 
-/// Exponential back-off with full jitter: each wait is between half and the whole of a value that doubles up to `cap`.
+/// Exponential backoff with jitter. A base delay doubles up to `cap`, and each actual delay is a random value between
+/// half of it and all of it.
 #[derive(Clone, Debug)]
 pub struct Backoff {
     base: Duration,
@@ -17,7 +18,7 @@ impl Backoff {
         Self { base, cap, tries: 0 }
     }
 
-    /// The next wait.
+    /// Returns the next delay.
     pub fn next(&mut self, rng: &mut fastrand::Rng) -> Duration {
         let factor = 2_u32.saturating_pow(self.tries.min(20));
         self.tries = self.tries.saturating_add(1);
@@ -26,13 +27,13 @@ impl Backoff {
         half.saturating_add(half.mul_f64(rng.f64()))
     }
 
-    /// How often [`next`](Self::next) was asked.
+    /// How many times [`next`](Self::next) was called.
     #[must_use]
     pub const fn tries(&self) -> u32 {
         self.tries
     }
 
-    /// Starts over.
+    /// Resets the delay to `base`.
     pub const fn reset(&mut self) {
         self.tries = 0;
     }

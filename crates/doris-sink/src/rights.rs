@@ -1,6 +1,7 @@
-//! Which right a refusal of Doris is about.
+//! Determines which privilege is missing from a Doris error message.
 //!
-//! The codes are MySQL's (1044, 1142, 1227) up to 3.0 and 1105 for everything from 4.0 on, so the words decide.
+//! Doris up to 3.0 uses MySQL's error codes (1044, 1142, 1227), but 4.0 and later use 1105 for everything. The message
+//! text is therefore matched instead of the code.
 
 /// A right that an account lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! A target table: what it must look like, how it is created, and how an existing one differs.
+//! Target tables: the required definition, the CREATE TABLE statement, and comparison with an existing table.
 
 use core::fmt;
 
@@ -11,12 +11,12 @@ use crate::types::{DorisType, RefusedColumn, doris_type};
 pub const DELETE_SIGN: &str = "__DORIS_DELETE_SIGN__";
 /// The hidden column of UNIQUE tables that decides which of two rows of a key wins.
 pub const SEQUENCE_COL: &str = "__DORIS_SEQUENCE_COL__";
-/// The append key column, and the field of an upsert target's loads that has the sequence number.
+/// The key column of an append target. In loads into an upsert target, it is the name of the sequence number field.
 pub const APPEND_SEQ: &str = "_ms_seq";
-/// What [`DELETE_SIGN`] is in a staging table, which keeps deletes as rows.
+/// The column that replaces [`DELETE_SIGN`] in a staging table, where deletes are stored as ordinary rows.
 pub const STAGED_DELETE: &str = "_ms_delete";
 
-/// How changes become rows.
+/// How row changes are stored in the target table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(clippy::exhaustive_enums, reason = "the two modes differ everywhere; a third has to be a compile error")]
 pub enum Mode {
@@ -35,7 +35,7 @@ impl fmt::Display for Mode {
     }
 }
 
-/// A column an append target has before the source's columns.
+/// A change metadata column. In an append target, these columns come before the source's columns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(clippy::exhaustive_enums, reason = "the encoder writes every one of them")]
 pub enum Meta {
@@ -53,12 +53,12 @@ pub enum Meta {
     Row,
     /// `_ms_ts DATETIME(6)`: when the source committed, UTC.
     Ts,
-    /// `_ms_delete TINYINT`: 1 for a delete. In staging tables of upsert targets alone.
+    /// `_ms_delete TINYINT`: 1 for a delete. Only staging tables of upsert targets have it.
     Delete,
 }
 
 impl Meta {
-    /// Those of an append target, in table order.
+    /// The metadata columns of an append target, in table order.
     pub const ALL: [Self; 7] = [Self::Seq, Self::Op, Self::Gtid, Self::File, Self::Pos, Self::Row, Self::Ts];
 
     const fn name_and_type(self) -> (&'static str, DorisType) {
@@ -81,14 +81,14 @@ impl Meta {
 pub enum Source {
     /// The source column of this ordinal.
     Column(usize),
-    /// The change itself.
+    /// The change's metadata.
     Meta(Meta),
 }
 
 /// One column of a target table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetColumn {
-    /// Name; the source column's own.
+    /// The column name. A source column keeps its name.
     pub name: String,
     /// Type.
     pub doris_type: DorisType,
@@ -98,29 +98,29 @@ pub struct TargetColumn {
     pub source: Source,
 }
 
-/// A table of Doris as a source table needs it. Key columns come first, in key order.
+/// The definition of the Doris table that a source table requires. Key columns come first, in key order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetTable {
     /// Database.
     pub database: String,
     /// Table.
     pub table: String,
-    /// Model.
+    /// The mode, which determines the Doris table model.
     pub mode: Mode,
     /// Columns in table order.
     pub columns: Vec<TargetColumn>,
-    /// How many of the first columns are the key.
+    /// The number of leading columns that form the key.
     pub key_columns: usize,
-    /// Its rows are loaded into a [staging table](Self::staging) first.
+    /// Whether rows are loaded into a [staging table](Self::staging) first.
     pub staged: bool,
 }
 
-/// A source table that cannot be replicated into a target as asked, with every reason.
+/// A source table cannot be replicated to the requested target. The error lists all reasons.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
     /// The source table and the target: `db.table to db.table`.
     pub tables: String,
-    /// What is refused, column by column. Never empty.
+    /// The problems, one entry for each rejected column or name. Never empty.
     pub columns: Vec<RefusedColumn>,
 }
 
@@ -146,7 +146,7 @@ pub enum Model {
     Duplicate,
     /// AGGREGATE KEY.
     Aggregate,
-    /// Nothing that could be recognised.
+    /// An unrecognized model.
     Other,
 }
 
@@ -174,7 +174,7 @@ pub struct ExistingColumn {
     pub key: bool,
 }
 
-/// A table that is there already.
+/// The definition of a table that exists in Doris.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExistingTable {
     /// Model.
@@ -191,27 +191,28 @@ pub struct ExistingTable {
     pub merge_on_write: bool,
 }
 
-/// How a table is cut into partitions.
+/// How a table is partitioned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Partitions {
-    /// It is not.
+    /// The table is not partitioned.
     None,
-    /// Partitions are made as rows come.
+    /// Auto partitioning: Doris creates partitions as rows arrive.
     Automatic,
-    /// By somebody, or by Doris for some time ahead: a row outside of all of them is refused.
+    /// Manual or dynamic partitioning: partitions are created in advance, and Doris rejects a row that fits none of
+    /// them.
     Fixed,
 }
 
-/// A table that is there already, with what decides whether loads go into it.
+/// An existing table, with the other properties that determine whether loads can succeed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FoundTable {
     /// The table.
     pub table: ExistingTable,
-    /// Columns that a load may leave out although they may not be NULL: they have a default, or Doris numbers them.
+    /// Columns that a load can omit even if they are NOT NULL, because they have a default or are AUTO_INCREMENT.
     pub filled: Vec<String>,
-    /// It has a `CLUSTER BY`: loads of some columns alone are refused.
+    /// Whether the table has `CLUSTER BY`. Doris rejects partial updates on such a table.
     pub clustered: bool,
     /// Its partitions.
     pub partitions: Partitions,
@@ -228,15 +229,17 @@ const fn is_dated(ty: &ColumnType) -> bool {
 }
 
 impl TargetTable {
-    /// The table `database`.`table` that `schema`'s rows go to.
+    /// Derives the definition of the target `database`.`table` from the source `schema`.
     ///
-    /// DATE, DATETIME and TIMESTAMP columns outside the key may be NULL whatever the source says, because MySQL's zero
-    /// dates, which Doris does not have, may have to become NULL.
+    /// Non-key DATE, DATETIME and TIMESTAMP columns are always nullable. Doris does not support MySQL's zero dates, so
+    /// they may have to be stored as NULL.
     ///
-    /// Names that no version of Doris takes are refused; [`Cluster::refused_names`] tells those that one cluster does not take.
+    /// Names that no Doris version supports are rejected. [`Cluster::refused_names`] checks the names for a specific
+    /// cluster.
     ///
     /// # Errors
-    /// With every column that has no faithful place in the target, and the way out.
+    /// Fails if a column or name cannot be represented in the target without loss, or if an upsert source has no
+    /// primary key. The error lists every problem with a suggested fix.
     pub fn plan(schema: &TableSchema, database: &str, table: &str, mode: Mode) -> Result<Self, Refused> {
         let mut refused = Vec::new();
         refused.extend(Cluster::default().refused_places(database, table));
@@ -284,8 +287,9 @@ impl TargetTable {
         }
     }
 
-    /// The table `table` of the same database, in which this target's rows wait until one transaction moves them together
-    /// with those of other targets. It keeps every row, by its sequence number.
+    /// Defines a staging table named `table` in the same database. It holds this target's rows until one transaction
+    /// copies them, together with the rows of other targets. It keeps every row and uses the sequence number as its
+    /// key.
     #[must_use]
     pub fn staging(&self, table: &str) -> Self {
         let meta = |meta: Meta| {
@@ -307,8 +311,9 @@ impl TargetTable {
         }
     }
 
-    /// What an upsert target's loads call the delete sign and the sequence number. That is no column of the table: Doris is told
-    /// which field it is, and refuses the hidden column's own name in a load of some columns.
+    /// The field names for the delete sign and the sequence number in an upsert target's loads. The sequence field is
+    /// not a table column. A header tells Doris which field it is, because Doris rejects the hidden column's own name
+    /// in a partial update.
     #[must_use]
     pub const fn hidden_names(&self) -> [&'static str; 2] {
         if self.staged { [STAGED_DELETE, APPEND_SEQ] } else { [DELETE_SIGN, APPEND_SEQ] }
@@ -319,9 +324,8 @@ impl TargetTable {
         self.columns.iter().take(self.key_columns)
     }
 
-    /// The value of the load's `columns` header: every column in backticks, then the delete sign and the sequence number
-    /// of an upsert target.
-    /// (With `columns` present, Doris ignores `hidden_columns`.)
+    /// The value of the load's `columns` header: every column in backticks, followed by the delete sign and the
+    /// sequence number for an upsert target. Doris ignores `hidden_columns` when `columns` is present.
     #[must_use]
     pub fn columns_header(&self) -> String {
         let mut names: Vec<String> = self.columns.iter().map(|column| quote_name(&column.name)).collect();
@@ -331,7 +335,8 @@ impl TargetTable {
         names.join(",")
     }
 
-    /// [`columns_header`](Self::columns_header) of a load that has the key and the source columns of these ordinals alone.
+    /// The [`columns_header`](Self::columns_header) for a partial update that has only the key and the source columns
+    /// with these ordinals.
     #[must_use]
     pub fn some_columns_header(&self, ordinals: &[usize]) -> String {
         let here = |column: &&TargetColumn| matches!(column.source, Source::Column(i) if ordinals.contains(&i));
@@ -341,8 +346,8 @@ impl TargetTable {
         names.join(",")
     }
 
-    /// `CREATE TABLE IF NOT EXISTS` for this table. `None` leaves the number of replicas to Doris (3) and the number of
-    /// buckets to `BUCKETS AUTO`.
+    /// The `CREATE TABLE IF NOT EXISTS` statement for this table. All non-key columns are created as nullable. Without
+    /// `replication_num`, Doris uses its default of 3 replicas. Without `buckets`, the table uses `BUCKETS AUTO`.
     #[must_use]
     pub fn create_table_sql(&self, replication_num: Option<u16>, buckets: Option<u32>) -> String {
         let mut sql =
@@ -374,16 +379,17 @@ impl TargetTable {
         sql
     }
 
-    /// How `existing` differs from what this target needs, one sentence each; empty when it can be used.
+    /// Lists how `existing` differs from what this target requires, one sentence per difference. The list is empty if
+    /// the table is usable.
     ///
-    /// A column that may be NULL where the source's may not is no difference, nor is a wider type, nor a further column that may be
-    /// NULL.
+    /// These differences are allowed: a nullable column where the source's is NOT NULL, a wider type, and an extra
+    /// nullable column.
     #[must_use]
     pub fn compare(&self, existing: &ExistingTable) -> Vec<String> {
         self.differences(existing, &[])
     }
 
-    /// As [`compare`](Self::compare), with all that is known: further columns with a default are no difference.
+    /// Like [`compare`](Self::compare), but also allows extra columns that have a default.
     #[must_use]
     pub fn compare_found(&self, found: &FoundTable) -> Vec<String> {
         self.differences(&found.table, &found.filled)

@@ -1,7 +1,7 @@
-//! The load of one batch as a state machine: what to do next, given what was just seen. No sockets, no clock.
+//! A state machine for loading one batch. It chooses the next step from the last result, and uses no sockets or clock.
 //!
-//! The batch keeps its label and its bytes however often it is sent; Doris then loads them at most once. What a lost or
-//! ambiguous reply meant is asked of the label's state.
+//! Every attempt uses the same label and bytes, so Doris loads them at most once. After a lost or ambiguous reply, the
+//! label's state shows what happened.
 
 use core::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::retry::Backoff;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum TxnStatus {
-    /// Begun.
+    /// Started.
     Prepare,
     /// Loaded, waiting for the second phase.
     PreCommitted,
@@ -22,14 +22,14 @@ pub enum TxnStatus {
     Committed,
     /// Visible.
     Visible,
-    /// Undone.
+    /// Aborted.
     Aborted,
-    /// No such label, or a state this version does not know.
+    /// The label does not exist, or this crate does not recognize the state.
     Unknown,
 }
 
 impl TxnStatus {
-    /// Reads the name.
+    /// Parses the name of a state.
     #[must_use]
     pub fn parse(text: &str) -> Self {
         match text.trim().to_ascii_uppercase().as_str() {
@@ -54,7 +54,7 @@ pub struct TxnRow {
     pub status: TxnStatus,
 }
 
-/// What is known of a label or a transaction id; with the transaction's id.
+/// The known state of a label or transaction, with the transaction id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(clippy::exhaustive_enums, reason = "recovery must handle every state")]
 pub enum TxnFact {
@@ -64,16 +64,17 @@ pub enum TxnFact {
     Committed(u64),
     /// Waiting for the second phase.
     PreCommitted(u64),
-    /// Begun.
+    /// Started.
     Prepare(u64),
-    /// Undone; the label is free.
+    /// Aborted. The label can be reused.
     Aborted(u64),
-    /// Never begun, or forgotten (12 h, or 2000 finished ones).
+    /// Never started, or expired. By default, Doris keeps finished transactions for 12 h, or up to 2000 of them.
     Unknown,
 }
 
 impl TxnFact {
-    /// What several transactions of one label say together: the one that is not aborted, else an aborted one.
+    /// Combines the transactions of one label into one state. A transaction that is not aborted takes precedence over
+    /// aborted ones.
     #[must_use]
     pub fn of(rows: &[TxnRow]) -> Self {
         let live = rows.iter().find(|row| !matches!(row.status, TxnStatus::Aborted | TxnStatus::Unknown));
@@ -99,18 +100,18 @@ impl TxnFact {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the driver does every step")]
 pub enum Step {
-    /// Send it, with [`LoadMachine::on_outcome`] or [`LoadMachine::on_transport`] for what comes of it.
+    /// Send the batch. Report the result with [`LoadMachine::on_outcome`] or [`LoadMachine::on_transport`].
     Send,
-    /// Look its label up, for [`LoadMachine::on_fact`].
+    /// Look up the label's state. Report it with [`LoadMachine::on_fact`].
     Inspect,
-    /// Abort this transaction, for [`LoadMachine::on_abort`].
+    /// Abort this transaction. Report the result with [`LoadMachine::on_abort`].
     Abort(u64),
-    /// It is loaded. The id is missing only where one phase was finished by an earlier try.
+    /// The batch is loaded. The id can be missing only if an earlier attempt completed a one-phase load.
     Done {
         /// Transaction id.
         txn_id: Option<u64>,
     },
-    /// It cannot be loaded.
+    /// The batch cannot be loaded.
     Fail(Failure),
 }
 
@@ -118,34 +119,34 @@ pub enum Step {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Failure {
-    /// Refused.
+    /// Doris rejected the load permanently.
     Fatal {
-        /// Why.
+        /// The cause.
         cause: FatalCause,
-        /// Text.
+        /// The error message.
         text: String,
-        /// Where refused rows are explained.
+        /// The URL of the error log for the rejected rows.
         error_url: Option<String>,
     },
     /// Not every row was loaded.
     RowCount {
-        /// Counts.
+        /// A message with the row counts.
         text: String,
-        /// Where refused rows are explained.
+        /// The URL of the error log for the rejected rows.
         error_url: Option<String>,
     },
     /// Too many aborts of one label.
     LabelWornOut,
 }
 
-/// What the machine waits and counts by.
+/// The retry delays and timeouts of the state machine.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// First wait after a failure; waits double.
+    /// The delay before the first retry. It doubles with each further retry.
     pub retry_base: Duration,
-    /// Longest wait.
+    /// The maximum delay between retries. After a `-235` error, the maximum is 30 times this value.
     pub retry_cap: Duration,
-    /// How long an earlier try of the same label may go on before it is aborted.
+    /// How long to wait for an earlier attempt with the same label that is still running, before aborting it.
     pub running_wait: Duration,
 }
 
@@ -154,7 +155,7 @@ const MAX_ABORTS: u32 = 90;
 /// How often a refusal of an unknown kind is tried again.
 const MAX_UNKNOWN: u32 = 6;
 
-/// One batch on its way into Doris.
+/// The state machine for loading one batch into Doris.
 #[derive(Debug)]
 pub struct LoadMachine {
     two_phase: TwoPhase,
@@ -197,7 +198,7 @@ impl LoadMachine {
         }
     }
 
-    /// How often the table had too many versions (`-235`): a reason to load it less often from now on.
+    /// How many times Doris reported too many versions for the table (`-235`). If it did, load the table less often.
     #[must_use]
     pub const fn too_many_versions(&self) -> u32 {
         self.too_many_versions
@@ -248,7 +249,7 @@ impl LoadMachine {
         (wait, Step::Inspect)
     }
 
-    /// After a reply.
+    /// Handles the outcome of a load attempt and returns the next step.
     pub fn on_outcome(&mut self, outcome: LoadOutcome) -> Next {
         match outcome {
             LoadOutcome::Done { txn_id } => (NOW, Step::Done { txn_id: Some(txn_id) }),
@@ -293,14 +294,14 @@ impl LoadMachine {
         }
     }
 
-    /// After a connection that failed; `reached` says whether any byte of the body may have reached a server.
+    /// Handles a connection failure. `reached` is whether any byte of the body may have reached a server.
     pub fn on_transport(&mut self, reached: bool) -> Next {
         self.unclear |= reached;
         if reached { (self.wait(), Step::Inspect) } else { self.resend() }
     }
 
-    /// After a look at the label; `None` when it could not be looked up. Sending again then tells as much: Doris answers a
-    /// taken label before it reads the body.
+    /// Handles the result of a label lookup. Pass `None` if the lookup failed. The batch is then usually sent again,
+    /// which gives the same information, because Doris reports a used label before it reads the body.
     pub fn on_fact(&mut self, fact: Option<TxnFact>) -> Next {
         if let Some(failure) = self.pending.take() {
             return match fact {
@@ -327,7 +328,7 @@ impl LoadMachine {
         }
     }
 
-    /// After an abort.
+    /// Handles the outcome of an abort.
     pub fn on_abort(&mut self, outcome: AbortOutcome) -> Next {
         match outcome {
             AbortOutcome::Done | AbortOutcome::NotFound => {

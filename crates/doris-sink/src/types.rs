@@ -1,18 +1,18 @@
-//! MySQL column types as Doris column types.
+//! Maps MySQL column types to Doris column types.
 //!
-//! Lengths of Doris' VARCHAR are bytes of UTF-8, MySQL's are characters: `VARCHAR(n)` becomes `VARCHAR(4n)`, because
-//! three bytes a character lose what lies outside the basic plane.
+//! Doris measures VARCHAR length in UTF-8 bytes, and MySQL measures it in characters. `VARCHAR(n)` therefore becomes
+//! `VARCHAR(4n)`. Three bytes per character would not be enough for characters outside the Basic Multilingual Plane.
 
 use core::fmt;
 
 use millstream_binlog::{Charset, Column, ColumnType};
 
-/// Greatest length of a Doris VARCHAR, in bytes.
+/// The maximum length of a Doris VARCHAR, in bytes.
 pub const VARCHAR_MAX: u32 = 65_533;
 /// Greatest length of an ENUM or SET element in bytes: 255 characters of at most 4 bytes.
 const ELEMENT_MAX: u32 = 1020;
 
-/// A Doris column type, as far as this sink creates it.
+/// The Doris column types that this sink creates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum DorisType {
@@ -34,7 +34,7 @@ pub enum DorisType {
     Double,
     /// DECIMAL(p, s), p at most 38.
     Decimal {
-        /// Digits in all.
+        /// Total number of digits.
         precision: u8,
         /// Digits after the point.
         scale: u8,
@@ -90,7 +90,7 @@ impl DorisType {
         })
     }
 
-    /// The type that is written so, by [`Display`](fmt::Display) or by DESC.
+    /// Parses a type as printed by [`Display`](fmt::Display) or by DESC.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         parse_described(text)
@@ -108,8 +108,8 @@ impl DorisType {
         }
     }
 
-    /// Whether a column that Doris describes as `described` takes every value of this type as it is: it is of this type, or of a
-    /// wider one.
+    /// Whether a column that Doris describes as `described` can store every value of this type unchanged. This is true
+    /// for the same type and for wider ones.
     #[must_use]
     pub fn fits_described(self, described: &str) -> bool {
         if self.matches_described(described) {
@@ -181,11 +181,11 @@ fn parse_described(described: &str) -> Option<DorisType> {
 /// Why a column cannot be replicated, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedColumn {
-    /// The source column, or the target's own name when the whole table is refused.
+    /// The source column. If the whole table is rejected, this is the table's name instead.
     pub column: String,
     /// What is wrong.
     pub reason: Box<str>,
-    /// The way out.
+    /// The suggested fix.
     pub hint: &'static str,
 }
 
@@ -202,10 +202,10 @@ const fn utf8_bytes(max_bytes: u32, charset: Charset) -> u32 {
     if bytes == 0 { 1 } else { bytes }
 }
 
-/// The Doris type of `column`; `key` says whether it is a key column of the Doris table.
+/// The Doris type for `column`. `key` is whether it is a key column of the Doris table.
 ///
 /// # Errors
-/// When Doris has no faithful type for it as a key.
+/// Fails if it is a key column and no Doris key type can represent it without loss.
 pub fn doris_type(column: &Column, key: bool) -> Result<DorisType, RefusedColumn> {
     let refuse = |reason: String| {
         Err(RefusedColumn {

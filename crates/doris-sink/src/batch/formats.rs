@@ -1,4 +1,4 @@
-//! Tests: loads of the automatic format say what those of JSON say.
+//! Tests that loads in the automatic format contain the same data as JSON loads.
 
 use std::collections::BTreeMap;
 

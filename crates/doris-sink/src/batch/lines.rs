@@ -3,7 +3,7 @@ use millstream_binlog::ColumnValue;
 use super::{Line, hash};
 use crate::encode::{EncodeError, Encoded, ImageEncoder, KeySpan, Op, RowEncoder, RowMeta};
 
-/// Whole rows of one target that are encoded apart from its batch, by another thread for example: [`Batch::append`] takes them.
+/// Full rows of one target, encoded outside its batch, for example on another thread. Add them with [`Batch::append`].
 ///
 /// [`Batch::append`]: super::Batch::append
 #[derive(Debug, Default)]
@@ -14,27 +14,27 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// Makes room for so many more rows, whose images have about so many bytes.
+    /// Reserves memory for `rows` more rows whose row images total about `bytes` bytes.
     pub fn make_room(&mut self, encoder: &RowEncoder, rows: usize, bytes: usize) {
         self.reserve(rows, encoder.room(rows, bytes));
     }
 
-    /// The same where it is known how many bytes their lines will have.
+    /// Reserves memory for `rows` more rows whose encoded lines total `bytes` bytes.
     pub fn reserve(&mut self, rows: usize, bytes: usize) {
         self.encoded.text.reserve(bytes);
         self.lines.reserve(rows);
     }
 
-    /// Bytes of all lines.
+    /// The total size of the lines in bytes.
     #[must_use]
     pub const fn bytes(&self) -> usize {
         self.encoded.text.len()
     }
 
-    /// Encodes one row behind the others.
+    /// Encodes and appends one row.
     ///
     /// # Errors
-    /// As [`RowEncoder::encode`]; nothing is added then.
+    /// Same as [`RowEncoder::encode`]. Nothing is added after an error.
     pub fn push<'a>(
         &mut self,
         encoder: &mut RowEncoder,
@@ -49,11 +49,11 @@ impl Lines {
         Ok(())
     }
 
-    /// Encodes whole row images of one event, as [`Row::as_bytes`](millstream_binlog::Row::as_bytes) gives them. They are numbered
-    /// from `first.seq` and `first.row` on.
+    /// Encodes the full row images of one event, in the form that [`Row::as_bytes`](millstream_binlog::Row::as_bytes)
+    /// returns. The rows are numbered consecutively, starting at `first.seq` and `first.row`.
     ///
     /// # Errors
-    /// As [`RowEncoder::encode`]; the rows before that one are added.
+    /// Same as [`RowEncoder::encode`]. The rows before the failing one are still added.
     pub fn push_images<'i>(
         &mut self,
         encoder: &mut ImageEncoder,

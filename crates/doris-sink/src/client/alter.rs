@@ -1,6 +1,8 @@
-//! Schema changes of a target. Light ones are done when the statement returns. Heavy ones are jobs, one at a time for each
-//! table, that wait for every transaction that was begun before them: a PRECOMMITTED load whose commit waits for the job
-//! would hold both for ever.
+//! Schema changes on a target table.
+//!
+//! A light schema change is complete when its statement returns. A heavy one runs as a job, one at a time per table,
+//! and waits for all transactions that started before it. If the commit of a PRECOMMITTED load waits for such a job,
+//! the two deadlock.
 
 use core::time::Duration;
 
@@ -16,27 +18,27 @@ use crate::table::{ExistingColumn, ExistingTable, quote_name};
 use crate::txn::TxnStatus;
 use crate::types::DorisType;
 
-/// What becomes of a column that is no part of the key.
+/// A change to a non-key column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "made by callers")]
 pub enum ColumnChange {
-    /// A new last column, NULL in the rows that are there.
+    /// Adds a column at the end. It is NULL in existing rows.
     Add {
         /// Its name.
         name: String,
         /// Its type.
         doris_type: DorisType,
     },
-    /// The column goes, with what is in it.
+    /// Drops the column and its data.
     Drop {
         /// Its name.
         name: String,
     },
-    /// Another type, to which Doris can cast what is there.
+    /// Changes the column's type. Doris must be able to cast the existing values to it.
     Modify {
         /// Its name.
         name: String,
-        /// The type it gets.
+        /// The new type.
         doris_type: DorisType,
     },
 }
@@ -52,52 +54,53 @@ impl From<&ColumnChange> for SchemaStep {
 }
 
 impl ColumnChange {
-    /// Whether `table` is as the change makes it.
+    /// Whether `table` already reflects this change.
     #[must_use]
     pub fn is_done(&self, table: &ExistingTable) -> bool {
         SchemaStep::from(self).is_done(table)
     }
 
-    /// Whether Doris does it at once, without a job that waits for transactions (with `light_schema_change`, which tables have
-    /// since 2.0): a value column comes or goes, or a VARCHAR gets longer.
+    /// Whether this is a light schema change, which Doris applies immediately without waiting for transactions. Adding
+    /// or dropping a value column and widening a VARCHAR are light. This assumes `light_schema_change`, which tables
+    /// have since 2.0.
     #[must_use]
     pub fn is_light(&self, table: &ExistingTable) -> bool {
         SchemaStep::from(self).is_light(table)
     }
 }
 
-/// One step by which a table gets the columns that it is to have. Whether it is done, the table tells.
+/// One step of a schema change. The table's current definition shows whether the step has been applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SchemaStep {
-    /// A new last column.
+    /// Adds a column at the end.
     Add {
         /// Its name.
         name: String,
         /// Its type.
         doris_type: DorisType,
-        /// What it is in the rows that are there; `None`: NULL.
+        /// The default, which existing rows get. `None` means NULL.
         default: Option<String>,
     },
-    /// The column goes, with what is in it.
+    /// Drops the column and its data.
     Drop {
         /// Its name.
         name: String,
     },
-    /// The column gets another name.
+    /// Renames the column.
     Rename {
         /// Its name.
         name: String,
-        /// Its new name, which no column has.
+        /// The new name. No other column may have it.
         to: String,
     },
-    /// Another type, to which Doris can cast what is there.
+    /// Changes the column's type. Doris must be able to cast the existing values to it.
     Modify {
         /// Its name.
         name: String,
-        /// The type it gets.
+        /// The new type.
         doris_type: DorisType,
-        /// It may be NULL from now on; if not, that stays as it is.
+        /// If true, the column becomes nullable. If false, its nullability is unchanged.
         nullable: bool,
     },
 }
@@ -125,7 +128,7 @@ impl SchemaStep {
         self.name().is_ascii() && to.is_ascii()
     }
 
-    /// Whether `table` is as the step makes it.
+    /// Whether `table` already reflects this step.
     #[must_use]
     pub fn is_done(&self, table: &ExistingTable) -> bool {
         match (self, self.column(table)) {
@@ -183,15 +186,15 @@ fn has_thrown(error: &(dyn core::error::Error + 'static)) -> bool {
         .any(|error| error.to_string().contains("Unexpected exception"))
 }
 
-/// How a change of a table came about.
+/// How a schema change was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "there is no fourth way")]
 pub enum Altered {
-    /// The table was so already: by an earlier try, for example.
+    /// The table already had the change, for example from an earlier attempt.
     Before,
-    /// At once.
+    /// Immediately, as a light schema change.
     AtOnce,
-    /// By a job, which has finished.
+    /// By a schema change job, which has finished.
     ByJob,
 }
 
@@ -216,16 +219,19 @@ impl Job {
 }
 
 impl DorisClient {
-    /// Changes a column and returns once the table is so. Safe to repeat: what is done is not done again, and a job that an
-    /// earlier call began is waited for.
+    /// Changes a column and waits until the change is complete. It is idempotent: it skips a change that is already
+    /// applied, and waits for a job that an earlier call started.
     ///
-    /// A heavy change is not begun while a transaction whose label begins with `ours` (see
-    /// [`Label::prefix`](crate::Label::prefix)) is open in the database, where the account may list them: commit or abort it first. `patience` is the longest that
-    /// a job may take, which waits for the transactions of others too; loads go on meanwhile.
+    /// A heavy change is not started while the database has an open transaction whose label starts with `ours` (see
+    /// [`Label::prefix`](crate::Label::prefix)). Commit or abort such transactions first. This check is skipped if the
+    /// account or cluster cannot list transactions.
+    ///
+    /// `patience` is the timeout for a job. The job also waits for the transactions of other clients. Loads can
+    /// continue while it runs.
     ///
     /// # Errors
-    /// `is_retryable` for open transactions, for a job that takes longer, and when the SQL port does not answer; else
-    /// refused, or cancelled.
+    /// Returns an `is_retryable` error if such a transaction is open, the job times out, or the SQL port is
+    /// unreachable. Returns a permanent error if Doris rejects the change or cancels the job.
     pub async fn alter_column(
         &self,
         (database, table): (&str, &str),
@@ -236,11 +242,11 @@ impl DorisClient {
         self.step((database, table), &change.into(), Some(ours), patience).await
     }
 
-    /// Does one step and returns once the table is so, as [`alter_column`](Self::alter_column): for a table of which no transaction of
-    /// the caller's is open. Others may be.
+    /// Applies one step and waits until it is complete, like [`alter_column`](Self::alter_column). It does not check
+    /// for open transactions, so the caller must have none on this table. Other transactions may be open.
     ///
     /// # Errors
-    /// As there.
+    /// Same as `alter_column`.
     pub async fn alter_table(
         &self,
         place: (&str, &str),
@@ -370,11 +376,11 @@ impl DorisClient {
         }
     }
 
-    /// The state of the newest change of a table's columns, such as `WAITING_TXN`, or `FINISHED`, which light ones are from the
-    /// beginning; `None` if there was none.
+    /// The state of the table's most recent column change, such as `WAITING_TXN` or `FINISHED`. A light change is
+    /// `FINISHED` from the start. Returns `None` if there was no change.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn schema_change(&self, database: &str, table: &str) -> Result<Option<String>, SinkError> {
         Ok(self.newest_job(database, table).await?.map(|job| job.state))
     }

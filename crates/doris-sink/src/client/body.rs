@@ -1,4 +1,4 @@
-//! The bytes of a load: the same on every try, in memory or read while they are sent.
+//! The body of a load, either in memory or read from storage while it is sent. Every attempt sends the same bytes.
 
 use core::fmt;
 use core::pin::Pin;
@@ -12,25 +12,25 @@ use hyper::body::{Frame, SizeHint};
 /// What is read at a time of bytes that are not in memory.
 const PART: usize = 256 * 1024;
 
-/// Bytes that are kept outside of memory, and stay as they are.
+/// Immutable bytes that are stored outside memory, such as in a file.
 pub trait Stored: fmt::Debug + Send + Sync {
-    /// How many there are.
+    /// The size in bytes.
     fn size(&self) -> u64;
 
-    /// Fills `part` with those from `at` on.
+    /// Fills `part` with the bytes that start at offset `at`.
     ///
     /// # Errors
-    /// They cannot be read, or end before `part` is full.
+    /// Fails if the read fails, or if the data ends before `part` is full.
     fn read_at(&self, at: u64, part: &mut [u8]) -> io::Result<()>;
 }
 
-/// The bytes of a load. A clone is another handle to the same ones.
+/// The body of a load. Clones share the same bytes.
 #[derive(Clone, Debug)]
 #[allow(clippy::exhaustive_enums, reason = "they are in memory or not")]
 pub enum LoadBody {
-    /// In memory, in parts.
+    /// Chunks in memory.
     Memory(Arc<[Bytes]>),
-    /// Read a part at a time, on each try again.
+    /// Read from storage in chunks, again for each attempt.
     Stored(Arc<dyn Stored>),
 }
 
@@ -90,7 +90,7 @@ fn length(parts: &[Bytes]) -> usize {
 }
 
 impl LoadBody {
-    /// How many bytes there are.
+    /// The size in bytes.
     #[must_use]
     pub fn size(&self) -> u64 {
         match self {
@@ -99,7 +99,7 @@ impl LoadBody {
         }
     }
 
-    /// The memory that they take.
+    /// The number of bytes held in memory.
     #[must_use]
     pub fn memory(&self) -> usize {
         match self {
@@ -120,14 +120,14 @@ impl LoadBody {
         }
     }
 
-    /// The bytes in order, in parts.
+    /// Iterates over the body in chunks.
     #[must_use]
     pub fn parts(&self) -> Parts {
         Parts { body: self.clone(), left: self.size(), next: 0 }
     }
 }
 
-/// The bytes of a load in order. After an error there are no more.
+/// An iterator over the chunks of a load body. It stops after the first error.
 #[derive(Clone, Debug)]
 pub struct Parts {
     body: LoadBody,

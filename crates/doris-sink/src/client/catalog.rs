@@ -1,4 +1,4 @@
-//! What is there: tables, servers, settings.
+//! Catalog operations: looking up and creating databases and tables, and reading the cluster's version and settings.
 
 use millstream_wire::ResultSet;
 
@@ -19,10 +19,10 @@ fn has_no_session(error: &SinkError) -> bool {
 }
 
 impl DorisClient {
-    /// What the cluster says that it is. Asked once for each session.
+    /// The cluster's version and mode. The result is cached for each SQL session.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn cluster(&self) -> Result<Cluster, SinkError> {
         Ok(Cluster::of(&self.version().await?.unwrap_or_default()))
     }
@@ -41,27 +41,27 @@ impl DorisClient {
         Ok(found)
     }
 
-    /// Creates a database unless it is there.
+    /// Creates a database if it does not exist.
     ///
     /// # Errors
-    /// When the SQL port refuses.
+    /// Fails if the SQL statement fails.
     pub async fn ensure_database(&self, database: &str) -> Result<(), SinkError> {
         let sql = format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(database));
         self.sql.create("creating a database", &sql, !database.is_ascii()).await
     }
 
-    /// A table as it is; `None` when there is none.
+    /// The table's current definition, or `None` if it does not exist.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn describe_table(&self, database: &str, table: &str) -> Result<Option<ExistingTable>, SinkError> {
         Ok(self.find_table(database, table).await?.map(|found| found.table))
     }
 
-    /// The same with what else decides whether loads go into it.
+    /// Like `describe_table`, with the other properties that determine whether loads can succeed.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn find_table(&self, database: &str, table: &str) -> Result<Option<FoundTable>, SinkError> {
         let what = "describing a table";
         let name = name(database, table);
@@ -72,10 +72,10 @@ impl DorisClient {
         Ok(Some(read_create_table(statement, described(&columns))))
     }
 
-    /// Creates a target unless it is there.
+    /// Creates a target table if it does not exist.
     ///
     /// # Errors
-    /// When the SQL port refuses, or the cluster does not take the names ([`Cluster::refused_names`]).
+    /// Fails if the SQL statement fails, or if the cluster does not support the names ([`Cluster::refused_names`]).
     pub async fn create_table(
         &self,
         target: &TargetTable,
@@ -92,10 +92,10 @@ impl DorisClient {
         self.sql.create(&what, &sql, needs_unicode(target)).await
     }
 
-    /// Empties a table.
+    /// Truncates a table.
     ///
     /// # Errors
-    /// When the SQL port refuses.
+    /// Fails if the SQL statement fails.
     pub async fn truncate(&self, database: &str, table: &str) -> Result<(), SinkError> {
         let sql = format!("TRUNCATE TABLE {}", name(database, table));
         self.sql.query(&format!("emptying {database}.{table}"), &sql).await.map(drop)
@@ -117,18 +117,19 @@ impl DorisClient {
             .ok_or_else(|| SinkError::new(Kind::Unexpected { what: what.to_owned(), text: "no count".to_owned() }))
     }
 
-    /// Visible rows of a table.
+    /// Counts the visible rows of a table.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn count(&self, database: &str, table: &str) -> Result<u64, SinkError> {
         self.counted("counting rows", &format!("SELECT COUNT(*) FROM {}", name(database, table))).await
     }
 
-    /// The greatest sequence number in a target, deleted rows of an upsert target included; `None` for an empty one.
+    /// The highest sequence number in a target table, including the deleted rows of an upsert target. `None` if the
+    /// table is empty.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn max_sequence(&self, database: &str, table: &str, mode: Mode) -> Result<Option<i64>, SinkError> {
         let what = "reading the greatest sequence number";
         let max = |column| format!("SELECT MAX({}) FROM {}", quote_name(column), name(database, table));
@@ -140,11 +141,11 @@ impl DorisClient {
         Self::number(what, &result)
     }
 
-    /// Whether an append target holds any row with a sequence number from `low` to `high`: whether the load of that range,
-    /// which is visible as a whole or not at all, is visible.
+    /// Whether an append target has any row with a sequence number from `low` to `high`, inclusive. Loads become
+    /// visible atomically, so this shows whether the load with that range is visible.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn any_row_in_seq_range(
         &self,
         database: &str,
@@ -157,10 +158,10 @@ impl DorisClient {
         Ok(self.counted("looking for a load's rows", &sql).await? > 0)
     }
 
-    /// Settings of the FE by name; those it does not know, or does not tell this account, are left out.
+    /// Reads FE settings by name. Omits settings that the FE does not have or that this account may not read.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn frontend_config(&self, names: &[&str]) -> Result<Vec<(String, String)>, SinkError> {
         let mut out = Vec::new();
         for name in names {

@@ -1,4 +1,4 @@
-//! Addresses of servers, and where a redirect leads. Pure.
+//! Parses server addresses and resolves redirects. Does no I/O.
 
 use core::fmt;
 
@@ -56,7 +56,8 @@ fn split_scheme(url: &str) -> Option<(bool, &str)> {
 }
 
 impl Endpoint {
-    /// Reads `http://host:port` (or `host:port`); `None` for anything more, such as credentials or a path.
+    /// Parses `http://host:port` or `host:port`. Returns `None` if the URL contains anything else, such as credentials
+    /// or a path.
     #[must_use]
     pub fn parse(url: &str, default_port: u16) -> Option<Self> {
         let (tls, rest) = split_scheme(url).or_else(|| (!url.contains("://")).then_some((false, url)))?;

@@ -1,4 +1,4 @@
-//! Asking before a request leaves, for a client whose work another process may have taken over.
+//! Fencing: asks for permission before sending a request, because another process may have taken over the pipeline.
 
 use core::pin::Pin;
 use std::sync::Arc;
@@ -6,18 +6,19 @@ use std::sync::Arc;
 use super::DorisClient;
 use crate::error::{Kind, SinkError};
 
-/// The answer of a [`Fence`]; an error says why nothing may be sent now.
+/// The decision of a [`Fence`]. An error explains why the request must not be sent now.
 pub type Admission<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
 
-/// What a statement would meet if Doris carried it out long after it was sent.
+/// What a statement could affect if Doris ran it long after it was sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "a fence must decide on each")]
 pub enum Scope {
-    /// Nothing: it needs a table whose name is used once.
+    /// Nothing, because the statement depends on a table whose name is never reused.
     SingleUse,
-    /// Nothing either, but the table gets other columns, which an earlier statement may meet.
+    /// Nothing, as for `SingleUse`. However, it changes the table's columns, and an earlier delayed statement could
+    /// affect those.
     NewColumns,
-    /// Whichever columns have these names then.
+    /// The columns that have these names when the statement runs.
     Columns(Vec<String>),
 }
 
@@ -27,32 +28,33 @@ pub enum Scope {
 pub struct TableStatement {
     /// `database.table`.
     pub table: String,
-    /// Its text.
+    /// The SQL text.
     pub sql: String,
-    /// What it concerns.
+    /// What the statement can affect.
     pub scope: Scope,
 }
 
-/// Whoever knows whether a client's work is still its own.
+/// Decides whether a client still owns its pipeline and may write to Doris.
 pub trait Fence: core::fmt::Debug + Send + Sync {
-    /// Asked before each try of a load or a commit; a recent answer will do.
+    /// Called before each attempt of a load or commit. A recent cached result is sufficient.
     fn holds(&self) -> Admission<'_>;
 
-    /// Asked right before a statement is sent, once. The work must have been the client's at some moment after this call.
+    /// Called once, just before a statement is sent. It must confirm that the client was the owner at some time after
+    /// this call.
     fn admit<'a>(&'a self, statement: &'a TableStatement) -> Admission<'a>;
 
-    /// Doris has carried the statement out, or refused it for good.
+    /// Called when Doris has run the statement or permanently rejected it.
     fn answered(&self, statement: &TableStatement);
 }
 
 impl DorisClient {
-    /// The same client, which loads, commits, alters, replaces and drops only what `fence` lets through.
+    /// Sets a fence. The client then loads, commits, alters, replaces and drops only when `fence` allows it.
     #[must_use]
     pub fn fenced_by(self, fence: Arc<dyn Fence>) -> Self {
         Self { fence: Some(fence), ..self }
     }
 
-    /// Whether it has a fence.
+    /// Whether the client has a fence.
     #[must_use]
     pub const fn is_fenced(&self) -> bool {
         self.fence.is_some()

@@ -1,4 +1,4 @@
-//! One HTTP/1.1 exchange: connect, send, read a bounded reply.
+//! One HTTP/1.1 exchange: connects, sends a request and reads a reply of limited size.
 
 use core::fmt;
 use core::time::Duration;

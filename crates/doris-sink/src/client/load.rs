@@ -32,7 +32,7 @@ pub(super) const MAX_HOPS: usize = 5;
 /// How often a commit or abort is tried again that is refused with a text that says of nothing that passes: half a minute.
 const MAX_REFUSALS: u32 = 10;
 
-/// One load: where, under which label, and the bytes, which must be the same on every try.
+/// One load: its destination, label and body. The body must be the same on every attempt.
 #[derive(Clone, Debug)]
 pub struct Load<'a> {
     /// Database.
@@ -45,32 +45,34 @@ pub struct Load<'a> {
     pub columns: &'a str,
     /// See [`LoadRequest::partial`].
     pub partial: bool,
-    /// Lines of JSON; never empty.
+    /// The encoded rows: JSON lines, unless a [`LoadStyle`] selects CSV. Must not be empty.
     pub body: LoadBody,
-    /// How many.
+    /// The number of rows in the body.
     pub rows: u64,
-    /// One phase or two.
+    /// Whether to use two-phase commit.
     pub two_phase: TwoPhase,
 }
 
-/// How a load is written, and gathered.
+/// The format and group commit mode of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[allow(clippy::exhaustive_structs, reason = "made by callers")]
 pub struct LoadStyle {
-    /// How the body is written.
+    /// The format of the body.
     pub format: Format,
-    /// Off where nothing may be loaded twice.
+    /// The group commit mode. It must be off if duplicate rows are not acceptable.
     pub group_commit: GroupCommit,
 }
 
-/// A load that is PRECOMMITTED (two phases) or committed (one phase).
+/// A load that is PRECOMMITTED (two-phase) or committed (one-phase).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Loaded {
-    /// Its transaction; `None` only in one phase, where an earlier try under the same label was committed.
+    /// The transaction id. It can be `None` only for a one-phase load that an earlier attempt with the same label
+    /// committed.
     pub txn_id: Option<u64>,
     /// Its label.
     pub label: Label,
-    /// How often Doris had too many versions of the table (`-235`): load it less often, in larger batches.
+    /// How many times Doris reported too many versions for the table (`-235`). If it did, load the table less often and
+    /// in larger batches.
     pub too_many_versions: u32,
 }
 
@@ -101,27 +103,28 @@ fn note(outcome: &LoadOutcome) -> String {
 }
 
 impl DorisClient {
-    /// Loads a batch and returns once it is PRECOMMITTED, or committed in one phase. Tries again with the same bytes under
-    /// the same label until it is, until Doris refuses for good, or until the time is up.
+    /// Loads a batch of JSON lines. Returns when the load is PRECOMMITTED, or committed if it is one-phase. Retries
+    /// with the same bytes and label until it succeeds, fails permanently or times out.
     ///
     /// # Errors
-    /// `is_retryable` when the time is up, and the same call may be made again; else refused, with the way out.
+    /// Returns an `is_retryable` error on timeout, and the same call can then be repeated. Other errors are permanent,
+    /// and their message suggests a fix.
     pub async fn load(&self, load: &Load<'_>) -> Result<Loaded, SinkError> {
         self.load_as(load, LoadStyle::default()).await
     }
 
-    /// The same for a body of another style.
+    /// Like `load`, with a choice of format and group commit mode.
     ///
     /// # Errors
-    /// As [`load`](Self::load).
+    /// Same as [`load`](Self::load).
     pub async fn load_as(&self, load: &Load<'_>, style: LoadStyle) -> Result<Loaded, SinkError> {
         self.load_telling(load, style, &|_| {}).await
     }
 
-    /// The same; `tell` hears why a try did not do each time before it is made again.
+    /// Like `load_as`, and calls `tell` with the reason for the failure before each retry.
     ///
     /// # Errors
-    /// As [`load`](Self::load).
+    /// Same as [`load`](Self::load).
     pub async fn load_telling(
         &self,
         load: &Load<'_>,
@@ -290,11 +293,12 @@ impl DorisClient {
         Ok(machine.on_outcome(refused("a load is redirected without end".to_owned())))
     }
 
-    /// Makes sure that loads into a table will get through: the account may load there, and the FE names a BE that may be sent to.
-    /// Nothing is begun, and the table need not be there.
+    /// Checks that the account may load into a table and that the FE redirects to an allowed BE. It starts no
+    /// transaction, and the table does not have to exist. The check is skipped if BE addresses are configured.
     ///
     /// # Errors
-    /// `is_retryable` when no FE answers or knows a BE; else refused, with the way out.
+    /// Returns an `is_retryable` error if the FE is unreachable or has no BE available. Other errors are permanent, and
+    /// their message suggests a fix.
     pub async fn may_load(&self, database: &str, table: &str) -> Result<(), SinkError> {
         if self.configured_backend().is_some() {
             return Ok(());
@@ -468,18 +472,19 @@ impl DorisClient {
         }
     }
 
-    /// Commits a PRECOMMITTED transaction. Never returns [`CommitOutcome::Retry`]; committing twice is harmless.
+    /// Commits a PRECOMMITTED transaction. It is idempotent, and never returns [`CommitOutcome::Retry`].
     ///
     /// # Errors
-    /// `is_retryable` when the time is up: the transaction may or may not be committed. Else refused.
+    /// Returns an `is_retryable` error on timeout. The transaction may or may not be committed in that case. Other
+    /// errors are permanent.
     pub async fn commit(&self, database: &str, txn_id: u64) -> Result<CommitOutcome, SinkError> {
         self.commit_telling(database, txn_id, &|_| {}).await
     }
 
-    /// The same; `tell` hears why a try did not do each time before it is made again.
+    /// Like `commit`, and calls `tell` with the reason for the failure before each retry.
     ///
     /// # Errors
-    /// As [`commit`](Self::commit).
+    /// Same as [`commit`](Self::commit).
     pub async fn commit_telling(
         &self,
         database: &str,
@@ -507,15 +512,16 @@ impl DorisClient {
     /// Aborts a transaction by id. Never returns [`AbortOutcome::Retry`].
     ///
     /// # Errors
-    /// `is_retryable` when the time is up; else refused.
+    /// Returns an `is_retryable` error on timeout. Other errors are permanent.
     pub async fn abort(&self, database: &str, txn_id: u64) -> Result<AbortOutcome, SinkError> {
         self.abort_as(database, TxnRef::Id(txn_id)).await
     }
 
-    /// Aborts what runs under a label, PREPARE or PRECOMMITTED. FEs before 2.1, which abort by id only, are asked for it.
+    /// Aborts the PREPARE or PRECOMMITTED transaction with this label. FEs before 2.1 can abort only by id, so for them
+    /// the id is looked up first.
     ///
     /// # Errors
-    /// As [`abort`](Self::abort).
+    /// Same as [`abort`](Self::abort).
     pub async fn abort_label(&self, database: &str, label: Label) -> Result<AbortOutcome, SinkError> {
         match self.abort_as(database, TxnRef::Label(label)).await? {
             AbortOutcome::NeedsId => match self.transaction(database, TxnRef::Label(label)).await? {

@@ -1,7 +1,9 @@
-//! What the starts of a pipeline leave in Doris, and what numbers targets hold.
+//! Ownership marks that a pipeline writes to Doris at each start, and queries for the sequence numbers in target
+//! tables.
 //!
-//! A mark is a table without rows whose second column has a name that says who began last. Renaming it is a compare-and-swap: the FE
-//! does it under the table's lock, and refuses where the column of that name is not there any more.
+//! A mark is stored in an empty table, as the name of its second column. It identifies the process that started last.
+//! Renaming the column is a compare-and-swap: the FE holds the table lock, and rejects the rename if the old column
+//! name no longer exists.
 
 use core::time::Duration;
 
@@ -20,7 +22,7 @@ const TABLES_AT_ONCE: usize = 50;
 /// The longest that such a statement may take.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// Sequence numbers of one target that somebody asks for.
+/// A range of sequence numbers to query in one target table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "made by callers")]
 pub struct Numbers<'t> {
@@ -28,11 +30,11 @@ pub struct Numbers<'t> {
     pub database: &'t str,
     /// Table.
     pub table: &'t str,
-    /// How it keeps rows.
+    /// The table's mode.
     pub mode: Mode,
-    /// Above this one.
+    /// The exclusive lower bound.
     pub above: i64,
-    /// Up to this one.
+    /// The inclusive upper bound.
     pub up_to: i64,
 }
 
@@ -52,7 +54,7 @@ impl Numbers<'_> {
     }
 }
 
-/// The columns of a table that shows `mark`.
+/// The column names of a mark table that stores `mark`.
 #[must_use]
 pub const fn mark_columns(mark: &str) -> [&str; 2] {
     [KEY, mark]
@@ -72,10 +74,10 @@ fn create(database: &str, table: &str, mark: &str, replication_num: u16) -> Stri
 }
 
 impl DorisClient {
-    /// The mark that `table` shows; `None` where there is no such table, or none that may be seen.
+    /// Reads the mark stored in `table`. Returns `None` if the table does not exist or the account cannot see it.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn mark(&self, database: &str, table: &str) -> Result<Option<String>, SinkError> {
         let what = "looking for the mark of a pipeline";
         self.catch_up().await?;
@@ -89,10 +91,10 @@ impl DorisClient {
         }
     }
 
-    /// The marks of all tables of `database` whose name begins with `prefix`, but for `table`.
+    /// Reads the marks of all tables in `database` whose names start with `prefix`, except `table`.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn other_marks(&self, database: &str, prefix: &str, table: &str) -> Result<Vec<String>, SinkError> {
         let sql = format!("SHOW TABLES FROM {} LIKE {}", quote_name(database), literal(&format!("{prefix}%")));
         let tables = match self.sql.query_if_there("looking for the marks of other pipelines", &sql).await {
@@ -110,11 +112,11 @@ impl DorisClient {
         Ok(marks)
     }
 
-    /// Whether any change in the range came from a server with one of these UUIDs, as its `_ms_gtid` says; `None` if none of them
-    /// names its server. Of append targets.
+    /// For an append target, checks `_ms_gtid` to see whether any change in the range came from a server with one of
+    /// these UUIDs. Returns `None` if no change in the range has a GTID.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn came_from(&self, range: &Numbers<'_>, servers: &[String]) -> Result<Option<bool>, SinkError> {
         let (name, seq, gtid) = (name(range.database, range.table), quote_name(APPEND_SEQ), quote_name("_ms_gtid"));
         let within = format!("{seq} > {} AND {seq} <= {}", range.above, range.up_to);
@@ -130,10 +132,10 @@ impl DorisClient {
         Ok(any.then_some(false))
     }
 
-    /// Makes an FE that is not the master know what the master knows now: it may be behind, and would tell of tables as they were.
+    /// Runs `SYNC`, so that a non-master FE catches up with the master. Otherwise it could return stale table metadata.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn catch_up(&self) -> Result<(), SinkError> {
         match self.sql.query("catching up with the master FE", "SYNC").await {
             Err(error) if error.is_retryable() => Err(error),
@@ -141,10 +143,11 @@ impl DorisClient {
         }
     }
 
-    /// Makes the table that shows `mark`.
+    /// Creates the table that stores `mark`.
     ///
     /// # Errors
-    /// When the SQL port refuses, also because somebody else has made it. [`DorisClient::mark`] tells what is there then.
+    /// Fails if the SQL statement fails, for example because another process created the table first. Use
+    /// [`DorisClient::mark`] to read the current mark.
     pub async fn create_mark(
         &self,
         database: &str,
@@ -156,21 +159,22 @@ impl DorisClient {
         self.sql.query(&what, &create(database, table, mark, replication_num)).await.map(drop)
     }
 
-    /// Puts `mark` where `seen` is. Of several who saw the same one, one succeeds.
+    /// Replaces the mark `seen` with `mark`. If several processes try to replace the same mark, only one succeeds.
     ///
     /// # Errors
-    /// When the SQL port refuses, also because `seen` is not there any more. [`DorisClient::mark`] tells what is there then.
+    /// Fails if the SQL statement fails, for example because the mark is no longer `seen`. Use [`DorisClient::mark`] to
+    /// read the current mark.
     pub async fn replace_mark(&self, database: &str, table: &str, seen: &str, mark: &str) -> Result<(), SinkError> {
         let (name, seen, mark) = (name(database, table), quote_name(seen), quote_name(mark));
         let what = format!("marking {database}.{table}");
         self.sql.query(&what, &format!("ALTER TABLE {name} RENAME COLUMN {seen} {mark}")).await.map(drop)
     }
 
-    /// The greatest sequence number in each range, deleted rows of upsert targets included. `None` where there is none, and for a
-    /// table that Doris refuses to read: one that is gone, for example.
+    /// The highest sequence number in each range, including the deleted rows of upsert targets. An entry is `None` if
+    /// the range has no rows, or if Doris rejects the query for that table, for example because it was dropped.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn greatest_numbers(&self, ranges: &[Numbers<'_>]) -> Result<Vec<Option<i64>>, SinkError> {
         let mut found = vec![None; ranges.len()];
         if ranges.is_empty() {

@@ -1,5 +1,5 @@
-//! Addresses with the wrong port or scheme. Both sides of such a connection may wait for each other, which looks like an outage; so
-//! the same address is asked in the other ways, without credentials.
+//! Diagnoses addresses with the wrong port or scheme. On such a connection both sides can wait for each other, which
+//! looks like an outage. To detect this, the address is also probed with the other protocols, without credentials.
 
 use core::time::Duration;
 

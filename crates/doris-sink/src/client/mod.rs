@@ -1,4 +1,4 @@
-//! The driver: does what the state machine and the classifiers say, over real sockets.
+//! The Doris client. It performs the network I/O that the state machine and the reply classifiers decide on.
 
 mod alter;
 mod body;
@@ -43,8 +43,8 @@ use crate::error::SinkError;
 use crate::label::Label;
 use crate::request::Credentials;
 
-/// A client of one Doris cluster. Calls may run beside each other; a call that is dropped leaves nothing but perhaps a load
-/// in an unknown state, which the same call with the same label clears up.
+/// A client for one Doris cluster. Calls can run concurrently. Cancelling a call can at worst leave a load in an
+/// unknown state. Repeat the call with the same label to resolve it.
 #[derive(Debug)]
 pub struct DorisClient {
     options: ClientOptions,
@@ -90,10 +90,10 @@ fn endpoints(urls: &[String], default_port: u16, key: &str) -> Result<Vec<Endpoi
 }
 
 impl DorisClient {
-    /// A client; nothing is connected yet.
+    /// Creates a client. It does not connect yet.
     ///
     /// # Errors
-    /// When an address or the CA file cannot be read.
+    /// Fails if an address is invalid or the CA file cannot be read.
     pub fn new(options: ClientOptions) -> Result<Self, SinkError> {
         let frontends = endpoints(&options.fe, FE_PORT, "fe")?;
         if frontends.is_empty() {
@@ -129,11 +129,11 @@ impl DorisClient {
         })
     }
 
-    /// The same client, whose loads and statements a compute group of the cluster does (storage and compute apart). Without it that
-    /// is the account's default group.
+    /// Selects the compute group that runs loads and statements in compute-storage decoupled mode. Without this, Doris
+    /// uses the account's default group.
     ///
     /// # Errors
-    /// When the name cannot be sent.
+    /// Fails if the name is empty or is not a valid HTTP header value.
     pub fn in_compute_group(mut self, name: &str) -> Result<Self, SinkError> {
         let header = HeaderValue::from_str(name).ok().filter(|_| !name.is_empty());
         self.compute_group =
@@ -142,16 +142,17 @@ impl DorisClient {
         Ok(self)
     }
 
-    /// The same client, whose errors quote the rows that Doris refuses (as by default), or name column and reason alone.
+    /// Sets whether errors quote the rows that Doris rejects, which is the default. If false, they give only the column
+    /// and the reason.
     #[must_use]
     pub fn quoting_rows(self, quotes_rows: bool) -> Self {
         Self { quotes_rows, ..self }
     }
 
-    /// The same client, which shows a certificate over https and on the SQL port.
+    /// Sets a client certificate for HTTPS and the SQL port.
     ///
     /// # Errors
-    /// When its files cannot be used.
+    /// Fails if the certificate or key file is unreadable or invalid.
     pub fn with_client_certificate(mut self, certificate: &ClientCertificate) -> Result<Self, SinkError> {
         certificate.check().map_err(|e| SinkError::config(format!("sink.tls_cert, sink.tls_key: {e}")))?;
         self.transport.show(certificate.clone());
@@ -159,7 +160,8 @@ impl DorisClient {
         Ok(self)
     }
 
-    /// The same client, which gives the SQL port the password as it is where the account needs that (LDAP), inside TLS alone.
+    /// Allows sending the password in cleartext to the SQL port if the account requires it (LDAP). This happens only
+    /// over TLS.
     #[must_use]
     pub fn allow_cleartext_password(mut self, allow: bool) -> Self {
         self.sql.configure(|options| options.allow_cleartext_password(allow));

@@ -1,6 +1,7 @@
-//! Whether tables still have the columns that loads name: one question about many of them.
+//! Checks with one query that many tables still have the columns that their loads use.
 //!
-//! Doris takes a load whose `columns` name one that the table has not, loads the rows without its values, and says nothing.
+//! If a load's `columns` header lists a column that the table lacks, Doris accepts the load and silently discards that
+//! column's values.
 
 use std::collections::HashMap;
 
@@ -11,7 +12,7 @@ use super::sql::literal;
 use crate::error::SinkError;
 use crate::verify::line_hash;
 
-/// What the names of a table's columns come to, in any order. Tables with equal sums have columns of the same names.
+/// An order-independent checksum of a table's column names. Equal checksums indicate the same set of names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NameSum {
     columns: i64,
@@ -19,7 +20,7 @@ pub struct NameSum {
 }
 
 impl NameSum {
-    /// That of these names.
+    /// Computes the checksum of these names.
     #[must_use]
     pub fn of<'n>(names: impl IntoIterator<Item = &'n str>) -> Self {
         names.into_iter().fold(Self { columns: 0, hashes: 0 }, |sum, name| Self {
@@ -60,11 +61,11 @@ fn sums(answer: &ResultSet, tables: &[(&str, &str)]) -> Vec<Option<NameSum>> {
 }
 
 impl DorisClient {
-    /// The tables of a database, each with a text that changes when the name, type, nullability or key of one of its columns does: by one
-    /// statement.
+    /// Returns a fingerprint for each table in a database, using one query. A fingerprint changes when the name, type,
+    /// nullability or key attribute of a column changes.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn shapes(&self, database: &str) -> Result<HashMap<String, String>, SinkError> {
         let sql = format!(
             "SELECT TABLE_NAME AS t, COUNT(*) AS n, SUM(MURMUR_HASH3_32(CONCAT(COLUMN_NAME, ' ', COLUMN_TYPE, IS_NULLABLE, IFNULL(COLUMN_KEY, '')))) AS s \
@@ -78,13 +79,15 @@ impl DorisClient {
         Ok((0..answer.len()).filter_map(shape).collect())
     }
 
-    /// The sums of the column names of `tables`, each as (database, table): by one statement, with some ten bytes a table beside its
-    /// name. `None` where Doris tells none: mostly there is no such table, which
-    /// [`describe_table`](Self::describe_table) makes sure of. So does it where a sum is another than expected: while
-    /// tables are dropped, some versions mix up the columns of others here.
+    /// Returns the column name checksums of `tables`, each given as (database, table). It uses one query, with roughly
+    /// ten bytes per table in addition to its name.
+    ///
+    /// An entry is `None` if Doris returns no checksum, usually because the table does not exist. Confirm a missing or
+    /// unexpected checksum with [`describe_table`](Self::describe_table): while tables are being dropped, some Doris
+    /// versions report wrong columns for other tables.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn name_sums(&self, tables: &[(&str, &str)]) -> Result<Vec<Option<NameSum>>, SinkError> {
         if tables.is_empty() {
             return Ok(Vec::new());

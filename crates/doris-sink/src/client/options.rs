@@ -4,14 +4,16 @@ use std::path::PathBuf;
 
 use millstream_wire::{Dialer, SslMode};
 
-/// How to reach a Doris cluster. [`ClientOptions::new`] sets everything but the addresses and the account.
+/// Connection options for a Doris cluster. [`ClientOptions::new`] provides defaults for everything except the addresses
+/// and the account.
 #[derive(Clone)]
 pub struct ClientOptions {
     /// HTTP addresses of the FEs, `http://host:8030`. At least one.
     pub fe: Vec<String>,
-    /// HTTP addresses of BEs, `http://host:8040`, that loads go to instead of those the FE names. Mostly empty.
+    /// HTTP addresses of BEs, `http://host:8040`. If set, loads go to these instead of the BEs that the FE chooses.
+    /// Usually empty.
     pub be: Vec<String>,
-    /// SQL ports of FEs, `host:9030`, comma-separated: when one cannot be reached the next is asked.
+    /// Comma-separated SQL addresses of FEs, `host:9030`. If one is unreachable, the next is tried.
     pub sql: String,
     /// Whether and how TLS is used on the SQL port. (An FE offers it with `enable_ssl`.)
     pub sql_ssl_mode: SslMode,
@@ -19,35 +21,36 @@ pub struct ClientOptions {
     pub user: String,
     /// Its password. Never printed.
     pub password: String,
-    /// A file of certificates (PEM) to believe for https, instead of the public CAs, and on the SQL port by the modes that
-    /// verify.
+    /// A PEM file with trusted CA certificates. It replaces the public CAs for HTTPS, and is used on the SQL port by
+    /// the TLS modes that verify certificates.
     pub ca_file: Option<PathBuf>,
-    /// Follow redirects from https to http. The FE sends loads to BEs over plain http even when it speaks https itself.
+    /// Follow redirects from HTTPS to HTTP. The FE redirects loads to BEs over plain HTTP even if it uses HTTPS itself.
     pub allow_plain_be: bool,
-    /// Hosts that redirects may name; empty for any.
+    /// The hosts that redirects may point to. An empty list allows any host.
     pub allow_hosts: Vec<String>,
-    /// How streams to FEs and BEs are opened, for HTTP and SQL; by the system's sockets by default.
+    /// Opens HTTP and SQL connections to FEs and BEs. The default uses the operating system's sockets.
     pub dialer: Dialer,
-    /// Longest time for a connection, TLS included.
+    /// The timeout for connecting, including the TLS handshake.
     pub connect_timeout: Duration,
-    /// Longest time an FE may take to answer, or either server to commit.
+    /// The timeout for an FE's reply, and for a commit on an FE or BE.
     pub reply_timeout: Duration,
-    /// Longest time a load may take until it is PRECOMMITTED, and a second for each MiB of its body; also sent to the server.
+    /// The timeout for a load to become PRECOMMITTED. One second is added for each MiB of the body. It is also sent to
+    /// the server.
     pub load_timeout: Duration,
-    /// After so long a call gives up trying and reports a retryable error.
+    /// How long a call keeps retrying before it returns a retryable error.
     pub give_up: Duration,
-    /// How long an earlier try of the same label may go on before it is aborted.
+    /// How long to wait for an earlier attempt with the same label that is still running, before aborting it.
     pub running_wait: Duration,
-    /// First wait after a failure; waits double.
+    /// The delay before the first retry. It doubles with each further retry.
     pub retry_base: Duration,
-    /// Longest wait between two tries.
+    /// The maximum delay between retries.
     pub retry_cap: Duration,
     /// Seed of the jitter, for tests.
     pub seed: Option<u64>,
 }
 
 impl ClientOptions {
-    /// Options with the defaults of a cluster on good terms with its network.
+    /// Creates options with defaults that suit a reliable network.
     #[must_use]
     pub fn new(fe: Vec<String>, sql: impl Into<String>, user: impl Into<String>, password: impl Into<String>) -> Self {
         Self {

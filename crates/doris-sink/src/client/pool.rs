@@ -1,4 +1,4 @@
-//! HTTP connections that are kept for the next request.
+//! A pool of idle HTTP connections for reuse.
 
 use core::pin::Pin;
 use core::task::{Context, Waker};

@@ -1,4 +1,4 @@
-//! A first look at a cluster: whether its servers can be used as they are configured.
+//! Preflight checks that the cluster's servers are usable with the current configuration.
 
 use http::Method;
 
@@ -10,22 +10,22 @@ use crate::error::{Kind, SinkError};
 use crate::request::BACKENDS_PATH;
 use crate::response::{Backend, NoReply, backends, parse_frontend};
 
-/// What a first look at the cluster found.
+/// The result of probing a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// The BEs the FE takes for alive.
+    /// The BEs that the FE considers alive.
     pub backends: Vec<Backend>,
-    /// Version text of the SQL port, when it tells.
+    /// The version string from the SQL port, if available.
     pub version: Option<String>,
-    /// What may go wrong later, one sentence each.
+    /// Warnings about possible later problems, one sentence each.
     pub warnings: Vec<String>,
 }
 
 impl DorisClient {
-    /// The BEs the FE takes for alive.
+    /// Lists the BEs that the FE considers alive.
     ///
     /// # Errors
-    /// When no FE answers, or the account is refused.
+    /// Fails if the FE is unreachable or rejects the account. The next call then uses the next FE.
     pub async fn backends(&self) -> Result<Vec<Backend>, SinkError> {
         let frontend = self.frontend()?;
         let found = self.backends_of(frontend).await;
@@ -67,10 +67,12 @@ impl DorisClient {
         }
     }
 
-    /// A first look: every FE, the BEs that loads will go to, the SQL port, and the limits that recovery relies on.
+    /// Checks every FE, the BEs that loads will use, the SQL port, and the label retention limits that recovery depends
+    /// on.
     ///
     /// # Errors
-    /// When no FE, no BE or not the SQL port can be used; `is_retryable` if waiting may mend it.
+    /// Fails if no FE is usable, no BE is usable, or the SQL port is unusable. The error is `is_retryable` if the
+    /// problem may be temporary.
     pub async fn probe(&self) -> Result<Probe, SinkError> {
         let mut warnings = Vec::new();
         let listed = self.probe_frontends(&mut warnings).await?;

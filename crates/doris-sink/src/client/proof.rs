@@ -1,23 +1,23 @@
-//! Which rights an account has, proven by statements that can change nothing.
+//! Verifies an account's privileges with statements that cannot change anything.
 
 use super::DorisClient;
 use super::catalog::name;
 use crate::error::SinkError;
 use crate::rights;
 
-/// A right on a database.
+/// A privilege on a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Right {
     /// Reading its tables.
     Select,
-    /// Loading into them, and emptying them.
+    /// Loading and truncating tables.
     Load,
-    /// Making tables.
+    /// Creating tables.
     Create,
-    /// Altering them.
+    /// Altering tables.
     Alter,
-    /// Dropping them.
+    /// Dropping tables.
     Drop,
 }
 
@@ -53,11 +53,11 @@ impl Right {
 }
 
 impl DorisClient {
-    /// The statement that gives the account what it lacks of these rights on a database; `None` when it has all of them. Nothing is
-    /// changed, and the database need not be there.
+    /// Checks these privileges on a database and returns the GRANT statement for the missing ones, or `None` if the
+    /// account has them all. It changes nothing, and the database does not have to exist.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn missing_grant(&self, database: &str, rights: &[Right]) -> Result<Option<String>, SinkError> {
         // Nobody has a table of this name.
         let table = format!("ms_no_such_table_{:016x}", fastrand::u64(..));

@@ -1,7 +1,8 @@
-//! Tables that take the place of others: an empty one that empties a table at one moment, and one that was filled beside it.
+//! Replaces a table atomically, either with an empty table to clear it, or with a table that was filled separately.
 //!
-//! A statement whose answer is lost may be carried out long after. So every table that is to take a place has a name of its own, which one
-//! statement makes and one uses: whatever comes later finds nothing under that name.
+//! If a statement's reply is lost, Doris may still run the statement much later. Each replacement table therefore has a
+//! unique name, which one statement creates and one statement consumes. A delayed statement finds no table with that
+//! name and has no effect.
 
 use super::catalog::name;
 use super::sql::literal;
@@ -64,11 +65,11 @@ fn definitions(before: &str, target: &TargetTable, own: &[&str]) -> Vec<String> 
 }
 
 impl DorisClient {
-    /// Makes the table `made`, empty, of the same database as `like` and with its partitions, distribution and properties: with the
-    /// columns and the key of `target`, if that is given. Nothing, if it is there.
+    /// Creates the empty table `made` in the same database as `like`, with the same partitions, distribution and
+    /// properties. If `target` is given, it defines the columns and key. Does nothing if `made` already exists.
     ///
     /// # Errors
-    /// When the SQL port refuses, or `like` is not there.
+    /// Fails if an SQL statement fails or `like` does not exist.
     pub async fn create_like(
         &self,
         (database, like): (&str, &str),
@@ -78,10 +79,11 @@ impl DorisClient {
         self.create_shaped((database, like), made, target, &[]).await
     }
 
-    /// The same for the table of `target`, which also gets the columns `own` as `like` has them.
+    /// Like `create_like`, but creates the table of `target`, and also copies the definitions of the columns `own` from
+    /// `like`.
     ///
     /// # Errors
-    /// When the SQL port refuses, or `like` is not there.
+    /// Fails if an SQL statement fails or `like` does not exist.
     pub async fn create_successor(&self, like: &str, target: &TargetTable, own: &[&str]) -> Result<(), SinkError> {
         self.create_shaped((&target.database, like), &target.table, Some(target), own).await
     }
@@ -110,10 +112,11 @@ impl DorisClient {
         }
     }
 
-    /// Puts the table `by` in the place of `table`, which is dropped. Done, if there is no `by` any more.
+    /// Replaces `table` with the table `by`, and drops the old table. If `by` no longer exists, the replacement counts
+    /// as already done.
     ///
     /// # Errors
-    /// When the SQL port refuses.
+    /// Fails if an SQL statement fails.
     pub async fn replace_table(&self, database: &str, table: &str, by: &str) -> Result<(), SinkError> {
         self.replace(database, table, by, Scope::NewColumns).await
     }
@@ -137,11 +140,12 @@ impl DorisClient {
         }
     }
 
-    /// Empties a table of which no load is on its way: an empty one takes its place. What is left of earlier tries can do nothing any
-    /// more. `mark` begins the names of such tables, which nothing else has.
+    /// Empties a table by replacing it with an empty copy. No load into the table may be in progress. Delayed
+    /// statements from earlier attempts have no effect afterwards. `mark` is the name prefix for the temporary copies,
+    /// and no other table may use it.
     ///
     /// # Errors
-    /// When the SQL port refuses.
+    /// Fails if an SQL statement fails.
     pub async fn empty_table(&self, database: &str, table: &str, mark: &str) -> Result<(), SinkError> {
         let empty = format!("{mark}{:08x}", self.rng().u32(..));
         self.create_like((database, table), &empty, None).await?;
@@ -157,10 +161,10 @@ impl DorisClient {
         self.replace(database, table, empty, Scope::SingleUse).await
     }
 
-    /// Whether a table has rollups or synchronous materialized views, which no table gets that takes its place.
+    /// Whether a table has rollups or synchronous materialized views. A replacement table does not inherit them.
     ///
     /// # Errors
-    /// When the SQL port refuses.
+    /// Fails if the SQL statement fails.
     pub async fn has_rollups(&self, database: &str, table: &str) -> Result<bool, SinkError> {
         let all = self
             .sql
@@ -169,10 +173,11 @@ impl DorisClient {
         Ok((0..all.len()).filter(|row| all.text(*row, "IndexName").is_some_and(|index| !index.is_empty())).count() > 1)
     }
 
-    /// Drops the tables whose names begin with `mark`, all `but` one. Gives those that Doris refuses to drop.
+    /// Drops all tables whose names start with `mark`, except the table `but`. Returns the tables that Doris would not
+    /// drop.
     ///
     /// # Errors
-    /// When the SQL port does not answer, or does not list them.
+    /// Fails if the SQL port is unreachable or the tables cannot be listed.
     pub async fn drop_leftovers(&self, database: &str, mark: &str, but: &str) -> Result<Vec<String>, SinkError> {
         let what = format!("listing the tables {database}.{mark}*");
         // `_` stands for any character.
@@ -192,10 +197,10 @@ impl DorisClient {
         Ok(stay)
     }
 
-    /// Drops a table, if it is there.
+    /// Drops a table if it exists.
     ///
     /// # Errors
-    /// When the SQL port refuses.
+    /// Fails if the SQL statement fails.
     pub async fn drop_table(&self, database: &str, table: &str) -> Result<(), SinkError> {
         let sql = format!("DROP TABLE IF EXISTS {}", name(database, table));
         let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: Scope::SingleUse };

@@ -1,4 +1,5 @@
-//! The FE's SQL port: what HTTP does not tell. A thin layer over `millstream_wire`, and readers of what Doris prints.
+//! Access to the FE's SQL port, for what the HTTP API does not provide. It is a thin layer over `millstream_wire`, plus
+//! parsers for Doris' output.
 
 use core::time::Duration;
 use std::sync::Mutex;

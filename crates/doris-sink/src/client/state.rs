@@ -1,8 +1,9 @@
-//! What became of transactions.
+//! Looks up the state of transactions.
 //!
-//! `SHOW TRANSACTION` needs no right (2.1.0 to 2.1.2), ADMIN (2.1.3 to 3.0), or LOAD on the whole database (from 3.1 on), and knows no
-//! `LIKE` where storage and compute are apart. An FE tells the state of a label to everybody who can log in, in every version, but
-//! not its transaction's id.
+//! The privilege that `SHOW TRANSACTION` requires depends on the version: none in 2.1.0 to 2.1.2, ADMIN in 2.1.3 to
+//! 3.0, and LOAD on the whole database since 3.1. The statement does not support `LIKE` in compute-storage decoupled
+//! mode. In every version, any account that can log in can ask an FE for the state of a label, but that reply has no
+//! transaction id.
 
 use core::pin::Pin;
 use core::task::Poll;
@@ -108,13 +109,13 @@ impl DorisClient {
         SinkError::new(Kind::Refused { what: what.to_owned(), cause: FatalCause::Auth, text })
     }
 
-    /// The state of a label or transaction.
+    /// Looks up the state of a label or transaction.
     ///
-    /// Where the account may not look transactions up, this works for loads that this client has made, and for labels that are
-    /// free; [`label_status`](Self::label_status) works for every label.
+    /// If the account may not run `SHOW TRANSACTION`, this works only for recent loads of this client and for unused
+    /// labels. [`label_status`](Self::label_status) works for every label.
     ///
     /// # Errors
-    /// When neither port answers, or a right is missing.
+    /// Fails if Doris is unreachable or a privilege is missing.
     pub async fn transaction(&self, database: &str, txn: TxnRef) -> Result<TxnFact, SinkError> {
         let what = "looking up a transaction";
         let filter = match txn {
@@ -136,11 +137,11 @@ impl DorisClient {
         }
     }
 
-    /// The state of the newest transaction of a label, [`TxnStatus::Unknown`] for one that was never used or is forgotten. Every
-    /// account may ask for it.
+    /// The state of the latest transaction with this label. Returns [`TxnStatus::Unknown`] if the label was never used
+    /// or has expired. It requires no privilege.
     ///
     /// # Errors
-    /// `is_retryable` when no FE answers; else the account is refused.
+    /// Returns an `is_retryable` error if no FE is reachable, and a permanent error if the FE rejects the account.
     pub async fn label_status(&self, database: &str, label: Label) -> Result<TxnStatus, SinkError> {
         let what = || format!("looking up the label {label} in {database}");
         let path = load_state_path(database, label);
@@ -188,12 +189,12 @@ impl DorisClient {
         Err(SinkError::config(format!("{endpoint} redirects without end")))
     }
 
-    /// Every transaction of `database` whose label begins with `prefix` (see [`Label::prefix`](crate::Label::prefix)).
-    /// A database that is not there has none.
+    /// Lists the transactions in `database` whose labels start with `prefix` (see
+    /// [`Label::prefix`](crate::Label::prefix)). The list is empty if the database does not exist.
     ///
     /// # Errors
-    /// When the SQL port does not answer, the account may not list transactions, or the cluster cannot (storage and compute apart):
-    /// [`open_labels`](Self::open_labels) does without.
+    /// Fails if the SQL port is unreachable, the account may not list transactions, or the cluster cannot list them
+    /// (compute-storage decoupled mode). [`open_labels`](Self::open_labels) works without listing.
     pub async fn list_ours(&self, database: &str, prefix: &str) -> Result<Vec<TxnRow>, SinkError> {
         let what = "listing transactions";
         self.listed(what, database, prefix).await?.ok_or_else(|| Self::may_not_list(what, database))
@@ -216,13 +217,13 @@ impl DorisClient {
         Ok(rows)
     }
 
-    /// The labels of a pipeline whose transactions are open in `database`: PREPARE or PRECOMMITTED.
+    /// The labels of a pipeline's open (PREPARE or PRECOMMITTED) transactions in `database`.
     ///
-    /// Where they cannot be listed, they are looked for from each label of `runs` on, in the order of their parts, up to some that
-    /// Doris does not know.
+    /// If transactions cannot be listed, labels are looked up one by one. The search starts at each label in `runs` and
+    /// increments its part number, until Doris reports several consecutive labels as unknown.
     ///
     /// # Errors
-    /// When neither port answers, or the account is refused altogether.
+    /// Fails if Doris is unreachable or rejects the account.
     pub async fn open_labels(&self, database: &str, pipeline: u64, runs: &[Label]) -> Result<Vec<Label>, SinkError> {
         if let Some(rows) = self.listed("listing transactions", database, &Label::prefix(pipeline)).await? {
             return Ok(rows
@@ -277,10 +278,11 @@ impl DorisClient {
         Ok(known)
     }
 
-    /// Waits until a committed transaction is visible; false when it is not within `timeout`, or is not committed at all.
+    /// Waits until a committed transaction is visible. Returns false if it is not visible within `timeout`, or is not
+    /// committed.
     ///
     /// # Errors
-    /// As [`transaction`](Self::transaction).
+    /// Same as [`transaction`](Self::transaction).
     pub async fn wait_visible(&self, database: &str, txn_id: u64, timeout: Duration) -> Result<bool, SinkError> {
         let started = Instant::now();
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));

@@ -1,7 +1,8 @@
-//! Transactions over several tables of one database (`BEGIN WITH LABEL`, `INSERT … SELECT`, `COMMIT`).
+//! Multi-table transactions within one database (`BEGIN WITH LABEL`, `INSERT … SELECT`, `COMMIT`).
 //!
-//! A Stream Load cannot be part of one. So the rows of every table are loaded into a staging table first, and one transaction
-//! moves them all, together with a row that says which epoch the database shows. Readers see all of it or nothing.
+//! A Stream Load cannot be part of such a transaction, so each table's rows are first loaded into a staging table. One
+//! transaction then copies them all to their targets and records the epoch in a position row. Readers see either all of
+//! these changes or none.
 
 use core::time::Duration;
 
@@ -15,13 +16,14 @@ use crate::error::{Kind, SinkError};
 use crate::label::Label;
 use crate::table::{APPEND_SEQ, DELETE_SIGN, Mode, SEQUENCE_COL, STAGED_DELETE, TargetTable, quote_name};
 
-/// The table that says, for every pipeline that moves its rows in transactions, which epoch its database shows.
+/// The name of the position table. It records the database's visible epoch for each pipeline that uses multi-table
+/// transactions.
 pub const POSITIONS: &str = "ms_positions";
 
 /// Texts of places above this size are left out of [`POSITIONS`].
 const PLACE_LIMIT: usize = 64 * 1024;
 
-/// Rows of one target that wait in its staging table.
+/// The rows of one target that are waiting in its staging table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "made by callers")]
 pub struct StagedRows {
@@ -29,51 +31,51 @@ pub struct StagedRows {
     pub table: String,
     /// Its staging table.
     pub staging: String,
-    /// How the target keeps rows.
+    /// The target's mode.
     pub mode: Mode,
-    /// Their first and last sequence number: no other row of the staging table lies between.
+    /// The first and last sequence number of the rows. No other row of the staging table is in this range.
     pub seq: (i64, i64),
-    /// How many.
+    /// The number of rows.
     pub rows: u64,
 }
 
-/// The row that a transaction leaves in [`POSITIONS`].
+/// The row that a transaction writes to [`POSITIONS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "made by callers")]
 pub struct PositionRow<'a> {
-    /// The pipeline's 64 random bits.
+    /// The pipeline's random 64-bit id.
     pub pipeline: u64,
-    /// The epoch that the transaction brings.
+    /// The epoch that the transaction makes visible.
     pub epoch: u64,
-    /// Where the source stood at its end.
+    /// The source's binlog position or GTID set at the end of the epoch.
     pub place: &'a str,
 }
 
-/// A transaction was to begin.
+/// The result of starting a transaction.
 #[derive(Debug)]
 #[allow(clippy::exhaustive_enums, reason = "both must be handled")]
 #[allow(clippy::large_enum_variant, reason = "there is one an epoch, and it is used at once")]
 pub enum Begun {
-    /// It is open, and has its label for itself.
+    /// The transaction is open and holds the label.
     Open(SqlTransaction),
-    /// Another one has the label: an earlier try that is committed, or whose session is not over.
+    /// Another transaction holds the label: an earlier attempt that is committed, or whose session is still open.
     Taken {
-        /// That transaction, when Doris names it.
+        /// The id of that transaction, if Doris reports it.
         txn_id: Option<u64>,
     },
 }
 
-/// What a COMMIT came to.
+/// The result of a COMMIT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "both must be handled")]
 pub enum SqlCommit {
-    /// Every table shows the rows.
+    /// The rows are visible in all tables.
     Visible,
-    /// They come by themselves.
+    /// The transaction is committed, and the rows become visible later without further action.
     VisibleLater,
 }
 
-/// An open transaction, which ends with its session. Dropped, it is rolled back by Doris.
+/// An open transaction, tied to its SQL session. If it is dropped, Doris rolls it back.
 #[derive(Debug)]
 pub struct SqlTransaction {
     session: Connection,
@@ -143,14 +145,15 @@ fn broken(what: &str, error: Error) -> SinkError {
 }
 
 impl DorisClient {
-    /// Begins the transaction `label` of `database` with its row in [`POSITIONS`]. `last` are the rows that the transaction will
-    /// move from the place's end.
+    /// Starts a transaction with `label` in `database` and writes its row to [`POSITIONS`]. `last` must be the staged
+    /// rows at the end of the epoch. The position row records their highest sequence number.
     ///
-    /// Doris gives a label to one transaction that is not aborted, for as long as it remembers it. So while this one is open,
-    /// [`shown_epoch`](Self::shown_epoch) says for certain whether an earlier one was committed.
+    /// While Doris remembers a label, only one non-aborted transaction can have it. So while this transaction is open,
+    /// [`shown_epoch`](Self::shown_epoch) reliably shows whether an earlier attempt was committed.
     ///
     /// # Errors
-    /// `is_retryable` when it may work later; else refused, with the way out.
+    /// Returns an `is_retryable` error if a later attempt may succeed. Other errors are permanent, and their message
+    /// suggests a fix.
     pub async fn begin_transaction(
         &self,
         database: &str,
@@ -182,10 +185,10 @@ impl DorisClient {
         }
     }
 
-    /// The last epoch of `pipeline` that `database` shows.
+    /// The latest epoch of `pipeline` that is visible in `database`.
     ///
     /// # Errors
-    /// When the SQL port does not answer.
+    /// Fails if the SQL port is unreachable.
     pub async fn shown_epoch(&self, database: &str, pipeline: u64) -> Result<Option<u64>, SinkError> {
         let positions = name(database, POSITIONS);
         let sql = format!("SELECT MAX(`epoch`) FROM {positions} WHERE `pipeline` = '{pipeline:016x}'");
@@ -193,10 +196,10 @@ impl DorisClient {
         Ok(result.and_then(|result| result.scalar()?.parse().ok()))
     }
 
-    /// Makes [`POSITIONS`] unless it is there.
+    /// Creates the [`POSITIONS`] table if it does not exist.
     ///
     /// # Errors
-    /// When the SQL port refuses.
+    /// Fails if the SQL statement fails.
     pub async fn create_positions(&self, database: &str, replication_num: u16) -> Result<(), SinkError> {
         let sql = format!(
             "CREATE TABLE IF NOT EXISTS {} (\n  `pipeline` VARCHAR(16) NOT NULL,\n  `epoch` BIGINT NOT NULL,\n  `place` STRING \
@@ -207,10 +210,10 @@ impl DorisClient {
         self.sql.query(&format!("creating {database}.{POSITIONS}"), &sql).await.map(drop)
     }
 
-    /// Makes a staging table, empty and as `table` says, whatever there was.
+    /// Creates an empty staging table as defined by `table`, replacing any existing table with that name.
     ///
     /// # Errors
-    /// When the SQL port refuses.
+    /// Fails if an SQL statement fails.
     pub async fn create_staging(
         &self,
         table: &TargetTable,
@@ -229,10 +232,10 @@ impl DorisClient {
         self.create_table(table, Some(replication_num), buckets).await
     }
 
-    /// Takes rows of these sequence numbers, first and last, out of a staging table.
+    /// Deletes the rows in the inclusive sequence number range `seq` from a staging table.
     ///
     /// # Errors
-    /// When the SQL port refuses.
+    /// Fails if the SQL statement fails.
     pub async fn empty_staging(&self, database: &str, staging: &str, seq: (i64, i64)) -> Result<(), SinkError> {
         let sql = format!("DELETE FROM {} WHERE {}", name(database, staging), range(seq));
         self.sql.query(&format!("emptying {database}.{staging}"), &sql).await.map(drop)
@@ -240,16 +243,17 @@ impl DorisClient {
 }
 
 impl SqlTransaction {
-    /// Its id, when Doris told it.
+    /// The transaction id, if Doris reported it.
     #[must_use]
     pub const fn txn_id(&self) -> Option<u64> {
         self.txn_id
     }
 
-    /// Moves staged rows to their target; how many there were. The staging table says which columns.
+    /// Copies staged rows to their target and returns the number of rows. The column list comes from the staging table.
     ///
     /// # Errors
-    /// `is_retryable` when the whole transaction may be tried again; else refused, with the way out.
+    /// Returns an `is_retryable` error if the whole transaction can be retried. Other errors are permanent, and their
+    /// message suggests a fix.
     pub async fn insert(&mut self, client: &DorisClient, rows: &StagedRows) -> Result<u64, SinkError> {
         let what = format!("moving rows to {}.{}", self.database, rows.table);
         let describe = format!("DESC {}", name(&self.database, &rows.staging));
@@ -261,10 +265,11 @@ impl SqlTransaction {
         }
     }
 
-    /// Makes all of it visible.
+    /// Commits the transaction.
     ///
     /// # Errors
-    /// Always retryable: it is not known whether it is committed, and the same transaction, tried again, finds out.
+    /// Errors are always retryable. The transaction may or may not be committed, and retrying it with the same label
+    /// shows which.
     pub async fn commit(mut self) -> Result<SqlCommit, SinkError> {
         let what = format!("committing transaction {} in {}", self.label, self.database);
         match self.session.execute("COMMIT").await {
@@ -281,7 +286,7 @@ impl SqlTransaction {
         }
     }
 
-    /// Undoes all of it. A session that is gone has done it.
+    /// Rolls the transaction back. If the session was lost, Doris rolls it back automatically.
     pub async fn rollback(mut self) {
         if let Err(error) = self.session.execute("ROLLBACK").await {
             tracing::debug!(label = %self.label, %error, "the rollback was not answered");
@@ -291,7 +296,7 @@ impl SqlTransaction {
 }
 
 impl SinkError {
-    /// Whether the cluster has no transactions over several tables.
+    /// Whether the error means that the cluster does not support multi-table transactions.
     #[must_use]
     pub fn lacks_transactions(&self) -> bool {
         self.fatal_cause() == Some(FatalCause::TransactionUnsupported)

@@ -1,7 +1,9 @@
-//! The automatic format: rows gather as CSV, and a load with a row that CSV cannot carry becomes JSON when it is sealed.
+//! The automatic format. Rows are buffered as CSV. If a load has a row that CSV cannot represent, the load is converted
+//! to JSON when it is sealed.
 //!
-//! Until then such a row has *placeholders*, bytes that UTF-8 never has, for what CSV cannot say. So all rows of a target have one
-//! form while they wait: a key is the same bytes in each of them, and no load is cut early.
+//! Until then, such a row contains *placeholders*: bytes that never occur in UTF-8 and that stand for what CSV cannot
+//! represent. All buffered rows of a target therefore have the same format, so equal keys have equal bytes and no load
+//! has to be flushed early.
 
 use std::sync::Arc;
 
@@ -52,8 +54,8 @@ pub(crate) fn merged(old: &[u8], key_at: usize, new: &[u8], out: &mut Vec<u8>) -
     key_now
 }
 
-/// The converter of a target's waiting rows to lines of JSON. Every value becomes a string, which Doris casts as it does a field
-/// of CSV. The load's `columns` header stays the same.
+/// Converts a target's buffered CSV rows to JSON lines. Every non-NULL value becomes a string, which Doris casts in the
+/// same way as a CSV field. The load's `columns` header does not change.
 #[derive(Clone, Debug)]
 pub struct ToJson(Arc<[Label]>);
 
@@ -62,7 +64,7 @@ impl ToJson {
         Self(fields.into_iter().map(Label::new).collect())
     }
 
-    /// Appends the whole lines of `rows` to `out`. Gives what is left of a line that has no end yet.
+    /// Converts the complete lines in `rows` and appends them to `out`. Returns the incomplete last line, if any.
     pub fn convert<'r>(&self, rows: &'r [u8], out: &mut Vec<u8>) -> &'r [u8] {
         let (lines, rest) = rows.split_at(rows.iter().rposition(|b| *b == LINE).map_or(0, |end| end.saturating_add(1)));
         self.converting().push(lines, out);
@@ -75,14 +77,14 @@ impl ToJson {
         bytes.contains(&LINE)
     }
 
-    /// As [`convert`](Self::convert), for rows that come in pieces of any size.
+    /// Starts a streaming conversion. Unlike [`convert`](Self::convert), it accepts the rows in chunks of any size.
     #[must_use]
     pub fn converting(&self) -> Converting<'_> {
         Converting { labels: &self.0, field: 0, follows: false, head: Vec::new(), in_string: false }
     }
 }
 
-/// A conversion that is under way: [`ToJson::converting`].
+/// A streaming conversion, created by [`ToJson::converting`].
 #[derive(Debug)]
 pub struct Converting<'t> {
     labels: &'t [Label],

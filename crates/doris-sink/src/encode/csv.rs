@@ -1,9 +1,12 @@
-//! Fields of CSV.
+//! CSV fields.
 //!
-//! Doris splits before it reads anything else, so what holds a separator cannot be carried. Three of its habits are kept
-//! away by the order of fields: the first one is a letter or digit of ours (a byte order mark at the start of a load is
-//! removed), the last one a number (a carriage return at the end of a row is removed), and no row is empty (which would be
-//! skipped).
+//! Doris splits the input at separators before any other parsing, so a value that contains a separator cannot be
+//! represented. The order of the fields avoids three more behaviours of Doris:
+//!
+//! * It removes a byte order mark at the start of a load. The first field is always a letter or digit that the encoder
+//!   adds.
+//! * It removes a carriage return at the end of a row. The last field is always a number.
+//! * It skips empty rows. No row is empty.
 
 use super::Fault;
 

@@ -69,7 +69,7 @@ struct Inner {
     fault: Fault,
 }
 
-/// A row that could not be encoded. Names the table, the column, the row's key and the way out.
+/// A row could not be encoded. The message includes the table, the column, the row's key and a suggested fix.
 #[derive(Debug, PartialEq, Eq)]
 pub struct EncodeError(Box<Inner>);
 

@@ -1,4 +1,5 @@
-//! JSON strings. Clean runs are copied whole; only `"`, `\` and control characters are looked at one by one.
+//! JSON string escaping. Runs that need no escaping are copied in bulk. Only `"`, `\` and control characters are
+//! handled individually.
 
 use millstream_binlog::value::{plain_json_len, push_short};
 

@@ -1,4 +1,4 @@
-//! One row as one line of JSON for Stream Load (`format: json`, `read_json_by_line: true`), or as a row of CSV.
+//! Encodes one row for Stream Load, as a JSON line (`format: json`, `read_json_by_line: true`) or as a CSV row.
 
 use core::ops::Range;
 use std::sync::Arc;
@@ -21,8 +21,9 @@ const SCRATCH: usize = 64 << 10;
 /// MySQL: `MAX_REF_PARTS`, the greatest number of columns of a key.
 const MAX_KEY: usize = 16;
 
-/// Where in the buffer a line's key lies: the key columns with their names, as written. Two lines of one target have the
-/// same key if and only if these bytes are the same. Empty for append targets, whose rows are never collapsed.
+/// The location of a line's encoded key in the buffer, including the column names in JSON. Two lines of one target have
+/// the same key if and only if these bytes are equal. The span is empty for append targets, whose rows are never
+/// deduplicated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeySpan {
     /// First byte.
@@ -31,13 +32,13 @@ pub struct KeySpan {
     pub end: usize,
 }
 
-/// What a line of an upsert target holds of its row.
+/// Which columns a line for an upsert target contains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "a batch must handle both")]
 pub enum Extent {
-    /// Every column; a delete always counts as this.
+    /// All columns. A delete always counts as a full row.
     Whole,
-    /// The key, and the columns of these ordinals (ascending, none of the key): the others stay as they are.
+    /// The key and the non-key columns with these ordinals, in ascending order. The other columns keep their values.
     Some(Box<[usize]>),
 }
 
@@ -61,8 +62,8 @@ pub(super) struct ColumnPlan {
     ends_key: bool,
 }
 
-/// Writes rows of one table as lines for one target. Allocates nothing per row but what `out` grows by. A clone shares all
-/// that was worked out for the table: threads have one each.
+/// Encodes the rows of one source table as lines for one target. It does not allocate per row, except to grow `out`.
+/// Clones share the precomputed plan for the table, so give each thread its own clone.
 #[derive(Debug)]
 pub struct RowEncoder {
     pub(super) plan: Arc<RowPlan>,
@@ -142,15 +143,16 @@ const WIDER: usize = 8;
 const OWN_VALUES: usize = 130;
 
 impl RowEncoder {
-    /// An encoder for rows of `schema` into `target`, which [`TargetTable::plan`] made from the same schema.
+    /// Creates an encoder from `schema` to `target`. [`TargetTable::plan`] must have built `target` from the same
+    /// schema.
     #[must_use]
     pub fn new(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions) -> Self {
         Self::of(RowPlan::new(schema, target, options))
     }
 
-    /// The same with the automatic format, whatever `options.format` says: a [`Batch`](crate::Batch) of its rows gives CSV, and JSON
-    /// for a load with a row that CSV cannot carry. [`Format::of`] tells them apart, and both have the same `columns` header.
-    /// Outside of a batch it writes as an encoder of CSV does.
+    /// Creates an encoder with the automatic format, ignoring `options.format`. A [`Batch`](crate::Batch) of its rows
+    /// produces CSV, or JSON if the load has a row that CSV cannot represent. [`Format::of`] detects which one was
+    /// produced. Both use the same `columns` header. Outside a batch, this behaves like a CSV encoder.
     #[must_use]
     pub fn auto(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions) -> Self {
         let plan = RowPlan::new(schema, target, &EncodeOptions { format: Format::Csv, ..*options });
@@ -183,14 +185,16 @@ impl RowEncoder {
         EncodeError::new(&self.plan.table, "", self.plan.key_text(values), Fault::Deleted)
     }
 
-    /// Appends one line for the row `values`, (ordinal, value) in ordinal order and without gaps, to `out`.
+    /// Encodes one row and appends the line to `out`. `values` must yield (ordinal, value) for every column, in ordinal
+    /// order.
     ///
-    /// For an upsert target an [`Op::Delete`] sets the delete sign; the row's other columns are written too, as Doris
-    /// fills a missing column with its default and refuses it where there is none. For an append target the change's own
-    /// columns come first.
+    /// For an upsert target, [`Op::Delete`] sets the delete sign. The other columns are still written, because Doris
+    /// fills a missing column with its default and rejects the row if there is no default. For an append target, the
+    /// change metadata columns come first.
     ///
     /// # Errors
-    /// When a value has no faithful form. `out` is then as it was before. `values` is cloned to name the row's key.
+    /// Fails if a value cannot be represented without loss. `out` is unchanged after an error. `values` is cloned so
+    /// that the error can include the row's key.
     pub fn encode<'a>(
         &mut self,
         values: impl IntoIterator<Item = (usize, ColumnValue<'a>), IntoIter: Clone>,
@@ -213,12 +217,13 @@ impl RowEncoder {
         })
     }
 
-    /// As [`encode`](Self::encode), for rows that may lack columns: an upsert target takes a row with its key and some columns
-    /// as a change of these alone, and deletes by the key. (What a delete lacks is filled with what the column's type allows:
-    /// nobody sees it.)
+    /// Like [`encode`](Self::encode), but also accepts partial rows. For an upsert target, a row with the key and some
+    /// other columns updates only those columns. A delete needs only the key. Its missing columns are filled with valid
+    /// dummy values, which are never visible.
     ///
     /// # Errors
-    /// As [`encode`](Self::encode); an append target takes whole rows alone, and the key must be there.
+    /// Same as [`encode`](Self::encode). Also fails if a key column is missing, or if a row for an append target is
+    /// partial.
     pub fn encode_present<'a>(
         &mut self,
         values: impl IntoIterator<Item = (usize, ColumnValue<'a>), IntoIter: Clone>,
@@ -283,14 +288,14 @@ impl RowEncoder {
         Ok(())
     }
 
-    /// The value of the `columns` header of this encoder's loads: the fields in the order in which they are written. Of JSON
-    /// that order does not matter, and it is the table's.
+    /// The `columns` header for this encoder's loads. For CSV, it lists the fields in the order they are written. For
+    /// JSON the order does not matter, and the table's order is used.
     #[must_use]
     pub fn columns_header(&self, target: &TargetTable) -> String {
         self.plan.columns_header(target)
     }
 
-    /// The names of the fields of a row of CSV, whatever the format is: `verify` hashes them in this order.
+    /// The field names in CSV order, regardless of the encoder's format. `verify` hashes the fields in this order.
     #[doc(hidden)]
     #[must_use]
     pub fn csv_fields<'t>(&'t self, target: &'t TargetTable) -> Vec<&'t str> {

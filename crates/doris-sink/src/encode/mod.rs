@@ -1,7 +1,7 @@
-//! Rows as the bytes of a load: CSV or JSON by line, written straight from borrowed values into the batch's buffer.
+//! Encodes rows as CSV or JSON lines, directly from borrowed values into the batch's buffer.
 //!
-//! The same writer serves rows of the binlog and rows of a `SELECT`: a value gives the same bytes on both ways. `image` is a
-//! shorter way to those bytes for the common rows of the binlog.
+//! The same encoder handles binlog rows and `SELECT` rows, so a value produces the same bytes from either source. The
+//! `image` module is a fast path with identical output for common binlog rows.
 
 pub(crate) mod auto;
 mod csv;
@@ -33,60 +33,63 @@ pub(crate) use value::{Quoting, ValuePlan};
 /// The default of [`EncodeOptions::string_limit`]: Doris' `string_type_length_soft_limit_bytes`.
 pub const STRING_LIMIT: u32 = 1024 * 1024;
 
-/// What becomes of a date Doris does not have: `0000-00-00`, a month or day of zero, the 30th of February.
+/// How to handle a date that Doris does not support, such as `0000-00-00`, a zero month or day, or February 30.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[allow(clippy::exhaustive_enums, reason = "the three values of on_invalid_date")]
 pub enum InvalidDate {
-    /// An error that names table, column and key.
+    /// Fail with an error that names the table, column and key.
     #[default]
     Fail,
-    /// NULL; in a key column still an error.
+    /// Write NULL. In a key column, this is still an error.
     Null,
-    /// 1970-01-01 00:00:00.
+    /// Write 1970-01-01 00:00:00.
     Epoch,
 }
 
-/// How rows are written.
+/// The format of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[allow(clippy::exhaustive_enums, reason = "the two formats of a load")]
 pub enum Format {
-    /// One JSON object per line: every text can be carried.
+    /// One JSON object per line. It can represent any text.
     #[default]
     Json,
-    /// Fields between bytes 1, rows between bytes 2: smaller, and read faster by Doris. A text with one of these bytes, or
-    /// one of `\N` alone, cannot be carried and is an error.
+    /// CSV with byte 1 as the field separator and byte 2 as the row separator. It is smaller than JSON, and Doris
+    /// parses it faster. Text that contains one of these bytes, or is exactly `\N`, cannot be represented and causes an
+    /// error.
     Csv,
 }
 
 impl Format {
-    /// The format of rows that a [`Batch`](crate::Batch) gave, by their first byte: a row of CSV begins with a digit or a letter.
+    /// Detects the format of rows from a [`Batch`](crate::Batch) by their first byte. A CSV row starts with a digit or
+    /// a letter.
     #[must_use]
     pub fn of(rows: &[u8]) -> Self {
         if rows.starts_with(b"{") { Self::Json } else { Self::Csv }
     }
 }
 
-/// How bytes that are no text are written. Keys are hex in any case, so that they sort as the bytes do.
+/// The text encoding for binary values. Key columns always use hex, which preserves the sort order of the bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[allow(clippy::exhaustive_enums, reason = "the two values of sink.binary")]
 pub enum Binary {
-    /// Two lower-case digits a byte.
+    /// Two lower-case hex digits per byte.
     #[default]
     Hex,
     /// The standard alphabet, padded.
     Base64,
 }
 
-/// What an encoder does with values that do not fit.
+/// Options for encoding rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EncodeOptions {
-    /// Dates Doris does not have.
+    /// How to handle dates that Doris does not support.
     pub invalid_date: InvalidDate,
-    /// Longest value of a STRING column in bytes of UTF-8, as the cluster is configured; Doris refuses longer ones.
+    /// The maximum length of a STRING value in UTF-8 bytes. It should match the cluster's setting, because Doris
+    /// rejects longer values.
     pub string_limit: u32,
-    /// How rows are written.
+    /// The output format.
     pub format: Format,
-    /// How BINARY, VARBINARY, BLOB and spatial values outside of keys are written.
+    /// The encoding of BINARY, VARBINARY, BLOB and spatial values in non-key columns.
     pub binary: Binary,
 }
 
@@ -96,7 +99,7 @@ impl Default for EncodeOptions {
     }
 }
 
-/// What happened to a row.
+/// The kind of row change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[allow(clippy::exhaustive_enums, reason = "the four operations of the append format")]
 pub enum Op {
@@ -123,12 +126,12 @@ impl Op {
     }
 }
 
-/// Where a change comes from.
+/// Metadata about one row change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowMeta<'a> {
-    /// The change's place in the output: `era << 44 | n`, strictly increasing.
+    /// The change's sequence number, `era << 44 | n`. It is strictly increasing.
     pub seq: i64,
-    /// What happened. [`Op::Delete`] carries the before image, the others the after image.
+    /// The kind of change. The row is the before image for [`Op::Delete`], and the after image otherwise.
     pub op: Op,
     /// The transaction's GTID as text.
     pub gtid: Option<&'a str>,
@@ -138,6 +141,6 @@ pub struct RowMeta<'a> {
     pub pos: u64,
     /// The row's number within its transaction or chunk, from 0.
     pub row: u32,
-    /// When the source committed, microseconds since 1970 UTC.
+    /// The commit time on the source, in microseconds since 1970 UTC.
     pub ts_micros: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! One huge row, written a piece at a time: as a whole its line could be several times as large as the row.
+//! Encodes one very large row in chunks. The complete line could be several times larger than the row.
 
 use millstream_binlog::ColumnValue;
 use millstream_binlog::value::{push_signed, push_unsigned};
@@ -12,13 +12,14 @@ use super::{EncodeError, Extent, Fault, KeySpan, Op, RowEncoder, RowMeta, ToJson
 use crate::table::Mode;
 use crate::verify::{LineHasher, LoadSums, plain_decimal};
 
-/// What a [`Batch`](crate::Batch) would know of a row that was [written in pieces](RowEncoder::encode_in_pieces).
+/// The metadata that a [`Batch`](crate::Batch) would keep, for a row that was [encoded in
+/// chunks](RowEncoder::encode_in_pieces).
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct PiecedRow {
-    /// As [`BatchRow::key`](crate::BatchRow::key).
+    /// See [`BatchRow::key`](crate::BatchRow::key).
     pub key: Vec<u8>,
-    /// As [`Batch::needs_json`](crate::Batch::needs_json).
+    /// See [`Batch::needs_json`](crate::Batch::needs_json).
     pub to_json: Option<ToJson>,
     #[doc(hidden)]
     pub sums: Option<LoadSums>,
@@ -148,10 +149,10 @@ impl Writer<'_> {
 }
 
 impl RowEncoder {
-    /// Hands the line that a [`Batch`](crate::Batch) would hold of a row to `write`, a few KiB at a time.
+    /// Encodes a row as a [`Batch`](crate::Batch) would, and passes the line to `write` in chunks of a few KiB.
     ///
     /// # Errors
-    /// As [`encode`](Self::encode). What was written is to be thrown away.
+    /// Same as [`encode`](Self::encode). After an error, discard the chunks already written.
     pub fn encode_in_pieces(
         &mut self,
         values: &[(usize, ColumnValue<'_>)],

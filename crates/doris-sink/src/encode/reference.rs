@@ -1,5 +1,6 @@
-//! Long values that wait outside of their lines. Rows that have some of their columns are put onto each other in memory, so the line
-//! of a huge one has *references* until its load is sealed: `MARK from-to MARK`, the place of the value's text among all of the load's.
+//! Stores long values outside their lines. Partial rows are merged in memory, so the line of a very large row holds
+//! *references* to its long values until the load is sealed. A reference is `MARK from-to MARK`, where the range
+//! locates the value's text among all the long values of the load.
 
 use core::ops::Range;
 use std::io::{self, Write};
@@ -45,11 +46,11 @@ fn copy(values: &dyn Stored, place: Range<u64>, converted: bool, out: &mut dyn W
 }
 
 impl RowEncoder {
-    /// Writes a sealed load with its long `values` in the places of their references
+    /// Writes a sealed load to `out`, replacing each reference with its long value from `values`
     /// ([`Batch::push_with_references`](crate::Batch::push_with_references)).
     ///
     /// # Errors
-    /// Of reading and writing.
+    /// Fails on an I/O error while reading or writing.
     #[doc(hidden)]
     pub fn resolve(&self, load: &LoadBody, values: &dyn Stored, out: &mut dyn Write) -> io::Result<()> {
         // A part may end within a reference.

@@ -1,4 +1,4 @@
-//! One value as JSON or as a field of CSV. Shared by the Stream Load encoder and the change-event sink.
+//! Encodes one value as JSON or as a CSV field. Shared by the Stream Load encoder and the change-event sink.
 
 use millstream_binlog::value::{
     Compressed, Decimal, JsonBinary, is_plain_json, push_short, push_signed, push_unsigned, write_inet4, write_inet6,

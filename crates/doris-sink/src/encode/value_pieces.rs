@@ -1,4 +1,4 @@
-//! The text of one value, a piece at a time.
+//! Encodes one value as text, in chunks.
 
 use millstream_binlog::{Charset, ColumnValue};
 

@@ -1,4 +1,5 @@
-//! How a cluster prints values. Versions differ, so it is asked: each expression is tried on values whose text is known.
+//! Detects how a cluster prints values. This differs between versions, so each expression is tested on values with
+//! known text.
 
 use core::mem::{Discriminant, discriminant};
 
@@ -86,7 +87,7 @@ fn unfolded(text: &str, ty: DorisType) -> String {
     printed(&format!("CAST(CONCAT('{text}',REPEAT('0',CAST(number AS INT))) AS {ty})"), ty)
 }
 
-/// What a cluster has answered.
+/// The detected text formats of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Dialect {
     double: Option<Digits>,
@@ -121,7 +122,7 @@ impl Dialect {
         Ok(dialect)
     }
 
-    /// Whether the text of every value of the type is known.
+    /// Whether the cluster's text format for this type is known.
     #[must_use]
     pub fn prints(&self, ty: DorisType) -> bool {
         match ty {
@@ -131,7 +132,7 @@ impl Dialect {
         }
     }
 
-    /// Whether it computes [`line_hash`].
+    /// Whether the cluster's hash function matches [`line_hash`].
     #[must_use]
     pub const fn hashes_lines(&self) -> bool {
         self.hashes_lines

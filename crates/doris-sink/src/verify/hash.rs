@@ -22,32 +22,33 @@ impl RowHash {
     }
 }
 
-/// The number of some rows and the sums of both halves of their hashes; or a difference of two such.
+/// A row count and the sums of both halves of the rows' hashes. It can also hold the difference between two such
+/// values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sums(pub(super) [i128; 3]);
 
 impl Sums {
-    /// Those of one row.
+    /// The sums of a single row.
     #[must_use]
     pub const fn of(hash: RowHash) -> Self {
         let [high, low] = hash.halves();
         Self([1, high, low])
     }
 
-    /// With more rows.
+    /// Adds the sums of more rows.
     #[must_use]
     pub const fn plus(self, Self([a, b, c]): Self) -> Self {
         let [rows, high, low] = self.0;
         Self([rows.wrapping_add(a), high.wrapping_add(b), low.wrapping_add(c)])
     }
 
-    /// Without some rows.
+    /// Subtracts the sums of some rows.
     #[must_use]
     pub fn minus(self, other: Self) -> Self {
         self.plus(Self(other.0.map(i128::wrapping_neg)))
     }
 
-    /// How many rows.
+    /// The number of rows.
     #[must_use]
     pub fn rows(self) -> u64 {
         u64::try_from(self.0[0]).unwrap_or(0)

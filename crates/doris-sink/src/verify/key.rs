@@ -1,4 +1,4 @@
-//! Keys of a target as bytes that sort as Doris sorts them.
+//! Encodes a target's keys as bytes that sort in the same order as in Doris.
 
 use core::ops::Bound;
 
@@ -11,7 +11,7 @@ const TEXT: u8 = 3;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "each is written otherwise")]
 pub enum KeyPart {
-    /// NULL, which a table that somebody else made may allow.
+    /// NULL, which is possible if the user created the table with a nullable key.
     Null,
     /// Digits, with the same scale in every row.
     Number(String),
@@ -37,7 +37,7 @@ impl KeyPart {
     }
 }
 
-/// The key of a row in its target. Keys that the source's collation takes for one are different ones here.
+/// A row's key in the target table. Keys that are equal only under the source's collation are different here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SinkKey(pub Vec<u8>);
 
@@ -63,7 +63,7 @@ impl SinkKey {
         }
     }
 
-    /// Its columns, as far as they can be read.
+    /// Iterates over the key's columns. Stops at the first one that cannot be decoded.
     pub fn parts(&self) -> impl Iterator<Item = KeyPart> {
         let mut bytes = self.0.iter().copied();
         core::iter::from_fn(move || match bytes.next()? {
@@ -85,7 +85,7 @@ impl SinkKey {
     }
 }
 
-/// Keys above `lo` up to and including `hi`; `None` is open.
+/// A key range that excludes `lo` and includes `hi`. `None` means unbounded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SinkRange {
     /// Exclusive lower bound.
@@ -95,19 +95,19 @@ pub struct SinkRange {
 }
 
 impl SinkRange {
-    /// Whether it has the key.
+    /// Whether the range contains the key.
     #[must_use]
     pub fn contains(&self, key: &SinkKey) -> bool {
         self.lo.as_ref().is_none_or(|lo| lo < key) && !self.is_below(key)
     }
 
-    /// Whether all of it is below the key.
+    /// Whether the whole range is below the key.
     #[must_use]
     pub fn is_below(&self, key: &SinkKey) -> bool {
         self.hi.as_ref().is_some_and(|hi| hi < key)
     }
 
-    /// As ordered maps take it.
+    /// The bounds in the form that ordered maps accept.
     #[must_use]
     pub fn bounds(&self) -> (Bound<&SinkKey>, Bound<&SinkKey>) {
         let (lo, hi) = (self.lo.as_ref(), self.hi.as_ref());

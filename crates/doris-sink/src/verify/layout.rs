@@ -1,4 +1,5 @@
-//! Which columns of an upsert target are compared, and the same texts of them on both sides.
+//! Selects the columns of an upsert target to compare, and produces the same text for them from the source and from
+//! Doris.
 
 use millstream_binlog::{ColumnValue, TableSchema};
 
@@ -15,7 +16,7 @@ use crate::types::DorisType;
 pub struct LeftOut {
     /// Its name.
     pub column: String,
-    /// Why.
+    /// The reason why it is not compared.
     pub reason: String,
 }
 
@@ -51,7 +52,7 @@ impl Compared {
     }
 }
 
-/// An upsert target as it is compared with its source.
+/// The plan for comparing an upsert target with its source.
 #[derive(Clone, Debug)]
 pub struct Layout {
     /// As statements name it.
@@ -65,10 +66,11 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// For rows of `source` that are sent as `plan` and `options` say, to the table that was `found`.
+    /// Creates the layout for rows of `source` that are encoded according to `plan` and `options`, and stored in the
+    /// table `found`.
     ///
     /// # Errors
-    /// A column that the table lacks, or one of the key that cannot be compared.
+    /// Fails if the table lacks a column, or if a key column cannot be compared.
     pub fn new(
         source: &TableSchema,
         plan: &TargetTable,
@@ -112,7 +114,7 @@ impl Layout {
         &self.left_out
     }
 
-    /// Makes `out` the text of a row, whose values come by ascending ordinal.
+    /// Replaces `out` with the text of a row. `values` must be in ascending ordinal order.
     pub fn write<'v>(&mut self, values: impl Iterator<Item = (usize, ColumnValue<'v>)>, out: &mut RowText) {
         out.0.clear();
         let mut columns = self.columns.iter().peekable();
@@ -129,7 +131,7 @@ impl Layout {
         columns.for_each(|_| out.push(Field::Unknown));
     }
 
-    /// The key of a row; `value` gives that of a column by its ordinal.
+    /// Builds a row's key. `value` returns a column's value by ordinal.
     pub fn key<'v>(&mut self, mut value: impl FnMut(usize) -> Option<ColumnValue<'v>>) -> SinkKey {
         let mut key = SinkKey(Vec::with_capacity(16));
         for column in &self.key {
@@ -149,13 +151,13 @@ impl Layout {
         Some(key)
     }
 
-    /// The columns of a key, by name.
+    /// The column names and values of a key.
     #[must_use]
     pub fn show_key(&self, key: &SinkKey) -> Vec<(String, Option<String>)> {
         self.key.iter().zip(key.parts()).map(|(c, part)| (c.name.clone(), part.text().map(str::to_owned))).collect()
     }
 
-    /// The columns of a row, by name, as a person reads them.
+    /// The column names and values of a row, formatted for display.
     #[must_use]
     pub fn show_row(&self, row: &RowText) -> Vec<(String, Option<String>)> {
         let show = |column: &Compared, field| {

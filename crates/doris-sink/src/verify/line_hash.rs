@@ -1,4 +1,5 @@
-//! Doris' `murmur_hash3_32` (MurmurHash3, x86_32). Every row of an append target is hashed on its way, for which MD5 is too slow.
+//! Doris' `murmur_hash3_32` (MurmurHash3, x86_32). Every row for an append target is hashed during replication, and MD5
+//! would be too slow for that.
 
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u8x16, u32x4, u32x8};
@@ -9,7 +10,8 @@ const SEED: u32 = 104_729;
 const FACTORS: [u32; 2] = [0xcc9e_2d51, 0x1b87_3593];
 const ADDEND: u32 = 0xe654_6b64;
 
-/// Whether values of the type are part of a row's [`line_hash`]: how Doris prints the others depends on its version.
+/// Whether values of this type are included in a row's [`line_hash`]. FLOAT and DOUBLE are excluded, because their text
+/// depends on the Doris version.
 #[must_use]
 pub const fn is_hashed(ty: DorisType) -> bool {
     !matches!(ty, DorisType::Float | DorisType::Double)
@@ -70,17 +72,17 @@ impl LineHasher {
     }
 }
 
-/// Rows of an append target.
+/// The row count and checksum of rows in an append target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LoadSums {
-    /// How many.
+    /// The number of rows.
     pub rows: u64,
     /// The sum of their [hashes](line_hash).
     pub hashes: i64,
 }
 
 impl LoadSums {
-    /// With more rows.
+    /// Adds the sums of more rows.
     #[inline]
     #[must_use]
     pub const fn plus(self, more: Self) -> Self {

@@ -1,7 +1,8 @@
-//! Rows as texts that Doris can compute too, and the statements that ask it for them. For `millstream verify`; not a stable interface.
+//! A canonical text form of rows that Doris can also compute, and the queries that compute it. Used by
+//! `millstream verify`; not a stable interface.
 //!
-//! The text of a row is that of each field behind its length (`2:42`), or `N` for NULL. It is written here, not by the encoder of
-//! loads, so that a fault of the encoder shows as a difference.
+//! A row's text is the concatenation of its fields. Each field is its length followed by its text (`2:42`), or `N` for
+//! NULL. This module does not reuse the load encoder, so that an encoder bug shows up as a difference.
 
 mod dialect;
 mod hash;

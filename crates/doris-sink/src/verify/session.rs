@@ -38,16 +38,16 @@ pub struct StoredRow<V> {
     pub key: SinkKey,
     /// Its sequence number.
     pub seq: Option<i64>,
-    /// Its text, or the hash of that.
+    /// The row's text, or its hash.
     pub value: V,
 }
 
-/// What an append target has in a range of sequence numbers.
+/// A summary of an append target's rows in a range of sequence numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LoadedRows {
-    /// Their sums.
+    /// The row count and checksum.
     pub sums: LoadSums,
-    /// The least and the greatest of their numbers.
+    /// The lowest and highest sequence number found.
     pub seq: (i64, i64),
 }
 
@@ -70,16 +70,16 @@ fn unreadable() -> SinkError {
 }
 
 impl Session {
-    /// Nothing is connected yet.
+    /// Creates a session. It does not connect yet.
     #[must_use]
     pub const fn new(client: Arc<DorisClient>) -> Self {
         Self { client, connection: None, dialect: None }
     }
 
-    /// How the cluster prints values.
+    /// Detects how the cluster prints values.
     ///
     /// # Errors
-    /// Doris refuses, or does not answer.
+    /// Fails if Doris is unreachable or rejects a query.
     pub async fn dialect(&mut self) -> Result<Dialect, SinkError> {
         let dialect = match self.dialect.take() {
             Some(dialect) => dialect,
@@ -133,16 +133,16 @@ impl Session {
         self.select(&sql, |row| Some(row.iter().map(text).collect())).await?.pop().ok_or_else(unreadable)
     }
 
-    /// The rows of a range.
+    /// Counts the rows in a key range.
     ///
     /// # Errors
-    /// Doris refuses, or does not answer; as for all that follow.
+    /// Fails if Doris is unreachable or rejects the query. The same applies to the other query methods.
     pub async fn count(&mut self, layout: &Layout, range: &SinkRange) -> Result<u64, SinkError> {
         let sql = format!("SELECT COUNT(*) FROM {} WHERE {}", layout.table, layout.in_range(range));
         self.select(&sql, |row| number(*row.first()?)).await?.pop().ok_or_else(unreadable)
     }
 
-    /// Keys that cut a table into ranges of so many rows on average, ascending.
+    /// Returns ascending keys that split the table into ranges of `rows` rows on average.
     pub async fn bounds(&mut self, layout: &Layout, rows: u64) -> Result<Vec<SinkKey>, SinkError> {
         let key = layout.key_expression();
         let sql = format!("SELECT {key} FROM {} WHERE murmur_hash3_32({key}) % {rows} = 0", layout.table);
@@ -152,7 +152,7 @@ impl Session {
         Ok(keys)
     }
 
-    /// The sums of a range.
+    /// Computes the row count and hash sums of a key range.
     pub async fn sums(&mut self, layout: &Layout, range: &SinkRange) -> Result<Sums, SinkError> {
         let [high, low] = [1, 17].map(|at| format!("SUM(CAST(CONV(SUBSTR(h,{at},15),16,10) AS LARGEINT))"));
         let (row, table, range) = (layout.row_expression(), &layout.table, layout.in_range(range));
@@ -164,7 +164,7 @@ impl Session {
         self.select(&sql, read).await?.pop().ok_or_else(unreadable)
     }
 
-    /// The first rows of a range, each with its hash.
+    /// Returns the first `limit` rows of a key range, each with its hash.
     pub async fn hashes(
         &mut self,
         layout: &Layout,
@@ -175,7 +175,7 @@ impl Session {
         self.stored(layout, &format!("MD5({})", layout.row_expression()), &which, RowHash::from_hex).await
     }
 
-    /// The rows of one or more keys.
+    /// Returns the rows with these keys. `keys` must not be empty.
     pub async fn rows(&mut self, layout: &Layout, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, SinkError> {
         let which: Vec<String> = keys.iter().map(|key| format!("({})", layout.is_key(key))).collect();
         self.stored(layout, &layout.row_expression(), &which.join(" OR "), |text| Some(RowText(text.to_vec()))).await
@@ -200,13 +200,13 @@ impl Session {
         .await
     }
 
-    /// Deletes a row beside the loads: safe only for a key that no load can have.
+    /// Deletes a row with SQL, bypassing Stream Load. This is safe only for a key that no load can contain.
     pub async fn delete(&mut self, layout: &Layout, key: &SinkKey) -> Result<(), SinkError> {
         self.select(&format!("DELETE FROM {} WHERE {}", layout.table, layout.is_key(key)), |_| Some(())).await.map(drop)
     }
 
-    /// The rows of an append target from one sequence number to another. `columns` are hashed as a line of CSV, each as a value of
-    /// the type that it was sent as.
+    /// Summarizes the rows of an append target in an inclusive range of sequence numbers. `columns` are hashed as a CSV
+    /// line, with each value cast to the type that it was sent as.
     pub async fn loaded(
         &mut self,
         target: &TargetTable,

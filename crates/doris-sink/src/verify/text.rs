@@ -1,4 +1,4 @@
-//! The text of a row: its fields, each behind its length.
+//! The text form of a row: its fields, each prefixed with its length.
 
 use super::RowHash;
 
@@ -10,7 +10,7 @@ pub enum Field<'t> {
     Null,
     /// A value as Doris prints it.
     Text(&'t [u8]),
-    /// The log has left it out.
+    /// The binlog's row image does not include the column.
     Unknown,
 }
 
@@ -32,7 +32,7 @@ impl RowText {
         }
     }
 
-    /// Its fields, as far as they can be read.
+    /// Iterates over the fields. Stops at the first one that cannot be parsed.
     pub fn fields(&self) -> impl Iterator<Item = Field<'_>> {
         let mut rest = self.0.as_slice();
         core::iter::from_fn(move || {
@@ -57,7 +57,7 @@ impl RowText {
         self.fields().all(|field| field != Field::Unknown)
     }
 
-    /// The row after an update of some of its columns.
+    /// Returns this row with the partial update `by` applied.
     #[must_use]
     pub fn patched(&self, by: &Self) -> Self {
         self.fields().zip(by.fields()).map(|(old, new)| if new == Field::Unknown { old } else { new }).collect()

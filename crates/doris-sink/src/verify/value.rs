@@ -1,4 +1,4 @@
-//! A value of the source as the text that its column in Doris prints (docs/types.md).
+//! Formats a source value as the text that Doris prints for its column (docs/types.md).
 
 use base64::Engine as _;
 use millstream_binlog::value::Decimal;
@@ -113,7 +113,8 @@ fn exists(Date { year, month, day }: Date) -> bool {
     days.get(usize::from(month)).is_some_and(|last| (1..=*last).contains(&day))
 }
 
-/// A DECIMAL as Doris keeps it: old servers may have a zero with a sign.
+/// Normalizes DECIMAL text to the form that Doris stores, by removing the sign from the negative zero that old servers
+/// can produce.
 #[must_use]
 pub fn plain_decimal(text: &[u8]) -> &[u8] {
     text.strip_prefix(b"-").filter(|digits| digits.iter().all(|b| matches!(b, b'0' | b'.'))).unwrap_or(text)

@@ -1,4 +1,4 @@
-//! What is done for each column, chosen once for a table.
+//! The conversion for each column, selected once per table.
 
 use core::ops::Range;
 

@@ -1,5 +1,5 @@
-//! JSON documents in the server's small binary form, as [`JsonBinary`](millstream_binlog::value::JsonBinary) prints them.
-//! Their UTF-8 is checked with the whole line.
+//! Prints JSON documents in the server's small binary format, with the same output as
+//! [`JsonBinary`](millstream_binlog::value::JsonBinary). UTF-8 is validated later, for the whole line.
 
 use core::ops::Range;
 

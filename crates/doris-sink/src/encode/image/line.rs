@@ -1,4 +1,4 @@
-//! One image as one line of CSV.
+//! Converts one row image to one CSV line.
 
 use core::ops::Range;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! The short way from a whole row image of the binlog to its line of CSV, without values in between. A line of JSON is
-//! made of that one's fields.
+//! The fast path that converts a full binlog row image directly to a CSV line, without intermediate values. A JSON line
+//! is built from the fields of that CSV line.
 //!
-//! It decides nothing. Wherever a function here gives `None`, for what is rare, large or wrong, the general writer takes the value or
-//! the row, and its bytes and errors are those that count: `tests/image` holds the two together.
+//! The general encoder defines the correct output and errors. A function here returns `None` for rare, large or invalid
+//! input, and the general encoder then handles that value or row. `tests/image` checks that both paths agree.
 
 #![allow(
     clippy::arithmetic_side_effects,
@@ -33,8 +33,8 @@ thread_local! {
     static DESK: Cell<Option<Box<Desk>>> = const { Cell::new(None) };
 }
 
-/// An encoder of whole row images as they lie in the binlog, for [`Lines::push_images`](crate::Lines::push_images). It writes the
-/// bytes that its [`RowEncoder`] does, in less time. A clone shares all that was worked out for the table.
+/// A fast encoder for full binlog row images, used with [`Lines::push_images`](crate::Lines::push_images). It produces
+/// the same bytes as its [`RowEncoder`]. Clones share the precomputed plan for the table.
 #[derive(Clone, Debug)]
 pub struct ImageEncoder {
     rows: RowEncoder,
@@ -59,7 +59,8 @@ pub(crate) struct Encoded {
 }
 
 impl ImageEncoder {
-    /// For images of `schema`. Where `rows` was made for fewer columns, `ordinals` says which of those each column is.
+    /// Creates an encoder for row images of `schema`. If `rows` was created for a subset of the columns, `ordinals`
+    /// maps each column of `schema` to its ordinal in that subset.
     #[must_use]
     pub fn new(rows: &RowEncoder, schema: &Arc<TableSchema>, ordinals: Option<&[Option<usize>]>) -> Self {
         let shown = ordinals.map_or_else(|| (0..schema.columns.len()).map(Some).collect(), <[_]>::to_vec);
@@ -67,14 +68,14 @@ impl ImageEncoder {
         Self { rows: rows.clone(), table: Arc::new(Table { schema: Arc::clone(schema), shown, line }) }
     }
 
-    /// Whether it was made of this very schema, and of this encoder or a clone of it.
+    /// Whether this encoder was created from the same `Arc` of the schema, and from `rows` or a clone of it.
     #[inline]
     #[must_use]
     pub fn is_of(&self, rows: &RowEncoder, schema: &Arc<TableSchema>) -> bool {
         Arc::ptr_eq(&self.rows.plan, &rows.plan) && Arc::ptr_eq(&self.table.schema, schema)
     }
 
-    /// The encoder of values.
+    /// The underlying row encoder.
     #[must_use]
     pub const fn rows(&self) -> &RowEncoder {
         &self.rows

@@ -1,4 +1,4 @@
-//! Texts and bytes, many at a time.
+//! Copies and converts text and binary values with SIMD.
 
 use core::ops::Range;
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! A buffer that is read and written in blocks of fixed sizes, without a check or a call for any of them.
+//! A buffer that is read and written in fixed-size blocks, without a bounds check or function call per block.
 
 use core::ops::Range;
 
