@@ -1,7 +1,7 @@
 //! Binlog dumps: building the request and parsing the packets of the response.
 //!
 //! ```text
-//! BinlogDump: statements() -> COM_QUERY, one after the other
+//! BinlogDump: statement()  -> COM_QUERY
 //!             [command::register_replica]
 //!             request()    -> COM_BINLOG_DUMP or COM_BINLOG_DUMP_GTID
 //! payload -> DumpReader::handle -> an event | the end
