@@ -25,11 +25,13 @@ pub(crate) mod random;
 pub mod reason;
 pub mod schema;
 pub(crate) mod sink;
+pub(crate) mod slots;
 pub mod snapshot;
 pub mod source;
 pub(crate) mod standby;
 pub(crate) mod status;
 pub(crate) mod text;
+pub(crate) mod topology;
 #[doc(hidden)]
 pub mod verify;
 

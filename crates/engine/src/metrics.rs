@@ -31,17 +31,6 @@ impl Quarantined {
         let name = |(database, table): &(String, String)| format!("{database}.{table}");
         Some(Self::new(name(&target.source), name(&target.sink), &why.at, why.reason.clone()))
     }
-
-    /// Says so in the log.
-    pub(crate) fn log(&self) {
-        tracing::error!(
-            source = self.source,
-            target = self.target,
-            at = self.at,
-            reason = self.reason,
-            "quarantined: this table is left out while the others go on; when its cause is gone, `millstream resync` heals it"
-        );
-    }
 }
 
 /// Counters of one run. Row changes in = emitted + dropped by each named rule.

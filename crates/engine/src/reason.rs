@@ -75,7 +75,8 @@ reasons! {
     Statement "E0108" "a statement changed a table in a way that is not followed"
         "A change that a session logged as a statement (`binlog_format` other than ROW), or a schema change that may not be followed by itself \
          ([which](schema-changes.md)). Everything before it is delivered."
-        "`millstream resync -c FILE --truncate DB.TABLE` fills the target anew. Let no session log statements.";
+        "Run the `millstream resync` command that `millstream status` shows for a quarantined target, or that the message names. Let no \
+         session log statements.";
     PartialRows "E0109" "a row was logged without columns that are needed"
         "`binlog_row_image` is not FULL, or the server leaves generated columns out, and the target needs whole rows."
         "Set `binlog_row_image = FULL` for every session, or exclude the generated column; then have the table read again.";
@@ -90,19 +91,23 @@ reasons! {
         "Run the GRANT that the message names, then start again: [the account](sink-doris.md#the-account).";
     TargetChanged "E0202" "a target table is not what it must be"
         "It is gone, has other columns or another mode than its source needs, or no route leads to it any more."
-        "Alter it as the message says or drop it, then `millstream resync -c FILE --truncate DB.TABLE`.";
+        "For a quarantined target, run the command that `millstream status` shows. If the run has stopped, alter the table as the message \
+         says, or run `millstream resync -c FILE --truncate DB.TABLE`.";
     TargetHasRows "E0203" "a target table has rows, and the pipeline is new"
         "Nobody said what should become of them."
         "`sink.on_existing = \"truncate\"` empties such tables, `\"keep\"` writes on top of them.";
     LoadRefused "E0204" "Doris does not take a table's loads"
         "It refuses rows or the table again and again, or has not taken a load for a quarter of an hour while it takes those of others."
-        "The reason quotes Doris. Put it right, then `millstream resync -c FILE DB.TABLE`.";
+        "The reason quotes Doris. Fix that. Then start the run again if it has stopped, or run the command that `millstream status` shows \
+         for a quarantined target.";
     ValueRefused "E0205" "a value has no faithful form in Doris"
         "An impossible date, a text above the limit of STRING, or one that is no text in its character set."
-        "`sink.on_invalid_date`, `sink.string_limit` ([types](types.md)), or `exclude` for the column; then `millstream resync -c FILE DB.TABLE`.";
+        "`sink.on_invalid_date`, `sink.string_limit` ([types](types.md)), or `exclude` for the column, and start again. Or fix the row in the \
+         source; if the run has stopped, `millstream resync -c FILE --truncate DB.TABLE` then skips its old value. For a quarantined target, \
+         run the command that `millstream status` shows.";
     Quarantined "E0206" "too many targets are quarantined to go on"
-        "Every target is left out, or one of an atomic database, which needs all of its tables."
-        "`millstream resync -c FILE` with a table whose cause is gone.";
+        "Every target is quarantined, or one of an atomic database, which needs all of its tables."
+        "Fix the cause, then run the `millstream resync` command that `millstream status` shows.";
     TransactionsChanged "E0207" "somebody changed Doris' transactions by hand"
         "A later load of a table is visible, and an earlier one is not."
         "`millstream resync -c FILE --all --truncate`, then run.";

@@ -21,6 +21,7 @@ const ROOMS: &[&str] = &[
     "http",
     "control",
     "status",
+    "topology",
     "failpoint",
     "metrics",
     "random",
@@ -35,6 +36,7 @@ const ROOMS: &[&str] = &[
     "offset",
     "key",
     "mutants",
+    "slots",
     "text",
 ];
 

@@ -235,8 +235,9 @@ fn tables_come_and_go_without_a_restart_of_the_stream() {
 
     // At a restart new tables are added too, and one that cannot be captured does not keep the others from running.
     server.sql("CREATE TABLE any4.while_down (id INT PRIMARY KEY); INSERT INTO any4.while_down VALUES (7)");
-    let output = rig.run_well();
-    assert!(output.stderr.contains("WARN") && output.stderr.contains("any4.floats"), "{}", output.stderr);
+    let output = rig.run();
+    assert!(output.exit.code == 1 && output.stderr.contains("cannot be captured: any4.floats"), "{}", output.stderr);
+    rig.tables.push("!any4.floats".to_owned());
     let all = ["t", "plain", "likened", "selected", "moved", "nokey", "while_down"];
     rig.assert_exact(&endpoint, "any4", &all);
 

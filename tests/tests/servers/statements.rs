@@ -23,8 +23,8 @@ fn leaves_out(rig: &Rig, tables: &[(&str, &str)]) -> Output {
     let out = left_out(&output);
     assert_eq!(out.iter().map(|(t, _)| t.as_str()).collect::<Vec<_>>(), tables.iter().map(|t| t.0).collect::<Vec<_>>());
     for ((table, reason), (_, words)) in out.iter().zip(tables) {
-        let way = format!("`millstream resync -c FILE --truncate {table}`");
-        assert!(reason.contains(words) && reason.contains(&way), "{words}: {reason}");
+        let way = format!("`millstream resync -c FILE {table}`");
+        assert!(reason.contains(words) && output.stderr.contains(&way), "{words}: {}", output.stderr);
     }
     output
 }
@@ -214,7 +214,8 @@ fn tables_that_are_there_and_not_followed_are_named() {
          PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING;
          GRANT SELECT ON st_seen.kept TO st_seen@'%'; CREATE TABLE gone (id INT PRIMARY KEY); INSERT INTO gone VALUES (1); DROP TABLE gone",
     );
-    let output = rig.run_well();
+    let output = rig.run();
+    assert_eq!(output.exit.code, 1, "{}", output.stderr);
     for words in [
         "GRANT SELECT ON `st_seen`.`hidden`",
         "st_seen.kept is SYSTEM VERSIONED, and its history is kept by transactions",
@@ -231,9 +232,9 @@ fn tables_that_are_there_and_not_followed_are_named() {
     // The next run, and who asks in between, is told as well.
     let status = rig.home.finish(Some(&rig.config()), &["status"], PATIENCE);
     assert!(status.stdout.contains("st_seen.hidden  refused"), "{}", status.stdout);
-    assert!(rig.run_well().stderr.contains("GRANT SELECT ON `st_seen`.`hidden`"));
+    assert!(rig.run().stderr.contains("GRANT SELECT ON `st_seen`.`hidden`"));
     server.sql("GRANT SELECT ON st_seen.hidden TO st_seen@'%'");
-    let output = rig.run_well();
+    let output = rig.run();
     assert!(!output.stdout.contains("hidden") && rig.row_count("up_st_seen", "hidden") == 1, "{}", output.stdout);
 }
 

@@ -158,6 +158,19 @@ impl DorisClient {
         Ok(self.counted("looking for a load's rows", &sql).await? > 0)
     }
 
+    /// Whether any row of a table has a value other than NULL in one of these columns.
+    ///
+    /// # Errors
+    /// The SQL port does not answer, or a column does not exist.
+    pub async fn has_values(&self, database: &str, table: &str, columns: &[String]) -> Result<bool, SinkError> {
+        if columns.is_empty() {
+            return Ok(false);
+        }
+        let any: Vec<String> = columns.iter().map(|column| format!("{} IS NOT NULL", quote_name(column))).collect();
+        let sql = format!("SELECT COUNT(*) FROM {} WHERE {}", name(database, table), any.join(" OR "));
+        Ok(self.counted(&format!("looking for values in {database}.{table}"), &sql).await? > 0)
+    }
+
     /// Reads FE settings by name. Omits settings that the FE does not have or that this account may not read.
     ///
     /// # Errors

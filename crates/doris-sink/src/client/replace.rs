@@ -56,7 +56,10 @@ fn definitions(before: &str, target: &TargetTable, own: &[&str]) -> Vec<String> 
     }
     let planned = || target.columns.iter().map(|column| column.name.as_str());
     let own = || own.iter().copied().filter(|name| !planned().any(|planned| planned.eq_ignore_ascii_case(name)));
-    lines.extend(own().filter_map(line_of).map(str::to_owned));
+    // No load names these columns. One that was part of the old key is NOT NULL.
+    let optional =
+        |line: &str| if line.contains(" DEFAULT ") { line.to_owned() } else { line.replacen(" NOT NULL", " NULL", 1) };
+    lines.extend(own().filter_map(line_of).map(optional));
     let has_column =
         |index: &str| planned().chain(own()).any(|name| index.contains(&format!("({})", quote_name(name))));
     lines

@@ -7,14 +7,23 @@ use millstream_doris_sink::client::SchemaStep;
 use millstream_doris_sink::types::DorisType;
 use serde::{Deserialize, Serialize};
 
-use crate::checkpoint::{Backend, Store, StoreError, StoredTable, StoredTarget, decode, encode, kept, schema, state};
-use crate::delivery::{SourceOffset, TableMode, TargetNo, TargetState, TxnId};
-use crate::schema::migration::{Migrations, belongs_to};
+use crate::checkpoint::notes::TableNotes;
+use crate::checkpoint::renewal::{Renewal, Request};
+use crate::checkpoint::{
+    Backend, NotFollowed, ResyncRequest, Store, StoreError, StoredState, StoredTable, StoredTarget, decode, encode,
+    kept, schema, state,
+};
+use crate::delivery::{SourceOffset, TargetNo, TargetOffset, TxnId};
+use crate::schema::ident::QualifiedName;
+use crate::schema::migration::Migrations;
 
-const ALTERING: &str = "altering/";
-const BESIDE: &str = "beside/";
-const RENEWAL: &str = "renewal/";
-const NOTES: &str = "notes/";
+pub(super) const ALTERING: &str = "altering/";
+pub(super) const BESIDE: &str = "beside/";
+pub(super) const REBUILD: &str = "rebuild/";
+pub(super) const RENEWAL: &str = "renewal/";
+pub(super) const RECOVER: &str = "recover/";
+pub(super) const LEFTOVER: &str = "leftover/";
+pub(super) const NOTES: &str = "notes/";
 const MIGRATIONS: &str = "copies";
 const BEFORE: &str = "before/";
 const FOLLOWS: &str = "follows";
@@ -52,6 +61,12 @@ pub(crate) enum Step {
     Create,
     /// It takes that place.
     Replace,
+    /// It is emptied on request, and made to fit its source: created if it is missing, replaced if its columns are other ones.
+    Reset,
+    /// The rows of an interrupted full table scan are removed.
+    Clear,
+    /// It is used as it is: created if it is missing. A history also gets the columns that it lacks.
+    Adopt,
 }
 
 impl Step {
@@ -67,7 +82,9 @@ impl Step {
             Self::Modify { name, ty, nullable } => {
                 SchemaStep::Modify { name: name.clone(), doris_type: parse(ty)?, nullable: *nullable }
             }
-            Self::Describe | Self::Empty | Self::Create | Self::Replace => return None,
+            Self::Describe | Self::Empty | Self::Create | Self::Replace | Self::Reset | Self::Clear | Self::Adopt => {
+                return None;
+            }
         })
     }
 }
@@ -82,107 +99,22 @@ pub(crate) struct Altering {
     /// Since which statement.
     #[serde(default)]
     pub(crate) statement: String,
+    /// For [`Step::Replace`]: the name under which the old table is kept, if it has values that the new one lacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) keep_as: Option<String>,
 }
 
-/// A table that is not followed until the catalog shows what it is: its targets are filled anew then.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Renewal {
-    pub(crate) database: String,
-    pub(crate) table: String,
-    /// Since which statement.
-    pub(crate) statement: String,
-    /// The tables that are its targets' own, whatever they hold.
-    pub(crate) targets: Vec<(String, String)>,
-    /// The columns that they have from it.
-    #[serde(default)]
-    pub(crate) columns: Vec<String>,
-    #[serde(default)]
-    pub(crate) notes: TableNotes,
-    /// It is the same table, so that columns which it lacks were dropped from it.
-    #[serde(default)]
-    pub(crate) altered: bool,
-    /// Somebody has asked for new targets, whatever the old ones hold.
-    #[serde(default)]
-    pub(crate) asked: bool,
-    /// The source has it no more: it may come back.
-    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
-    pub(crate) gone: bool,
-}
-
-impl Renewal {
-    /// Of a table that has these targets and this past, since `statement`.
-    pub(crate) fn new(table: &StoredTable, targets: Vec<(String, String)>, notes: TableNotes, statement: &str) -> Self {
-        Self {
-            database: table.schema.database.clone(),
-            table: table.schema.table.clone(),
-            statement: statement.to_owned(),
-            targets,
-            columns: table.column_names(),
-            notes: TableNotes { since: None, from_catalog: None, ..notes },
-            altered: false,
-            asked: false,
-            gone: false,
-        }
-    }
-}
-
-/// A place in one server's log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LogPlace {
-    pub(crate) server: String,
-    pub(crate) file: String,
-    pub(crate) offset: u64,
-}
-
-/// What is to be remembered of a table's past.
+/// The table that is filled to replace a destination.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct TableNotes {
-    /// Names of excluded columns that were renamed or dropped ([`renamed_after`](crate::schema::hidden::renamed_after)).
-    pub(crate) excluded: Vec<String>,
-    /// Columns that the source has no more, and upsert targets keep.
-    pub(crate) kept_columns: Vec<String>,
-    /// And those that append targets keep.
-    pub(crate) kept_in_history: Vec<String>,
-    /// Upsert targets hold rows that the source has not: of dropped partitions, or from before the pipeline.
-    pub(crate) keeps_rows: bool,
-    /// Append targets lack rows that came with a partition.
-    pub(crate) history_lacks_rows: bool,
-    /// Append targets hold the history of an earlier table of this name, which a full scan that begins anew leaves alone: the first
-    /// sequence numbers of this one's rows, and of its changes.
-    pub(crate) history_end: Option<(i64, i64)>,
-    /// Columns of the tables in Doris that a rebuild may do without: what they hold is read again under another name, or is to be dropped.
-    pub(crate) superseded: Vec<String>,
-    /// A place behind a statement. Everything in front of it is in the targets, and may have another schema.
-    pub(crate) since: Option<SourceOffset>,
-    /// The schema is the catalog's: statements up to here may be in it already.
-    pub(crate) from_catalog: Option<LogPlace>,
-    /// The last statement that was followed, and what was done for it.
-    pub(crate) last: Option<String>,
-}
-
-impl TableNotes {
-    /// The columns that targets of this mode keep.
-    pub(crate) const fn kept_mut(&mut self, mode: TableMode) -> &mut Vec<String> {
-        match mode {
-            TableMode::Upsert => &mut self.kept_columns,
-            TableMode::Append => &mut self.kept_in_history,
-        }
-    }
-
-    /// The columns that any target keeps.
-    pub(crate) fn all_kept(&self) -> Vec<String> {
-        let all: BTreeSet<&String> = self.kept_columns.iter().chain(&self.kept_in_history).collect();
-        all.into_iter().cloned().collect()
-    }
-
-    /// The targets are emptied: what they kept counts no more.
-    pub(crate) fn emptied(&mut self) {
-        self.history_end = None;
-        self.superseded.append(&mut self.kept_columns);
-        self.superseded.append(&mut self.kept_in_history);
-        (self.keeps_rows, self.history_lacks_rows, self.last) = (false, false, None);
-    }
+pub(crate) struct Rebuild {
+    /// Stored as the target's own table.
+    #[serde(skip)]
+    pub(crate) table: String,
+    /// The position up to which the old table has its rows.
+    pub(crate) since: Option<TargetOffset>,
+    /// A user asked for it, so it does not wait for a decision.
+    pub(crate) requested: bool,
 }
 
 /// Everything that is under way.
@@ -194,8 +126,11 @@ pub(crate) struct PendingChanges {
     pub(crate) renewals: Vec<Renewal>,
     pub(crate) notes: BTreeMap<(String, String), TableNotes>,
     pub(crate) migrations: Migrations,
-    /// Targets that may be made anew, whatever they hold, as was asked for. Not stored.
-    pub(crate) remade: BTreeSet<TargetNo>,
+    pub(crate) rebuilds: BTreeMap<TargetNo, Rebuild>,
+    pub(crate) requests: BTreeMap<QualifiedName, Request>,
+    pub(crate) refusals: Vec<NotFollowed>,
+    /// Tables of abandoned rebuilds that are still to be dropped.
+    pub(crate) leftovers: BTreeSet<QualifiedName>,
 }
 
 impl PendingChanges {
@@ -203,27 +138,19 @@ impl PendingChanges {
         self.notes.get(&(database.to_owned(), table.to_owned())).cloned().unwrap_or_default()
     }
 
-    /// For `status`: the last statement about a table, and in what its targets differ from it.
-    pub(crate) fn kept(&self, database: &str, table: &str) -> Option<String> {
-        let notes = self.notes(database, table);
-        let listed =
-            |what: &str, names: &[String]| (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")));
-        let belongs = |(d, t): &&(String, String)| d == database && belongs_to(t).is_some_and(|(of, _)| of == table);
-        let of_tools: Vec<String> =
-            self.migrations.left_out.iter().filter(belongs).map(|(d, t)| format!("{d}.{t}")).collect();
-        let parts = [
-            notes.last.clone(),
-            listed("its targets keep columns that the source has dropped", &notes.all_kept()),
-            notes.keeps_rows.then(|| {
-                "its targets keep rows that the source has not (dropped partitions, sink.on_existing)".to_owned()
-            }),
-            notes
-                .history_lacks_rows
-                .then(|| "its append targets lack rows that came with an exchanged partition".to_owned()),
-            listed("excluded under old and new names", &notes.excluded),
-            listed("left out as tables of its migration", &of_tools),
-        ];
-        parts.into_iter().flatten().reduce(|all, part| format!("{all}; {part}"))
+    /// Whether a target's table is emptied or created before it gets its next row.
+    pub(crate) fn begins_empty(&self, target: &StoredTarget) -> bool {
+        let empties = |step: &Step| matches!(step, Step::Reset | Step::Clear | Step::Create);
+        let request = self.requests.get(&QualifiedName::from(&target.source));
+        target.emptying
+            || request.is_some_and(|request| request.truncate)
+            || self.altering.get(&target.target).is_some_and(|change| change.steps.iter().any(empties))
+    }
+
+    /// The highest target number in use. Targets of tables that are not captured at present keep theirs.
+    pub(crate) fn last_target(&self, state: &StoredState) -> u32 {
+        let detached = self.renewals.iter().flat_map(|renewal| &renewal.detached).map(|target| target.no);
+        state.targets.iter().map(|target| target.target).chain(detached).map(|no| no.0).max().unwrap_or(0)
     }
 }
 
@@ -234,27 +161,17 @@ struct Before {
     table: schema::StoredSchema,
 }
 
-/// What a statement does to one target.
-#[derive(Clone, Debug)]
-pub(crate) struct TargetEvolution {
-    pub(crate) target: TargetNo,
-    pub(crate) state: TargetState,
-    pub(crate) altering: Option<Altering>,
-    /// It is filled anew under this name.
-    pub(crate) beside: Option<String>,
-}
-
-fn numbered(kind: &str, target: TargetNo) -> String {
+pub(super) fn numbered(kind: &str, target: TargetNo) -> String {
     format!("{kind}{:010}", target.0)
 }
 
-fn named(kind: &str, database: &str, table: &str) -> String {
+pub(super) fn named(kind: &str, database: &str, table: &str) -> String {
     format!("{kind}{database}\0{table}")
 }
 
 /// The values that go with a target.
-pub(crate) fn keys_of(target: TargetNo) -> [String; 2] {
-    [numbered(ALTERING, target), numbered(BESIDE, target)]
+pub(crate) fn keys_of(target: TargetNo) -> [String; 3] {
+    [ALTERING, BESIDE, REBUILD].map(|kind| numbered(kind, target))
 }
 
 /// And with a table.
@@ -264,7 +181,10 @@ pub(crate) fn keys_of_table(database: &str, table: &str) -> [String; 2] {
 
 /// A table and what is to be remembered of it: what is written, and what goes.
 #[allow(clippy::type_complexity, reason = "as a backend takes it")]
-fn written(table: &StoredTable, notes: &TableNotes) -> Result<(Vec<(String, String)>, Vec<String>), StoreError> {
+pub(super) fn written(
+    table: &StoredTable,
+    notes: &TableNotes,
+) -> Result<(Vec<(String, String)>, Vec<String>), StoreError> {
     let (database, name) = (&table.schema.database, &table.schema.table);
     let mut batch = vec![encode(&state::table_key(database, name), &schema::to_stored(table))?];
     let key = named(NOTES, database, name);
@@ -292,7 +212,7 @@ impl<B: Backend> Store<B> {
         self.apply(&[encode(MIGRATIONS, migrations)?], &[])
     }
 
-    fn decoded<T: serde::de::DeserializeOwned>(&self, key: &str) -> Result<Option<T>, StoreError> {
+    pub(super) fn decoded<T: serde::de::DeserializeOwned>(&self, key: &str) -> Result<Option<T>, StoreError> {
         self.backend.value(key)?.map(|text| decode(key, &text)).transpose()
     }
 
@@ -347,11 +267,28 @@ impl<B: Backend> Store<B> {
     pub(crate) fn pending_changes(&self) -> Result<PendingChanges, StoreError> {
         let mut found = PendingChanges::default();
         let number = |key: &str, kind: &str| key.strip_prefix(kind).and_then(|n| n.parse().ok()).map(TargetNo);
+        let name = |key: &str, kind: &str| {
+            key.strip_prefix(kind)?.split_once('\0').map(|(database, table)| QualifiedName::new(database, table))
+        };
+        found.refusals = self.not_followed()?;
         for (key, text) in self.backend.read()? {
             if let Some(target) = number(&key, ALTERING) {
                 found.altering.insert(target, decode(&key, &text)?);
             } else if let Some(target) = number(&key, BESIDE) {
                 found.beside.insert(target, decode(&key, &text)?);
+            } else if let Some(target) = number(&key, REBUILD) {
+                found.rebuilds.insert(target, decode(&key, &text)?);
+            } else if let Some(table) = name(&key, state::RESYNC) {
+                let truncate = decode::<ResyncRequest>(&key, &text)?.truncate;
+                found.requests.entry(table).or_default().join(if truncate {
+                    Request::TRUNCATE
+                } else {
+                    Request::REFILL
+                });
+            } else if let Some(table) = name(&key, RECOVER) {
+                found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
+            } else if let Some(table) = name(&key, LEFTOVER) {
+                found.leftovers.insert(table);
             } else if key == MIGRATIONS {
                 found.migrations = decode(&key, &text)?;
             } else if key.starts_with(RENEWAL) {
@@ -363,41 +300,18 @@ impl<B: Backend> Store<B> {
         Ok(found)
     }
 
-    /// A table is another one from here on, and its targets follow.
-    pub(crate) fn evolve(
-        &mut self,
-        era: u32,
-        table: &StoredTable,
+    /// The key of a table's earlier schemas, if a start needs none of them once `notes` are stored.
+    pub(super) fn outdated_schemas(
+        &self,
+        name: &QualifiedName,
         notes: &TableNotes,
-        targets: &[TargetEvolution],
-    ) -> Result<(), StoreError> {
-        self.own(era)?;
-        let (mut batch, mut gone) = written(table, notes)?;
-        let key = named(BEFORE, &table.schema.database, &table.schema.table);
+    ) -> Result<Option<String>, StoreError> {
+        let key = named(BEFORE, &name.database, &name.table);
         let is_followed = |before: &Before| notes.since.as_ref().is_some_and(|since| since.contains(&before.txn));
-        if self.decoded::<Vec<Before>>(&key)?.is_some_and(|all| all.iter().all(is_followed)) {
-            gone.push(key);
-        }
-        for TargetEvolution { target, state, altering, beside } in targets {
-            let (stored, last) = self.target(*target)?;
-            let mut sink = stored.sink.clone();
-            if let Some(beside) = beside {
-                let place = core::mem::replace(&mut sink.1, beside.clone());
-                let known = self.backend.value(&numbered(BESIDE, *target))?.is_some();
-                if !known {
-                    batch.push(encode(&numbered(BESIDE, *target), &place)?);
-                }
-            }
-            batch.push(kept(&StoredTarget { state: state.clone(), sink, ..stored }, last)?);
-            match altering {
-                Some(altering) => batch.push(encode(&numbered(ALTERING, *target), altering)?),
-                None => gone.push(numbered(ALTERING, *target)),
-            }
-        }
-        self.apply(&batch, &gone)
+        Ok(self.decoded::<Vec<Before>>(&key)?.is_some_and(|all| all.iter().all(is_followed)).then_some(key))
     }
 
-    /// The same for one that needs no change of any target, and behind which none stands yet: `before` is what the table was. `false`: there
+    /// Stores a schema change that needs no change of any target, and behind which none stands yet: `before` is what the table was. `false`: there
     /// are too many such, and nothing is written.
     pub(crate) fn evolve_at(
         &mut self,
@@ -444,26 +358,14 @@ impl<B: Backend> Store<B> {
         Ok(Some(before))
     }
 
-    /// How far a target's change is; `None`: it is done.
-    pub(crate) fn altered(
-        &mut self,
-        era: u32,
-        target: TargetNo,
-        altering: Option<&Altering>,
-    ) -> Result<(), StoreError> {
-        self.own(era)?;
-        let key = numbered(ALTERING, target);
-        match altering {
-            Some(altering) => self.apply(&[encode(&key, altering)?], &[]),
-            None => self.apply(&[], &[key]),
-        }
-    }
-
     /// Gives a target's change up: its table is the one that readers see, as it is.
     pub(crate) fn give_up_change(&mut self, era: u32, target: TargetNo) -> Result<(), StoreError> {
         match self.decoded::<String>(&numbered(BESIDE, target))? {
             Some(place) => self.replaced(era, target, &place),
-            None => self.altered(era, target, None),
+            None => {
+                self.own(era)?;
+                self.apply(&[], &keys_of(target))
+            }
         }
     }
 
@@ -473,40 +375,5 @@ impl<B: Backend> Store<B> {
         let (stored, last) = self.target(target)?;
         let sink = (stored.sink.0.clone(), table.to_owned());
         self.apply(&[kept(&StoredTarget { sink, ..stored }, last)?], &keys_of(target))
-    }
-
-    /// Forgets a table and its targets until it can be looked at again.
-    pub(crate) fn renew_table(&mut self, era: u32, renewal: &Renewal, targets: &[TargetNo]) -> Result<(), StoreError> {
-        self.own(era)?;
-        let (database, table) = (&renewal.database, &renewal.table);
-        let batch = [encode(&named(RENEWAL, database, table), renewal)?];
-        let mut gone = vec![state::table_key(database, table), state::resync_key(database, table)];
-        gone.extend(keys_of_table(database, table));
-        for target in targets {
-            gone.push(state::target_key(*target));
-            gone.extend(keys_of(*target));
-        }
-        self.apply(&batch, &gone)
-    }
-
-    /// Adds a table whose targets are filled anew: each with the table whose place it is to take, if it is filled beside one.
-    pub(crate) fn add_renewed(
-        &mut self,
-        era: u32,
-        table: &StoredTable,
-        notes: &TableNotes,
-        targets: &[(StoredTarget, Option<String>)],
-    ) -> Result<(), StoreError> {
-        self.own(era)?;
-        let (database, name) = (&table.schema.database, &table.schema.table);
-        let (mut batch, mut gone) = written(table, notes)?;
-        gone.push(named(RENEWAL, database, name));
-        for (target, place) in targets {
-            batch.push(kept(target, None)?);
-            if let Some(place) = place {
-                batch.push(encode(&numbered(BESIDE, target.target), place)?);
-            }
-        }
-        self.apply(&batch, &gone)
     }
 }

@@ -9,23 +9,29 @@ mod file;
 mod gtid_base;
 mod memory;
 pub(crate) mod moving;
+mod notes;
 mod remark;
 #[doc(hidden)]
 pub mod remote;
+mod renewal;
 mod resync;
 mod schema;
 mod state;
+mod table_write;
 
 use std::collections::BTreeMap;
 
-pub(crate) use change::{Altering, LogPlace, PendingChanges, Renewal, Step, TableNotes, TargetEvolution};
+pub(crate) use change::{Altering, PendingChanges, Rebuild, Step};
 pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub use file::FileBackend;
 pub use memory::MemoryBackend;
+pub(crate) use notes::{LogPlace, TableNotes};
 pub(crate) use remark::Remark;
+pub(crate) use renewal::{DetachedTarget, Renewal, Request, Unfinished};
 pub use resync::{Again, restarted, with_interrupted};
 pub use schema::StoredTable;
 pub use state::{Quarantine, ResyncRequest, SourceState, StoredState, StoredTarget};
+pub(crate) use table_write::{TableUpdate, TableWrite, TargetUpdate};
 
 use crate::delivery::{CommitPermit, EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
 use crate::merge::XaCheckpoint;
@@ -466,11 +472,6 @@ impl<B: Backend> Store<B> {
         for request in requests.iter().filter(|request| request.truncate) {
             self.note(self.era()?, (&request.database, &request.table), |notes| notes.history_end = None)?;
         }
-        self.request_full_scan(requests)
-    }
-
-    /// The same where a full scan was interrupted: nobody has asked for an earlier history to go.
-    pub(crate) fn request_full_scan(&mut self, requests: &[ResyncRequest]) -> Result<(), StoreError> {
         let batch = self.requested(requests)?;
         self.backend.write(&batch)
     }
@@ -548,6 +549,7 @@ impl<B: Backend> Store<B> {
             gone.extend(change::keys_of_table(database, table));
             gone.push(state::table_key(database, table));
             gone.push(state::resync_key(database, table));
+            gone.push(change::named(change::RECOVER, database, table));
         }
         self.apply(&[], &gone)
     }

@@ -19,7 +19,7 @@ pub(crate) const STREAM: &str = "stream";
 pub(crate) const XA: &str = "xa";
 const TARGET: &str = "target/";
 const TABLE: &str = "table/";
-const RESYNC: &str = "resync/";
+pub(super) const RESYNC: &str = "resync/";
 
 /// The format of a new state.
 const CURRENT: u32 = 1;

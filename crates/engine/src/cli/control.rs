@@ -11,7 +11,8 @@ use crate::config::state_dir::SEAT;
 use crate::control::command::Answer;
 pub(super) use crate::control::command::Command;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status};
-use crate::control::{exchange, request_when_stopped, stored_tables, whole_status};
+use crate::control::resync::Asking;
+use crate::control::{exchange, store_request, stored_tables, whole_status};
 use crate::standby;
 use crate::status::{Overview, Ownership, Phase, Role, Time};
 use crate::text::rounded;
@@ -223,8 +224,17 @@ pub fn set(config: &Config, settings: &[Setting]) -> Result<String, String> {
 /// # Errors
 /// Which table cannot be, and why; nothing was asked for then.
 pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
-    let request = Request::Resync(resync.clone());
-    match hold(config, &request)? {
+    ask_for_resync(config, resync, false)
+}
+
+/// The same, perhaps for quarantined targets only.
+pub(super) fn ask_for_resync(config: &Config, resync: Resync, only_quarantined: bool) -> Result<String, String> {
+    let asking = Asking { resync: &resync.clone(), only_quarantined, running: false };
+    match if only_quarantined {
+        hold(config, &Command::Recover(resync))
+    } else {
+        hold(config, &Request::Resync(resync))
+    }? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
         Holder::Engine(other) => Err(unexpected(other)),
         Holder::Remote(head) => {
@@ -232,12 +242,12 @@ pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
             standby::borrow(&head, |lease| {
                 let mut store = Store::new(lease);
                 let state = stored(config, &store)?;
-                request_when_stopped(config, &mut store, &state, &resync)
+                store_request(config, &mut store, &state, asking)
             })
         }
         Holder::Nobody(mut store) => {
             let state = stored(config, &store)?;
-            request_when_stopped(config, &mut store, &state, &resync)
+            store_request(config, &mut store, &state, asking)
         }
     }
 }

@@ -71,7 +71,13 @@ enum Commands {
     /// Change how fast a running engine reads snapshots, until it ends
     Set(SetArgs),
     /// Read tables again: beside the stream of the engine that runs, or when the next one starts
-    Resync(ResyncArgs),
+    Resync {
+        #[command(flatten)]
+        args: ResyncArgs,
+        /// Only quarantined targets: with --truncate, the other targets of their tables are not emptied
+        #[arg(long)]
+        quarantined: bool,
+    },
     /// Prove that the tables in Doris equal their source, while both go on changing
     Verify(verify::VerifyArgs),
     /// Move the state between a directory and an object store
@@ -97,7 +103,7 @@ impl Program {
             Commands::Verify(args) => return verify::verify(&args),
             Commands::Check(args) => Command::Check(args),
             Commands::Set(args) => Command::Set(args),
-            Commands::Resync(args) => Command::Resync(args),
+            Commands::Resync { args, quarantined } => return resync(&args, quarantined),
             Commands::Binlog(args) => Command::Binlog(args),
             Commands::Status { args, watch } => return status::show(&args, watch),
             Commands::Pause(args) => return args.send(control::Command::Pause),
@@ -311,12 +317,14 @@ pub fn execute(cli: &Cli) -> Result<(), Failure> {
         Command::Check(args) => check(args),
         Command::Status(args) => status::show(args, false),
         Command::Set(args) => print_reply(control::set(&load(&args.config)?, &args.settings)),
-        Command::Resync(args) => {
-            let resync = Resync { tables: args.tables.clone(), all: args.all, truncate: args.truncate };
-            print_reply(control::resync(&load(&args.config)?, resync))
-        }
+        Command::Resync(args) => resync(args, false),
         Command::Binlog(args) => binlog(args),
     }
+}
+
+fn resync(args: &ResyncArgs, only_quarantined: bool) -> Result<(), Failure> {
+    let resync = Resync { tables: args.tables.clone(), all: args.all, truncate: args.truncate };
+    print_reply(control::ask_for_resync(&load(&args.config)?, resync, only_quarantined))
 }
 
 /// Prints what a request came to.

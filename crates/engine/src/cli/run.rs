@@ -60,12 +60,9 @@ pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
     let report = ended.map_err(|e| failure(&e))?;
     let output = verify::Output { file: &args.config, dir: &config.state_dir, json: args.json, show_values: false };
     let verified = sweep.map_or(Ok(()), |id| output.finish(id, None));
-    let text = if args.json {
-        let ended = Ended { report: &report, not_followed: skipped(&config) };
-        serde_json::to_string(&ended).map_err(|e| Failure::new(FAILED, &e))?
-    } else {
-        summary(&report)
-    };
+    let ended = Ended { report: &report, not_followed: skipped(&config) };
+    let text =
+        if args.json { serde_json::to_string(&ended).map_err(|e| Failure::new(FAILED, &e))? } else { summary(&report) };
     let written = if args.json && !stdout_is_sink {
         writeln!(io::stdout().lock(), "{text}")
     } else if !args.json && args.log_format == LogFormat::Json {
@@ -76,14 +73,21 @@ pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
     };
     ignore_closed(written).map_err(|e| Failure::new(FAILED, &e))?;
     verified?;
-    if report.quarantined.is_empty() {
+    let quarantined: Vec<&str> = report.quarantined.iter().map(|q| q.target.as_str()).collect();
+    // A run that was stopped by a signal has not promised to be complete.
+    let is_counted = |table: &&str| args.until.is_some() && report.quarantined.iter().all(|q| q.source != *table);
+    let refused: Vec<&str> =
+        ended.not_followed.iter().map(|skipped| skipped.table.as_str()).filter(is_counted).collect();
+    let kinds = [("quarantined target(s)", quarantined), ("table(s) that cannot be captured", refused)];
+    let missing = kinds.iter().filter(|(_, names)| !names.is_empty());
+    let missing: Vec<String> =
+        missing.map(|(kind, names)| format!("{} {kind}: {}", names.len(), one_line(&names.join(", ")))).collect();
+    if missing.is_empty() {
         return Ok(());
     }
-    let names: Vec<&str> = report.quarantined.iter().map(|q| q.target.as_str()).collect();
     let message = format!(
-        "done, but for {} quarantined target(s): {}. The log and --json say why; `millstream resync` heals them",
-        names.len(),
-        one_line(&names.join(", "))
+        "done, but for {}. `millstream status` says why, and shows the `millstream resync` command for a quarantined target",
+        missing.join(", and ")
     );
     Err(Failure { code: FAILED, message, causes: Vec::new() })
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::control::protocol::Resync;
 use crate::status::{Overview, Paused};
 
 /// A request.
@@ -11,6 +12,8 @@ pub(crate) enum Command {
     Overview,
     Pause(Paused),
     Resume(Paused),
+    /// `resync --quarantined`.
+    Recover(Resync),
     /// As `verify::protocol` has it.
     Verify {
         request: serde_json::Value,

@@ -25,9 +25,8 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 pub use client::ask;
 pub(crate) use client::exchange;
 pub(crate) use observer::{Observer, ProbeWishes};
-pub(crate) use offline::left_out;
+pub(crate) use offline::{left_out, store_request, stored_tables, uncaptured, whole_status};
 pub use offline::{request_when_stopped, stored_status};
-pub(crate) use offline::{stored_tables, whole_status};
 
 use crate::status::Board;
 use command::{Answer, Command};
@@ -50,6 +49,8 @@ pub(crate) enum Asked {
     Request(Request, oneshot::Sender<Reply>),
     /// To read the board, and to write its tables there.
     Refresh(oneshot::Sender<()>),
+    /// A resync of quarantined targets only.
+    Recover(protocol::Resync, oneshot::Sender<Result<String, String>>),
     Verify(serde_json::Value, oneshot::Sender<serde_json::Value>),
 }
 
@@ -191,6 +192,10 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
         Command::Verify { request } => {
             ask_loop(observer, |reply| Asked::Verify(request, reply)).await.map_or_else(Answer::Error, Answer::Verify)
         }
+        Command::Recover(resync) => ask_loop(observer, |reply| Asked::Recover(resync, reply))
+            .await
+            .flatten()
+            .map_or_else(Answer::Error, Answer::Done),
         Command::Pause(what) => Answer::Done(observer.pause(what, true).await),
         Command::Resume(what) => Answer::Done(observer.pause(what, false).await),
     }

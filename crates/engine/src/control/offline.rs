@@ -2,14 +2,16 @@
 
 use std::collections::HashMap;
 
-use crate::checkpoint::{Backend, NotFollowed, Store, StoreError, StoredState};
+use crate::checkpoint::{Backend, PendingChanges, ResyncRequest, Store, StoreError, StoredState, TableWrite};
 use crate::config::{Config, NameCase, Sink};
 use crate::control::protocol::{Resync, Status, TableState, TableStatus};
-use crate::control::resync;
+use crate::control::resync::{self, Asking};
 use crate::delivery::SourceOffset;
 use crate::merge::{RangeSet, RangeState};
 use crate::metrics::Quarantined;
+use crate::schema::ident::QualifiedName;
 use crate::status::{Table, Tables};
+use crate::topology::{CaptureState, Policy, Topology};
 
 /// Where a pipeline stands by its stored state alone.
 #[must_use]
@@ -53,12 +55,7 @@ pub fn stored_status(state: &StoredState) -> Status {
         undecided: state.xa.without_rows.iter().map(ToString::to_string).collect(),
         rows_per_second: None,
         workers: None,
-        left_out: state
-            .targets
-            .iter()
-            .filter_map(Quarantined::of)
-            .map(|q| left_out(&q.source, &q.target, &q.reason))
-            .collect(),
+        left_out: state.targets.iter().filter_map(Quarantined::of).map(|q| left_out(&q)).collect(),
         tables: state.tables.iter().map(|t| table(&t.schema)).collect(),
     }
 }
@@ -74,22 +71,38 @@ fn committed(state: &StoredState) -> SourceOffset {
     passed
 }
 
+fn stored_topology(state: &StoredState, pending: &PendingChanges) -> Topology {
+    Topology::restore(Policy::default(), (state, pending), &|_| true, fastrand::Rng::new())
+}
+
 /// [`stored_status`] with what the store keeps beside the state.
 pub(crate) fn whole_status<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Status, StoreError> {
-    let mut status = stored_status(state);
-    let pending = store.pending_changes()?;
-    for table in &mut status.tables {
-        table.reason = table.table.split_once('.').and_then(|(database, name)| pending.kept(database, name));
+    Ok(status_and_topology(store, state)?.0)
+}
+
+fn status_and_topology<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<(Status, Topology), StoreError> {
+    let (mut status, pending) = (stored_status(state), store.pending_changes()?);
+    let topology = stored_topology(state, &pending);
+    for (table, stored) in status.tables.iter_mut().zip(&state.tables) {
+        let name = QualifiedName::of(&stored.schema);
+        let Ok(source) = topology.source(&name) else { continue };
+        table.targets = topology.targets_of(source).map(|(_, d)| format!("{} ({})", d.name, d.mode)).collect();
+        table.reason = topology.activity(source, |_| None).or_else(|| source.notes.summary(&name, &pending.migrations));
+        if topology.request(&name).is_any() {
+            table.state = TableState::Requested;
+        }
     }
-    status.tables.extend(store.not_followed()?.into_iter().map(not_followed));
+    status.tables.extend(uncaptured(&topology));
     status.tables.sort_by(|a, b| a.table.cmp(&b.table));
-    Ok(status)
+    status.left_out = topology.quarantined().iter().map(|q| left_out(&q.target)).collect();
+    Ok((status, topology))
 }
 
 /// The same as part of an overview.
 pub(crate) fn stored_tables<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Tables, StoreError> {
-    let mut tables = Tables::from(whole_status(store, state)?);
-    state.targets.iter().filter_map(Quarantined::of).for_each(|target| tables.quarantine(&target));
+    let (status, topology) = status_and_topology(store, state)?;
+    let mut tables = Tables::from(status);
+    topology.quarantined().into_iter().for_each(|target| tables.quarantine(target));
     Ok(tables)
 }
 
@@ -118,20 +131,20 @@ impl From<Status> for Tables {
     }
 }
 
-/// What a status says of a table that is not followed.
-fn not_followed(table: NotFollowed) -> TableStatus {
-    TableStatus {
-        table: format!("{}.{}", table.database, table.table),
-        state: TableState::Refused,
-        targets: Vec::new(),
-        ranges: [0; 3],
-        snapshot_rows: None,
-        reason: Some(table.reason),
-    }
+/// What a status says of the tables that the configuration matches and that are not captured.
+pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = TableStatus> {
+    topology.sources().filter(|(_, source)| !source.is_captured()).map(|(name, source)| {
+        let (state, reason) = match source.state {
+            CaptureState::Refused => (TableState::Refused, source.refusal.clone()),
+            _ if topology.request(name).is_any() => (TableState::Requested, None),
+            _ => (TableState::Adding, None),
+        };
+        TableStatus { table: name.to_string(), state, targets: Vec::new(), ranges: [0; 3], snapshot_rows: None, reason }
+    })
 }
 
 /// What a status says of a target that is quarantined.
-pub(crate) fn left_out(source: &str, target: &str, reason: &str) -> String {
+pub(crate) fn left_out(Quarantined { source, target, reason, .. }: &Quarantined) -> String {
     format!("{target} (of {source}): {reason}")
 }
 
@@ -145,17 +158,27 @@ pub fn request_when_stopped<B: Backend>(
     state: &StoredState,
     resync: &Resync,
 ) -> Result<String, String> {
-    resync::check_sink(&config.sink, resync, false)?;
+    store_request(config, store, state, Asking { resync, only_quarantined: false, running: false })
+}
+
+pub(crate) fn store_request<B: Backend>(
+    config: &Config,
+    store: &mut Store<B>,
+    state: &StoredState,
+    asking: Asking<'_>,
+) -> Result<String, String> {
+    let pending = store.pending_changes().map_err(|e| e.to_string())?;
+    let known = resync::known(&stored_topology(state, &pending), &pending.renewals);
     // How the server compares names is not known here.
-    let requests = resync::requests(
-        resync,
-        &resync::known(state, &store.pending_changes().map_err(|e| e.to_string())?),
-        NameCase::Sensitive,
-    )?;
+    let (requests, answer) = asking.accept(&config.sink, &known, NameCase::Sensitive)?;
+    let whole = |(name, _): &(QualifiedName, _)| {
+        let (database, table) = name.pair();
+        ResyncRequest { database, table, truncate: true }
+    };
     match config.sink {
-        Sink::Jsonl(_) => store.request_new_file(&requests),
-        Sink::Doris(_) => store.request_resync(&requests),
+        Sink::Jsonl(_) => store.request_new_file(&requests.iter().map(whole).collect::<Vec<_>>()),
+        Sink::Doris(_) => store.write_table(state.era, &TableWrite::Requests(requests)),
     }
     .map_err(|e| e.to_string())?;
-    Ok(resync::accepted(&requests, false))
+    Ok(answer)
 }

@@ -1,154 +1,245 @@
-//! Reading tables again: what may be asked for. Pure.
+//! Resync requests: which are accepted, and what the answer promises. Pure.
 
-use crate::checkpoint::{PendingChanges, ResyncRequest, StoredState, StoredTable};
+use std::collections::BTreeMap;
+
+use crate::checkpoint::{Renewal, Request};
 use crate::config::{self, NameCase};
 use crate::control::protocol::Resync;
 use crate::delivery::TableMode;
+use crate::schema::ident::QualifiedName;
+use crate::topology::{CaptureState, SourceTable, Topology};
 
-/// A captured table, as far as a request is about it.
+/// Tables that an answer names.
+const NAMED: usize = 20;
+
+/// A table, as far as a request is about it.
 #[derive(Clone, Debug)]
 pub(crate) struct Known {
-    pub(crate) database: String,
-    pub(crate) table: String,
-    /// Its append targets, `db.table`.
-    pub(crate) append: Vec<String>,
-    /// It is read in one piece.
-    pub(crate) whole: bool,
+    name: QualifiedName,
+    /// Its append targets that get rows.
+    append: Vec<String>,
+    /// It is read by a full table scan.
+    whole: bool,
+    /// Its targets that get no rows, and whether only emptying them helps.
+    quarantined: Vec<String>,
+    must_discard: bool,
+    /// It is not captured at present.
+    waits: bool,
+    /// The source has dropped it.
+    gone: bool,
 }
 
-/// The captured tables of a stored state, and those that are to be captured again.
-pub(crate) fn known(state: &StoredState, pending: &PendingChanges) -> Vec<Known> {
-    let of_table = |database: &String, table: &String| {
-        let appends = state.targets.iter().filter(|t| t.mode == TableMode::Append);
-        appends
-            .filter(|t| t.source.0 == *database && t.source.1 == *table)
-            .map(|t| format!("{}.{}", t.sink.0, t.sink.1))
-            .collect()
-    };
-    let known = |t: &StoredTable| Known {
-        database: t.schema.database.clone(),
-        table: t.schema.table.clone(),
-        append: of_table(&t.schema.database, &t.schema.table),
-        whole: t.whole,
-    };
-    let renewed = pending.renewals.iter().map(|r| Known {
-        database: r.database.clone(),
-        table: r.table.clone(),
-        append: Vec::new(),
-        whole: false,
-    });
-    state.tables.iter().map(known).chain(renewed).collect()
-}
-
-/// Whether the sink can do what is asked for. Lines that are written cannot be taken back one table at a time, nor under an engine
-/// that writes to them: they begin anew as a whole.
-pub(crate) fn check_sink(sink: &config::Sink, resync: &Resync, running: bool) -> Result<(), String> {
-    if matches!(sink, config::Sink::Doris(_)) || (resync.all && resync.truncate && !running) {
-        return Ok(());
-    }
-    Err("lines of JSON begin anew as a whole, and while no engine runs: `millstream resync -c FILE --all --truncate` then \
-         empties their file, and the next run reads every table again"
-        .to_owned())
-}
-
-/// The tables of a request, checked.
-pub(crate) fn requests(resync: &Resync, known: &[Known], case: NameCase) -> Result<Vec<ResyncRequest>, String> {
-    let mut requests: Vec<ResyncRequest> = Vec::new();
-    let mut problems = Vec::new();
-    let mut found: Vec<&Known> = if resync.all { known.iter().collect() } else { Vec::new() };
-    for name in &resync.tables {
-        let named = known.iter().find(|k| {
-            // A database's name may hold points too.
-            name.match_indices('.').any(|(at, _)| {
-                let table = name.get(at.saturating_add(1)..).unwrap_or_default();
-                name.get(..at).is_some_and(|d| case.same(d, &k.database)) && case.same(table, &k.table)
-            })
-        });
-        if named.is_none() {
-            let names: Vec<String> = known.iter().take(20).map(|k| format!("{}.{}", k.database, k.table)).collect();
-            problems.push(format!("{name} is not captured; captured are: {}", names.join(", ")));
+impl Known {
+    const fn new(name: QualifiedName) -> Self {
+        Self {
+            name,
+            append: Vec::new(),
+            whole: false,
+            quarantined: Vec::new(),
+            must_discard: false,
+            waits: false,
+            gone: false,
         }
-        found.extend(named);
     }
-    for k in found {
-        if !resync.truncate && !k.append.is_empty() {
-            problems.push(format!(
-                "{}.{}: its append target {} would hold every row twice: give --truncate to empty all targets of the table \
-                 first",
-                k.database,
-                k.table,
+
+    fn of(topology: &Topology, name: &QualifiedName, source: &SourceTable) -> Self {
+        let mut known = Self {
+            must_discard: topology.must_discard(source),
+            waits: !source.is_captured(),
+            ..Self::new(name.clone())
+        };
+        known.whole = matches!(source.state, CaptureState::Captured { whole: true, .. });
+        for (_, destination) in topology.targets_of(source) {
+            if destination.is_quarantined() {
+                known.quarantined.push(destination.name.to_string());
+            } else if destination.mode == TableMode::Append {
+                known.append.push(destination.name.to_string());
+            }
+        }
+        known
+    }
+}
+
+/// The tables that can be asked for. Those of `renewals` that the source has dropped may have come back while no engine ran.
+pub(crate) fn known(topology: &Topology, renewals: &[Renewal]) -> Vec<Known> {
+    let gone =
+        renewals.iter().map(|r| QualifiedName::new(&r.database, &r.table)).filter(|name| topology.find(name).is_none());
+    let gone = gone.map(|name| Known { waits: true, gone: true, ..Known::new(name) });
+    topology.sources().map(|(name, source)| Known::of(topology, name, source)).chain(gone).collect()
+}
+
+/// A request as the user has made it.
+#[derive(Clone, Copy)]
+pub(crate) struct Asking<'r> {
+    pub(crate) resync: &'r Resync,
+    /// `--quarantined`.
+    pub(crate) only_quarantined: bool,
+    pub(crate) running: bool,
+}
+
+fn some_of(names: impl ExactSizeIterator<Item = String>) -> String {
+    let more = names.len().saturating_sub(NAMED);
+    names.take(NAMED).chain((more > 0).then(|| format!("and {more} more"))).collect::<Vec<_>>().join(", ")
+}
+
+impl Asking<'_> {
+    /// What to store for each table and what to answer; or why nothing is stored.
+    pub(crate) fn accept(
+        self,
+        sink: &config::Sink,
+        known: &[Known],
+        case: NameCase,
+    ) -> Result<(Vec<(QualifiedName, Request)>, String), String> {
+        self.check_sink(sink)?;
+        self.requests(known, case)
+    }
+
+    fn requests(self, known: &[Known], case: NameCase) -> Result<(Vec<(QualifiedName, Request)>, String), String> {
+        let Resync { tables, all, truncate } = self.resync;
+        let is_meant =
+            |k: &&Known| *all && (!k.gone || *truncate) && !(self.only_quarantined && k.quarantined.is_empty());
+        let mut found: BTreeMap<&QualifiedName, &Known> = known.iter().filter(is_meant).map(|k| (&k.name, k)).collect();
+        let mut problems = Vec::new();
+        for name in tables {
+            // A database's name may have dots too.
+            let is_at = |k: &Known, at: usize| {
+                let (database, table) = (name.get(..at), name.get(at.saturating_add(1)..));
+                database.zip(table).is_some_and(|(d, t)| case.same(d, &k.name.database) && case.same(t, &k.name.table))
+            };
+            match known.iter().find(|k| name.match_indices('.').any(|(at, _)| is_at(k, at))) {
+                Some(k) => drop(found.insert(&k.name, k)),
+                None => problems.push(format!(
+                    "{name} is not captured; captured are: {}",
+                    some_of(known.iter().map(|k| k.name.to_string()))
+                )),
+            }
+        }
+        let mut requests = Vec::new();
+        for k in found.into_values() {
+            match self.request(k) {
+                Ok(request) => requests.push((k, request)),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        if problems.is_empty() && requests.is_empty() {
+            problems.push(
+                if self.only_quarantined { "no target is quarantined" } else { "no table is captured" }.to_owned(),
+            );
+        }
+        if !problems.is_empty() {
+            return Err(crate::text::lines(&problems));
+        }
+        let answer = self.answer(&requests);
+        Ok((requests.into_iter().map(|(k, request)| (k.name.clone(), request)).collect(), answer))
+    }
+
+    /// Lines that are written cannot be taken back one table at a time, nor under an engine that writes to them.
+    fn check_sink(self, sink: &config::Sink) -> Result<(), String> {
+        let is_whole = self.resync.all && self.resync.truncate && !self.only_quarantined;
+        if matches!(sink, config::Sink::Doris(_)) || is_whole && !self.running {
+            return Ok(());
+        }
+        Err("lines of JSON begin anew as a whole, and while no engine runs: `millstream resync -c FILE --all --truncate` then \
+             empties their file, and the next run reads every table again"
+            .to_owned())
+    }
+
+    fn request(self, k: &Known) -> Result<Request, String> {
+        let (name, truncate) = (&k.name, self.resync.truncate);
+        match (k.quarantined.is_empty(), self.only_quarantined) {
+            (_, false) if truncate => Ok(Request::TRUNCATE),
+            (true, true) => Err(format!("{name} has no quarantined target")),
+            _ if k.must_discard && !truncate => Err(format!(
+                "{name}: its target has rows that the source no longer has, and a rebuild would lose them. Copy what you want to keep, \
+                 then run the command that `millstream status` shows"
+            )),
+            (false, _) => Ok(Request::recover(truncate)),
+            _ if !k.append.is_empty() => Err(format!(
+                "{name}: its append target {} would hold every row twice: give --truncate to empty all targets of the table first",
                 k.append.join(", ")
-            ));
-            continue;
-        }
-        if !resync.truncate && k.whole {
-            problems.push(format!(
-                "{}.{} is read in one piece, which begins with empty targets: give --truncate to empty them first",
-                k.database, k.table
-            ));
-            continue;
-        }
-        if !requests.iter().any(|r| r.database == k.database && r.table == k.table) {
-            let (database, table) = (k.database.clone(), k.table.clone());
-            requests.push(ResyncRequest { database, table, truncate: resync.truncate });
+            )),
+            _ if k.whole => Err(format!(
+                "{name} is read in one piece, which begins with empty targets: give --truncate to empty them first"
+            )),
+            _ => Ok(Request::REFILL),
         }
     }
-    if problems.is_empty() { Ok(requests) } else { Err(crate::text::lines(&problems)) }
-}
 
-/// What is answered to a request that is kept.
-pub(crate) fn accepted(requests: &[ResyncRequest], running: bool) -> String {
-    let mut names: Vec<String> = requests.iter().take(20).map(|r| format!("{}.{}", r.database, r.table)).collect();
-    names.extend((requests.len() > 20).then(|| format!("and {} more", requests.len().saturating_sub(20))));
-    let emptied = if requests.iter().any(|r| r.truncate) {
-        ", its targets are emptied first"
-    } else {
-        "; rows that the source has lost before stay in its targets (--truncate removes them)"
-    };
-    let when = if running { "now, beside the stream" } else { "when an engine starts (none runs now)" };
-    format!("{} will be read again {when}{emptied}", names.join(", "))
+    /// One sentence for each kind of request.
+    fn answer(self, requests: &[(&Known, Request)]) -> String {
+        let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for (k, request) in requests {
+            let how = match request {
+                _ if k.gone => " if the source has it again; its targets are emptied first",
+                Request { truncate: true, .. } => ", its targets are emptied first",
+                Request { discard: true, .. } => "; only its quarantined targets are emptied and filled",
+                Request { recover: true, .. } => {
+                    "; its quarantined targets are rebuilt, and show their old rows until then. An old table is kept under a dated name \
+                     if it is a history, or has values in columns that the source does not have"
+                }
+                _ if k.waits => "; upsert targets from before are rebuilt",
+                _ => "; rows that the source has lost before stay in its targets (--truncate removes them)",
+            };
+            kinds.entry(how).or_default().push(k.name.to_string());
+        }
+        let when = if self.running { "now, beside the stream" } else { "when an engine starts (none runs now)" };
+        let sentences = kinds
+            .into_iter()
+            .map(|(how, names)| format!("{} will be read again {when}{how}", some_of(names.into_iter())));
+        sentences.collect::<Vec<_>>().join(". ")
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn known(database: &str, table: &str, append: &[&str]) -> Known {
-        Known {
-            database: database.to_owned(),
-            table: table.to_owned(),
-            append: append.iter().map(ToString::to_string).collect(),
-            whole: table == "whole",
-        }
+    fn asked(
+        tables: &[&str],
+        (truncate, only_quarantined): (bool, bool),
+        case: NameCase,
+    ) -> Result<Vec<(String, Request)>, String> {
+        let known = |database, table| Known::new(QualifiedName::new(database, table));
+        let names = |name: &str| vec![name.to_owned()];
+        let captured = [
+            known("shop", "orders"),
+            Known { append: names("ods.log"), ..known("shop", "log") },
+            known("a.b", "c"),
+            Known { whole: true, ..known("shop", "whole") },
+            Known { append: names("ods.bad_log"), quarantined: names("ods.bad"), ..known("shop", "bad") },
+            Known { quarantined: names("ods.kept"), must_discard: true, ..known("shop", "kept") },
+        ];
+        let resync =
+            Resync { tables: tables.iter().map(ToString::to_string).collect(), all: tables.is_empty(), truncate };
+        let (requests, _) = Asking { resync: &resync, only_quarantined, running: true }.requests(&captured, case)?;
+        Ok(requests.into_iter().map(|(name, request)| (name.to_string(), request)).collect())
     }
 
-    fn asked(tables: &[&str], truncate: bool, case: NameCase) -> Result<Vec<String>, String> {
-        let captured = [
-            known("shop", "orders", &[]),
-            known("shop", "log", &["ods.log"]),
-            known("a.b", "c", &[]),
-            known("shop", "whole", &[]),
-        ];
-        let all = tables.is_empty();
-        let resync = Resync { tables: tables.iter().map(ToString::to_string).collect(), all, truncate };
-        let requests = requests(&resync, &captured, case)?;
-        assert!(requests.iter().all(|r| r.truncate == truncate));
-        Ok(requests.into_iter().map(|r| format!("{}.{}", r.database, r.table)).collect())
-    }
+    const PLAIN: (bool, bool) = (false, false);
+    const CASE: NameCase = NameCase::Sensitive;
 
     #[test]
     fn a_request_names_captured_tables_and_no_history_twice() {
-        let case = NameCase::Sensitive;
-        assert_eq!(asked(&["shop.orders", "shop.orders"], false, case).unwrap(), ["shop.orders"]);
-        assert_eq!(asked(&["a.b.c"], false, case).unwrap(), ["a.b.c"]);
-        assert_eq!(asked(&["Shop.Orders"], false, NameCase::Insensitive).unwrap(), ["shop.orders"]);
-        let message = asked(&["Shop.Orders", "shop.log", "orders"], false, case).unwrap_err();
+        let refill = |name: &str| [(name.to_owned(), Request::REFILL)];
+        assert_eq!(asked(&["shop.orders", "shop.orders"], PLAIN, CASE).unwrap(), refill("shop.orders"));
+        assert_eq!(asked(&["a.b.c"], PLAIN, CASE).unwrap(), refill("a.b.c"));
+        assert_eq!(asked(&["Shop.Orders"], PLAIN, NameCase::Insensitive).unwrap(), refill("shop.orders"));
+        let message = asked(&["Shop.Orders", "shop.log", "orders"], PLAIN, CASE).unwrap_err();
         for want in ["Shop.Orders is not captured", "shop.log: its append target ods.log", "orders is not captured"] {
             assert!(message.contains(want), "{message}");
         }
-        assert!(asked(&["shop.whole"], false, case).unwrap_err().contains("one piece"));
-        assert_eq!(asked(&["shop.log", "shop.whole"], true, case).unwrap(), ["shop.log", "shop.whole"]);
-        assert_eq!(asked(&[], true, case).unwrap(), ["shop.orders", "shop.log", "a.b.c", "shop.whole"], "all of them");
+        assert!(asked(&["shop.whole"], PLAIN, CASE).unwrap_err().contains("one piece"));
+        let all = asked(&[], (true, false), CASE).unwrap();
+        assert!(all.len() == 6 && all.iter().all(|(_, request)| *request == Request::TRUNCATE), "{all:?}");
+    }
+
+    #[test]
+    fn a_recovery_touches_only_quarantined_targets() {
+        let recover = |name: &str, discard| (name.to_owned(), Request::recover(discard));
+        assert_eq!(asked(&["shop.bad"], PLAIN, CASE).unwrap(), [recover("shop.bad", false)]);
+        assert_eq!(asked(&[], (true, true), CASE).unwrap(), [recover("shop.bad", true), recover("shop.kept", true)]);
+        assert!(asked(&["shop.kept"], PLAIN, CASE).unwrap_err().contains("a rebuild would lose them"));
+        assert!(asked(&["shop.orders"], (true, true), CASE).unwrap_err().contains("no quarantined target"));
     }
 
     #[test]
@@ -161,7 +252,8 @@ mod tests {
             (true, false, false, false),
             (false, true, false, false),
         ] {
-            let suits = check_sink(&lines, &Resync { tables: Vec::new(), all, truncate }, running);
+            let resync = &Resync { tables: Vec::new(), all, truncate };
+            let suits = Asking { resync, only_quarantined: false, running }.check_sink(&lines);
             assert_eq!(suits.is_ok(), may, "{all} {truncate} {running}: {suits:?}");
         }
     }

@@ -253,6 +253,20 @@ impl Delivery {
         (pending, before)
     }
 
+    /// What Doris is known to have of a target, if a closed epoch changes it: its state after that epoch once all of its loads there
+    /// are committed, and its state before until then.
+    pub(crate) fn committed_state(&self, target: TargetNo) -> Option<TargetState> {
+        if let Some(late) = self.late.get(&target).and_then(VecDeque::front) {
+            return Some(late.change.previous.clone());
+        }
+        let closed = self.closed.as_ref()?;
+        let change =
+            placed(closed.targets.iter().find(|change| change.target == target)?, &closed.previous, &closed.next);
+        let is_recorded = matches!(closed.phase, Phase::Committing(_) | Phase::Marking);
+        let is_through = self.of_closed(closed.epoch).all(|(id, load)| id.target != target || load.committed);
+        Some(if is_recorded && is_through { change.next } else { change.previous })
+    }
+
     /// A load is PRECOMMITTED under transaction `txn` at `now` (any clock that only grows).
     pub fn precommitted(&mut self, id: LoadId, txn: u64, now: u64) {
         if let Some(load) = self.loads.get_mut(&id) {
@@ -357,6 +371,11 @@ impl Delivery {
     /// The places of late targets: a restart may begin there.
     pub fn late_places(&self) -> impl Iterator<Item = &TargetOffset> {
         self.late.values().filter_map(|late| late.front()?.change.previous.ahead.as_ref())
+    }
+
+    /// Whether a target is late, or has a load that is not committed.
+    pub(crate) fn has_uncommitted(&self, target: TargetNo) -> bool {
+        self.is_late(target) || self.loads.iter().any(|(id, load)| id.target == target && !load.committed)
     }
 
     /// Of each target with a load that is not committed, the epoch of the first one.

@@ -50,6 +50,13 @@ impl Activity {
         }
     }
 
+    /// A table's index is free for another one.
+    pub(super) fn forget(&mut self, table: usize) {
+        if let Some(of) = self.tables.get_mut(table) {
+            *of = TableActivity::default();
+        }
+    }
+
     pub(super) const fn set_at_end(&mut self, at_end: bool) {
         self.at_end = at_end;
     }

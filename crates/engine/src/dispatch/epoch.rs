@@ -7,7 +7,7 @@ use millstream_binlog::{ColumnValue, TableSchema};
 use millstream_doris_sink::{Op, RowMeta};
 
 use crate::delivery::{Extra, PartialTxn, TargetChange, TargetNo, TargetOffset, TargetState};
-use crate::dispatch::{BufferedRow, Dispatcher, Mapped};
+use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
 use crate::merge::{Entry, GroupId};
 use crate::sink::schedule::Schedule;
@@ -28,7 +28,7 @@ impl Dispatcher {
             let targets = self.targets_of(table);
             for target in &targets {
                 if self.outputs.batch_bytes(*target) > self.outputs.load_limit(*target) / 2 {
-                    if self.outputs.target(*target).is_some_and(|t| t.patched) {
+                    if self.outputs.target(*target).is_some_and(|t| t.partial_updates) {
                         self.outputs.close_soon();
                     } else {
                         self.seal_load(*target)?;
@@ -41,10 +41,8 @@ impl Dispatcher {
             let Some(entry) = self.merge.entry() else { break };
             self.emit_chunk(entry, &targets)?;
             entered = entered.saturating_add(1);
-            if self.merge.is_live(table)
-                && let Some((_, t, _)) = self.group(table)
-            {
-                tracing::info!(table = format!("{}.{}", t.schema.database, t.schema.table), "table is live");
+            if self.merge.is_live(table) {
+                self.became_live(table);
             }
         }
         Ok(entered)
@@ -84,10 +82,10 @@ impl Dispatcher {
                 }
             }
             if let Some(t) = self.outputs.target_mut(*target) {
-                t.dirty = !t.out;
+                t.dirty = true;
             }
-            let patched = self.outputs.target(*target).is_some_and(|t| t.patched);
-            if !patched && self.outputs.batch_bytes(*target) >= self.outputs.load_limit(*target) {
+            let partial_updates = self.outputs.target(*target).is_some_and(|t| t.partial_updates);
+            if !partial_updates && self.outputs.batch_bytes(*target) >= self.outputs.load_limit(*target) {
                 self.seal_load(*target)?;
             }
         }
@@ -134,18 +132,21 @@ impl Dispatcher {
         for i in self.outputs.turns() {
             let waits = self.outputs.batch_bytes(i) > 0;
             let Some(t) = self.outputs.target_mut(i) else { continue };
-            t.pace.set_behind(self.delivery.is_late(t.no));
-            let urgent = close_soon && t.patched;
-            t.held = if t.loads > 0 || t.out {
+            t.throttle.set_behind(self.delivery.is_late(t.no));
+            let urgent = close_soon && t.partial_updates;
+            t.held = if t.loads > 0 {
                 // A target with loads in this epoch has its place in it.
                 false
-            } else if t.altering || t.pace.is_behind() && !urgent {
+            } else if t.gate.holds_loads() || t.throttle.is_behind() && !urgent {
                 // What it has is not taken: its rows wait, and it goes along again when that is over.
                 true
             } else if !waits || t.staging.is_some() {
                 // An atomic database shows all of an epoch or nothing, and its loads leave no transaction open.
                 false
-            } else if urgent || t.pace.is_due(close, now, schedule.tick(), schedule.gap(&t.database, t.no)) {
+            } else if urgent
+                || t.filled
+                || t.throttle.is_due(close, now, schedule.tick(), schedule.gap(&t.database, t.no))
+            {
                 let n = open.entry(t.database.clone()).or_default();
                 *n = n.saturating_add(1);
                 let refused = *n > schedule.open_loads() && !urgent;
@@ -155,7 +156,7 @@ impl Dispatcher {
                 true
             };
             if !t.held && (waits || t.loads > 0) {
-                t.pace.taken(now);
+                t.throttle.taken(now);
             }
         }
         self.outputs.next_turn(first_refused);
@@ -171,33 +172,8 @@ impl Dispatcher {
         let target = self.outputs.target_mut(index)?;
         target.last = off.next;
         target.dirty = true;
-        target.pace.set_behind(true);
+        target.throttle.set_behind(true);
         Some(index)
-    }
-
-    /// Forgets a target that is left out, and its source table if it was the last one.
-    pub(crate) fn quarantine(&mut self, target: usize) {
-        for (index, table) in self.tables.iter_mut().enumerate() {
-            let merge = &mut self.merge;
-            table.groups.retain_mut(|group| {
-                group.targets.retain(|t| *t != target);
-                if group.targets.is_empty() {
-                    merge.drop_table(group.id);
-                }
-                !group.targets.is_empty()
-            });
-            if table.groups.is_empty() {
-                let name = (table.schema.database.clone(), table.schema.table.clone());
-                self.names.tables.remove(&name);
-                self.asleep.insert(name);
-                for mapped in self.maps.values_mut() {
-                    if matches!(mapped, Mapped::Captured { table, .. } if *table == index) {
-                        *mapped = Mapped::Asleep;
-                    }
-                }
-            }
-        }
-        self.refresh_groups();
     }
 
     /// Completes the report with where the run stands.
@@ -220,12 +196,16 @@ impl Dispatcher {
             return Ok(false);
         }
         self.drain_encoders()?;
+        if self.has_events() {
+            return Ok(false);
+        }
         self.merge.settle();
         self.outputs.retire();
         let next = TargetOffset::boundary(self.merge.judged().clone());
         let dirty = self.outputs.active().any(|(_, t)| t.dirty && !t.held);
         let has_news = dirty || self.outputs.has_emitted() || self.delivery.has_loads() || self.delivery.wants_record();
         if !has_news && next == self.closed_at {
+            self.outputs.epoch_closed();
             return self.outputs.check_accounts().map(|()| false);
         }
         let active: Vec<usize> = self.outputs.active().map(|(index, _)| index).collect();
@@ -248,7 +228,8 @@ impl Dispatcher {
                 }
                 continue;
             }
-            if t.out || !(t.dirty || t.loads > 0) {
+            (t.gathered, t.filled) = (false, false);
+            if !(t.dirty || t.loads > 0) {
                 continue;
             }
             let mut state = self.merge.checkpoint(t.group);
@@ -266,7 +247,7 @@ impl Dispatcher {
         let previous = core::mem::replace(&mut self.closed_at, next.clone());
         self.outputs.epoch_closed();
         self.ahead_are_dirty = false;
-        let elsewhere = self.outputs.active().filter(|(_, t)| !t.out).filter_map(|(_, t)| t.last.ahead.as_ref());
+        let elsewhere = self.outputs.active().filter_map(|(_, t)| t.last.ahead.as_ref());
         let elsewhere = elsewhere.chain(self.delivery.late_places()).map(|place| &place.passed);
         let xa = self.xa.places.close(&self.xa.book, &next.passed, elsewhere);
         let extra = Extra { output_bytes, xa };

@@ -26,7 +26,7 @@ impl Dispatcher {
         captured.snapshot_rows = before.saturating_add(count);
         self.report.snapshot_rows = self.report.snapshot_rows.saturating_add(count);
         for target in &targets {
-            if !self.outputs.is_below(*target) && !self.outputs.keeps_rows(*target) {
+            if !self.outputs.has_scan_rows(*target) && !self.outputs.keeps_rows(*target) {
                 self.seal_load(*target)?;
             }
         }
@@ -74,8 +74,8 @@ impl Dispatcher {
                     self.seal_load(target)?;
                 }
                 if let Some(t) = self.outputs.target_mut(target) {
-                    t.dirty = !t.out;
-                    if t.patched {
+                    t.dirty = true;
+                    if t.partial_updates {
                         // Rows that are changed in part must find those that came now.
                         self.outputs.close_soon();
                     }
@@ -84,9 +84,7 @@ impl Dispatcher {
             self.merge.finish_whole(id);
             self.full_scans.remove(&id);
             self.note_progress(id);
-            if let Some((_, t, _)) = self.group(id) {
-                tracing::info!(table = format!("{}.{}", t.schema.database, t.schema.table), "table is live");
-            }
+            self.became_live(id);
             any = true;
         }
         Ok(any)
@@ -96,6 +94,7 @@ impl Dispatcher {
         let may_follow = |target: &usize| self.outputs.may_follow(*target, &self.delivery);
         // The log still has to say what the snapshot has seen: once the table is live that would come again.
         let is_logged = |id: &GroupId| self.prepared_for(*id, self.merge.seen_whole(*id)).is_none();
-        self.merge.whole_due().find(|id| is_logged(id) && self.targets_of(*id).iter().all(may_follow))
+        let is_whole = |id: &GroupId| self.group(*id).is_some_and(|(_, _, group)| self.may_fill(group));
+        self.merge.whole_due().find(|id| is_whole(id) && is_logged(id) && self.targets_of(*id).iter().all(may_follow))
     }
 }

@@ -3,6 +3,7 @@
 mod activity;
 mod epoch;
 mod full_scan;
+mod groups;
 mod partial_rows;
 mod rows;
 mod statements;
@@ -15,7 +16,7 @@ pub(crate) mod verify;
 mod xa;
 pub(crate) mod xa_buffer;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -25,8 +26,9 @@ use rustc_hash::FxHashMap;
 
 use activity::Activity;
 pub(crate) use epoch::selected;
+pub(crate) use groups::Detached;
 use statements::Statements;
-pub(crate) use statements::{Held, LeftOut};
+pub(crate) use statements::{ChangedTable, Held};
 use transaction::{GtidText, Names};
 pub(crate) use verbs::{Carried, ReadChunk};
 pub(crate) use xa::Xa;
@@ -42,9 +44,11 @@ use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::Unseen;
 use crate::sink::batcher::Batcher;
 use crate::sink::encoder_job::Origin;
+use crate::slots::Slots;
 use crate::snapshot::pool::TableReader;
 use crate::source::events::EventRef;
 use crate::source::unwanted;
+use crate::topology::{TableEvent, Topology};
 
 /// Table maps that are kept at most.
 const TABLE_MAPS: usize = 10_000;
@@ -72,12 +76,6 @@ pub(crate) struct Group {
     plain: bool,
 }
 
-impl Group {
-    pub(crate) const fn new(id: GroupId, targets: Vec<usize>) -> Self {
-        Self { id, targets, plain: false }
-    }
-}
-
 /// What a captured table is between two statements about it: how its rows are decoded, completed and read. Each of its targets has an
 /// encoder that is made from the same.
 #[derive(Clone)]
@@ -94,7 +92,7 @@ pub(crate) struct TableVersion {
     pub(crate) access: Arc<TableReader>,
 }
 
-/// A captured table.
+/// A captured table that has a target which gets rows.
 pub(crate) struct Captured {
     pub(crate) version: TableVersion,
     pub(crate) groups: Vec<Group>,
@@ -164,14 +162,19 @@ pub(crate) struct Dispatcher {
     /// For statements and rows that MariaDB has packed; taken out while it lends an event.
     inflater: Option<Inflater>,
     maps: FxHashMap<u64, Mapped>,
-    tables: Vec<Captured>,
+    topology: Topology,
+    /// What the stream has found, until the driver applies it. No further event is read before that.
+    events: VecDeque<TableEvent>,
+    tables: Slots<Captured>,
     names: Names,
     /// The table of each group.
     table_of: FxHashMap<GroupId, usize>,
+    /// No id is used twice: a reader may still answer for a group that is gone.
+    next_group: GroupId,
     /// Groups that are not live and are read in one piece.
     full_scans: BTreeSet<GroupId>,
-    /// Tables that got rows of a snapshot or have become live since the driver asked; `None`: any may have changed.
-    progressed: Option<BTreeSet<usize>>,
+    /// Tables whose snapshots have begun, got rows or ended since the driver asked.
+    progressed: BTreeSet<usize>,
     /// Targets that are ahead of the stream are part of the filling epoch.
     ahead_are_dirty: bool,
     merge: Merge<BufferedRow>,
@@ -190,14 +193,6 @@ pub(crate) struct Dispatcher {
     xa: Xa,
     /// Where the stream stood at the last closed epoch.
     closed_at: TargetOffset,
-    late: BTreeSet<(String, String)>,
-    /// Captured tables of which every target is left out: their rows are skipped, and a statement may do with them what it
-    /// likes.
-    asleep: BTreeSet<(String, String)>,
-    /// Of these, those that appeared or changed since the driver took them.
-    appeared: Vec<(String, String)>,
-    /// And those that are gone since.
-    vanished: Vec<(String, String)>,
     /// The stream ends before this transaction.
     barrier: Option<TxnId>,
     /// The source prints whole doubles inside of JSON as MySQL 5.7 does, and so must the stream.
@@ -209,8 +204,6 @@ pub(crate) struct Dispatcher {
     /// An event that waits for weights, or for the catalog: nothing of it is judged.
     unweighed: Option<PendingEvent>,
     statements: Statements,
-    /// Tables whose rows do not fit what was known of them, and in what.
-    misfits: Vec<(usize, String)>,
     /// What holds for single tables.
     rules: TableRules,
     /// While a target is verified.
@@ -228,7 +221,7 @@ impl Dispatcher {
     #[allow(clippy::too_many_arguments, reason = "built in one place from the parts that outlive it")]
     pub(crate) fn new(
         decoder: EventDecoder,
-        tables: Vec<Captured>,
+        topology: Topology,
         merge: Merge<BufferedRow>,
         delivery: Delivery,
         outputs: Batcher,
@@ -238,26 +231,18 @@ impl Dispatcher {
         case: NameCase,
         weights: Weights,
     ) -> Self {
-        let (mut names, mut asleep) = (HashMap::new(), BTreeSet::new());
-        for (i, t) in tables.iter().enumerate() {
-            let name = (t.schema.database.clone(), t.schema.table.clone());
-            if t.groups.is_empty() {
-                asleep.insert(name);
-            } else {
-                names.insert(name, i);
-            }
-        }
-        let names = Names { tables: names, case };
-        let ordinals = vec![0; tables.len()];
-        let mut core = Self {
+        Self {
             decoder,
             inflater: None,
             maps: FxHashMap::default(),
-            tables,
-            names,
+            topology,
+            events: VecDeque::new(),
+            tables: Slots::default(),
+            names: Names { tables: HashMap::new(), case },
+            next_group: GroupId(0),
             table_of: FxHashMap::default(),
             full_scans: BTreeSet::new(),
-            progressed: None,
+            progressed: BTreeSet::new(),
             ahead_are_dirty: false,
             merge,
             delivery,
@@ -266,15 +251,11 @@ impl Dispatcher {
             at: PositionTracker::new(Position::new("", 0)),
             transaction: None,
             gtid_text: GtidText::default(),
-            ordinals,
+            ordinals: Vec::new(),
             activity: Activity::default(),
             again: None,
             xa,
             closed_at,
-            late: BTreeSet::new(),
-            asleep,
-            appeared: Vec::new(),
-            vanished: Vec::new(),
             barrier: None,
             plain_doubles: false,
             wanted,
@@ -282,12 +263,9 @@ impl Dispatcher {
             weights,
             unweighed: None,
             statements: Statements::default(),
-            misfits: Vec::new(),
             rules: TableRules::default(),
             tap: None,
-        };
-        core.refresh_groups();
-        core
+        }
     }
 
     /// Whether a transaction is open, or was open when the connection was lost.
@@ -297,7 +275,7 @@ impl Dispatcher {
 
     /// Whether everything judged is in a closed epoch; `but_altering`: but for rows of targets whose tables are being changed.
     pub(crate) fn is_clean(&self, but_altering: bool) -> bool {
-        let targets = self.outputs.active().all(|(_, t)| !t.dirty || but_altering && t.altering);
+        let targets = self.outputs.active().all(|(_, t)| !t.dirty || but_altering && t.gate.holds_loads());
         targets
             && !self.outputs.has_emitted()
             && !self.delivery.has_loads()
@@ -311,49 +289,7 @@ impl Dispatcher {
 
     /// How many tables are live.
     pub(crate) fn live_tables(&self) -> usize {
-        self.tables.iter().filter(|t| t.groups.iter().all(|g| self.merge.is_live(g.id))).count()
-    }
-
-    /// Tables or groups have come or gone, or are read again.
-    fn refresh_groups(&mut self) {
-        self.progressed = None;
-        let tables = self.tables.iter().enumerate();
-        self.table_of =
-            tables.flat_map(|(index, table)| table.groups.iter().map(move |group| (group.id, index))).collect();
-        self.full_scans = self
-            .merge
-            .not_live()
-            .filter(|id| self.group(*id).is_some_and(|(_, table, _)| table.access.is_whole()))
-            .collect();
-    }
-
-    fn note_progress(&mut self, group: GroupId) {
-        self.progressed.iter_mut().for_each(|tables| tables.extend(self.table_of.get(&group)));
-    }
-
-    /// The tables whose snapshots may stand elsewhere than when this was asked last.
-    pub(crate) fn take_progressed(&mut self) -> BTreeSet<usize> {
-        self.progressed.replace(BTreeSet::new()).unwrap_or_else(|| (0..self.tables.len()).collect())
-    }
-
-    /// A group, with its table and that one's place.
-    pub(crate) fn group(&self, id: GroupId) -> Option<(usize, &Captured, &Group)> {
-        let index = *self.table_of.get(&id)?;
-        let table = self.tables.get(index)?;
-        Some((index, table, table.groups.iter().find(|group| group.id == id)?))
-    }
-
-    /// The groups that are not live and may be read now: in one piece (`whole`), or in chunks.
-    pub(crate) fn to_read(&self, whole: bool) -> impl Iterator<Item = (&Captured, GroupId)> {
-        let begun = self.merge.is_start_passed();
-        let chunked = begun && !whole && self.merge.not_live().len() > self.full_scans.len();
-        let scans = self.full_scans.iter().copied().take_while(move |_| begun && whole);
-        let groups = scans.chain(self.merge.not_live().take_while(move |_| chunked)).filter_map(|id| self.group(id));
-        let altering = |group: &Group| group.targets.iter().any(|i| self.target(*i).is_some_and(|t| t.altering));
-        let groups = groups.filter(move |(_, table, group)| table.access.is_whole() == whole && !altering(group));
-        groups
-            .map(|(_, table, group)| (table, group.id))
-            .filter(|(_, id)| self.merge.may_open(*id) && self.xa.book.may_open(*id))
+        self.tables.values().filter(|t| t.groups.iter().all(|g| self.merge.is_live(g.id))).count()
     }
 
     fn position(&self) -> Position {
@@ -387,7 +323,7 @@ impl Dispatcher {
                 }
             }
             self.again = Some((t.origin.txn, judged));
-            self.ordinals = vec![0; self.tables.len()];
+            self.ordinals = vec![0; self.tables.end()];
         }
     }
 

@@ -145,9 +145,7 @@ impl Dispatcher {
                  resync -c FILE --truncate {database}.{name}`)",
                 column.name
             );
-            for target in self.outputs.of_table(table) {
-                self.outputs.poison(target, StopReason::PartialRows, reason.clone())?;
-            }
+            self.fail_table(table, StopReason::PartialRows, &reason);
             return Ok(());
         }
         let was: Values<'_> = before.values().collect();

@@ -13,10 +13,11 @@ use crate::error::{RESYNC_HINT, RunError};
 use crate::key::{KeyCodec, KeyError, WeighedPart};
 use crate::merge::{ChangeKind, DeferPolicy, Verdict};
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::schema::versioned;
 use crate::sink::encoder_job::{Change, same_key};
 use crate::sink::encoder_pool::LARGE_EVENT;
-use crate::sink::target::Target;
+use crate::sink::open_load::OpenLoad;
 use crate::source::events::EventRef;
 
 impl Dispatcher {
@@ -65,15 +66,19 @@ impl Dispatcher {
             self.maps.insert(id, Mapped::Captured { table: index, schema, definition });
             return Ok(());
         }
-        let mapped = if self.asleep.contains(&name) {
-            Mapped::Asleep
-        } else if self.wants(database, table) {
-            if !self.late.contains(&name) {
+        let known = self
+            .wanted
+            .wants(database, table)
+            .then(|| self.topology.find(&QualifiedName::new(database, table)))
+            .flatten();
+        let mapped = match known.map(|name| self.topology.source(name)).transpose()? {
+            Some(source) if source.is_captured() => Mapped::Asleep,
+            Some(_) => Mapped::Late,
+            None if self.wants(database, table) => {
                 self.table_created(database, table);
+                Mapped::Late
             }
-            Mapped::Late
-        } else {
-            Mapped::Other { definition: map.definition().into() }
+            None => Mapped::Other { definition: map.definition().into() },
         };
         self.maps.insert(id, mapped);
         Ok(())
@@ -194,7 +199,7 @@ impl Dispatcher {
 
     /// Takes rows that were encoded meanwhile into the batches.
     pub(crate) fn collect_encoded(&mut self) -> Result<(), RunError> {
-        if self.outputs.collect_encoded()? || self.outputs.is_far_ahead() {
+        if self.outputs.collect_encoded() || self.outputs.is_far_ahead() {
             return self.drain_encoders();
         }
         Ok(())
@@ -361,13 +366,13 @@ impl Dispatcher {
                                     open.origin.txn, schema.database, schema.table
                                 )));
                             }
-                            let waits = outputs.target(*target).map_or(DeferPolicy::Nothing, Target::waits);
+                            let waits = outputs.target(*target).map_or(DeferPolicy::Nothing, OpenLoad::waits);
                             if merge.is_behind_rows(waits, op == Op::Delete) {
                                 outputs.defer(*target, &meta, size, was, now)?;
                                 continue;
                             }
                         }
-                        if whole.is_some() && outputs.is_below(*target) {
+                        if whole.is_some() && outputs.has_scan_rows(*target) {
                             // Where the load ends says nothing: nothing of the table is Done.
                             let at = merge.place(group.id, TargetOffset::boundary(merge.judged().clone()));
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;

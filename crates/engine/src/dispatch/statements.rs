@@ -21,7 +21,10 @@ use crate::schema::ddl::{
     self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Name, NewDefault, Question, Rows, SkipRule,
     Statement, TableName, Tables as _, Unseen,
 };
+use crate::schema::ident::QualifiedName;
+use crate::slots::Slots;
 use crate::snapshot::sql::quoted;
+use crate::topology::{Cause, Failure, TableEvent};
 use past::Past;
 
 /// Tables that a message names.
@@ -32,6 +35,8 @@ const NAMED: usize = 20;
 pub(crate) struct Statements {
     /// A MariaDB writes the log.
     mariadb: bool,
+    /// The sink is JSON Lines.
+    pub(super) writes_lines: bool,
     /// The server logs the rows that foreign keys change: MySQL since 9.6.
     logs_cascades: bool,
     /// What the catalog said since the last change of a schema.
@@ -51,9 +56,9 @@ pub(crate) struct Statements {
 
 /// A statement that the driver is asked to follow without a pause.
 enum Proposal {
-    Made(LeftOut),
+    Made(ChangedTable),
     Followed,
-    NeedsPause(LeftOut),
+    NeedsPause(ChangedTable),
 }
 
 impl Statements {
@@ -73,6 +78,11 @@ impl Statements {
         self.waits
     }
 
+    /// A table's index is free for another one.
+    pub(super) fn forget(&mut self, table: usize) {
+        self.past.forget(table);
+    }
+
     pub(crate) fn connection_lost(&mut self) {
         (self.asked, self.waits, self.held) = (None, false, None);
         self.proposal = None;
@@ -83,15 +93,15 @@ impl Statements {
 /// A statement that waits until everything before it is committed.
 pub(crate) struct Held {
     transaction: Transaction,
-    pub(crate) tables: Vec<LeftOut>,
+    pub(crate) tables: Vec<ChangedTable>,
     /// Its lines of JSON.
     events: events::Events,
 }
 
 /// A captured table that a statement has changed.
 #[derive(Clone, Debug)]
-pub(crate) struct LeftOut {
-    pub(crate) table: usize,
+pub(crate) struct ChangedTable {
+    pub(crate) name: QualifiedName,
     pub(crate) reason: String,
     /// The source has it no more: its targets are right as they are.
     pub(crate) gone: bool,
@@ -106,7 +116,7 @@ pub(crate) struct LeftOut {
 /// The captured tables, as statements are judged by them.
 struct ByName<'a> {
     names: &'a Names,
-    tables: &'a [Captured],
+    tables: &'a Slots<Captured>,
     past: &'a Past,
     here: &'a Position,
 }
@@ -187,7 +197,7 @@ impl Dispatcher {
         self.report_effect(&effect, &text);
         let mut tables = self.changed_tables(effect, &text, is_change)?;
         // Many need nothing of Doris, and so no pause.
-        if let [LeftOut { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
+        if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
             (self.statements.proposal, self.statements.waits) = (tables.pop().map(Proposal::Made), true);
             return Ok(());
         }
@@ -287,8 +297,7 @@ impl Dispatcher {
     }
 
     /// The tables that a statement has changed in ways that rows do not show; stops where the run may not go on behind it.
-    fn changed_tables(&self, effect: Effect, text: &str, is_change: bool) -> Result<Vec<LeftOut>, RunError> {
-        let way = if is_change { "" } else { NEW_FORM };
+    fn changed_tables(&self, effect: Effect, text: &str, is_change: bool) -> Result<Vec<ChangedTable>, RunError> {
         let mut tables = Vec::from_iter(self.with_defaults(effect.defaults, text));
         for harm in effect.harms {
             let (database, name) = &harm.table;
@@ -298,14 +307,14 @@ impl Dispatcher {
             };
             if !is_change && !self.follows_changes(table) {
                 return Err(self.stop_for(StopReason::Statement, format_args!(
-                    "{}: {text:?}. Schema changes are not followed (schema.changes = \"stop\"): {way}{RESYNC_HINT}, or set \
+                    "{}: {text:?}. Schema changes are not followed (schema.changes = \"stop\"): {RESYNC_HINT}, or set \
                      schema.changes = \"follow\"",
                     harm.what
                 )));
             }
-            let reason = format!("{}: {text:?}. {}", harm.what, way_on(&format!("{database}.{name}"), !is_change));
-            tables.push(LeftOut {
-                table,
+            let reason = format!("{}: {text:?}", harm.what);
+            tables.push(ChangedTable {
+                name: self.qualified(table)?,
                 reason,
                 gone: harm.gone,
                 follow: harm.follow,
@@ -313,21 +322,20 @@ impl Dispatcher {
                 statement: text.to_owned(),
             });
         }
-        let lost: Vec<usize> = tables.iter().filter(|t| t.follow == Follow::LeaveOut).map(|t| t.table).collect();
+        let lost = tables.iter().filter(|t| t.follow == Follow::LeaveOut).filter_map(|t| self.served(&t.name));
+        let lost: Vec<usize> = lost.collect();
         if !self.may_go_without(&lost) {
             let what = listed(tables.into_iter().map(|table| table.what));
             return Err(self.stop_for(
                 StopReason::Statement,
-                format_args!(
-                    "{what}: {text:?}. Changes that are logged as statements are not followed: {way}{RESYNC_HINT}"
-                ),
+                format_args!("{what}: {text:?}. Changes that are logged as statements are not followed: {RESYNC_HINT}"),
             ));
         }
         Ok(tables)
     }
 
     /// The table of a statement that changes nothing but defaults.
-    fn with_defaults(&self, defaults: Vec<NewDefault>, text: &str) -> Option<LeftOut> {
+    fn with_defaults(&self, defaults: Vec<NewDefault>, text: &str) -> Option<ChangedTable> {
         let (database, name) = &defaults.first()?.table;
         let table = self.names.find(database, name).filter(|table| !self.has_passed(*table))?;
         let mut evolution = Evolution::of_rows(&self.tables.get(table)?.schema, Rows::Same);
@@ -335,8 +343,8 @@ impl Dispatcher {
             *evolution.defaults.get_mut(new.ordinal)? = Some(new.default);
         }
         let (reason, statement) = (text.to_owned(), text.to_owned());
-        Some(LeftOut {
-            table,
+        Some(ChangedTable {
+            name: self.qualified(table).ok()?,
             reason,
             gone: false,
             follow: Follow::Evolve(Box::new(evolution)),
@@ -346,7 +354,7 @@ impl Dispatcher {
     }
 
     /// Lets the statement wait for these tables until everything before it is committed; without any, passes it.
-    fn hold_for(&mut self, tables: Vec<LeftOut>, events: events::Events) -> Result<(), RunError> {
+    fn hold_for(&mut self, tables: Vec<ChangedTable>, events: events::Events) -> Result<(), RunError> {
         let before_loss = self.again.iter().flat_map(|(_, judged)| judged);
         let untouched = self.ordinals.iter().chain(before_loss).all(|n| *n == 0) && !self.xa.is_open();
         if !tables.is_empty()
@@ -357,11 +365,13 @@ impl Dispatcher {
             self.statements.held = Some(Held { transaction, tables, events });
             return Ok(());
         }
-        for table in tables {
-            if table.follow == Follow::LeaveOut {
-                self.leave_out_now(table.table, &table.reason)?;
-            } else {
-                self.leave_out_changed(table.table, &table.statement)?;
+        for changed in tables {
+            match self.served(&changed.name) {
+                Some(table) if changed.follow == Follow::LeaveOut => {
+                    self.fail_table(table, StopReason::Statement, &changed.reason)
+                }
+                Some(table) => self.leave_out_changed(table, &changed.statement)?,
+                None => {}
             }
         }
         if untouched {
@@ -376,12 +386,18 @@ impl Dispatcher {
         })
     }
 
-    /// The targets that have to be at rest before the statement that waits can be followed.
+    fn qualified(&self, table: usize) -> Result<QualifiedName, RunError> {
+        let found = self
+            .tables
+            .get(table)
+            .ok_or_else(|| crate::topology::impossible(format_args!("there is no table {table}")))?;
+        Ok(QualifiedName::of(&found.schema))
+    }
+
+    /// Whether no table of the statement that waits is still being altered for an earlier one.
     pub(crate) fn is_ready_for_held(&self) -> bool {
-        let tables = self.statements.held.iter().flat_map(|held| &held.tables);
-        tables
-            .flat_map(|left| self.outputs.of_table(left.table))
-            .all(|i| self.outputs.target(i).is_none_or(|t| !t.altering))
+        let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
+        !sources.flat_map(|source| self.topology.targets_of(source)).any(|(_, destination)| destination.is_held())
     }
 
     /// Where a table stands that has followed the statement.
@@ -393,35 +409,30 @@ impl Dispatcher {
 
     /// Whether the run goes on without these tables.
     fn may_go_without(&self, tables: &[usize]) -> bool {
-        let targets = || self.outputs.targets().iter().filter(|t| !t.out);
-        let atomic = targets().any(|t| t.staging.is_some() && tables.contains(&t.source));
-        let others = targets().any(|t| !tables.contains(&t.source));
-        tables.is_empty() || others && !atomic && !self.outputs.stops_for_one()
+        let targets: Vec<_> = tables.iter().flat_map(|table| self.numbers_of(*table)).collect();
+        targets.is_empty() || self.topology.may_quarantine(&targets, Cause::Source)
     }
 
-    /// A table's rows cannot be read any more: it is looked at again, or left out, or the run stops.
+    /// A table's rows cannot be read any more: it is described again, or quarantined, or the run stops.
     pub(crate) fn leave_out_changed(&mut self, table: usize, what: &str) -> Result<(), RunError> {
-        let targets = || self.outputs.targets().iter().filter(|t| t.source == table && !t.out);
+        let indexes = self.of_table(table);
+        let targets = || indexes.iter().filter_map(|index| self.target(*index));
         let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode == TableMode::Upsert);
         if self.follows_changes(table) && can_rebuild {
-            if !self.misfits.iter().any(|(known, _)| *known == table) {
-                self.misfits.push((table, what.to_owned()));
-            }
-            return Ok(());
-        }
-        if !self.may_go_without(&[table]) {
+            self.events.push_back(TableEvent::RowsDoNotFit { table: self.qualified(table)?, what: what.to_owned() });
+        } else if self.may_go_without(&[table]) {
+            self.fail_table(table, StopReason::Statement, what);
+        } else {
             return Err(self.stop_for(StopReason::Statement, format_args!("{what}. To go on, {RESYNC_HINT}")));
         }
-        let reason = format!("{what}. {}", way_on(&self.table_name(table), true));
-        self.leave_out_now(table, &reason)
+        Ok(())
     }
 
-    /// Leaves out a table where its last epoch ended.
-    fn leave_out_now(&mut self, table: usize, reason: &str) -> Result<(), RunError> {
-        for target in self.outputs.of_table(table) {
-            self.outputs.poison(target, StopReason::Statement, reason.to_owned())?;
+    /// No target of a table can get its next change.
+    pub(crate) fn fail_table(&mut self, table: usize, why: StopReason, text: &str) {
+        for target in self.of_table(table) {
+            self.outputs.fail(target, Failure { why, text: text.to_owned(), cause: Cause::Source }, None);
         }
-        Ok(())
     }
 
     /// What the catalog has to be asked before the stream can go on.
@@ -431,7 +442,7 @@ impl Dispatcher {
 
     /// A statement that perhaps needs no change of any target.
     #[inline(always)]
-    pub(crate) fn take_proposed(&self) -> Option<LeftOut> {
+    pub(crate) fn take_proposed(&self) -> Option<ChangedTable> {
         if let Some(Proposal::Made(left)) = &self.statements.proposal { Some(left.clone()) } else { None }
     }
 
@@ -456,7 +467,7 @@ impl Dispatcher {
     }
 
     /// The tables of the statement that waits.
-    pub(crate) fn held_tables(&self) -> &[LeftOut] {
+    pub(crate) fn held_tables(&self) -> &[ChangedTable] {
         self.statements.held.as_ref().map_or(&[], |held| &held.tables)
     }
 
@@ -475,16 +486,6 @@ impl Dispatcher {
 /// How a server says that a table in memory is empty.
 fn emptied(TableName { database, table }: &TableName) -> Vec<u8> {
     format!("DELETE FROM {}.{}", quoted(database.as_deref().unwrap_or_default()), quoted(table)).into_bytes()
-}
-
-const NEW_FORM: &str = "if its columns are others now, change the target's too (or drop it), then ";
-
-/// How a table that is left out is followed again.
-fn way_on(table: &str, new_form: bool) -> String {
-    let first = if new_form { NEW_FORM } else { "" };
-    format!(
-        "To go on with it: {first}`millstream resync -c FILE --truncate {table}`; to do without it, exclude it in source.tables"
-    )
 }
 
 /// Some of them, and how many there are besides.

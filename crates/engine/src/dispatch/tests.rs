@@ -1,6 +1,7 @@
 #![allow(clippy::arithmetic_side_effects, clippy::cast_possible_truncation, reason = "small numbers")]
 
 mod accounting_tests;
+mod mapping_tests;
 
 use std::path::Path;
 
@@ -15,10 +16,10 @@ use crate::dispatch::xa_buffer::XaBuffer;
 use crate::dispatch::*;
 use crate::merge::{KeyRange, RecentXaDecisions, Rules, XaCheckpoint, XaTracker};
 use crate::sink::account::RowAccount;
-use crate::sink::projection::Projection;
+use crate::sink::mapping::RowMapping;
+use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::schedule::Schedule;
-use crate::sink::spill::{Away, Pieces};
-use crate::sink::target::{Target, Writer};
+use crate::sink::spill::{Pieces, Spilled};
 use crate::sink::throttle::Close;
 use crate::sink::throttle::Throttle;
 
@@ -41,7 +42,7 @@ impl Dispatcher {
 }
 
 /// A core that captures no table, of a source with GTIDs.
-fn core() -> Dispatcher {
+fn dispatcher() -> Dispatcher {
     core_at(SourceOffset::default())
 }
 
@@ -49,10 +50,10 @@ fn core_at(begin: SourceOffset) -> Dispatcher {
     let book = XaTracker::new(XaCheckpoint::default(), Position::new("", 0), false);
     let room = XaBuffer::new(Path::new("target/none"), 1 << 20).unwrap();
     let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
-    let outputs = Batcher::new(1, 1, Vec::new(), 1 << 20, crate::config::OnPoison::Stop, "target/none".into());
+    let outputs = Batcher::new(1, 1, 1 << 20, "target/none".into());
     Dispatcher::new(
         EventDecoder::new(options),
-        Vec::new(),
+        Topology::default(),
         Merge::new(begin, None, Rules::default()),
         Delivery::new(1, 1),
         outputs,
@@ -93,28 +94,28 @@ fn table_map(id: u32) -> Bytes {
 /// Bug: 86
 #[test]
 fn table_maps_do_not_pile_up() {
-    let mut core = core();
-    core.event(&rotate("binlog.000001")).unwrap();
+    let mut dispatcher = dispatcher();
+    dispatcher.event(&rotate("binlog.000001")).unwrap();
     let mut most = 0;
     for number in 1..=25_000u32 {
-        core.event(&gtid(u64::from(number), 200)).unwrap();
-        let before = core.maps.len();
-        core.event(&table_map(number)).unwrap();
-        assert_eq!(core.maps.len(), before + 1);
-        core.event(&event(16, 0, 400, &[0; 8])).unwrap();
-        most = most.max(core.maps.len());
+        dispatcher.event(&gtid(u64::from(number), 200)).unwrap();
+        let before = dispatcher.maps.len();
+        dispatcher.event(&table_map(number)).unwrap();
+        assert_eq!(dispatcher.maps.len(), before + 1);
+        dispatcher.event(&event(16, 0, 400, &[0; 8])).unwrap();
+        most = most.max(dispatcher.maps.len());
     }
     assert_eq!(most, TABLE_MAPS);
-    core.event(&rotate("binlog.000002")).unwrap();
-    assert!(core.maps.is_empty());
+    dispatcher.event(&rotate("binlog.000002")).unwrap();
+    assert!(dispatcher.maps.is_empty());
 }
 
 /// Conformance: E12, E14, E15
 /// Bug: 87, 88
 #[test]
 fn what_says_nothing_about_rows_is_skipped_and_counted_by_its_rule() {
-    let mut core = core();
-    core.event(&rotate("binlog.000001")).unwrap();
+    let mut dispatcher = dispatcher();
+    dispatcher.event(&rotate("binlog.000001")).unwrap();
     let skipped = [
         (5, vec![1; 9], "statement-context"),
         (13, vec![0; 16], "statement-context"),
@@ -128,9 +129,9 @@ fn what_says_nothing_about_rows_is_skipped_and_counted_by_its_rule() {
         (164, vec![0; 17], "start-encryption"),
     ];
     for (ty, body, rule) in &skipped {
-        let before = core.report.skipped.get(rule).copied().unwrap_or(0);
-        core.event(&event(*ty, 0, 200, body)).unwrap();
-        assert_eq!(core.report.skipped.get(rule), Some(&(before + 1)), "{ty}");
+        let before = dispatcher.report.skipped.get(rule).copied().unwrap_or(0);
+        dispatcher.event(&event(*ty, 0, 200, body)).unwrap();
+        assert_eq!(dispatcher.report.skipped.get(rule), Some(&(before + 1)), "{ty}");
     }
 }
 
@@ -148,9 +149,9 @@ fn what_the_engine_cannot_follow_stops_it_by_name() {
         (26, &[1, 0, 1, b'x'], "the source says that its binlog lacks events (incident 1: \"x\")"),
         (34, &[0; 25], "a transaction without a GTID"),
     ] {
-        let mut core = core();
-        core.event(&rotate("binlog.000001")).unwrap();
-        let error = core.event(&event(ty, 0, 200, body)).unwrap_err().to_string();
+        let mut dispatcher = dispatcher();
+        dispatcher.event(&rotate("binlog.000001")).unwrap();
+        let error = dispatcher.event(&event(ty, 0, 200, body)).unwrap_err().to_string();
         assert!(error.contains(text) && error.contains("binlog.000001:"), "{ty}: {error}");
     }
 }
@@ -161,13 +162,13 @@ fn what_the_engine_cannot_follow_stops_it_by_name() {
 /// Bug: 81
 #[test]
 fn the_position_has_64_bits() {
-    let mut core = core();
-    core.event(&rotate("binlog.000001")).unwrap();
+    let mut dispatcher = dispatcher();
+    dispatcher.event(&rotate("binlog.000001")).unwrap();
     for (number, log_pos) in [(1, 3 << 30), (2, u32::MAX - 10), (3, 90), (4, 3 << 30), (5, 7)] {
-        core.event(&gtid(number, log_pos)).unwrap();
-        core.event(&event(16, 0, log_pos + 1, &[0; 8])).unwrap();
+        dispatcher.event(&gtid(number, log_pos)).unwrap();
+        dispatcher.event(&event(16, 0, log_pos + 1, &[0; 8])).unwrap();
     }
-    assert_eq!(core.position().offset, (2 << 32) + 8);
+    assert_eq!(dispatcher.position().offset, (2 << 32) + 8);
 }
 
 fn query(sql: &str, log_pos: u32) -> Bytes {
@@ -203,41 +204,41 @@ fn without_gtids_transactions_are_known_by_where_they_begin() {
         (anonymous(1000), vec![query("CREATE DATABASE x", 1200)]),
         (maria(1, 1000), vec![query("CREATE DATABASE x", 1200)]),
     ] {
-        let mut core = core_at(place(500).into());
-        core.event(&rotate("binlog.000001")).unwrap();
+        let mut dispatcher = core_at(place(500).into());
+        dispatcher.event(&rotate("binlog.000001")).unwrap();
         let begin = 1000 - first.len() as u64;
-        assert_eq!(core.event(&first).unwrap(), Flow::Inside);
-        assert_eq!(core.open_transaction(), Some(TxnId::At(place(begin))));
-        assert_eq!(core.merge.judged(), &place(500).into(), "it is not over");
+        assert_eq!(dispatcher.event(&first).unwrap(), Flow::Inside);
+        assert_eq!(dispatcher.open_transaction(), Some(TxnId::At(place(begin))));
+        assert_eq!(dispatcher.merge.judged(), &place(500).into(), "it is not over");
         for raw in &rest {
-            core.event(raw).unwrap();
+            dispatcher.event(raw).unwrap();
         }
-        assert!(!core.is_inside());
-        assert_eq!(core.merge.judged(), &place(1200).into());
+        assert!(!dispatcher.is_inside());
+        assert_eq!(dispatcher.merge.judged(), &place(1200).into());
     }
     // One statement, of a server that logs no GTIDs at all.
-    let mut core = core_at(place(4).into());
-    core.event(&rotate("binlog.000001")).unwrap();
-    assert_eq!(core.event(&query("CREATE DATABASE x", 1200)).unwrap(), Flow::Boundary);
-    assert_eq!(core.merge.judged(), &place(1200).into());
+    let mut dispatcher = core_at(place(4).into());
+    dispatcher.event(&rotate("binlog.000001")).unwrap();
+    assert_eq!(dispatcher.event(&query("CREATE DATABASE x", 1200)).unwrap(), Flow::Boundary);
+    assert_eq!(dispatcher.merge.judged(), &place(1200).into());
     // The next file: nothing of the old one is needed any more.
-    core.event(&rotate("binlog.000002")).unwrap();
-    assert_eq!(core.merge.judged(), &Position::new("binlog.000002", 4).into());
+    dispatcher.event(&rotate("binlog.000002")).unwrap();
+    assert_eq!(dispatcher.merge.judged(), &Position::new("binlog.000002", 4).into());
 }
 
 #[test]
 fn a_file_of_the_same_name_and_another_age_stops_the_stream() {
-    let mut core = core_at(Position::new("binlog.000001", 500).into());
-    core.event(&rotate("binlog.000001")).unwrap();
-    core.event(&format_description(1_700_000_000)).unwrap();
-    core.event(&rotate("binlog.000001")).unwrap();
-    core.event(&format_description(1_700_000_000)).unwrap();
-    let error = core.event(&format_description(1_700_000_001)).unwrap_err().to_string();
+    let mut dispatcher = core_at(Position::new("binlog.000001", 500).into());
+    dispatcher.event(&rotate("binlog.000001")).unwrap();
+    dispatcher.event(&format_description(1_700_000_000)).unwrap();
+    dispatcher.event(&rotate("binlog.000001")).unwrap();
+    dispatcher.event(&format_description(1_700_000_000)).unwrap();
+    let error = dispatcher.event(&format_description(1_700_000_001)).unwrap_err().to_string();
     assert!(error.contains("written since 1700000001, not 1700000000") && error.contains("log was reset"), "{error}");
 }
 
 /// A live append target of table `no`, in a core whose stream stands at the first file.
-fn add_target(core: &mut Dispatcher, no: u32) {
+fn add_target(dispatcher: &mut Dispatcher, no: u32) {
     let id = Column {
         name: "id".into(),
         ty: ColumnType::Int { unsigned: false },
@@ -246,141 +247,143 @@ fn add_target(core: &mut Dispatcher, no: u32) {
         collation: 63,
     };
     let schema = TableSchema { database: "d".into(), table: format!("t{no}"), columns: vec![id], key: vec![0] };
-    core.merge.add_table(GroupId(no), &[KeyRange::default()], false, None);
-    core.outputs.add_targets([target(no, &schema, TableMode::Append)]);
+    dispatcher.merge.add_table(GroupId(no), &[KeyRange::default()], false, None);
+    dispatcher.outputs.add_target(target(no, &schema, TableMode::Append));
 }
 
 /// A live target in Doris.
-fn target(no: u32, schema: &TableSchema, mode: TableMode) -> Target {
+fn target(no: u32, schema: &TableSchema, mode: TableMode) -> OpenLoad {
     let planned = TargetTable::plan(schema, "d", &schema.table, sink_mode(mode)).unwrap();
     let options = EncodeOptions { string_limit: 16 << 20, ..EncodeOptions::default() };
     let encoder = Box::new(RowEncoder::new(schema, &planned, &options));
     let live = TargetState { done: vec![KeyRange::default()], ..TargetState::default() };
     let columns = planned.columns_header();
-    Target {
+    OpenLoad {
         no: TargetNo(no),
         mode,
         database: "d".into(),
         table: schema.table.clone(),
+        visible: schema.table.clone(),
         columns,
         staging: None,
         source: 0,
         group: GroupId(no),
         writer: Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Box::new(planned) },
-        shown: Projection::new(schema, &[]),
+        mapping: RowMapping::new(schema, &[]),
         last: live,
         dirty: false,
         loads: 0,
-        away: Away::default(),
+        spilled: Spilled::default(),
         long: Pieces::default(),
-        late: crate::sink::deferred::Late::default(),
-        pace: Throttle::default(),
+        deferred: crate::sink::deferred::Deferred::default(),
+        throttle: Throttle::default(),
         held: false,
-        out: false,
-        patched: false,
+        gate: crate::topology::Gate::OPEN,
+        partial_updates: false,
         created: false,
-        below: false,
-        altering: false,
+        has_scan_rows: false,
+        gathered: false,
+        filled: false,
         account: RowAccount::default(),
     }
 }
 
 /// A transaction with one row for each of these targets.
-fn transaction(core: &mut Dispatcher, number: u32, targets: core::ops::Range<usize>) {
-    core.event(&gtid(u64::from(number), 200)).unwrap();
+fn transaction(dispatcher: &mut Dispatcher, number: u32, targets: core::ops::Range<usize>) {
+    dispatcher.event(&gtid(u64::from(number), 200)).unwrap();
     for target in targets {
-        let seq = core.outputs.next_seq().unwrap();
+        let seq = dispatcher.outputs.next_seq().unwrap();
         let meta = RowMeta { seq, op: Op::Create, gtid: None, file: "b", pos: 4, row: 0, ts_micros: None };
         let row = [(0, ColumnValue::Int(i64::from(number)))].into_iter();
-        core.outputs.accept(target, 1);
-        core.outputs.emit(target, &meta, || None, || Some(row)).unwrap();
+        dispatcher.outputs.accept(target, 1);
+        dispatcher.outputs.emit(target, &meta, || None, || Some(row)).unwrap();
     }
-    core.event(&event(16, 0, 400, &[0; 8])).unwrap();
+    dispatcher.event(&event(16, 0, 400, &[0; 8])).unwrap();
 }
 
-fn select(core: &mut Dispatcher, now: u64, close: Close) {
-    core.select_throttled(&Schedule::new(1, 0), close, now);
+fn select(dispatcher: &mut Dispatcher, now: u64, close: Close) {
+    dispatcher.select_throttled(&Schedule::new(1, 0), close, now);
 }
 
 /// The record of the closed epoch, which goes through at once.
-fn record(core: &mut Dispatcher) -> EpochRecord {
-    for upload in core.outputs.take_uploads() {
-        core.delivery.precommitted(upload.id, 7, 0);
+fn record(dispatcher: &mut Dispatcher) -> EpochRecord {
+    for upload in dispatcher.outputs.take_uploads() {
+        dispatcher.delivery.precommitted(upload.id, 7, 0);
     }
-    let Step::Write(record) = core.delivery.step() else { panic!("no record") };
-    core.delivery.recorded(CommitPermit::issue(record.epoch));
-    core.delivery.step();
+    let Step::Write(record) = dispatcher.delivery.step() else { panic!("no record") };
+    dispatcher.delivery.recorded(CommitPermit::issue(record.epoch));
+    dispatcher.delivery.step();
     for load in &record.loads {
-        core.delivery.committed(load.id);
+        dispatcher.delivery.committed(load.id);
     }
-    core.delivery.step();
-    core.delivery.marked();
+    dispatcher.delivery.step();
+    dispatcher.delivery.marked();
     *record
 }
 
 /// A target that is to be loaded less often keeps its rows while epochs go by, at a place that is durable.
 #[test]
 fn a_held_target_stays_at_its_place_until_it_is_loaded() {
-    let mut core = core();
-    add_target(&mut core, 1);
-    core.outputs.targets_mut()[0].pace.loaded(1, 0, &mut fastrand::Rng::with_seed(1));
-    core.event(&rotate("binlog.000001")).unwrap();
-    let begin = core.closed_at.clone();
+    let mut dispatcher = dispatcher();
+    add_target(&mut dispatcher, 1);
+    dispatcher.outputs.target_mut(0).unwrap().throttle.loaded(1, 0, &mut fastrand::Rng::with_seed(1));
+    dispatcher.event(&rotate("binlog.000001")).unwrap();
+    let begin = dispatcher.closed_at.clone();
 
     // Held: the record moves the stream, and says where the target stays.
-    transaction(&mut core, 1, 0..1);
-    select(&mut core, 1, Close::Regular);
-    assert!(core.close_epoch(None).unwrap());
-    let first = record(&mut core);
+    transaction(&mut dispatcher, 1, 0..1);
+    select(&mut dispatcher, 1, Close::Regular);
+    assert!(dispatcher.close_epoch(None).unwrap());
+    let first = record(&mut dispatcher);
     assert!(first.loads.is_empty() && first.next != begin);
     let stays = TargetState { ahead: Some(begin.clone()), done: vec![KeyRange::default()], may_hold_more: false };
     assert_eq!(first.targets.iter().map(|c| (&c.previous.ahead, &c.next)).collect::<Vec<_>>(), [(&None, &stays)]);
     // Nothing new comes: no record says it again.
-    select(&mut core, 2, Close::Regular);
-    assert!(!core.close_epoch(None).unwrap() && !core.is_clean(false));
+    select(&mut dispatcher, 2, Close::Regular);
+    assert!(!dispatcher.close_epoch(None).unwrap() && !dispatcher.is_clean(false));
     // The stream moves on: the place is known.
-    transaction(&mut core, 2, 0..1);
-    select(&mut core, 3, Close::Regular);
-    assert!(core.close_epoch(None).unwrap());
-    assert!(record(&mut core).targets.is_empty());
+    transaction(&mut dispatcher, 2, 0..1);
+    select(&mut dispatcher, 3, Close::Regular);
+    assert!(dispatcher.close_epoch(None).unwrap());
+    assert!(record(&mut dispatcher).targets.is_empty());
 
     // Its time has come (or the run ends): one load with all of it, and then it stands where the stream stands.
-    select(&mut core, 3, Close::Flush);
-    assert!(core.close_epoch(None).unwrap());
-    let upload = core.outputs.take_uploads().remove(0);
+    select(&mut dispatcher, 3, Close::Flush);
+    assert!(dispatcher.close_epoch(None).unwrap());
+    let upload = dispatcher.outputs.take_uploads().remove(0);
     assert_eq!(upload.rows, 2);
-    core.delivery.precommitted(upload.id, 7, 0);
-    let last = record(&mut core);
+    dispatcher.delivery.precommitted(upload.id, 7, 0);
+    let last = record(&mut dispatcher);
     let change = &last.targets[0];
     assert_eq!((change.previous.ahead.as_ref(), &change.next.ahead), (Some(&begin), &None));
     assert_eq!(last.loads[0].end.coordinate, last.next);
-    assert!(core.is_clean(false));
+    assert!(dispatcher.is_clean(false));
 }
 
 /// More tables than a database may have running transactions: epochs take them in turn, and each is loaded.
 #[test]
 fn an_epoch_loads_no_more_targets_than_doris_allows() {
-    let mut core = core();
+    let mut dispatcher = dispatcher();
     for no in 1..=1000 {
-        add_target(&mut core, no);
+        add_target(&mut dispatcher, no);
     }
-    core.event(&rotate("binlog.000001")).unwrap();
-    transaction(&mut core, 1, 0..1000);
+    dispatcher.event(&rotate("binlog.000001")).unwrap();
+    transaction(&mut dispatcher, 1, 0..1000);
     let mut loaded = BTreeSet::new();
     for (number, expected) in [(2, 400), (3, 800), (4, 1000)] {
         // The first tables never rest.
-        transaction(&mut core, number, 0..400);
-        select(&mut core, 0, Close::Flush);
-        assert!(core.close_epoch(None).unwrap());
-        let record = record(&mut core);
+        transaction(&mut dispatcher, number, 0..400);
+        select(&mut dispatcher, 0, Close::Flush);
+        assert!(dispatcher.close_epoch(None).unwrap());
+        let record = record(&mut dispatcher);
         assert_eq!(record.loads.len(), 400);
         loaded.extend(record.loads.iter().map(|load| load.id.target));
         assert_eq!(loaded.len(), expected);
     }
-    while !core.is_clean(false) {
-        select(&mut core, 0, Close::Flush);
-        assert!(core.close_epoch(None).unwrap());
-        record(&mut core);
+    while !dispatcher.is_clean(false) {
+        select(&mut dispatcher, 0, Close::Flush);
+        assert!(dispatcher.close_epoch(None).unwrap());
+        record(&mut dispatcher);
     }
-    assert!(core.outputs.targets().iter().all(|t| t.last.ahead.is_none()));
+    assert!(dispatcher.outputs.targets().all(|t| t.last.ahead.is_none()));
 }

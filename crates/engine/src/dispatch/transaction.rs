@@ -111,8 +111,9 @@ impl Dispatcher {
         self.xa.book.passed(self.at.position());
         self.merge.commit_at(self.at.position());
         if was_ahead && !core::mem::replace(&mut self.ahead_are_dirty, true) {
-            for target in self.outputs.targets_mut() {
-                target.dirty |= target.last.ahead.is_some();
+            let ahead = self.outputs.active().filter(|(_, target)| target.last.ahead.is_some());
+            for index in ahead.map(|(index, _)| index).collect::<Vec<_>>() {
+                self.outputs.target_mut(index).into_iter().for_each(|target| target.dirty = true);
             }
         }
         Ok(())

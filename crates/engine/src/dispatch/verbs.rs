@@ -14,7 +14,7 @@ use crate::key::weight_cache::Question;
 use crate::merge::{ChunkId, Covered, GroupId, KeyRange, Merge, Opening, XaTracker, Xid};
 use crate::metrics::Report;
 use crate::sink::batcher::Batcher;
-use crate::sink::target::Target;
+use crate::sink::open_load::OpenLoad;
 
 /// What a run knows before its first event, beside what the dispatcher is made of.
 pub(crate) struct Carried {
@@ -24,6 +24,8 @@ pub(crate) struct Carried {
     pub(crate) barrier: Option<TxnId>,
     /// What holds for single tables.
     pub(crate) rules: crate::config::TableRules,
+    /// Statements are written as JSON lines too.
+    pub(crate) writes_lines: bool,
     /// The source prints whole doubles inside of JSON as MySQL 5.7 does.
     pub(crate) plain_doubles: bool,
     /// The source logs XA transactions after their rows can be seen.
@@ -41,40 +43,40 @@ pub(crate) struct ReadChunk {
 
 impl Dispatcher {
     pub(crate) fn carry(&mut self, carried: Carried) {
-        let Carried { report, barrier, rules, plain_doubles, xa_is_logged_late } = carried;
+        let Carried { report, barrier, rules, writes_lines, plain_doubles, xa_is_logged_late } = carried;
+        self.statements.writes_lines = writes_lines;
         (self.report, self.barrier, self.rules, self.plain_doubles) = (report, barrier, rules, plain_doubles);
         self.xa.logged_late = xa_is_logged_late;
     }
 
-    /// The captured tables.
-    pub(crate) fn tables(&self) -> &[Captured] {
-        &self.tables
+    /// The tables that get rows, with their indexes.
+    pub(crate) fn tables(&self) -> impl Iterator<Item = (usize, &Captured)> {
+        self.tables.entries()
     }
 
     pub(crate) fn table(&self, index: usize) -> Option<&Captured> {
         self.tables.get(index)
     }
 
-    /// Every target, those that are left out included.
-    pub(crate) fn targets(&self) -> &[Target] {
+    /// The targets that get rows.
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &OpenLoad> {
         self.outputs.targets()
     }
 
-    pub(crate) fn target(&self, index: usize) -> Option<&Target> {
-        self.outputs.targets().get(index)
+    pub(crate) fn target(&self, index: usize) -> Option<&OpenLoad> {
+        self.outputs.target(index)
     }
 
-    pub(crate) fn target_mut(&mut self, index: usize) -> Option<&mut Target> {
+    pub(crate) fn target_mut(&mut self, index: usize) -> Option<&mut OpenLoad> {
         self.outputs.target_mut(index)
     }
 
-    /// The place of a target that is not left out.
+    /// The index of a target that gets rows.
     pub(crate) fn find_target(&self, no: TargetNo) -> Option<usize> {
-        self.outputs.index_of(no).filter(|index| self.target(*index).is_some_and(|t| !t.out))
+        self.outputs.index_of(no)
     }
 
-    /// A target by its number, left out or not.
-    pub(crate) fn numbered(&self, no: TargetNo) -> Option<&Target> {
+    pub(crate) fn numbered(&self, no: TargetNo) -> Option<&OpenLoad> {
         self.target(self.outputs.index_of(no)?)
     }
 
@@ -130,7 +132,7 @@ impl Dispatcher {
     pub(crate) fn make_room(&mut self) -> Result<bool, RunError> {
         self.drain_encoders()?;
         let Some(target) = self.outputs.largest() else { return Ok(false) };
-        if self.outputs.targets().get(target).is_some_and(|t| t.patched) && !self.is_inside() {
+        if self.outputs.target(target).is_some_and(|t| t.partial_updates) && !self.is_inside() {
             self.outputs.close_soon();
             return Ok(false);
         }

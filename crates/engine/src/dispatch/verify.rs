@@ -13,8 +13,7 @@ use crate::error::RunError;
 use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
 use crate::sink::batcher::Batcher;
-use crate::sink::projection::shown;
-use crate::sink::target::{Target, Writer};
+use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::verify::LoadCounter;
 use crate::snapshot::pool::TableReader;
 
@@ -167,8 +166,8 @@ impl Tap {
 
 impl Dispatcher {
     /// Whether a target has all rows of its table, and gets every change.
-    pub(crate) fn is_steady(&self, target: &Target) -> bool {
-        !target.out && !target.altering && self.merge.is_plain(target.group)
+    pub(crate) fn is_steady(&self, target: &OpenLoad) -> bool {
+        self.topology.may_read(target.no) && self.merge.is_plain(target.group)
     }
 
     /// Taps a target whose table is read by `access`, for as long as `owner` lives. Between transactions.
@@ -192,7 +191,7 @@ impl Dispatcher {
             return;
         }
         let is_same = self.table(tap.table).is_some_and(|table| Arc::ptr_eq(&table.access, &tap.access));
-        let is_named = self.held_tables().iter().any(|left| left.table == tap.table);
+        let is_named = self.held_tables().iter().any(|left| self.served(&left.name) == Some(tap.table));
         if is_named || !is_same || !self.target(tap.target).is_some_and(|target| self.is_steady(target)) {
             (tap.tapped, tap.broken) = (Tapped::default(), Some(TapBroken::TableChanged));
         }
@@ -209,12 +208,11 @@ impl Dispatcher {
     ) -> Result<(), RunError> {
         let (seq, at) = (self.outputs.next_seq()?, self.at.position());
         let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
-        let Some(Target { writer: Writer::Doris { encoder, .. }, shown: columns, .. }) = self.outputs.target(target)
-        else {
+        let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) = self.outputs.target(target) else {
             return Ok(());
         };
         // The trial needs a batch: only there does the automatic format fall back to JSON for a row that CSV cannot carry.
-        let trial = Batch::new(Mode::Upsert).push(&mut encoder.clone(), shown(columns, row.iter().copied()), &meta);
+        let trial = Batch::new(Mode::Upsert).push(&mut encoder.clone(), mapping.apply(row.iter().copied()), &meta);
         if !matches!(trial, Ok(Pushed::Whole)) {
             return Ok(());
         }

@@ -16,6 +16,7 @@ use crate::error::{RESYNC_HINT, RunError};
 use crate::merge::GroupId;
 use crate::merge::{Decision, RecentXaDecisions, XaCheckpoint, XaCommit, XaPlaces, XaTracker, Xid};
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::source::events::EventRef;
 
 /// Bytes of the checksum behind an event.
@@ -44,9 +45,17 @@ struct Kept {
     rows: Rows,
     /// Captured tables, by their place.
     tables: BTreeSet<usize>,
+    named: Named,
     /// What its rows are known by, on a server that may log changes of them before the XA COMMIT; and the tables in which it did.
     changed: HashSet<u64>,
     overtaken: BTreeSet<usize>,
+}
+
+/// The tables that a transaction has changed, by names that outlive their places.
+#[derive(Default)]
+struct Named {
+    captured: BTreeSet<QualifiedName>,
+    others: bool,
 }
 
 /// What a row of a captured table is known by: its key, or all of its values.
@@ -85,6 +94,7 @@ fn all_known_by(
 struct Open {
     rows: Rows,
     tables: BTreeSet<usize>,
+    named: Named,
     changed: HashSet<u64>,
     /// Table maps of captured tables that no kept row has needed yet.
     maps: FxHashMap<u64, Bytes>,
@@ -117,6 +127,12 @@ impl Xa {
             places: XaPlaces::new(begin, place),
             logged_late: false,
         }
+    }
+
+    /// A group of `table` is read from its beginning, once the prepared transactions that may have changed the table are decided.
+    pub(crate) fn fence(&mut self, group: GroupId, table: &QualifiedName) {
+        let is_elsewhere = |Kept { named, .. }: &Kept| !named.others && !named.captured.contains(table);
+        self.book.fence_for(group, |xid| !self.kept.get(xid).is_some_and(is_elsewhere));
     }
 
     /// Whether kept rows are being judged.
@@ -213,7 +229,10 @@ impl Dispatcher {
                     let bare = self.xa.bare(raw, inner);
                     if let Some(open) = &mut self.xa.open {
                         open.maps.insert(map.table_id, bare);
+                        open.named.captured.insert(QualifiedName::new(map.database, map.table));
                     }
+                } else if let Some(open) = &mut self.xa.open {
+                    open.named.others = true;
                 }
                 Ok(true)
             }
@@ -323,7 +342,7 @@ impl Dispatcher {
     /// XA PREPARE at `at`, in seconds since 1970 by the source's clock.
     pub(crate) fn xa_prepare(&mut self, xid: Xid, at: u64) -> Result<(), RunError> {
         self.report.skip("xa_prepare");
-        let Open { mut rows, tables, changed, .. } = self.xa.open.take().unwrap_or_default();
+        let Open { mut rows, tables, named, changed, .. } = self.xa.open.take().unwrap_or_default();
         rows.finish().map_err(|e| self.not_kept(e))?;
         if let Some(t) = &self.transaction {
             self.xa.book.prepared(xid.clone(), t.origin.txn.clone(), self.merge.judged(), rows.count() > 0, at);
@@ -332,7 +351,7 @@ impl Dispatcher {
         self.merge.prepared(&xid, self.at.position());
         self.xa.forget(&xid);
         if rows.count() > 0 {
-            self.xa.kept.insert(xid, Kept { rows, tables, changed, overtaken: BTreeSet::new() });
+            self.xa.kept.insert(xid, Kept { rows, tables, named, changed, overtaken: BTreeSet::new() });
         }
         self.commit()
     }
@@ -352,7 +371,7 @@ impl Dispatcher {
             XaCommit::Nothing => self.report.skip("xa_commit"),
             XaCommit::Seen => self.report.skip("xa_commit_unseen"),
             XaCommit::Missing(table) => {
-                let of = self.tables.iter().find(|t| t.groups.iter().any(|g| g.id == table));
+                let of = self.tables.values().find(|t| t.groups.iter().any(|g| g.id == table));
                 let name = of.map_or_else(String::new, |t| format!("{}.{}", t.schema.database, t.schema.table));
                 return Err(self.stop_for(StopReason::PreparedXa, format_args!(
                     "XA COMMIT {xid}: its XA PREPARE was not seen, so it may bring rows of {name} that nothing shows. To go \
@@ -394,7 +413,7 @@ impl Dispatcher {
             let event = self.decoder.decode_inner(&raw).map_err(|e| self.broken(e))?;
             self.inflate_and_apply(&event, &raw)?;
             self.hold_unweighed(EventRef::whole(&raw, true));
-            if self.is_waiting() || self.outputs.has_uploads() {
+            if self.is_waiting() || self.outputs.has_uploads() || self.has_events() {
                 break;
             }
         }

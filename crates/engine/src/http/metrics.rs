@@ -177,3 +177,22 @@ fn tables(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
         (!t.quarantine.is_empty()).then_some(t.quarantine.len() as f64)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn the_manual_lists_every_metric_with_its_type() {
+        let text = encode(Overview::default());
+        let declared = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md")).unwrap();
+        let rows = page.lines().filter(|line| line.starts_with("| `millstream_")).filter_map(|line| {
+            let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
+            Some((name.trim_end_matches("_total"), rest.split_once(' ')?.0))
+        });
+        assert_eq!(rows.collect::<BTreeSet<_>>(), declared.collect());
+    }
+}

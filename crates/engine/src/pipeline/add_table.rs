@@ -4,47 +4,27 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_binlog::{Position, TableSchema};
-use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
-use millstream_doris_sink::table::ExistingColumn;
 use millstream_wire::{ConnectOptions, Connection};
 
-use crate::checkpoint::{PendingChanges, Renewal, Step, StoredTarget, TableNotes};
-use crate::config::{Config, Drops, NameCase, OnPoison, TablePatterns};
-use crate::delivery::{TableMode, TargetNo, TargetState};
-use crate::dispatch::TableVersion;
+use crate::checkpoint::{PendingChanges, Renewal, StoredTarget, TableNotes};
+use crate::config::{Config, NameCase, TablePatterns};
+use crate::delivery::{TableMode, TargetNo};
 use crate::error::{RunError, RunErrorKind};
 use crate::key::Collations;
-use crate::pipeline::quarantine::FailedTargets;
-use crate::pipeline::targets::{ToCapture, planned, prepare_targets, targets_of};
+use crate::pipeline::targets::{ToCapture, new_target, prepare_targets, targets_of};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
 use crate::schema::hidden::renamed_after_gap;
+use crate::schema::ident::QualifiedName;
 use crate::schema::reach;
-use crate::sink::evolve::fit::{for_another_table, lost_by_rebuild};
-use crate::sink::evolve::plan::{Read, may_read, would_lose};
-use crate::sink::evolve::run::{JOB_PATIENCE, create_beside, passes, rebuild_name};
 use crate::snapshot::ReadError;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
+use crate::topology::Description;
 
 /// A source table by database and name.
 pub(crate) type TableKey = (String, String);
-
-#[derive(Clone)]
-/// A table that can be added once the stream has passed `fence` without a statement about it.
-pub(crate) struct Prepared {
-    pub(crate) table: ToCapture,
-    pub(crate) version: TableVersion,
-    pub(crate) collations: Collations,
-    /// The end of the log at a moment when the table was what it is here.
-    pub(crate) fence: Position,
-    /// Its targets, without numbers; [`TablePreparer::make_targets`] makes them.
-    pub(crate) targets: Vec<StoredTarget>,
-    /// Set if a table of its name was captured before.
-    pub(crate) renewal: Option<Renewal>,
-    pub(crate) notes: TableNotes,
-}
 
 /// Why a table is not prepared.
 #[derive(Debug)]
@@ -79,13 +59,6 @@ impl From<ReadError> for PrepareError {
     }
 }
 
-fn unanswered(e: SinkError) -> PrepareError {
-    if passes(&e) { PrepareError::Later(e.to_string()) } else { PrepareError::Refused(e.to_string()) }
-}
-
-/// Targets, each with the table whose place it is to take if it is filled beside one.
-type Made = Vec<(StoredTarget, Option<String>)>;
-
 /// Prepares tables, each on a connection of its own.
 pub(crate) struct TablePreparer {
     pub(crate) config: Config,
@@ -97,13 +70,13 @@ pub(crate) struct TablePreparer {
 }
 
 impl TablePreparer {
-    /// Reads the table's schema and finds its targets. `taken` are target tables of other tables.
-    pub(crate) async fn prepare(
+    /// Reads a table's schema, finds its routes, and tries to read it. `renewal`: a table of its name was captured before.
+    pub(crate) async fn describe(
         &self,
-        key: &TableKey,
-        taken: &[TableKey],
-        renewal: Option<Renewal>,
-    ) -> Result<Prepared, PrepareError> {
+        name: &QualifiedName,
+        renewal: Option<&Renewal>,
+    ) -> Result<(Description, Collations), PrepareError> {
+        let key = &name.pair();
         let mut connection = self.connection().await?;
         let (before, _) = self.look(&mut connection, key).await?;
         let fence = reader::high_watermark(&mut connection).await?;
@@ -116,34 +89,13 @@ impl TablePreparer {
             return Err(PrepareError::Refused(format!("its engine {} has no consistent reads", table.engine)));
         }
         table.key_codec(&collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
-        let targets: Vec<StoredTarget> = targets_of(&self.config, database, name, self.case)
-            .into_iter()
-            .map(|(sink, mode)| StoredTarget {
-                target: TargetNo(0),
-                source: (database.clone(), name.clone()),
-                sink,
-                mode,
-                state: TargetState::default(),
-                quarantine: None,
-                emptying: false,
-            })
-            .collect();
-        for (i, target) in targets.iter().enumerate() {
-            let same = |other: &TableKey| {
-                other.0.to_lowercase() == target.sink.0.to_lowercase()
-                    && other.1.to_lowercase() == target.sink.1.to_lowercase()
-            };
-            if taken.iter().chain(targets.iter().take(i).map(|t| &t.sink)).any(same) {
-                let (database, table) = &target.sink;
-                return Err(PrepareError::Refused(format!("its target {database}.{table} belongs to another table")));
-            }
-        }
-        let notes =
-            renewal.as_ref().map_or_else(TableNotes::default, |Renewal { notes, columns, statement, .. }| {
-                let excluded = (self.config.table_rules.excluded_names(database, name, self.case), &*notes.excluded);
-                let last = Some(format!("schema change {statement:?}: the table is read anew"));
-                TableNotes { excluded: renamed_after_gap(excluded, columns, &table.schema), last, ..notes.clone() }
-            });
+        let routes = targets_of(&self.config, database, name, self.case);
+        let routes = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
+        let notes = renewal.map_or_else(TableNotes::default, |Renewal { notes, columns, statement, .. }| {
+            let excluded = (self.config.table_rules.excluded_names(database, name, self.case), &*notes.excluded);
+            let last = Some(format!("schema change {statement:?}: the table is read anew"));
+            TableNotes { excluded: renamed_after_gap(excluded, columns, &table.schema), last, ..notes.clone() }
+        });
         let table = ToCapture::new(&self.config, self.case, table.into(), &notes)?;
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
@@ -154,7 +106,7 @@ impl TablePreparer {
             connection.execute(&tried).await?;
         }
         connection.close().await;
-        Ok(Prepared { table, version, collations, fence, targets, renewal, notes })
+        Ok((Description { table: table.stored(), notes, fence, routes, excluded: table.excluded_names() }, collations))
     }
 
     /// What the catalog says of the objects of a statement.
@@ -201,88 +153,21 @@ impl TablePreparer {
         Err(PrepareError::Later(format!("the source answered as another server ({uuid})")))
     }
 
-    /// Creates, compares, empties or keeps the targets of a table that is about to be added: not before, as it may change until
-    /// then. The least era whose sequence numbers are above those that the targets hold.
-    ///
-    /// Upsert targets that are there from an earlier table of its name are made anew beside the old ones. `asked`: whatever these hold.
+    /// Creates, compares, empties or keeps the new destinations of a table that is about to be added: not before, as it may change until
+    /// then. Returns the least era whose sequence numbers are above those that they hold, and whether they keep rows.
     pub(crate) async fn make_targets(
         &self,
-        prepared: &mut Prepared,
-        asked: bool,
-        pipeline: u64,
-    ) -> Result<(u32, Made), PrepareError> {
-        let (mut floor, mut made) = (0, Vec::new());
-        for mut target in prepared.targets.clone() {
-            let is_old = prepared.renewal.as_ref().is_some_and(|renewal| renewal.targets.contains(&target.sink));
-            let client = self.client.as_deref().filter(|_| is_old);
-            let found = match client {
-                Some(client) => client.describe_table(&target.sink.0, &target.sink.1).await.map_err(unanswered)?,
-                None => None,
-            };
-            let mut place = None;
-            match client.zip(found) {
-                None => floor = floor.max(self.make_new(prepared, &target).await?),
-                Some((client, found)) if target.mode == TableMode::Append => {
-                    self.may_renew(prepared, &target, &[], asked)?;
-                    let plan = planned(Some(&prepared.table), &target)?;
-                    let steps = for_another_table(&plan, found.columns, &mut prepared.notes.kept_in_history);
-                    for step in steps.iter().filter_map(Step::of_columns) {
-                        client
-                            .alter_table((&plan.database, &plan.table), &step, JOB_PATIENCE)
-                            .await
-                            .map_err(unanswered)?;
-                    }
-                }
-                Some((client, found)) => {
-                    self.may_renew(prepared, &target, &found.columns, asked)?;
-                    let old = place.insert(target.sink.1.clone());
-                    target.sink.1 = rebuild_name(pipeline, old);
-                    let plan = planned(Some(&prepared.table), &target)?;
-                    create_beside(client, (old, &found.columns), &plan, &prepared.notes).await.map_err(unanswered)?;
-                }
-            }
-            made.push((target, place));
-        }
-        Ok((floor, made))
-    }
-
-    async fn make_new(&self, prepared: &mut Prepared, target: &StoredTarget) -> Result<u32, RunError> {
-        let (tables, targets) = (core::slice::from_ref(&prepared.table), core::slice::from_ref(target));
-        let mut poisoned = FailedTargets::new(&self.config.sink, OnPoison::Stop, targets);
-        let (none, mut pending) = (BTreeMap::new(), PendingChanges::default());
-        let client = self.client.as_deref();
-        let floor = prepare_targets(&self.config, client, tables, targets, &none, &mut pending, &mut poisoned).await?;
-        prepared.notes.keeps_rows |= pending.notes(&target.source.0, &target.source.1).keeps_rows;
-        Ok(floor)
-    }
-
-    /// Whether the table may be read for an old target, of which these columns would go; the notes then say so.
-    fn may_renew(
-        &self,
-        prepared: &mut Prepared,
-        target: &StoredTarget,
-        columns: &[ExistingColumn],
-        asked: bool,
-    ) -> Result<(), PrepareError> {
-        let Prepared { table, notes, renewal: Some(renewal), .. } = prepared else { return Ok(()) };
-        let policy = self.config.table_rules.schema(&renewal.database, &renewal.table, self.case);
-        let asked = asked || renewal.asked;
-        if asked || !renewal.altered || policy.drops == Drops::Follow {
-            notes.superseded.retain(|name| !renewal.columns.contains(name));
-            notes.superseded.extend_from_slice(&renewal.columns);
-        }
-        if asked {
-            notes.emptied();
-            return Ok(());
-        }
-        let lost = lost_by_rebuild(columns, &planned(Some(table), target)?, notes);
-        let may = if lost.is_empty() { may_read(Read::Rebuild, policy, notes) } else { Err(would_lose(&lost)) };
-        may.map_err(|why| {
-            PrepareError::Refused(format!(
-                "{}.{} does not follow {:?}: {why}. Copy what is to be saved, then `millstream resync -c FILE --truncate {}.{}`",
-                target.sink.0, target.sink.1, renewal.statement, renewal.database, renewal.table
-            ))
-        })
+        Description { table, notes, .. }: Description,
+        destinations: Vec<(QualifiedName, TableMode)>,
+    ) -> Result<(u32, bool), PrepareError> {
+        let source = QualifiedName::of(&table.schema).pair();
+        let tables = [ToCapture::new(&self.config, self.case, table, &notes)?];
+        let new = |(sink, mode): (QualifiedName, _)| new_target(TargetNo(0), source.clone(), sink.pair(), mode);
+        let targets: Vec<StoredTarget> = destinations.into_iter().map(new).collect();
+        let (client, mut pending) = (self.client.as_deref(), PendingChanges::default());
+        let (floor, _) =
+            prepare_targets(&self.config, client, &tables, &targets, &BTreeMap::new(), &mut pending).await?;
+        Ok((floor, pending.notes(&source.0, &source.1).keeps_rows))
     }
 
     async fn look(

@@ -1,92 +1,69 @@
-//! Targets that a start finds unfit, and those that were left out before.
+//! Targets that a start finds unfit. The topology decides about them as it does in the loop, before the last checkpoint is settled.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use millstream_doris_sink::client::DorisClient;
-
-use crate::checkpoint::{Backend, Quarantine, ResyncRequest, Store, StoredState, StoredTarget};
-use crate::config::{self, OnPoison};
-use crate::delivery::{TargetNo, TargetState};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::checkpoint::{Backend, Store, StoredState, TableWrite};
+use crate::config::SchemaPolicy;
+use crate::delivery::{TargetNo, TargetOffset, TargetState};
+use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::unanswered;
+use crate::topology::{Cause, Context, Failure, TableAction, TableEvent, Topology};
 
-/// Targets of tables that are to be read again which Doris does not have any more: a start makes them anew.
-pub(crate) async fn gone_and_requested(
-    client: &DorisClient,
-    targets: &[StoredTarget],
-    requests: &[ResyncRequest],
-) -> Result<Vec<TargetNo>, RunError> {
-    let requested: BTreeSet<_> = requests.iter().map(|r| (&r.database, &r.table)).collect();
-    let mut gone = Vec::new();
-    for target in targets {
-        let (database, table) = &target.sink;
-        if requested.contains(&(&target.source.0, &target.source.1))
-            && client.describe_table(database, table).await.map_err(unanswered)?.is_none()
-        {
-            gone.push(target.target);
-        }
-    }
-    Ok(gone)
+pub(crate) fn unix_seconds() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
-/// Which targets this start goes without.
 pub(crate) struct FailedTargets {
-    policy: OnPoison,
-    /// Those of an atomic database, which shows all of its tables or stops.
-    atomic: BTreeSet<TargetNo>,
-    all: usize,
-    /// Those of the state.
-    before: BTreeSet<TargetNo>,
-    /// Those of this start, each with the reason.
-    now: BTreeMap<TargetNo, String>,
+    topology: Topology,
+    /// What Doris is known to have of each target, and where those stand that have no position of their own.
+    committed: BTreeMap<TargetNo, TargetState>,
+    stream: TargetOffset,
+    writes: Vec<TableWrite>,
 }
 
 impl FailedTargets {
-    pub(crate) fn new(sink: &config::Sink, policy: OnPoison, targets: &[StoredTarget]) -> Self {
-        let atomic = targets.iter().filter(|t| sink.is_atomic(&t.sink.0)).map(|t| t.target).collect();
-        let before = targets.iter().filter(|t| t.quarantine.is_some()).map(|t| t.target).collect();
-        Self { policy, atomic, all: targets.len(), before, now: BTreeMap::new() }
-    }
-
-    pub(crate) fn is_out(&self, target: TargetNo) -> bool {
-        self.before.contains(&target) || self.now.contains_key(&target)
-    }
-
-    /// Leaves a target out; refused where the run is to stop for it, or where it is the last one.
-    pub(crate) fn add(&mut self, target: TargetNo, why: StopReason, reason: &str) -> Result<(), RunError> {
-        let left = self.all.saturating_sub(self.before.len()).saturating_sub(self.now.len());
-        if self.policy == OnPoison::Stop || left <= 1 || self.atomic.contains(&target) {
-            return Err(why.stopped(format!("{reason}: put it right, or {RESYNC_HINT}")));
+    pub(crate) fn new(topology: Topology, state: &StoredState) -> Self {
+        let mut committed: BTreeMap<_, _> = state.targets.iter().map(|t| (t.target, t.state.clone())).collect();
+        // A checkpoint is written before its commits.
+        for record in state.record.iter().filter(|record| !record.committed) {
+            for change in &record.targets {
+                let ahead = change.previous.ahead.clone().unwrap_or_else(|| record.previous.clone());
+                committed.insert(change.target, TargetState { ahead: Some(ahead), ..change.previous.clone() });
+            }
         }
-        self.now.insert(target, why.marked(reason));
+        Self { topology, committed, stream: state.stream.clone(), writes: Vec::new() }
+    }
+
+    /// The last checkpoint is recovered, and targets stand here.
+    pub(crate) fn recovered(&mut self, states: &BTreeMap<TargetNo, TargetState>) {
+        self.committed.extend(states.clone());
+    }
+
+    /// Whether a target is quarantined, or none any more.
+    pub(crate) fn is_out(&self, target: TargetNo) -> bool {
+        !self.topology.gate(target).takes_rows()
+    }
+
+    /// Quarantines a target, unless the run is to stop for it.
+    pub(crate) fn add(&mut self, target: TargetNo, why: StopReason, reason: &str) -> Result<(), RunError> {
+        let committed = &|no| {
+            let state = self.committed.get(&no).cloned().unwrap_or_default();
+            TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.stream.clone())), ..state }
+        };
+        let failure = Failure { why, text: reason.to_owned(), cause: Cause::Destination };
+        let context = Context { now: unix_seconds(), committed, policy: &|_| SchemaPolicy::default() };
+        // Nothing is attached yet, and the loop finds leftover tables in the state.
+        for action in self.topology.apply(TableEvent::Failed(target, failure), &context)? {
+            if let TableAction::Persist(write) = action {
+                self.writes.push(write);
+            }
+        }
         Ok(())
     }
 
-    /// Makes it durable, and takes all that are left out from `recovered`.
-    pub(crate) fn leave_out<B: Backend>(
-        self,
-        store: &mut Store<B>,
-        era: u32,
-        state: &StoredState,
-        mut targets: Vec<StoredTarget>,
-        recovered: &mut BTreeMap<TargetNo, TargetState>,
-    ) -> Result<Vec<StoredTarget>, RunError> {
-        if !targets.is_empty() && self.before.len() == targets.len() {
-            return Err(StopReason::Quarantined
-                .refused(format!("every target is quarantined: heal one with `millstream resync`, or {RESYNC_HINT}")));
-        }
-        for target in &mut targets {
-            let Some(reason) = self.now.get(&target.target) else { continue };
-            let mut stands = recovered.get(&target.target).cloned().unwrap_or_else(|| target.state.clone());
-            let at = stands.ahead.get_or_insert_with(|| state.stream.clone()).clone();
-            let since = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs());
-            let why = Quarantine { at, reason: reason.clone(), since };
-            target.quarantine = Some(why.clone());
-            store.quarantine(era, target.target, stands, why)?;
-        }
-        recovered.retain(|target, _| !self.before.contains(target) && !self.now.contains_key(target));
-        Ok(targets)
+    /// Makes the quarantines durable.
+    pub(crate) fn persist<B: Backend>(self, store: &mut Store<B>, era: u32) -> Result<(), RunError> {
+        Ok(self.writes.iter().try_for_each(|write| store.write_table(era, write))?)
     }
 }

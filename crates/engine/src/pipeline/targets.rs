@@ -17,28 +17,25 @@ use crate::dispatch::TableVersion;
 use crate::error::{RESYNC_HINT, RunError};
 use crate::key::{Collations, KeyCodec, UnsupportedKey};
 use crate::merge::GroupId;
-use crate::pipeline::quarantine::FailedTargets;
 use crate::reason::StopReason;
 use crate::schema::catalog::{self, Catalog, CatalogTable, UniqueIndex};
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::{self, Unseen};
-use crate::schema::migration::belongs_to;
 use crate::schema::versioned;
 use crate::sink::account::RowAccount;
-use crate::sink::batcher::Batcher;
-use crate::sink::deferred::Late;
+use crate::sink::deferred::Deferred;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::doris::empty::empty_for_snapshot;
-use crate::sink::evolve::run::{create_beside, rebuild_name};
-use crate::sink::projection::Projection;
+use crate::sink::mapping::RowMapping;
+use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::schedule::millis;
 use crate::sink::sequence::era_above;
-use crate::sink::spill::{Away, Pieces};
-use crate::sink::target::{Target, Writer};
+use crate::sink::spill::{Pieces, Spilled};
 use crate::sink::throttle::Throttle;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::TableSql;
 use crate::source::identity::SourceFacts;
+use crate::topology::Topology;
 
 /// What a start goes on from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +58,9 @@ impl StartMode {
             state.resync.iter().find(is_same).is_some_and(|r| r.truncate)
         };
         let mut tables = state.tables.iter().filter(captured).peekable();
-        if tables.peek().is_some() && tables.all(emptied) { Self::Dropped } else { Self::Kept }
+        // An engine releases a table as soon as it is to be emptied.
+        let is_any = tables.peek().is_some() || !state.resync.is_empty() && state.resync.iter().all(|r| r.truncate);
+        if is_any && tables.all(emptied) { Self::Dropped } else { Self::Kept }
     }
 }
 
@@ -101,6 +100,17 @@ impl ToCapture {
         StoredTable { schema, index, defaults: self.defaults.to_vec(), whole: self.whole }
     }
 
+    /// The columns that no target gets.
+    pub(crate) fn excluded_names(&self) -> Vec<String> {
+        self.excluded.iter().filter_map(|i| Some(self.schema.columns.get(*i)?.name.clone())).collect()
+    }
+
+    /// The table in Doris that it needs under this name.
+    pub(crate) fn plan(&self, (database, table): (&str, &str), mode: TableMode) -> Result<TargetTable, RunError> {
+        TargetTable::plan(self.mapping().schema(), database, table, sink_mode(mode))
+            .map_err(|e| StopReason::TableRefused.refused(e.to_string()))
+    }
+
     /// What images that lack columns are completed by.
     pub(crate) fn completing(&self) -> Arc<[ColumnDefault]> {
         if self.excluded.is_empty() {
@@ -134,8 +144,8 @@ impl ToCapture {
     }
 
     /// As its targets know it.
-    pub(crate) fn shown(&self) -> Projection {
-        let shown = Projection::new(&self.schema, &self.excluded);
+    pub(crate) fn mapping(&self) -> RowMapping {
+        let shown = RowMapping::new(&self.schema, &self.excluded);
         if self.unseen().are_behind() { shown.bounded(&self.schema) } else { shown }
     }
 
@@ -185,9 +195,8 @@ pub(crate) struct Tables {
     pub(crate) appeared: Vec<(String, String)>,
     /// Those of the state that the configuration does not name any more.
     pub(crate) forgotten: Vec<(String, String)>,
-    /// Of those that are forgotten and appear again: their schema has changed while they were left out, and their targets are to be
-    /// emptied, as was asked for.
-    pub(crate) renewed: Vec<(String, String)>,
+    /// Those whose targets are all quarantined, and which the source no longer has.
+    pub(crate) vanished: Vec<(String, String)>,
     /// Those of the state whose rows cannot be told apart any more as they were, and why.
     pub(crate) unfit: Vec<((String, String), String)>,
     /// What is to be remembered of those that begin anew as the catalog has them.
@@ -244,17 +253,11 @@ pub(crate) async fn tables(
             let key = (schema.database.clone(), schema.table.clone());
             let is = |(d, t, _): &&(String, String, Vec<String>)| *d == key.0 && *t == key.1;
             let now = catalog.tables.iter().find(|t| t.schema.database == key.0 && t.schema.table == key.1);
-            let asked = state.resync.iter().any(|r| r.truncate && r.database == key.0 && r.table == key.1);
             if now.is_none() && catalog.left_out.iter().find(is).is_none() {
-                tables.forgotten.push(key);
-            } else if asked && now.is_some_and(|now| is_another(stored, now)) {
-                tables.forgotten.push(key.clone());
-                tables.appeared.push(key.clone());
-                tables.renewed.push(key);
-            } else {
-                let notes = pending.notes(&schema.database, &schema.table);
-                tables.captured.push(ToCapture::new(config, facts.case, stored.clone(), &notes)?);
+                tables.vanished.push(key);
             }
+            let notes = pending.notes(&schema.database, &schema.table);
+            tables.captured.push(ToCapture::new(config, facts.case, stored.clone(), &notes)?);
             continue;
         }
         let index = stored.index.as_ref().filter(|_| !(is_behind && follows(&schema.database, &schema.table)));
@@ -270,20 +273,15 @@ pub(crate) async fn tables(
         }
         tables.captured.push(ToCapture::new(config, facts.case, stored.clone(), &notes)?);
     }
+    let helpers = catalog.migration_helpers(&config.source.tables);
     for (database, table, _) in catalog.left_out {
         if !stored(&database, &table) {
             tables.appeared.push((database, table));
         }
     }
-    let there: HashSet<(String, String)> =
-        catalog.tables.iter().map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect();
-    let helps = |database: &str, table: &str| {
-        let of = belongs_to(table).map(|(of, _)| (database.to_owned(), of.to_owned()));
-        of.is_some_and(|of| there.contains(&of)) && !config.source.tables.names(database, table, facts.case)
-    };
     for table in catalog.tables {
         let (database, name) = (&table.schema.database, &table.schema.table);
-        if !stored(database, name) && helps(database, name) {
+        if !stored(database, name) && helpers.contains(&(database.clone(), name.clone())) {
             // The loop leaves it out, and says so.
             tables.appeared.push((database.clone(), name.clone()));
             continue;
@@ -292,16 +290,21 @@ pub(crate) async fn tables(
         if past != StartMode::Dropped && stored(&table.schema.database, &table.schema.table) {
             continue;
         }
-        if past != StartMode::Kept {
+        let is_renewed = pending.renewals.iter().any(|renewal| renewal.database == *database && renewal.table == *name);
+        if past != StartMode::Kept && !is_renewed {
             fit.map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
             let mut notes = pending.notes(database, name);
             let configured = config.table_rules.excluded_names(database, name, facts.case);
             let is_same = |t: &&StoredTable| t.schema.database == *database && t.schema.table == *name;
             if let Some(before) = state.tables.iter().find(is_same).map(StoredTable::column_names) {
                 notes.excluded = hidden::renamed_after_gap((configured, &notes.excluded), &before, &table.schema);
-                notes
-                    .superseded
-                    .extend(before.into_iter().filter(|name| table.schema.columns.iter().all(|c| c.name != *name)));
+                let frozen = core::mem::take(&mut notes.frozen_columns);
+                notes.supersede(
+                    before
+                        .into_iter()
+                        .chain(frozen)
+                        .filter(|name| table.schema.columns.iter().all(|c| c.name != *name)),
+                );
                 tables.notes.push(((database.clone(), name.clone()), notes.clone()));
             }
             tables.captured.push(ToCapture::new(config, facts.case, table.into(), &notes)?);
@@ -310,11 +313,6 @@ pub(crate) async fn tables(
         }
     }
     Ok(tables)
-}
-
-/// Whether rows are others than those that a table had when it was added.
-fn is_another(stored: &StoredTable, now: &CatalogTable) -> bool {
-    stored.schema != now.schema || stored.index != now.index || stored.whole != now.whole
 }
 
 /// What is wrong if the unique index by which rows were matched so far is not what it was.
@@ -330,8 +328,7 @@ fn lacks_index(catalog: &Catalog, stored: &StoredTable, index: &str) -> Option<S
     let is_there = now.unique.iter().any(|u| fits(u) && names(&now.schema, &u.columns) == wanted);
     (!is_there).then(|| {
         format!(
-            "{}.{}: rows are matched by the unique index {index} ({}), which is not there any more or is another. Create it again as \
-             it was, or take what there is now: `millstream resync -c FILE --truncate {0}.{1}`",
+            "{}.{}: rows are matched by the unique index {index} ({}), which is not there any more or is another",
             schema.database,
             schema.table,
             wanted.join(", ")
@@ -354,6 +351,15 @@ pub(crate) fn targets_of(
     targets.into_iter().map(|target| (mode(&target), target)).map(|(mode, t)| ((t.database, t.table), mode)).collect()
 }
 
+pub(crate) fn new_target(
+    target: TargetNo,
+    source: (String, String),
+    sink: (String, String),
+    mode: TableMode,
+) -> StoredTarget {
+    StoredTarget { target, source, sink, mode, state: TargetState::default(), quarantine: None, emptying: false }
+}
+
 /// Every target of every table, with its number: old ones keep theirs.
 pub(crate) fn targets(
     config: &Config,
@@ -363,7 +369,7 @@ pub(crate) fn targets(
     pending: &PendingChanges,
     past: StartMode,
 ) -> Result<Vec<StoredTarget>, RunError> {
-    let mut next = state.targets.iter().map(|t| t.target.0).max().map_or(1, |n| n.saturating_add(1));
+    let mut next = pending.last_target(state).saturating_add(1);
     let mut targets: Vec<StoredTarget> = Vec::new();
     // One that is filled beside a table is to have its name.
     let place = |t: &StoredTarget| (t.sink.0.clone(), pending.beside.get(&t.target).unwrap_or(&t.sink.1).clone());
@@ -378,19 +384,11 @@ pub(crate) fn targets(
                         sink.0, sink.1
                     )));
                 }
-                let emptying = known.emptying || past == StartMode::Dropped;
-                targets.push(StoredTarget { mode, emptying, ..known.clone() });
+                let anew = || StoredTarget { mode, emptying: true, quarantine: None, ..known.clone() };
+                targets.push(if past == StartMode::Dropped { anew() } else { known.clone() });
                 continue;
             }
-            targets.push(StoredTarget {
-                target: TargetNo(next),
-                source,
-                sink,
-                mode,
-                state: TargetState::default(),
-                quarantine: None,
-                emptying: false,
-            });
+            targets.push(new_target(TargetNo(next), source, sink, mode));
             next = next.saturating_add(1);
         }
     }
@@ -407,7 +405,8 @@ pub(crate) fn targets(
     Ok(targets)
 }
 
-/// Creates, compares, empties or keeps the target tables. Returns the least era allowed.
+/// Creates, compares, empties or keeps the target tables. Returns the least era allowed, and the `recovered` targets whose tables are
+/// no longer fit, each with the reason.
 pub(crate) async fn prepare_targets(
     config: &Config,
     client: Option<&DorisClient>,
@@ -415,9 +414,10 @@ pub(crate) async fn prepare_targets(
     targets: &[StoredTarget],
     recovered: &BTreeMap<TargetNo, TargetState>,
     pending: &mut PendingChanges,
-    poisoned: &mut FailedTargets,
-) -> Result<u32, RunError> {
-    let (config::Sink::Doris(doris), Some(client)) = (&config.sink, client) else { return Ok(0) };
+) -> Result<(u32, Vec<(TargetNo, String)>), RunError> {
+    let (config::Sink::Doris(doris), Some(client), false) = (&config.sink, client, targets.is_empty()) else {
+        return Ok((0, Vec::new()));
+    };
     let unavailable = |e: SinkError| {
         if e.is_retryable() { RunError::away(e.to_string()) } else { StopReason::DorisRefuses.refused(e.to_string()) }
             .with_source(e)
@@ -426,16 +426,12 @@ pub(crate) async fn prepare_targets(
         Some(n) => n,
         None => u16::try_from(client.backends().await.map_err(unavailable)?.len().clamp(1, 3)).unwrap_or(1),
     };
-    let mut floor = 0;
+    let (mut floor, mut unfit) = (0, Vec::new());
     let by_name = by_name(tables);
     let mut databases = HashSet::new();
     for (done, target) in targets.iter().enumerate() {
         if done > 0 && done % 1000 == 0 {
             tracing::info!(done, of = targets.len(), "preparing the targets");
-        }
-        // One whose table is being changed is looked at when that is done.
-        if poisoned.is_out(target.target) || pending.altering.contains_key(&target.target) {
-            continue;
         }
         let known = recovered.contains_key(&target.target);
         let (database, table) = (&target.sink.0, &target.sink.1);
@@ -449,14 +445,9 @@ pub(crate) async fn prepare_targets(
         if !known {
             crate::verify::kept::note(config, client, target).await?;
         }
-        let remade = pending.remade.contains(&target.target);
         let Some(existing) = client.find_table(database, table).await.map_err(unavailable)? else {
-            if known && !remade {
-                poisoned.add(
-                    target.target,
-                    StopReason::TargetChanged,
-                    &format!("{database}.{table} is gone from Doris"),
-                )?;
+            if known {
+                unfit.push((target.target, format!("{database}.{table} is gone from Doris")));
                 continue;
             }
             client.create_table(&plan, Some(replicas), doris.buckets.map(u32::from)).await.map_err(unavailable)?;
@@ -464,33 +455,16 @@ pub(crate) async fn prepare_targets(
             continue;
         };
         let mut differences = plan.compare_found(&existing);
-        let mut notes = pending.notes(&target.source.0, &target.source.1);
+        let notes = pending.notes(&target.source.0, &target.source.1);
         if let Some(source) = table_of.and_then(|i| tables.get(*i)) {
             let name = |i: &usize| source.schema.columns.get(*i).map(|column| column.name.clone());
-            notes.superseded.extend(source.excluded.iter().filter_map(name));
             // A column that is kept is another one than the excluded one which has its name now.
             let is_kept = |i: &usize| name(i).is_some_and(|name| hidden::is_among(&name, &notes.all_kept()));
             let excluded: Vec<usize> = source.excluded.iter().copied().filter(|i| !is_kept(i)).collect();
-            differences.extend(crate::sink::projection::excluded_there(&source.schema, &excluded, &existing));
-        }
-        if remade && !notes.all_kept().is_empty() {
-            differences.push(format!("the source has dropped {}", notes.all_kept().join(", ")));
-        }
-        if remade && !differences.is_empty() {
-            // Emptied as it is asked for, by an empty table of the right form.
-            let anew = TargetTable { table: rebuild_name(0, table), ..plan };
-            create_beside(client, (table, &existing.table.columns), &anew, &notes).await.map_err(unavailable)?;
-            client.replace_table(database, table, &anew.table).await.map_err(unavailable)?;
-            tracing::info!(table = format!("{database}.{table}"), "made anew: {}", differences.join("; "));
-            continue;
+            differences.extend(crate::sink::mapping::excluded_there(&source.schema, &excluded, &existing));
         }
         if known && !differences.is_empty() {
-            let differences = differences.join("; ");
-            poisoned.add(
-                target.target,
-                StopReason::TargetChanged,
-                &format!("{database}.{table} is not what it was: {differences}"),
-            )?;
+            unfit.push((target.target, format!("{database}.{table} is not what it was: {}", differences.join("; "))));
             continue;
         }
         if !differences.is_empty() {
@@ -499,7 +473,7 @@ pub(crate) async fn prepare_targets(
                 differences.join("; ")
             )));
         }
-        if known || target.emptying || client.count(database, table).await.map_err(unavailable)? == 0 {
+        if known || client.count(database, table).await.map_err(unavailable)? == 0 {
             continue;
         }
         match doris.on_existing {
@@ -529,56 +503,14 @@ pub(crate) async fn prepare_targets(
             }
         }
     }
-    Ok(floor)
+    Ok((floor, unfit))
 }
 
 pub(crate) fn planned(table: Option<&ToCapture>, target: &StoredTarget) -> Result<TargetTable, RunError> {
     let table = table.ok_or_else(|| {
         StopReason::StateDamaged.stopped(format!("{}.{} has no schema", target.source.0, target.source.1))
     })?;
-    TargetTable::plan(&table.shown().schema, &target.sink.0, &target.sink.1, sink_mode(target.mode))
-        .map_err(|e| StopReason::TableRefused.refused(e.to_string()))
-}
-
-pub(crate) type GroupOf = (GroupId, TargetState, Vec<usize>);
-
-/// Targets of one table that stand at the same place form a group: they share chunks and verdicts.
-pub(crate) fn groups_and_outputs(
-    config: &Config,
-    era: u32,
-    state: &StoredState,
-    tables: &[ToCapture],
-    targets: &[StoredTarget],
-    recovered: &BTreeMap<TargetNo, TargetState>,
-) -> Result<(Vec<Vec<GroupOf>>, Batcher), RunError> {
-    let mut groups: Vec<Vec<GroupOf>> = tables.iter().map(|_| Vec::new()).collect();
-    let mut outputs = Vec::new();
-    let mut next = 0u32;
-    let by_name = by_name(tables);
-    for target in targets {
-        let Some(&source) = by_name.get(&(target.source.0.as_str(), target.source.1.as_str())) else { continue };
-        let (Some(table), Some(of_table)) = (tables.get(source), groups.get_mut(source)) else { continue };
-        // Left out.
-        let Some(at) = recovered.get(&target.target).cloned() else { continue };
-        let index = outputs.len();
-        let group = match of_table.iter_mut().find(|(_, state, _)| *state == at) {
-            Some((id, _, members)) => {
-                members.push(index);
-                *id
-            }
-            None => {
-                let id = GroupId(next);
-                next = next.saturating_add(1);
-                of_table.push((id, at.clone(), vec![index]));
-                id
-            }
-        };
-        outputs.push(output(config, state.pipeline, table, target, source, group, at)?);
-    }
-    let flush_bytes = usize::try_from(config.sink.flush().bytes).unwrap_or(usize::MAX);
-    let outputs =
-        Batcher::new(state.pipeline, era, outputs, flush_bytes, config.sink.on_poison(), config.state_dir.clone());
-    Ok((groups, outputs))
+    table.plan((&target.sink.0, &target.sink.1), target.mode)
 }
 
 /// How values are written for the sink.
@@ -592,18 +524,18 @@ pub(crate) fn encode_options(config: &Config) -> EncodeOptions {
     EncodeOptions { invalid_date, format: doris.format, binary: doris.binary, string_limit: doris.string_limit }
 }
 
-#[allow(clippy::too_many_arguments, reason = "all that a target is made of")]
+/// A target as it writes rows of `table`, from `at` on. It has no group yet.
 pub(crate) fn output(
     config: &Config,
     pipeline: u64,
     table: &ToCapture,
-    target: &StoredTarget,
-    source: usize,
-    group: GroupId,
+    (no, topology): (TargetNo, &Topology),
     at: TargetState,
-) -> Result<Target, RunError> {
-    let shown = table.shown();
-    let schema = &shown.schema;
+) -> Result<OpenLoad, RunError> {
+    let destination = topology.destination(no)?;
+    let (mode, (database, visible)) = (destination.mode, destination.name.pair());
+    let mapping = table.mapping();
+    let schema = mapping.schema();
     let mut staging = None;
     let (writer, columns) = match &config.sink {
         config::Sink::Jsonl(_) => {
@@ -611,43 +543,41 @@ pub(crate) fn output(
             (Writer::Jsonl { encoder }, String::new())
         }
         config::Sink::Doris(doris) => {
-            let mut plan = planned(Some(table), target)?;
-            staging = Staging::of(doris, pipeline, target.target, &plan).map(Arc::new);
+            let mut plan = table.plan((&database, destination.loads_into()), mode)?;
+            staging = Staging::of(doris, pipeline, no, &plan).map(Arc::new);
             plan.staged = staging.is_some();
             let make = if config.chooses_format() { RowEncoder::auto } else { RowEncoder::new };
             let encoder = Box::new(make(schema, &plan, &encode_options(config)));
             let columns = encoder.columns_header(&plan);
-            (Writer::Doris { encoder, batch: Batch::new(sink_mode(target.mode)), plan: Box::new(plan) }, columns)
+            (Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Box::new(plan) }, columns)
         }
     };
-    Ok(Target {
-        no: target.target,
-        mode: target.mode,
-        database: target.sink.0.clone(),
-        table: target.sink.1.clone(),
+    Ok(OpenLoad {
+        no,
+        mode,
+        throttle: Throttle::every(millis(config.interval(name(&table.schema), (&database, &visible), table.case))),
+        database,
+        table: destination.loads_into().to_owned(),
+        visible,
         columns,
         staging,
-        source,
-        group,
+        source: 0,
+        group: GroupId(0),
         writer,
-        shown,
+        mapping,
         last: at,
         dirty: false,
         loads: 0,
-        away: Away::default(),
+        spilled: Spilled::default(),
         long: Pieces::default(),
-        late: Late::default(),
-        pace: Throttle::every(millis(config.interval(
-            name(&table.schema),
-            (&target.sink.0, &target.sink.1),
-            table.case,
-        ))),
+        deferred: Deferred::default(),
         held: false,
-        out: false,
-        patched: false,
+        gate: topology.gate(no),
+        partial_updates: false,
         created: false,
-        below: false,
-        altering: false,
+        has_scan_rows: false,
+        gathered: false,
+        filled: false,
         account: RowAccount::default(),
     })
 }

@@ -321,6 +321,10 @@ async fn examine(
         Ok(mut catalog) => {
             let case = catalog.case;
             catalog.read_whole(|database, table| config.may_lack_key(database, table, case));
+            // They are not captured, so nothing about them keeps a run from starting.
+            let mut helpers = catalog.migration_helpers(&config.source.tables);
+            helpers.retain(|name| !found.columns.contains_key(name));
+            catalog.tables.retain(|t| !helpers.contains(&(t.schema.database.clone(), t.schema.table.clone())));
             catalog
         }
         Err(e) => {

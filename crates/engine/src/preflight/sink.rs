@@ -59,7 +59,7 @@ pub(crate) async fn doris(
             continue;
         };
         match TargetTable::plan(
-            &crate::sink::projection::shown_schema(&table.schema, &excluded),
+            &crate::sink::mapping::shown_schema(&table.schema, &excluded),
             &target.database,
             &target.table,
             mode,
@@ -265,7 +265,7 @@ async fn existing(
         return Ok("is continued".to_owned());
     }
     let mut differences = target.compare_found(&there);
-    differences.extend(crate::sink::projection::excluded_there(schema, excluded, &there));
+    differences.extend(crate::sink::mapping::excluded_there(schema, excluded, &there));
     if !differences.is_empty() {
         found.problems.push(format!(
             "the Doris table {database}.{table} exists and differs from what its source needs: {}; drop it, or route \

@@ -50,6 +50,18 @@ pub struct CatalogTable {
 }
 
 impl Catalog {
+    /// The tables that gh-ost or pt-online-schema-change has made to migrate another one, unless `patterns` name them in full.
+    pub(crate) fn migration_helpers(&self, patterns: &TablePatterns) -> std::collections::HashSet<(String, String)> {
+        let names = || self.tables.iter().map(|t| (t.schema.database.as_str(), t.schema.table.as_str()));
+        let all: std::collections::HashSet<_> =
+            names().chain(self.left_out.iter().map(|(d, t, _)| (d.as_str(), t.as_str()))).collect();
+        let helps = |(database, table): &(&str, &str)| {
+            crate::schema::migration::belongs_to(table).is_some_and(|(of, _)| all.contains(&(*database, of)))
+                && !patterns.names(database, table, self.case)
+        };
+        names().filter(helps).map(|(database, table)| (database.to_owned(), table.to_owned())).collect()
+    }
+
     /// Tables that no key leads through are read in one piece: those whose key tells rows apart all the same, and others where
     /// `may_lack_key` allows it, as every change is kept there.
     pub fn read_whole(&mut self, may_lack_key: impl Fn(&str, &str) -> bool) {

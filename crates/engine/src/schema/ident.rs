@@ -1,4 +1,47 @@
-//! Names and texts in statements.
+//! Names of tables, and names and texts in statements.
+
+use core::fmt;
+use std::sync::Arc;
+
+use millstream_binlog::TableSchema;
+
+/// A table of the source or of Doris. Stored forms are pairs of strings.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct QualifiedName {
+    pub(crate) database: Arc<str>,
+    pub(crate) table: Arc<str>,
+}
+
+impl QualifiedName {
+    pub(crate) fn new(database: &str, table: &str) -> Self {
+        Self { database: database.into(), table: table.into() }
+    }
+
+    pub(crate) fn of(schema: &TableSchema) -> Self {
+        Self::new(&schema.database, &schema.table)
+    }
+
+    pub(crate) fn pair(&self) -> (String, String) {
+        (self.database.to_string(), self.table.to_string())
+    }
+
+    /// The same for all spellings of it.
+    pub(crate) fn folded(&self) -> String {
+        format!("{}\0{}", self.database, self.table).to_lowercase()
+    }
+}
+
+impl From<&(String, String)> for QualifiedName {
+    fn from((database, table): &(String, String)) -> Self {
+        Self::new(database, table)
+    }
+}
+
+impl fmt::Display for QualifiedName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.database, self.table)
+    }
+}
 
 /// A name in backticks.
 #[must_use]

@@ -13,20 +13,19 @@ use millstream_binlog::{ColumnValue, TableSchema};
 use millstream_doris_sink::client::{LoadBody, Stored as _};
 use millstream_doris_sink::{Batch, Body, EncodeError, Label, Op, Pushed, RowMeta};
 
-use crate::config::OnPoison;
-use crate::delivery::{Delivery, LoadEnd, Sealed, TableMode, TargetNo, TargetOffset, sink_mode};
+use crate::delivery::{Delivery, LoadEnd, Sealed, TargetNo, TargetOffset, TxnId, sink_mode};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::key::KeyRange;
 use crate::reason::StopReason;
 use crate::sink::deferred::MEMORY_LIMIT;
 use crate::sink::encoder_job::{Change, Written};
 use crate::sink::encoder_pool::Encoding;
-use crate::sink::projection::shown;
+use crate::sink::open_load::{OpenLoad, Upload, Writer};
 use crate::sink::sequence::Sequence;
 use crate::sink::spill::{MOST_ROWS, SpillFile, Sums, grows_when_sealed, lost, replaced_in};
-use crate::sink::target::{Target, Upload, Writer};
 use crate::sink::targets::Targets;
 use crate::sink::verify::LoadCounter;
+use crate::topology::{Cause, Failure, Gate};
 
 /// Above this many loads in an epoch, small batches are spilled instead of loaded.
 const SMALL_LOADS: usize = 200;
@@ -78,12 +77,10 @@ pub(crate) struct Batcher {
     sequence: Sequence,
     /// A batch of this size becomes a load.
     flush_bytes: usize,
-    /// What becomes of a target that cannot be written to.
-    on_poison: OnPoison,
     /// Messages may quote keys and values.
     log_values: bool,
-    /// Targets that could not be written to and are to be left out, each with the reason.
-    poisoned: Vec<(usize, String)>,
+    /// Targets that could not be written to, until the topology is told. Each with the transaction of the row, if that is not the open one.
+    failed: VecDeque<(TargetNo, Failure, Option<TxnId>)>,
     /// The target that the next epoch takes first, where there are too many.
     turn: usize,
     /// Memory that all batches take.
@@ -93,7 +90,7 @@ pub(crate) struct Batcher {
     /// Targets that got rows from there since all of these were in the batches.
     appended: BTreeSet<usize>,
     /// Where rows wait that have no room.
-    overflow: SpillFile,
+    spill_file: SpillFile,
     /// Bytes of loads that may wait in memory for the driver to take them.
     room: usize,
     /// Loads of the filling epoch.
@@ -126,29 +123,21 @@ pub(crate) struct Counts {
 
 impl Batcher {
     /// `flush_bytes`: a batch of this size becomes a load. `spill_dir`: where rows wait that have no room.
-    pub(crate) fn new(
-        pipeline: u64,
-        era: u32,
-        targets: Vec<Target>,
-        flush_bytes: usize,
-        on_poison: OnPoison,
-        spill_dir: PathBuf,
-    ) -> Self {
+    pub(crate) fn new(pipeline: u64, era: u32, flush_bytes: usize, spill_dir: PathBuf) -> Self {
         Self {
             pipeline,
             era,
-            targets: Targets::new(targets),
+            targets: Targets::default(),
             fullest: Vec::new(),
             sequence: Sequence::new(era),
             flush_bytes,
-            on_poison,
             log_values: false,
-            poisoned: Vec::new(),
+            failed: VecDeque::new(),
             turn: 0,
             appended: BTreeSet::new(),
             batches: 0,
             encoding: Encoding::new(),
-            overflow: SpillFile::new(spill_dir),
+            spill_file: SpillFile::new(spill_dir),
             room: usize::MAX,
             loads: 0,
             uploads: Vec::new(),
@@ -182,16 +171,12 @@ impl Batcher {
         self.pipeline
     }
 
-    pub(crate) fn targets(&self) -> &[Target] {
-        &self.targets
-    }
-
-    pub(crate) fn targets_mut(&mut self) -> &mut [Target] {
-        self.targets.all_mut()
+    pub(crate) fn targets(&self) -> impl Iterator<Item = &OpenLoad> {
+        self.targets.values()
     }
 
     /// The targets that may have rows, loads or a place of their own, with their places.
-    pub(crate) fn active(&self) -> impl Iterator<Item = (usize, &Target)> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = (usize, &OpenLoad)> {
         self.targets.active()
     }
 
@@ -201,27 +186,47 @@ impl Batcher {
         self.fullest.clear();
     }
 
-    /// The place of a target, left out or not.
     pub(crate) fn index_of(&self, no: TargetNo) -> Option<usize> {
         self.targets.index_of(no)
     }
 
-    pub(crate) fn target(&self, index: usize) -> Option<&Target> {
+    pub(crate) fn target(&self, index: usize) -> Option<&OpenLoad> {
         self.targets.get(index)
     }
 
-    pub(crate) fn target_mut(&mut self, index: usize) -> Option<&mut Target> {
+    pub(crate) fn target_mut(&mut self, index: usize) -> Option<&mut OpenLoad> {
         self.targets.get_mut(index)
     }
 
-    pub(crate) fn add_targets(&mut self, more: impl IntoIterator<Item = Target>) {
-        self.targets.extend(more);
+    pub(crate) fn add_target(&mut self, target: OpenLoad) -> usize {
+        self.targets.insert(target)
+    }
+
+    /// Removes a target with its rows, and with its loads that the driver has not taken. The state must already say that it is
+    /// quarantined or released.
+    pub(crate) fn remove_target(&mut self, index: usize) -> Option<OpenLoad> {
+        self.leave(index);
+        self.uploads.retain(|upload| upload.target != index);
+        self.targets.remove(index)
+    }
+
+    /// Follows the state of a target's destination: `table` is where its loads go. A target that has failed stays closed.
+    pub(crate) fn set_gate(&mut self, index: usize, gate: Gate, table: &str) {
+        let has_rows = self.batch_bytes(index) > 0;
+        let Some(t) = self.targets.get_mut(index).filter(|t| t.gate.takes_rows()) else { return };
+        t.gathered |= t.partial_updates && has_rows && t.gate.holds_loads();
+        self.close_soon |= t.gathered && !gate.holds_loads();
+        t.gate = gate;
+        table.clone_into(&mut t.table);
+        if let Writer::Doris { plan, .. } = &mut t.writer {
+            table.clone_into(&mut plan.table);
+        }
     }
 
     /// A load of a target was taken, by a table with many versions or few.
     pub(crate) fn loaded(&mut self, no: TargetNo, too_many_versions: u32, clock: u64) {
         if let Some(target) = self.index_of(no).and_then(|index| self.targets.get_mut(index)) {
-            target.pace.loaded(too_many_versions, clock, &mut fastrand::Rng::new());
+            target.throttle.loaded(too_many_versions, clock, &mut fastrand::Rng::new());
         }
     }
 
@@ -275,11 +280,6 @@ impl Batcher {
         self.turn = first_refused.unwrap_or(0);
     }
 
-    /// Whether one target that cannot be written to ends the run.
-    pub(crate) fn stops_for_one(&self) -> bool {
-        self.on_poison == OnPoison::Stop
-    }
-
     /// Reads the rows of an event, which [`encode`](Self::encode) takes.
     pub(crate) fn read_rows(
         &mut self,
@@ -314,13 +314,13 @@ impl Batcher {
         !self.uploads.is_empty()
     }
 
-    /// Targets that could not be written to since the last time, each with the reason.
-    pub(crate) fn take_failed(&mut self) -> Vec<(usize, String)> {
-        core::mem::take(&mut self.poisoned)
+    /// The first target that could not be written to.
+    pub(crate) fn next_failed(&mut self) -> Option<(TargetNo, Failure, Option<TxnId>)> {
+        self.failed.pop_front()
     }
 
-    pub(crate) const fn has_failed(&self) -> bool {
-        !self.poisoned.is_empty()
+    pub(crate) fn has_failed(&self) -> bool {
+        !self.failed.is_empty()
     }
 
     /// jsonl: one line more.
@@ -360,8 +360,8 @@ impl Batcher {
     }
 
     /// A target, and where its rows wait that have no room.
-    pub(crate) fn spilling(&mut self, index: usize) -> Option<(&Target, &mut SpillFile)> {
-        Some((self.targets.get(index)?, &mut self.overflow))
+    pub(crate) fn spilling(&mut self, index: usize) -> Option<(&OpenLoad, &mut SpillFile)> {
+        Some((self.targets.get(index)?, &mut self.spill_file))
     }
 
     /// Writes one change to one target. Only the images that it takes are asked for.
@@ -376,20 +376,20 @@ impl Batcher {
         R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
     {
         self.join_encoders()?;
-        let Some(t) = self.targets.get_mut(target).filter(|t| !t.out) else { return Ok(()) };
+        let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
         self.emitted = true;
-        let shown = |row| shown(&t.shown, row);
+        let mapped = |row| t.mapping.apply(row);
         match &mut t.writer {
             Writer::Doris { encoder, batch, .. } => {
                 let image = if meta.op == Op::Delete { before().or_else(after) } else { after() };
                 let Some(image) = image else { return Ok(()) };
                 let held = batch.memory();
-                let pushed = batch.push(encoder, shown(image), meta);
+                let pushed = batch.push(encoder, mapped(image), meta);
                 self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
                 self.pushed(target, meta, pushed)
             }
             Writer::Jsonl { encoder } => {
-                let (before, after) = (before().map(shown), after().map(shown));
+                let (before, after) = (before().map(mapped), after().map(mapped));
                 let encoded = encoder.encode(before, after, meta, &mut self.lines);
                 encoded.map_err(|e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta))))?;
                 self.queued(target, 1);
@@ -407,22 +407,25 @@ impl Batcher {
     ) -> Result<(), RunError> {
         let Some(t) = self.targets.get_mut(target) else { return Ok(()) };
         match pushed {
-            Ok(Pushed::Whole) if !t.patched => Ok(()),
+            Ok(Pushed::Whole) if !t.partial_updates => Ok(()),
             Ok(Pushed::Alone) if t.staging.is_some() => Err(t.not_whole()),
             Ok(Pushed::Onto) if t.staging.is_some() => Ok(()),
-            Ok(Pushed::Alone) if t.created || !t.away.is_empty() => {
+            Ok(Pushed::Alone) if t.created || !t.spilled.is_empty() => {
                 let error = t.unfindable();
-                t.patched = true;
+                t.partial_updates = true;
                 Err(error)
             }
             Ok(_) => {
-                t.patched = true;
+                t.partial_updates = true;
                 // Half of it is left for the transaction that is open.
-                let half = t.pace.limit(self.flush_bytes) / 2;
+                let half = t.throttle.limit(self.flush_bytes) / 2;
                 self.close_soon |= self.batch_bytes(target) >= half;
                 Ok(())
             }
-            Err(e) => self.refused_row(target, &e, &place(meta)),
+            Err(e) => {
+                self.refused_row(target, &e, &place(meta), None);
+                Ok(())
+            }
         }
     }
 
@@ -434,20 +437,25 @@ impl Batcher {
         }
     }
 
-    /// A row has no faithful form.
-    fn refused_row(&mut self, target: usize, e: &EncodeError, place: &str) -> Result<(), RunError> {
-        let text = self.refusal(e, place);
-        // The other targets of its source cannot have the row either.
-        if self.targets.iter().any(|t| !t.out && Some(t.source) != self.source_of(target)) {
-            self.poison(target, StopReason::ValueRefused, text)
-        } else {
-            Err(StopReason::ValueRefused.stopped(text))
-        }
+    /// A row cannot be represented in Doris.
+    fn refused_row(&mut self, target: usize, e: &EncodeError, place: &str, txn: Option<TxnId>) {
+        self.fail(
+            target,
+            Failure { why: StopReason::ValueRefused, text: self.refusal(e, place), cause: Cause::Source },
+            txn,
+        );
     }
 
-    /// Whether whole rows of a target may be encoded apart ([`encode`](Self::encode)).
+    /// Whether whole rows of a target may be encoded apart ([`encode`](Self::encode)). Its loads can then exceed their limit by
+    /// what is being encoded.
     pub(crate) fn takes_lines(&self, target: usize) -> bool {
-        let takes = |t: &Target| matches!(t.writer, Writer::Doris { .. }) && !t.patched && !t.below;
+        let takes = |t: &OpenLoad| {
+            matches!(t.writer, Writer::Doris { .. })
+                && !t.partial_updates
+                && !t.has_scan_rows
+                && !t.throttle.is_limited()
+                && t.mapping.as_ordinals().is_some()
+        };
         self.targets.get(target).is_some_and(takes)
     }
 
@@ -455,9 +463,9 @@ impl Batcher {
     /// everything else. Whatever is done with a batch waits for the rows on their way into it.
     pub(crate) fn encode<'g>(&mut self, change: &Change<'_>, targets: impl Iterator<Item = &'g usize>) {
         self.emitted = true;
-        let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| !t.out) {
-            Some(Target { writer: Writer::Doris { encoder, .. }, shown, .. }) => {
-                Some((*index, &**encoder, shown.ordinals.as_deref()))
+        let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| t.gate.takes_rows()) {
+            Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) => {
+                Some((*index, &**encoder, mapping.as_ordinals()?))
             }
             _ => None,
         });
@@ -465,7 +473,7 @@ impl Batcher {
     }
 
     /// Brings what is encoded so far into the batches. Whether one of them is full.
-    pub(crate) fn collect_encoded(&mut self) -> Result<bool, RunError> {
+    pub(crate) fn collect_encoded(&mut self) -> bool {
         let written = self.encoding.take_done();
         self.append(written)
     }
@@ -479,20 +487,19 @@ impl Batcher {
     fn join_encoders(&mut self) -> Result<(), RunError> {
         if self.encoding.is_busy() {
             let written = self.encoding.finish();
-            self.append(written.ok_or_else(|| RunError::away("a thread ended before the rows were encoded"))?)?;
+            self.append(written.ok_or_else(|| RunError::away("a thread ended before the rows were encoded"))?);
         }
         Ok(())
     }
 
     /// Whether one of the batches is full then.
-    fn append(&mut self, written: Vec<Written>) -> Result<bool, RunError> {
+    fn append(&mut self, written: Vec<Written>) -> bool {
         let mut full = false;
         for Written { target, lines, failed, .. } in written {
             if let Some((txn, e)) = failed {
-                self.refused_row(target, &e, &format!("a row of transaction {txn}"))
-                    .map_err(|e| e.in_transaction(Some(txn)))?;
+                self.refused_row(target, &e, &format!("a row of transaction {txn}"), Some(txn));
             }
-            let Some(t) = self.targets.get_mut(target).filter(|t| !t.out) else { continue };
+            let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { continue };
             let Writer::Doris { batch, .. } = &mut t.writer else { continue };
             let held = batch.memory();
             batch.append(lines);
@@ -500,7 +507,7 @@ impl Batcher {
             self.appended.insert(target);
             full |= self.is_full(target);
         }
-        Ok(full)
+        full
     }
 
     /// Whether a target's batch is to become a load.
@@ -508,25 +515,16 @@ impl Batcher {
         self.batch_bytes(target) >= self.load_limit(target)
     }
 
-    fn source_of(&self, target: usize) -> Option<usize> {
-        self.targets.get(target).map(|t| t.source)
-    }
-
-    /// A target cannot be written to: marks it as one to be left out, unless the run is to stop for it.
-    pub(crate) fn poison(&mut self, target: usize, why: StopReason, reason: String) -> Result<(), RunError> {
-        let others = self.targets.iter().enumerate().any(|(i, t)| i != target && !t.out);
-        // Without one of its tables an atomic database would show half of a transaction.
-        let atomic = self.targets.get(target).is_some_and(|t| t.staging.is_some());
-        if self.on_poison == OnPoison::Stop || !others || atomic {
-            return Err(why.stopped(reason));
+    /// A target cannot be written to. No epoch is closed before the topology has quarantined it, or ended the run.
+    pub(crate) fn fail(&mut self, target: usize, failure: Failure, txn: Option<TxnId>) {
+        if let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) {
+            self.failed.push_back((t.no, failure, txn));
+            self.leave(target);
         }
-        self.leave(target);
-        self.poisoned.push((target, why.marked(&reason)));
-        Ok(())
     }
 
     /// Nothing is written to a target from now on.
-    pub(crate) fn leave(&mut self, target: usize) {
+    fn leave(&mut self, target: usize) {
         self.forget_late(target);
         if let Some(t) = self.targets.get_mut(target) {
             let memory = t.leave();
@@ -535,57 +533,48 @@ impl Batcher {
     }
 
     /// Writes a target's rows as `fresh` does from now on. It has none that wait.
-    pub(crate) fn set_form(&mut self, target: usize, fresh: Target) {
+    pub(crate) fn set_form(&mut self, target: usize, fresh: OpenLoad) {
         if let Some(t) = self.targets.get_mut(target) {
-            let waiting = t.leave();
+            let (gate, waiting) = (t.gate, t.leave());
             self.batches = self.batches.saturating_sub(waiting);
-            let (pace, patched) = (core::mem::take(&mut t.pace), t.patched);
-            *t = Target { pace, patched, account: t.account, dirty: true, ..fresh };
+            let (throttle, partial_updates) = (core::mem::take(&mut t.throttle), t.partial_updates);
+            *t = OpenLoad { gate, throttle, partial_updates, account: t.account, dirty: true, ..fresh };
         }
     }
 
     /// Writes a target's next rows as `fresh` does; those that wait have the same columns.
-    pub(crate) fn set_encoder(&mut self, target: usize, fresh: Target) {
+    pub(crate) fn set_encoder(&mut self, target: usize, fresh: OpenLoad) {
         let Some(t) = self.targets.get_mut(target) else { return };
         match (&mut t.writer, fresh.writer) {
             (Writer::Doris { encoder, plan, batch }, Writer::Doris { encoder: now, plan: planned, .. }) => {
                 batch.forget_sums();
-                t.away.forget_sums();
+                t.spilled.forget_sums();
                 (*encoder, *plan) = (now, planned);
             }
             (writer, now) => *writer = now,
         }
-        (t.shown, t.columns) = (fresh.shown, fresh.columns);
-    }
-
-    /// The targets of a source table that are not left out.
-    pub(crate) fn of_table(&self, table: usize) -> Vec<usize> {
-        let of = |(_, t): &(usize, &Target)| t.source == table && !t.out;
-        self.targets.iter().enumerate().filter(of).map(|(i, _)| i).collect()
+        (t.mapping, t.columns) = (fresh.mapping, fresh.columns);
     }
 
     /// The size at which a target's batch becomes a load.
     pub(crate) fn load_limit(&self, target: usize) -> usize {
         let Some(t) = self.targets.get(target) else { return self.flush_bytes };
-        if t.altering {
+        if t.gate.holds_loads() || t.gathered {
             return usize::MAX;
         }
         // What grows waits in a file, where these cannot.
-        let full = if t.patched || t.below { self.flush_bytes } else { load_size(self.flush_bytes, self.loads) };
-        t.pace.limit(full)
-    }
-
-    /// These targets may get rows that have only some of their columns.
-    pub(crate) fn expect_parts(&mut self, of: impl Fn(TargetNo) -> bool) {
-        for target in self.targets.all_mut() {
-            target.patched = target.mode == TableMode::Upsert && target.staging.is_none() && of(target.no);
-        }
+        let full = if t.partial_updates || t.has_scan_rows {
+            self.flush_bytes
+        } else {
+            load_size(self.flush_bytes, self.loads)
+        };
+        t.throttle.limit(full)
     }
 
     /// Bytes that wait for a target's next load.
     pub(crate) fn batch_bytes(&self, target: usize) -> usize {
-        let away = self.targets.get(target).map_or(0, |t| t.away.bytes().saturating_add(t.long.len()));
-        self.bytes_here(target).saturating_add(away)
+        let spilled = self.targets.get(target).map_or(0, |t| t.spilled.bytes().saturating_add(t.long.len()));
+        self.bytes_here(target).saturating_add(spilled)
     }
 
     /// Those of them that are in memory.
@@ -597,14 +586,14 @@ impl Batcher {
     }
 
     /// Whether a target's batch holds rows whose numbers are below those of changes.
-    pub(crate) fn is_below(&self, target: usize) -> bool {
-        self.targets.get(target).is_some_and(|t| t.below)
+    pub(crate) fn has_scan_rows(&self, target: usize) -> bool {
+        self.targets.get(target).is_some_and(|t| t.has_scan_rows)
     }
 
     /// A target's batch holds such rows from now on.
     pub(crate) fn mark_snapshot_rows(&mut self, target: usize) {
         if let Some(t) = self.targets.get_mut(target) {
-            t.below = true;
+            t.has_scan_rows = true;
         }
     }
 
@@ -617,7 +606,9 @@ impl Batcher {
     /// A target whose batch has most in memory; of thousands, one of those that have.
     pub(crate) fn largest(&mut self) -> Option<usize> {
         // While its table is changed a target gets no load: rows that cannot be spilled stay in memory.
-        let stays = |t: &Target| t.altering && (t.patched || t.below || t.away.rows() >= MOST_ROWS);
+        let stays = |t: &OpenLoad| {
+            t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows || t.spilled.rows() >= MOST_ROWS)
+        };
         let movable = |this: &Self, i: usize| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_here(i) > 0;
         while let Some(next) = self.fullest.pop() {
             if movable(self, next) {
@@ -639,8 +630,9 @@ impl Batcher {
         let limit = if limit > self.flush_bytes { limit } else { limit / 2 };
         let small = self.batch_bytes(target) < limit;
         // Nor would it be taken soon where the others do not wait for its target.
-        let behind = self.targets.get(target).is_some_and(|t| t.pace.is_behind() || t.altering);
-        let may = |t: &&Target| (small || behind) && !t.patched && !t.below && t.away.rows() < MOST_ROWS;
+        let behind = self.targets.get(target).is_some_and(|t| t.throttle.is_behind() || t.gate.holds_loads());
+        let may =
+            |t: &&OpenLoad| (small || behind) && !t.partial_updates && !t.has_scan_rows && t.spilled.rows() < MOST_ROWS;
         // Each active target may need a load at the epoch's end.
         let few_loads = self.loads.max(self.targets.count_active()) < SMALL_LOADS;
         if self.targets.get(target).filter(may).is_none() || few_loads && !behind {
@@ -659,7 +651,7 @@ impl Batcher {
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
         t.created |= full.creates();
-        self.overflow.put(&full, sink_mode(t.mode), &mut t.away).map_err(lost)?;
+        self.spill_file.put(&full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
         Ok(true)
     }
 
@@ -672,25 +664,25 @@ impl Batcher {
         done: Vec<KeyRange>,
     ) -> Result<(), RunError> {
         self.join_encoders()?;
-        let Some(t) = self.targets.get_mut(target).filter(|t| !t.out) else { return Ok(()) };
+        let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
         let Writer::Doris { batch, plan, encoder } = &mut t.writer else { return Ok(()) };
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
         let mut replaced = replaced_in(&full);
         t.created |= full.creates();
-        if core::mem::take(&mut t.below) {
-            t.late.rows_in = Some(delivery.filling());
+        if core::mem::take(&mut t.has_scan_rows) {
+            t.deferred.rows_in = Some(delivery.filling());
         }
         let mut sums = full.sums().map(|known| Sums { known, rest: None });
-        let mut bodies: Vec<Cut> = if t.away.is_empty() && !grows_when_sealed(&full) {
+        let mut bodies: Vec<Cut> = if t.spilled.is_empty() && !grows_when_sealed(&full) {
             full.bodies().into_iter().map(Cut::from).collect()
         } else {
-            self.overflow.put(&full, sink_mode(t.mode), &mut t.away).map_err(lost)?;
+            self.spill_file.put(&full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
             drop(full);
-            let away = core::mem::take(&mut t.away);
-            let huge = away.huge;
-            sums = self.overflow.sums(&away).map_err(lost)?;
-            let load = self.overflow.load(away, sink_mode(t.mode)).map_err(lost)?;
+            let spilled = core::mem::take(&mut t.spilled);
+            let huge = spilled.huge;
+            sums = self.spill_file.sums(&spilled).map_err(lost)?;
+            let load = self.spill_file.load(spilled, sink_mode(t.mode)).map_err(lost)?;
             replaced = load.as_ref().map_or(0, |load| load.replaced);
             load.map(|load| Cut { body: load.body, rows: load.rows, seq: load.seq, columns: None, huge })
                 .into_iter()
@@ -698,7 +690,7 @@ impl Batcher {
         };
         let long = core::mem::take(&mut t.long);
         for cut in bodies.iter_mut().filter(|_| long.size() > 0) {
-            let resolved = self.overflow.resolved(encoder, &cut.body, &long).map_err(lost)?;
+            let resolved = self.spill_file.resolved(encoder, &cut.body, &long).map_err(lost)?;
             (cut.huge, cut.body) = (resolved.len(), resolved.into());
         }
         if let Some(counter) = self.counter.as_mut().filter(|counter| counter.target == target) {
@@ -732,12 +724,12 @@ impl Batcher {
             // One row may be a load for each of many targets.
             let waiting = self.uploads.iter().fold(0usize, |sum, u| sum.saturating_add(u.body.memory()));
             let body_of = match body.body {
-                body if waiting > 0 && waiting.saturating_add(body.memory()) > self.room || t.pace.is_behind() => {
-                    self.overflow.spill(body).map_err(lost)?
+                body if waiting > 0 && waiting.saturating_add(body.memory()) > self.room || t.throttle.is_behind() => {
+                    self.spill_file.spill(body).map_err(lost)?
                 }
                 body => body,
             };
-            let (sums, huge) = (sums.take(), if t.pace.is_behind() { 0 } else { body.huge });
+            let (sums, huge) = (sums.take(), if t.throttle.is_behind() { 0 } else { body.huge });
             self.uploads.push(Upload { id, target, label, columns, body: body_of, rows: body.rows, sums, huge });
         }
         self.rows_sent = self.rows_sent.saturating_add(kept);
@@ -767,37 +759,37 @@ impl Batcher {
     where
         R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
     {
-        if bytes >= large::HUGE_ROW && self.targets.get(target).is_some_and(|t| !t.out) {
+        if bytes >= large::HUGE_ROW && self.targets.get(target).is_some_and(|t| t.gate.takes_rows()) {
             let images = [before(), after()].map(|image| image.map(Iterator::collect::<Vec<_>>));
             if self.defer_huge(target, meta, images.each_ref().map(Option::as_deref))? {
                 return Ok(());
             }
         }
         let load = self.load_limit(target);
-        let Self { targets, overflow, batches, .. } = self;
-        let Some(t) = targets.get_mut(target).filter(|t| !t.out) else { return Ok(()) };
-        let held = t.late.memory();
+        let Self { targets, spill_file, batches, .. } = self;
+        let Some(t) = targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
+        let held = t.deferred.memory();
         let pushed = match &mut t.writer {
             Writer::Doris { encoder, .. } => {
                 let image = if meta.op == Op::Delete { before().or_else(after) } else { after() };
                 let Some(image) = image else { return Ok(()) };
-                let batch = t.late.batch.get_or_insert_with(|| Batch::new(sink_mode(t.mode)));
-                batch.push(encoder, shown(&t.shown, image), meta)
+                let batch = t.deferred.batch.get_or_insert_with(|| Batch::new(sink_mode(t.mode)));
+                batch.push(encoder, t.mapping.apply(image), meta)
             }
             Writer::Jsonl { encoder } => {
                 let (before, after) =
-                    (before().map(|row| shown(&t.shown, row)), after().map(|row| shown(&t.shown, row)));
-                let lines = t.late.lines(meta.op);
+                    (before().map(|row| t.mapping.apply(row)), after().map(|row| t.mapping.apply(row)));
+                let lines = t.deferred.lines(meta.op);
                 let encoded = encoder.encode(before, after, meta, &mut lines.here);
                 lines.count = lines.count.saturating_add(u64::from(encoded.is_ok()));
-                lines.make_room(overflow).map_err(lost)?;
+                lines.make_room(spill_file).map_err(lost)?;
                 encoded.map(|()| Pushed::Whole)
             }
         };
-        if t.late.batch.as_ref().is_some_and(|batch| batch.bytes() >= MEMORY_LIMIT) {
-            t.late.spill(overflow, t.mode, load).map_err(lost)?;
+        if t.deferred.batch.as_ref().is_some_and(|batch| batch.bytes() >= MEMORY_LIMIT) {
+            t.deferred.spill(spill_file, t.mode, load).map_err(lost)?;
         }
-        *batches = batches.saturating_sub(held).saturating_add(t.late.memory());
+        *batches = batches.saturating_sub(held).saturating_add(t.deferred.memory());
         match pushed {
             Ok(Pushed::Whole) => Ok(()),
             Ok(_) => Err(StopReason::PartialRows.stopped(format!(
@@ -805,7 +797,10 @@ impl Batcher {
                  binlog_row_image = FULL for every session, then {RESYNC_HINT}",
                 t.database, t.table
             ))),
-            Err(e) => self.refused_row(target, &e, &place(meta)),
+            Err(e) => {
+                self.refused_row(target, &e, &place(meta), None);
+                Ok(())
+            }
         }
     }
 
@@ -813,8 +808,8 @@ impl Batcher {
     /// (`delivery = "at-least-once"`). No epoch has both, where staged rows are moved by a range of their numbers.
     pub(crate) fn may_follow(&self, target: usize, delivery: &Delivery) -> bool {
         self.targets.get(target).is_none_or(|t| {
-            let at_once = t.late.is_empty() && t.staging.is_none();
-            at_once || !t.below && t.late.rows_in.is_none_or(|epoch| delivery.is_over_for(t.no, epoch))
+            let at_once = t.deferred.is_empty() && t.staging.is_none();
+            at_once || !t.has_scan_rows && t.deferred.rows_in.is_none_or(|epoch| delivery.is_over_for(t.no, epoch))
         })
     }
 
@@ -822,20 +817,20 @@ impl Batcher {
     pub(crate) fn flush_deferred(&mut self, target: usize) -> Result<bool, RunError> {
         let load = self.load_limit(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
-        if !t.late.loads.is_empty() {
-            self.batches = self.batches.saturating_sub(t.late.memory());
-            t.late.spill(&mut self.overflow, t.mode, load).map_err(lost)?;
+        if !t.deferred.loads.is_empty() {
+            self.batches = self.batches.saturating_sub(t.deferred.memory());
+            t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
         }
-        if let Some(away) = t.late.loads.pop_front() {
-            t.away = away;
+        if let Some(spilled) = t.deferred.loads.pop_front() {
+            t.spilled = spilled;
             return Ok(true);
         }
-        if let (Writer::Doris { batch, .. }, Some(last)) = (&mut t.writer, t.late.batch.take()) {
+        if let (Writer::Doris { batch, .. }, Some(last)) = (&mut t.writer, t.deferred.batch.take()) {
             *batch = last;
             return Ok(true);
         }
-        let lines = t.late.count();
-        let pieces: Vec<LoadBody> = t.late.rows.take().chain(t.late.changes.take()).collect();
+        let lines = t.deferred.count();
+        let pieces: Vec<LoadBody> = t.deferred.rows.take().chain(t.deferred.changes.take()).collect();
         self.push_pieces(pieces);
         self.queued(target, lines);
         Ok(false)
@@ -844,7 +839,7 @@ impl Batcher {
     /// Drops the rows that wait for a target's full scan, which begins again.
     pub(crate) fn forget_late(&mut self, target: usize) {
         let Some(t) = self.targets.get_mut(target) else { return };
-        let late = core::mem::take(&mut t.late);
+        let late = core::mem::take(&mut t.deferred);
         t.account.give_up(late.count());
         self.batches = self.batches.saturating_sub(late.memory());
     }

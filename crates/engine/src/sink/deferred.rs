@@ -9,18 +9,18 @@ use millstream_doris_sink::{Batch, Op};
 
 use crate::delivery::{TableMode, sink_mode};
 use crate::sink::account::count;
-use crate::sink::spill::{Away, MOST_ROWS, SpillFile};
+use crate::sink::spill::{MOST_ROWS, SpillFile, Spilled};
 
 /// So many bytes of a target wait in memory, what is more in the file.
 pub(crate) const MEMORY_LIMIT: usize = 1 << 20;
 
 /// What waits of one target.
 #[derive(Debug, Default)]
-pub(crate) struct Late {
+pub(crate) struct Deferred {
     /// The last changes, where the target takes loads.
     pub(crate) batch: Option<Batch>,
     /// Those before them, a load each.
-    pub(crate) loads: VecDeque<Away>,
+    pub(crate) loads: VecDeque<Spilled>,
     /// Where it takes lines: the rows, and the changes behind them.
     pub(crate) rows: Lines,
     pub(crate) changes: Lines,
@@ -65,7 +65,7 @@ impl Lines {
     }
 }
 
-impl Late {
+impl Deferred {
     pub(crate) fn is_empty(&self) -> bool {
         // Lines go to a file whose order is that of this process.
         self.batch.is_none() && self.loads.is_empty()
@@ -74,7 +74,7 @@ impl Late {
     /// How many rows wait, replaced ones included.
     pub(crate) fn count(&self) -> u64 {
         let here = [self.batch.as_ref().map_or(0, |batch| count(batch.rows())), self.rows.count, self.changes.count];
-        self.loads.iter().map(Away::pushed).chain(here).sum()
+        self.loads.iter().map(Spilled::pushed).chain(here).sum()
     }
 
     pub(crate) fn lines(&mut self, of: Op) -> &mut Lines {
@@ -95,10 +95,10 @@ impl Late {
     pub(crate) fn push_load(
         &mut self,
         full: usize,
-        put: impl FnOnce(&mut Away) -> std::io::Result<()>,
+        put: impl FnOnce(&mut Spilled) -> std::io::Result<()>,
     ) -> std::io::Result<()> {
         if self.loads.back().is_none_or(|last| last.bytes() >= full || last.rows() >= MOST_ROWS) {
-            self.loads.push_back(Away::default());
+            self.loads.push_back(Spilled::default());
         }
         self.loads.back_mut().map_or(Ok(()), put)
     }

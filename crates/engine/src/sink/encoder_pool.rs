@@ -276,7 +276,6 @@ mod tests {
     use super::*;
     use crate::delivery::TxnId;
     use crate::sink::encoder_job::Origin;
-    use crate::sink::projection::ProjectedRow;
 
     const UPDATE: u8 = 31;
 
@@ -463,19 +462,6 @@ mod tests {
         let text =
             String::from_utf8(batch.seal().unwrap().parts.concat()).unwrap().replace('\x01', " ").replace('\x02', ";");
         assert_eq!(text, "0 1 -1 7;0 1 4294967295 7;c \\N b 4 \\N 0 1 4294967295 7;");
-    }
-
-    /// The encoder goes by `fold`, whoever names a row's key by `next`.
-    #[test]
-    fn shown_values_are_the_same_at_once_and_one_by_one() {
-        let row = [7, 8, 9].map(ColumnValue::Int).into_iter().enumerate();
-        for ordinals in [None, Some(&[Some(0), None, Some(1)][..]), Some(&[None, Some(0)][..])] {
-            let mut values = ProjectedRow { row: row.clone(), ordinals };
-            let mut folded = Vec::new();
-            values.clone().for_each(|value| folded.push(value));
-            let one_by_one: Vec<_> = core::iter::from_fn(|| values.next()).collect();
-            assert_eq!(folded, one_by_one, "{ordinals:?}");
-        }
     }
 
     #[test]

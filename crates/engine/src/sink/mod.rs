@@ -9,11 +9,11 @@ pub(crate) mod encoder_pool;
 pub(crate) mod event;
 pub(crate) mod evolve;
 mod jsonl;
-pub(crate) mod projection;
+pub(crate) mod mapping;
+pub(crate) mod open_load;
 pub(crate) mod schedule;
 pub(crate) mod sequence;
 pub(crate) mod spill;
-pub(crate) mod target;
 mod targets;
 pub(crate) mod throttle;
 pub(crate) mod verify;
@@ -26,7 +26,7 @@ pub(crate) use doris::finish::finish;
 pub(crate) use doris::flight::Stuck;
 pub(crate) use doris::load::Ahead;
 pub(crate) use doris::look::{Changed, Matter, Watched};
-pub(crate) use doris::txn::{Labels, fact, sweep, unanswered, wait_published};
+pub(crate) use doris::txn::{Labels, fact, sweep, unanswered};
 pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
 pub(crate) use jsonl::JsonlSink;
@@ -36,7 +36,7 @@ use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::status::Time;
 use doris::atomic::Group;
-use target::{Target, Upload};
+use open_load::{OpenLoad, Upload};
 
 /// Where rows go.
 #[allow(clippy::large_enum_variant, reason = "a run has one")]
@@ -54,7 +54,7 @@ impl Sink {
     }
 
     /// The last load of a target, which the end of the run waits for.
-    pub(crate) fn remember(&mut self, target: &Target, id: LoadId) {
+    pub(crate) fn remember(&mut self, target: &OpenLoad, id: LoadId) {
         if let Self::Doris(doris) = self {
             doris.remember(target, id);
         }
@@ -78,7 +78,7 @@ impl Sink {
         }
     }
 
-    pub(crate) fn upload(&mut self, target: &Target, upload: Upload) {
+    pub(crate) fn upload(&mut self, target: &OpenLoad, upload: Upload) {
         if let Self::Doris(doris) = self {
             doris.upload(target, upload);
         }
@@ -112,14 +112,14 @@ impl Sink {
     /// See [`DorisSink::move_out`].
     pub(crate) fn move_out(
         &mut self,
-        target: &Target,
+        target: &OpenLoad,
         park: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
     ) -> Result<usize, RunError> {
         if let Self::Doris(doris) = self { doris.move_out(target, park) } else { Ok(0) }
     }
 
     /// Commits one load. The permit proves that its epoch's record is durable.
-    pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &Target, id: LoadId, txn: u64, label: &str) {
+    pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &OpenLoad, id: LoadId, txn: u64, label: &str) {
         if let Self::Doris(doris) = self {
             doris.commit(permit, target, id, txn, label);
         }
@@ -173,11 +173,21 @@ impl Sink {
         }
     }
 
-    /// Aborts a transaction that nobody will commit, beside everything else. One that stays goes by itself within the hour.
-    pub(crate) fn abort(&mut self, target: &Target, txn: u64) {
+    /// See [`DorisSink::detach`].
+    pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>) {
         if let Self::Doris(doris) = self {
-            doris.abort(target, txn);
+            doris.detach(target, open);
         }
+    }
+
+    /// See [`DorisSink::is_sending`].
+    pub(crate) fn is_sending(&self, target: TargetNo) -> bool {
+        matches!(self, Self::Doris(doris) if doris.is_sending(target))
+    }
+
+    /// See [`DorisSink::cancel`].
+    pub(crate) fn cancel(&mut self, id: LoadId) -> usize {
+        if let Self::Doris(doris) = self { doris.cancel(id) } else { 0 }
     }
 
     /// Aborts transactions of earlier eras that are still open, beside everything else.

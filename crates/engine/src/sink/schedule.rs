@@ -159,13 +159,13 @@ mod tests {
             let Some(close) = schedule.due(now) else { continue };
             schedule.observe(now, FxHashMap::default());
             let (mut room, mut overflow) = (schedule.open_loads(), false);
-            for (no, (pace, last)) in (0..).map(TargetNo).zip(&mut paces) {
-                if !pace.is_due(close, now, tick, schedule.gap("d", no)) {
+            for (no, (throttle, last)) in (0..).map(TargetNo).zip(&mut paces) {
+                if !throttle.is_due(close, now, tick, schedule.gap("d", no)) {
                     continue;
                 }
                 overflow = room == 0;
                 if !overflow {
-                    pace.taken(now);
+                    throttle.taken(now);
                     schedule.loaded("d", no, now);
                     longest = longest.max(if *last > 0 { now - *last } else { 0 });
                     (room, loads, *last) = (room - 1, loads + 1, now);

@@ -185,7 +185,7 @@ struct Part {
 
 /// What lies there of one target's next load.
 #[derive(Debug, Default)]
-pub(crate) struct Away {
+pub(crate) struct Spilled {
     parts: Vec<Part>,
     /// Bytes of their lines.
     bytes: usize,
@@ -200,7 +200,7 @@ pub(crate) struct Away {
     to_json: Option<ToJson>,
 }
 
-impl Away {
+impl Spilled {
     pub(crate) const fn is_empty(&self) -> bool {
         self.parts.is_empty()
     }
@@ -292,7 +292,7 @@ impl SpillFile {
     }
 
     /// Puts the rows of `batch` behind what is `away` already.
-    pub(crate) fn put(&mut self, batch: &Batch, mode: Mode, away: &mut Away) -> io::Result<()> {
+    pub(crate) fn put(&mut self, batch: &Batch, mode: Mode, away: &mut Spilled) -> io::Result<()> {
         let rows = || batch.live().ok_or_else(|| io::Error::other("a row that has some of its columns"));
         let lines = self.write(|out| rows()?.try_for_each(|row| out.write_all(row.line)))?;
         let hashers = self.hashers.clone();
@@ -330,7 +330,7 @@ impl SpillFile {
     }
 
     /// Puts a whole row that was [written in pieces](Self::write_pieces) behind what is `away` already.
-    pub(crate) fn put_pieces(&mut self, lines: Piece, row: PiecedRow, seq: i64, away: &mut Away) -> io::Result<()> {
+    pub(crate) fn put_pieces(&mut self, lines: Piece, row: PiecedRow, seq: i64, away: &mut Spilled) -> io::Result<()> {
         let length = u32::try_from(lines.length).map_err(io::Error::other)?;
         let key = RowKey { length, ..Self::key_of(&self.hashers, &BatchRow { line: &[], key: &row.key, seq })? };
         let keys = self.write(|out| out.write_all(&key.to_bytes()))?;
@@ -344,7 +344,7 @@ impl SpillFile {
     }
 
     /// Append: the sums of what is `away`, unless all of its load has to be read for them.
-    pub(crate) fn sums(&mut self, away: &Away) -> io::Result<Option<Sums>> {
+    pub(crate) fn sums(&mut self, away: &Spilled) -> io::Result<Option<Sums>> {
         let Some(known) =
             away.parts.iter().filter_map(|part| part.sums).reduce(LoadSums::plus).filter(|sums| sums.rows > 0)
         else {
@@ -356,7 +356,7 @@ impl SpillFile {
     }
 
     /// Everything as one load, with the last row of each key; `None` without rows.
-    pub(crate) fn load(&mut self, mut away: Away, mode: Mode) -> io::Result<Option<Waiting>> {
+    pub(crate) fn load(&mut self, mut away: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
         let to_json = away.to_json.take();
         let Some(load) = self.collapsed(away, mode)? else { return Ok(None) };
         Ok(Some(Waiting { body: self.as_sent(load.body, to_json.as_ref())?, ..load }))
@@ -382,7 +382,7 @@ impl SpillFile {
         self.write(|out| encoder.resolve(body, long, out))
     }
 
-    fn collapsed(&mut self, away: Away, mode: Mode) -> io::Result<Option<Waiting>> {
+    fn collapsed(&mut self, away: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
         let Some(seq) = away.seq else { return Ok(None) };
         // Each part has a key once.
         if mode == Mode::Append || away.parts.len() == 1 {
@@ -468,7 +468,7 @@ impl Numbers {
 }
 
 /// Rows, counted over all parts, whose key has a later one.
-fn replaced(away: &Away, at_once: u64) -> io::Result<Numbers> {
+fn replaced(away: &Spilled, at_once: u64) -> io::Result<Numbers> {
     let words = usize::try_from(away.rows.div_ceil(64)).map_err(io::Error::other)?;
     let mut replaced = Numbers(vec![0; words]);
     let turns = u128::from(away.rows.div_ceil(at_once).max(1));
@@ -563,7 +563,7 @@ mod tests {
             for _ in 0..50 {
                 let keys: Vec<i64> = (0..rng.i64(1..300)).map(|_| rng.i64(0..100)).collect();
                 let whole = rows.batch(0, keys.iter().copied()).seal().unwrap();
-                let (mut away, mut seq) = (Away::default(), 0);
+                let (mut away, mut seq) = (Spilled::default(), 0);
                 for part in keys.chunks(rng.usize(1..100)) {
                     overflow.put(&rows.batch(seq, part.iter().copied()), mode, &mut away).unwrap();
                     seq += i64::try_from(part.len()).unwrap();
@@ -579,14 +579,14 @@ mod tests {
                 assert_eq!((load.body.memory(), load.body.size()), (0, whole.parts.concat().len() as u64));
             }
         }
-        assert!(overflow.load(Away::default(), Mode::Append).unwrap().is_none());
+        assert!(overflow.load(Spilled::default(), Mode::Append).unwrap().is_none());
     }
 
     #[test]
     fn a_load_with_many_replaced_rows_is_copied_together() {
         let dir = tempfile::tempdir().unwrap();
         let (mut overflow, mut rows, mut away) =
-            (SpillFile::new(dir.path().into()), Rows::new(Mode::Upsert), Away::default());
+            (SpillFile::new(dir.path().into()), Rows::new(Mode::Upsert), Spilled::default());
         let count = i64::try_from(5 * MOST_PIECES).unwrap();
         overflow.put(&rows.batch(0, 0..count), Mode::Upsert, &mut away).unwrap();
         overflow.put(&rows.batch(count, (0..count).step_by(2)), Mode::Upsert, &mut away).unwrap();
@@ -599,7 +599,7 @@ mod tests {
     #[test]
     fn one_row_that_csv_cannot_carry_makes_the_whole_load_json() {
         let dir = tempfile::tempdir().unwrap();
-        let (mut overflow, mut away) = (SpillFile::new(dir.path().into()), Away::default());
+        let (mut overflow, mut away) = (SpillFile::new(dir.path().into()), Spilled::default());
         let column =
             |name: &str, ty| Column { name: name.into(), ty, nullable: false, charset: Charset::Utf8mb4, collation: 0 };
         let columns =
@@ -629,7 +629,7 @@ mod tests {
     fn a_file_has_no_name_and_goes_with_the_last_rows_in_it() {
         let dir = tempfile::tempdir().unwrap();
         let (mut overflow, mut rows) = (SpillFile::new(dir.path().join("state")), Rows::new(Mode::Upsert));
-        let (mut one, mut other) = (Away::default(), Away::default());
+        let (mut one, mut other) = (Spilled::default(), Spilled::default());
         overflow.put(&rows.batch(0, 0..40), Mode::Upsert, &mut one).unwrap();
         overflow.put(&rows.batch(40, 0..10), Mode::Upsert, &mut other).unwrap();
         assert_eq!(std::fs::read_dir(dir.path().join("state")).unwrap().count(), 0);

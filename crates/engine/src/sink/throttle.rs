@@ -104,6 +104,11 @@ impl Throttle {
         (half >= MIN_BYTES).then_some(half)
     }
 
+    /// Whether Doris has rejected a load as too large.
+    pub(crate) const fn is_limited(&self) -> bool {
+        self.bytes.is_some()
+    }
+
     /// Whether the table is to wait for a later epoch.
     pub(crate) const fn is_held(&self, now: u64) -> bool {
         self.interval > 0 && now < self.held_until
@@ -140,46 +145,46 @@ mod tests {
     #[test]
     fn too_many_versions_widen_the_interval_and_quiet_loads_narrow_it() {
         let mut rng = fastrand::Rng::with_seed(1);
-        let mut pace = Throttle::default();
-        assert!(!pace.is_held(0));
-        pace.loaded(0, 100, &mut rng);
-        assert!(!pace.is_held(100), "a load that goes well changes nothing");
+        let mut throttle = Throttle::default();
+        assert!(!throttle.is_held(0));
+        throttle.loaded(0, 100, &mut rng);
+        assert!(!throttle.is_held(100), "a load that goes well changes nothing");
         let mut now = 0;
         for interval in [5_000, 10_000, 20_000, 40_000, 80_000, 160_000, 300_000, 300_000] {
-            pace.loaded(1, now, &mut rng);
-            assert_eq!(pace.interval, interval);
-            let waits = pace.held_until - now;
+            throttle.loaded(1, now, &mut rng);
+            assert_eq!(throttle.interval, interval);
+            let waits = throttle.held_until - now;
             assert!((interval / 2..=interval).contains(&waits), "{waits} of {interval}");
-            assert!(pace.is_held(now + interval / 2 - 1) && !pace.is_held(now + interval));
+            assert!(throttle.is_held(now + interval / 2 - 1) && !throttle.is_held(now + interval));
             now += interval;
         }
         let mut narrowed = Vec::new();
-        while pace.interval > 0 {
-            pace.loaded(0, now, &mut rng);
-            narrowed.push(pace.interval);
+        while throttle.interval > 0 {
+            throttle.loaded(0, now, &mut rng);
+            narrowed.push(throttle.interval);
         }
         assert_eq!(narrowed[..3], [225_000, 168_750, 126_562]);
         assert_eq!(narrowed.len(), 17, "{narrowed:?}");
-        assert!(!pace.is_held(now));
-        assert_eq!(pace.carried(), Throttle { held_until: 0, ..pace });
+        assert!(!throttle.is_held(now));
+        assert_eq!(throttle.carried(), Throttle { held_until: 0, ..throttle });
     }
 
     #[test]
     fn too_many_segments_halve_the_load_and_many_good_ones_double_it() {
         let mut rng = fastrand::Rng::with_seed(1);
         let full = 1 << 20;
-        let mut pace = Throttle::default();
-        assert_eq!(pace.limit(full), full);
+        let mut throttle = Throttle::default();
+        assert_eq!(throttle.limit(full), full);
         for half in [512 << 10, 256 << 10, 128 << 10, 64 << 10] {
-            assert_eq!(pace.too_large(full), Some(half));
-            assert_eq!(pace.limit(full), half);
+            assert_eq!(throttle.too_large(full), Some(half));
+            assert_eq!(throttle.limit(full), half);
         }
-        assert_eq!(pace.too_large(full), None, "smaller does not help");
-        assert_eq!(pace.limit(full), MIN_BYTES);
+        assert_eq!(throttle.too_large(full), None, "smaller does not help");
+        assert_eq!(throttle.limit(full), MIN_BYTES);
         for doubled in [128 << 10, 256 << 10, 512 << 10, 1 << 20, 1 << 20] {
-            (0..CLEAN_LOADS).for_each(|_| pace.loaded(0, 0, &mut rng));
-            assert_eq!(pace.limit(full), doubled);
+            (0..CLEAN_LOADS).for_each(|_| throttle.loaded(0, 0, &mut rng));
+            assert_eq!(throttle.limit(full), doubled);
         }
-        assert_eq!(pace.interval, 0);
+        assert_eq!(throttle.interval, 0);
     }
 }

@@ -62,7 +62,7 @@ impl ReadError {
     pub fn is_altered(&self) -> bool {
         let server = self.connection().and_then(millstream_wire::Error::server_error);
         // No such database, column or table; no such index; another definition.
-        matches!(&*self.0, Kind::Value { .. })
+        matches!(&*self.0, Kind::Value { .. } | Kind::Key { .. } | Kind::Order { .. })
             || server.is_some_and(|e| matches!(e.code, 1049 | 1054 | 1146 | 1176 | 1412))
     }
 
@@ -85,8 +85,8 @@ impl fmt::Display for ReadError {
             ),
             Kind::Order { table } => write!(
                 f,
-                "rows of {table} did not come in the order of their encoded keys; this is a bug: please report the \
-                 table's key and exclude it with \"!{table}\" in source.tables"
+                "rows of {table} did not come in the order of their encoded keys; unless its collation was changed, this is a bug: \
+                 please report the table's key and exclude it with \"!{table}\" in source.tables"
             ),
             Kind::Answer { statement, what } => write!(f, "{statement} {what}"),
         }

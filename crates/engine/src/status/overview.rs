@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::metrics::{Quarantined, Report};
+use crate::metrics::Report;
 use crate::reason::StopReason;
 use crate::status::link::{Link, LinkState};
 use crate::status::ownership::Ownership;
 use crate::status::snapshot::Progress;
 use crate::status::time::Time;
+use crate::topology::QuarantinedTarget;
 
 /// What an engine is doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,16 +74,9 @@ impl Problem {
     }
 
     /// Reasons that the first release stored have no code.
-    pub(crate) fn quarantine(of: &Quarantined) -> Self {
-        let why = StopReason::of_marked(&of.reason);
-        let way_out = why.map_or("Remove the cause, then `millstream resync -c FILE DB.TABLE`.", StopReason::way_on);
-        Self {
-            code: why.map(|why| why.code().to_owned()),
-            reason: of.reason.clone(),
-            way_out: way_out.replace("DB.TABLE", &of.source),
-            target: Some(of.target.clone()),
-            at: None,
-        }
+    pub(crate) fn quarantine(QuarantinedTarget { target, way_out }: QuarantinedTarget) -> Self {
+        let code = StopReason::of_marked(&target.reason).map(|why| why.code().to_owned());
+        Self { code, reason: target.reason, way_out, target: Some(target.target), at: None }
     }
 }
 
@@ -164,10 +158,10 @@ impl Tables {
     }
 
     /// Shows a quarantined target with its table.
-    pub(crate) fn quarantine(&mut self, target: &Quarantined) {
-        let Some(table) = self.find(&target.source) else { return };
-        table.quarantine.push(Problem::quarantine(target));
-        if table.state != "requested" {
+    pub(crate) fn quarantine(&mut self, quarantined: QuarantinedTarget) {
+        let Some(table) = self.find(&quarantined.target.source) else { return };
+        table.quarantine.push(Problem::quarantine(quarantined));
+        if table.state != "requested" && table.state != "refused" {
             "quarantined".clone_into(&mut table.state);
         }
     }

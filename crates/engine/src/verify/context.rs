@@ -72,7 +72,7 @@ impl Context {
     }
 
     /// Waits until so many more rows may have been read. A pause earns no more than their own time.
-    pub(crate) async fn pace(&mut self, rows: u64) {
+    pub(crate) async fn throttle(&mut self, rows: u64) {
         let Some(micros) = rows.saturating_mul(1_000_000).checked_div(self.options.rows_per_second) else { return };
         let now = Instant::now();
         self.paid_at = self.paid_at.checked_add(Duration::from_micros(micros)).unwrap_or(now).max(now);

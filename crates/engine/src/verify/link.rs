@@ -7,9 +7,7 @@ use millstream_doris_sink::{DorisClient, EncodeOptions, Label, SinkError};
 use millstream_wire::ConnectOptions;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::checkpoint::{PendingChanges, StoreError};
 use crate::config::{Config, NameCase};
-use crate::control::protocol::TableStatus;
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
 use crate::dispatch::verify::TapBroken;
@@ -39,16 +37,11 @@ impl Setup {
     }
 }
 
-/// Lists the tables that the configuration names and that are not captured: those that are being added, and refused ones.
-pub(crate) type Uncaptured<'u> = &'u dyn Fn() -> Vec<TableStatus>;
-
 /// The loop's state, for the time of a call.
 pub(crate) struct Stream<'s> {
-    pub(crate) core: &'s mut Dispatcher,
+    pub(crate) dispatcher: &'s mut Dispatcher,
     pub(crate) sink: &'s Sink,
     pub(crate) collations: &'s Collations,
-    pub(crate) pending: &'s dyn Fn() -> Result<PendingChanges, StoreError>,
-    pub(crate) uncaptured: Uncaptured<'s>,
     /// No transaction is open, no table is about to change, and the run goes on.
     pub(crate) at_boundary: bool,
 }

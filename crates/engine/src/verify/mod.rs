@@ -33,7 +33,7 @@ use crate::config::{Delivery, Sink};
 use crate::delivery::{EpochRecord, LoadId, SourceOffset};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
-use crate::sink::target::{Target, Upload};
+use crate::sink::open_load::{OpenLoad, Upload};
 use append::JournalWriter;
 use link::{Call, Link, Loads, Setup, Stream};
 use report::Summary;
@@ -119,10 +119,10 @@ impl Verifier {
 
     /// At every turn of the loop, before tables are changed.
     pub(crate) fn serve(&mut self, stream: &mut Stream<'_>) -> Result<(), RunError> {
-        stream.core.check_tap();
-        self.note_quarantines(stream.core);
-        self.note_statement(stream.core)?;
-        self.journal(|journal| journal.track_snapshots(stream.core));
+        stream.dispatcher.check_tap();
+        self.note_quarantines(stream.dispatcher);
+        self.note_statement(stream.dispatcher)?;
+        self.journal(|journal| journal.track_snapshots(stream.dispatcher));
         if let Some(task) = &mut self.task
             && let Some(call) = &mut task.call
             && call(stream, &mut self.loads)?
@@ -132,8 +132,8 @@ impl Verifier {
         Ok(())
     }
 
-    fn note_quarantines(&mut self, core: &Dispatcher) {
-        let now = &core.report().quarantined;
+    fn note_quarantines(&mut self, dispatcher: &Dispatcher) {
+        let now = &dispatcher.report().quarantined;
         if now.iter().map(|q| &q.target).eq(&self.quarantined) {
             return;
         }
@@ -142,6 +142,14 @@ impl Verifier {
         let cleared = now.iter().filter(|q| state.quarantine(&q.source, &q.target)).count();
         drop(state);
         if cleared > 0 && self.setup.is_some() {
+            self.shared.save();
+        }
+    }
+
+    /// The snapshot of a target of this source table begins.
+    pub(crate) fn read_again(&self, table: &str, target: &OpenLoad) {
+        let is_changed = self.shared.lock().read_again(table, &target.name());
+        if is_changed && self.setup.is_some() {
             self.shared.save();
         }
     }
@@ -157,16 +165,16 @@ impl Verifier {
     }
 
     /// A load is about to be uploaded.
-    pub(crate) fn sealed(&mut self, target: &Target, upload: &Upload) {
+    pub(crate) fn sealed(&mut self, target: &OpenLoad, upload: &Upload) {
         if let Some(journal) = &mut self.journal {
             journal.sealed(target, upload);
         }
     }
 
     /// A record is about to be written.
-    pub(crate) async fn recording(&mut self, record: &EpochRecord, core: &Dispatcher) {
+    pub(crate) async fn recording(&mut self, record: &EpochRecord, dispatcher: &Dispatcher) {
         let Some(journal) = &mut self.journal else { return };
-        let written = journal.record(record, core).await;
+        let written = journal.record(record, dispatcher).await;
         self.journal(|_| written);
     }
 

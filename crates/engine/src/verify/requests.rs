@@ -1,33 +1,27 @@
 //! Sweeps are begun, asked about and stopped.
 
 use crate::dispatch::Dispatcher;
-use crate::verify::link::Uncaptured;
 use crate::verify::protocol::{Reply, Request, Running};
 use crate::verify::report::{Options, Stage, TargetReport};
 use crate::verify::state::{Slot, Sweep};
 use crate::verify::{NEEDS_DORIS, Verifier, subject};
 
 impl Verifier {
-    pub(crate) fn answer(&mut self, request: Request, core: &Dispatcher, uncaptured: Uncaptured<'_>) -> Reply {
+    pub(crate) fn answer(&mut self, request: Request, dispatcher: &Dispatcher) -> Reply {
         match request {
-            Request::Start(options) => self.start(options, core, uncaptured).unwrap_or_else(Reply::Refused),
+            Request::Start(options) => self.start(options, dispatcher).unwrap_or_else(Reply::Refused),
             Request::Progress(id) => self.progress(id),
             Request::Stop(id) => Reply::Stopped(self.stop(id)),
         }
     }
 
     /// The targets of a new sweep.
-    fn targets(
-        &self,
-        options: &Options,
-        core: &Dispatcher,
-        uncaptured: Uncaptured<'_>,
-    ) -> Result<Vec<TargetReport>, String> {
+    fn targets(&self, options: &Options, dispatcher: &Dispatcher) -> Result<Vec<TargetReport>, String> {
         let setup = self.setup.as_ref().ok_or(NEEDS_DORIS)?;
-        let (targets, unknown) = subject::list(core, setup, &uncaptured(), &options.tables);
+        let (targets, unknown) = subject::list(dispatcher, setup, &options.tables);
         if !unknown.is_empty() {
             let some: Vec<String> =
-                (0..core.tables().len()).map(|i| core.table_name(i)).filter(|name| name != ".").take(20).collect();
+                dispatcher.topology().sources().map(|(name, _)| name.to_string()).take(20).collect();
             return Err(format!("not captured: {}; captured are: {}", unknown.join(", "), some.join(", ")));
         }
         let refusal = |report: &TargetReport| match &report.outcome.stage {
@@ -44,8 +38,8 @@ impl Verifier {
         }
     }
 
-    fn start(&mut self, options: Options, core: &Dispatcher, uncaptured: Uncaptured<'_>) -> Result<Reply, String> {
-        let targets = self.targets(&options, core, uncaptured)?;
+    fn start(&mut self, options: Options, dispatcher: &Dispatcher) -> Result<Reply, String> {
+        let targets = self.targets(&options, dispatcher)?;
         let slot = if options.every.is_some() { Slot::Continuous } else { Slot::Once };
         let mut state = self.shared.lock();
         let is_first = slot == Slot::Once || state.running().is_none();
@@ -112,7 +106,7 @@ impl Verifier {
 
     /// For a run that ends with a sweep of all tables: begins it under this id, or takes up the same one of an earlier run. Whether
     /// it is over.
-    pub(crate) fn last_sweep(&mut self, id: u64, core: &Dispatcher, uncaptured: Uncaptured<'_>) -> bool {
+    pub(crate) fn last_sweep(&mut self, id: u64, dispatcher: &Dispatcher) -> bool {
         let mut state = self.shared.lock();
         let Some(setup) = self.setup.as_ref().filter(|_| state.once.as_ref().is_none_or(|sweep| sweep.id != id)) else {
             return state.running().is_none();
@@ -120,8 +114,7 @@ impl Verifier {
         tracing::info!("caught up; verifying every table");
         let options = Options::default();
         let begun = state.running().filter(|sweep| sweep.options.is_same_work(&options)).cloned();
-        let sweep =
-            begun.unwrap_or_else(|| Sweep::new(options.clone(), subject::list(core, setup, &uncaptured(), &[]).0));
+        let sweep = begun.unwrap_or_else(|| Sweep::new(options.clone(), subject::list(dispatcher, setup, &[]).0));
         (state.once, state.task) = (Some(Sweep { id, options, ..sweep }), state.task.wrapping_add(1));
         drop(state);
         self.shared.save();

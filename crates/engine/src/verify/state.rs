@@ -183,6 +183,15 @@ impl State {
         !core::mem::replace(&mut proof.quarantined, true)
     }
 
+    /// A target is read again, so what was found in it no longer holds. Returns whether anything was.
+    pub(crate) fn read_again(&mut self, table: &str, target: &str) -> bool {
+        let Some(Proof { summary, .. }) = self.proofs.get_mut(table).and_then(|proofs| proofs.get_mut(target)) else {
+            return false;
+        };
+        let before = core::mem::replace(summary, Summary { repairs: summary.repairs, ..Summary::default() });
+        before.proved_since.is_some() || before.differing > 0
+    }
+
     /// Ends a sweep where it is. Whether it was not over.
     pub(crate) fn stop(&mut self, slot: Slot) -> bool {
         let left = self.slot(slot).as_ref().map_or(0, |sweep| sweep.targets.len().saturating_sub(sweep.at));

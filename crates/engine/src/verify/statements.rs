@@ -25,8 +25,8 @@ fn drops_rows(follow: &Follow) -> bool {
 
 impl Verifier {
     /// At every turn of the loop. Acts once when a statement begins to wait for its barrier, and once when it has passed.
-    pub(super) fn note_statement(&mut self, core: &mut Dispatcher) -> Result<(), RunError> {
-        let pending = core.is_held().then(|| core.merge().judged());
+    pub(super) fn note_statement(&mut self, dispatcher: &mut Dispatcher) -> Result<(), RunError> {
+        let pending = dispatcher.is_held().then(|| dispatcher.merge().judged());
         if self.noted.as_ref() == pending {
             return Ok(());
         }
@@ -34,19 +34,20 @@ impl Verifier {
         if let Some(journal) = &mut self.journal {
             journal.statement_passed();
         }
-        let Some(setup) = self.setup.clone().filter(|_| core.is_held()) else { return Ok(()) };
-        let seq = core.outputs_mut().next_seq()?;
-        for left in core.held_tables() {
-            let Some(schema) = core.table(left.table).map(|table| &table.schema) else { continue };
+        let Some(setup) = self.setup.clone().filter(|_| dispatcher.is_held()) else { return Ok(()) };
+        let seq = dispatcher.outputs_mut().next_seq()?;
+        for left in dispatcher.held_tables() {
+            let Some(index) = dispatcher.served(&left.name) else { continue };
+            let Some(schema) = dispatcher.table(index).map(|table| &table.schema) else { continue };
             let keeps =
                 setup.config.table_rules.schema(&schema.database, &schema.table, setup.case).drops == Drops::Keep;
-            for target in core.outputs().of_table(left.table).into_iter().filter_map(|index| core.target(index)) {
+            for target in dispatcher.of_table(index).into_iter().filter_map(|index| dispatcher.target(index)) {
                 match target.mode {
                     TableMode::Append if moves_columns(&left.follow, schema) => {
                         self.journal(|journal| journal.altered(target))
                     }
                     TableMode::Upsert if keeps && drops_rows(&left.follow) => {
-                        kept::write(&setup.config, (&target.database, &target.table), Some(seq))?;
+                        kept::write(&setup.config, (&target.database, &target.visible), Some(seq))?;
                     }
                     _ => {}
                 }

@@ -1,19 +1,17 @@
 //! Which targets a sweep is about, and what it has to know of each.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use millstream_doris_sink::{GroupCommit, TargetTable};
 
 use crate::config::{Delivery, Sink};
-use crate::control::protocol::{TableState, TableStatus};
 use crate::delivery::{TableMode, TargetNo};
 use crate::dispatch::{Dispatcher, TableVersion};
-use crate::error::RunError;
 use crate::key::Collations;
 use crate::merge::GroupId;
-use crate::sink::evolve::run::rebuild_prefix;
-use crate::sink::target::{Target, Writer};
+use crate::schema::ident::QualifiedName;
+use crate::sink::open_load::{OpenLoad, Writer};
+use crate::topology::CaptureState;
 use crate::verify::link::{Halt, Setup, Stream};
 use crate::verify::report::{Outcome, Stage, TargetReport};
 
@@ -21,26 +19,12 @@ const BEING_READ: &str = "it is still being read; verify it when `millstream sta
 const NOT_FOLLOWED: &str = "it is not replicated; `millstream status` says why";
 const QUARANTINED: &str = "it is quarantined; `millstream status` says why, and how it goes on";
 
-fn is_being_rebuilt(target: &Target) -> bool {
-    target.table.starts_with("ms_new_")
-}
-
-/// `database.table` as readers of Doris know the target, also while a new table is filled for it.
-fn name(core: &Dispatcher, setup: &Setup, target: &Target) -> String {
-    let replaced = core.table(target.source).filter(|_| is_being_rebuilt(target)).and_then(|source| {
-        let routes = setup.config.routes.targets(&source.schema.database, &source.schema.table, setup.case);
-        let mut tables = routes.into_iter().map(|route| route.table);
-        tables.find(|table| target.table.starts_with(&rebuild_prefix(core.outputs().pipeline(), table)))
-    });
-    format!("{}.{}", target.database, replaced.as_ref().unwrap_or(&target.table))
-}
-
-fn is_being_read(core: &Dispatcher, target: &Target) -> bool {
-    !core.merge().is_live(target.group) || is_being_rebuilt(target)
+fn is_being_read(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
+    !dispatcher.merge().is_live(target.group) || target.table != target.visible
 }
 
 /// Why a target cannot be verified now.
-fn refusal(core: &Dispatcher, setup: &Setup, target: &Target) -> Option<&'static str> {
+fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &OpenLoad) -> Option<&'static str> {
     match &setup.config.sink {
         Sink::Doris(doris) if doris.group_commit == GroupCommit::Async => {
             Some("with asynchronous group commit nobody knows when a load is visible; change sink.group_commit")
@@ -48,7 +32,7 @@ fn refusal(core: &Dispatcher, setup: &Setup, target: &Target) -> Option<&'static
         Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && target.mode == TableMode::Append => {
             Some("with delivery = \"at-least-once\" an append target may hold changes twice; name the upsert targets")
         }
-        _ => is_being_read(core, target).then_some(BEING_READ),
+        _ => is_being_read(dispatcher, target).then_some(BEING_READ),
     }
 }
 
@@ -59,43 +43,28 @@ pub(crate) fn is_stopped(report: &TargetReport) -> bool {
 
 /// The targets that have these names, or whose tables have; without names all. Also the names that are nobody's.
 pub(crate) fn list<'n>(
-    core: &Dispatcher,
+    dispatcher: &Dispatcher,
     setup: &Setup,
-    uncaptured: &[TableStatus],
     names: &'n [String],
 ) -> (Vec<TargetReport>, Vec<&'n str>) {
     let report = |table, target, mode, refusal: Option<&str>| {
         let stage = refusal.map_or(Stage::Open, |reason| Stage::Refused(reason.to_owned()));
         TargetReport { table, target, mode, outcome: Outcome { stage, ..Outcome::default() } }
     };
-    let written = core.targets().iter().filter(|t| !t.out);
-    let written =
-        written.map(|t| report(core.table_name(t.source), name(core, setup, t), t.mode, refusal(core, setup, t)));
-    let quarantined = core.report().quarantined.iter();
-    let quarantined =
-        quarantined.map(|q| report(q.source.clone(), q.target.clone(), TableMode::Upsert, Some(QUARANTINED)));
-    let uncaptured = uncaptured.iter().map(|t| {
-        let reason = if t.state == TableState::Refused { NOT_FOLLOWED } else { BEING_READ };
-        report(t.table.clone(), t.table.clone(), TableMode::Upsert, Some(reason))
-    });
-    let is = |name: &str, report: &TargetReport| setup.case.same(name, &report.table) || name == report.target;
-    let is_wanted = |report: &TargetReport| names.is_empty() || names.iter().any(|name| is(name, report));
-    let mut all: Vec<TargetReport> = written.chain(quarantined).chain(uncaptured).collect();
-    // The routes decide what must be covered, so that a target which the pipeline has lost track of is not omitted.
-    let listed: HashSet<String> = all.iter().map(|report| report.target.clone()).collect();
-    for schema in core.tables().iter().map(|table| &table.schema).filter(|schema| !schema.table.is_empty()) {
-        for route in setup.config.routes.targets(&schema.database, &schema.table, setup.case) {
-            let target = format!("{}.{}", route.database, route.table);
-            if !listed.contains(&target) {
-                all.push(report(
-                    format!("{}.{}", schema.database, schema.table),
-                    target,
-                    route.mode,
-                    Some(NOT_FOLLOWED),
-                ));
-            }
+    let mut all = Vec::new();
+    for (name, source) in dispatcher.topology().sources() {
+        for (no, destination) in dispatcher.topology().targets_of(source) {
+            let refusal =
+                dispatcher.numbered(no).map_or(Some(QUARANTINED), |target| refusal(dispatcher, setup, target));
+            all.push(report(name.to_string(), destination.name.to_string(), destination.mode, refusal));
+        }
+        if !source.is_captured() {
+            let reason = if matches!(source.state, CaptureState::Refused) { NOT_FOLLOWED } else { BEING_READ };
+            all.push(report(name.to_string(), name.to_string(), TableMode::Upsert, Some(reason)));
         }
     }
+    let is = |name: &str, report: &TargetReport| setup.case.same(name, &report.table) || name == report.target;
+    let is_wanted = |report: &TargetReport| names.is_empty() || names.iter().any(|name| is(name, report));
     all.retain(is_wanted);
     all.sort_by(|a, b| (&a.table, a.mode).cmp(&(&b.table, b.mode)));
     let unknown = names.iter().map(String::as_str).filter(|name| !all.iter().any(|report| is(name, report))).collect();
@@ -116,25 +85,22 @@ pub(crate) struct Subject {
 impl Subject {
     /// The target `wanted` of the source table `source`.
     pub(crate) fn find(stream: &Stream<'_>, setup: &Setup, source: &str, wanted: &str) -> Result<Self, Halt> {
-        let core = &*stream.core;
-        let is = |t: &Target| {
-            !t.out && (wanted.ends_with(&t.table) || is_being_rebuilt(t)) && name(core, setup, t) == wanted
-        };
-        let Some((index, target)) = core.targets().iter().enumerate().find(|(_, t)| is(t)) else {
-            let is_quarantined = core.report().quarantined.iter().any(|q| q.target == wanted);
-            let uncaptured = (stream.uncaptured)().into_iter().find(|t| setup.case.same(&t.table, source));
-            return Err(match uncaptured.map(|t| t.state) {
-                _ if is_quarantined => Halt::Failed(QUARANTINED.to_owned()),
-                Some(TableState::Refused) => Halt::Failed(NOT_FOLLOWED.to_owned()),
+        let dispatcher = &*stream.dispatcher;
+        let found = dispatcher.targets().find(|t| wanted.ends_with(&t.visible) && t.name() == wanted);
+        let Some((index, target)) = found.and_then(|target| Some((dispatcher.find_target(target.no)?, target))) else {
+            let known = dispatcher.topology().sources().find(|(name, _)| setup.case.same(&name.to_string(), source));
+            return Err(match known.map(|(_, source)| &source.state) {
+                Some(CaptureState::Captured { .. }) => Halt::Failed(QUARANTINED.to_owned()),
+                Some(CaptureState::Refused) => Halt::Failed(NOT_FOLLOWED.to_owned()),
                 Some(_) => Halt::Changed("its table was replaced, and is being added again".to_owned()),
                 None => Halt::Failed("its table was dropped".to_owned()),
             });
         };
-        if is_being_read(core, target) {
+        if is_being_read(dispatcher, target) {
             return Err(Halt::Changed("it is being read again".to_owned()));
         }
-        match (core.table(target.source), &target.writer) {
-            (Some(table), Writer::Doris { plan, .. }) if core.is_steady(target) => Ok(Self {
+        match (dispatcher.table(target.source), &target.writer) {
+            (Some(table), Writer::Doris { plan, .. }) if dispatcher.is_steady(target) => Ok(Self {
                 name: wanted.to_owned(),
                 index,
                 no: target.no,
@@ -149,13 +115,18 @@ impl Subject {
 
     /// Whether the target still gets rows, decoded by the same schema.
     pub(crate) fn is_current(&self, stream: &Stream<'_>) -> bool {
-        let core = &*stream.core;
-        let table = core.find_target(self.no).and_then(|index| core.table(core.target(index)?.source));
+        let dispatcher = &*stream.dispatcher;
+        let table =
+            dispatcher.find_target(self.no).and_then(|index| dispatcher.table(dispatcher.target(index)?.source));
         table.is_some_and(|table| Arc::ptr_eq(&table.access, &self.table.access))
     }
 
     /// Whether it holds rows of partitions that the source has dropped.
-    pub(crate) fn keeps_dropped_rows(&self, stream: &Stream<'_>) -> Result<bool, RunError> {
-        Ok((stream.pending)()?.notes(&self.table.schema.database, &self.table.schema.table).keeps_rows)
+    pub(crate) fn keeps_dropped_rows(&self, stream: &Stream<'_>) -> bool {
+        stream
+            .dispatcher
+            .topology()
+            .source(&QualifiedName::of(&self.table.schema))
+            .is_ok_and(|source| source.notes.keeps_rows)
     }
 }

@@ -31,7 +31,7 @@ pub(crate) async fn run(link: Link, shared: Arc<Shared>, task: u64) {
         let rest = options.every.unwrap_or_default().saturating_sub(Duration::from_secs(now().saturating_sub(began)));
         tokio::time::sleep(rest.max(Duration::from_secs(1))).await;
         let (setup, names) = (Arc::clone(&link.setup), options.tables.clone());
-        let targets = link.call(move |stream, _| Ok(Some(subject::list(stream.core, &setup, &[], &names).0))).await;
+        let targets = link.call(move |stream, _| Ok(Some(subject::list(stream.dispatcher, &setup, &names).0))).await;
         progress.state(|state| state.continuous.replace(Sweep::new(options, targets)));
     }
 }
@@ -77,8 +77,7 @@ async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
     });
     let Some(names) = names.filter(|_| progress.slot == Slot::Once) else { return Vec::new() };
     let setup = Arc::clone(&link.setup);
-    let all =
-        link.call(move |stream, _| Ok(Some(subject::list(stream.core, &setup, &(stream.uncaptured)(), &names).0)));
+    let all = link.call(move |stream, _| Ok(Some(subject::list(stream.dispatcher, &setup, &names).0)));
     all.await.into_iter().filter(subject::is_stopped).collect()
 }
 

@@ -36,8 +36,8 @@ pub(crate) struct HighWatermark {
 impl HighWatermark {
     pub(crate) fn is_passed(&self, stream: &Stream<'_>, subject: &Subject) -> bool {
         stream.at_boundary
-            && stream.core.merge().position().is_some_and(|at| *at >= self.position)
-            && stream.core.prepared_for(subject.group, self.unlogged.iter()).is_none()
+            && stream.dispatcher.merge().position().is_some_and(|at| *at >= self.position)
+            && stream.dispatcher.prepared_for(subject.group, self.unlogged.iter()).is_none()
     }
 }
 
@@ -59,12 +59,12 @@ struct Boundary {
 
 impl Boundary {
     fn of(stream: &mut Stream<'_>, loads: &Loads, subject: &Subject) -> Result<Option<Self>, RunError> {
-        let core = &mut *stream.core;
-        core.drain_encoders()?;
-        let judged = Judged { offset: core.merge().judged().clone(), decided: core.recent_xa_decisions() };
-        let waiting = u64::from(core.outputs().batch_bytes(subject.index) > 0);
-        let first_uncommitted = core.delivery().first_uncommitted().remove(&subject.no);
-        let Some(counter) = &mut core.outputs_mut().counter else { return Ok(None) };
+        let dispatcher = &mut *stream.dispatcher;
+        dispatcher.drain_encoders()?;
+        let judged = Judged { offset: dispatcher.merge().judged().clone(), decided: dispatcher.recent_xa_decisions() };
+        let waiting = u64::from(dispatcher.outputs().batch_bytes(subject.index) > 0);
+        let first_uncommitted = dispatcher.delivery().first_uncommitted().remove(&subject.no);
+        let Some(counter) = &mut dispatcher.outputs_mut().counter else { return Ok(None) };
         let own = loads.committed.iter().filter(|(no, _)| *no == subject.no).map(|(_, label)| *label);
         let labels = own.chain(stream.sink.last_label(subject.no)).collect();
         let mark = Mark { cut: counter.cut, complete: counter.cut.saturating_add(waiting) };
@@ -110,10 +110,12 @@ impl Watch {
             if !end.is_passed(stream, &of) {
                 return Ok(None);
             }
-            stream.core.open_tap(of.index, Arc::clone(&of.table.access), weak.clone(), room);
-            let judged =
-                Judged { offset: stream.core.merge().judged().clone(), decided: stream.core.recent_xa_decisions() };
-            Ok(Some((judged, of.keeps_dropped_rows(stream)?)))
+            stream.dispatcher.open_tap(of.index, Arc::clone(&of.table.access), weak.clone(), room);
+            let judged = Judged {
+                offset: stream.dispatcher.merge().judged().clone(),
+                decided: stream.dispatcher.recent_xa_decisions(),
+            };
+            Ok(Some((judged, of.keeps_dropped_rows(stream))))
         });
         let (judged, keeps_dropped_rows) = opened.await;
         progress.waits(None);
@@ -147,7 +149,7 @@ impl Watch {
             loads.awaited = hurries.then_some(subject.index);
             let is_there = hw.as_ref().map_or(stream.at_boundary, |hw| hw.is_passed(stream, &subject));
             let boundary = if is_there { Boundary::of(stream, loads, &subject)? } else { None };
-            let Some(tap) = stream.core.tap() else { return Ok(Some(Err(TapBroken::TableChanged))) };
+            let Some(tap) = stream.dispatcher.tap() else { return Ok(Some(Err(TapBroken::TableChanged))) };
             Ok(match tap.broken {
                 Some(broken) => Some(Err(broken)),
                 None if boundary.is_none() && !tap.is_filling() => None,
@@ -199,7 +201,7 @@ impl Watch {
 
     /// Whether the table is still what it was.
     pub(crate) async fn check(&self) -> Result<(), Halt> {
-        let broken = self.link.call(|stream, _| Ok(Some(stream.core.tap().and_then(|tap| tap.broken))));
+        let broken = self.link.call(|stream, _| Ok(Some(stream.dispatcher.tap().and_then(|tap| tap.broken))));
         broken.await.map_or(Ok(()), |broken| Err(broken.into()))
     }
 

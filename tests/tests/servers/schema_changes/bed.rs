@@ -163,6 +163,33 @@ impl<'s> Bed<'s> {
         self.rig.home.finish(Some(&self.rig.config()), &["status"], PATIENCE).stdout
     }
 
+    /// Runs the command that `status` recommends for each quarantined target of a table. Returns the commands.
+    #[track_caller]
+    pub(crate) fn follow_advice(&self, table: &str) -> Vec<String> {
+        let status: serde_json::Value = serde_json::from_str(&self.command(&["status", "--json"])).unwrap();
+        let name = format!("{}.{table}", self.database);
+        let table = status["tables"].as_array().unwrap().iter().find(|t| t["table"] == name).unwrap();
+        let advice = table["quarantine"].as_array().unwrap_or_else(|| panic!("{table}")).iter();
+        let mut commands: Vec<String> = advice
+            .map(|q| {
+                q["way_out"].as_str().unwrap().split('`').nth(1).unwrap().replace("millstream resync -c FILE", "resync")
+            })
+            .collect();
+        commands.dedup();
+        commands.iter().for_each(|command| drop(self.command(&command.split(' ').collect::<Vec<_>>())));
+        commands
+    }
+
+    /// The old tables that rebuilds of a target have kept.
+    pub(crate) fn old_tables(&self, database: &str, table: &str) -> Vec<String> {
+        self.rig
+            .sim()
+            .tables(database)
+            .into_iter()
+            .filter(|name| name.starts_with(&format!("{table}_until_")))
+            .collect()
+    }
+
     /// An engine that has begun to follow the stream.
     pub(crate) fn start(&self) -> Engine {
         let mut engine = self.rig.home.spawn(Some(&self.rig.config()), &["run", "--json"]).unwrap();

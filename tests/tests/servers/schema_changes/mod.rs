@@ -8,6 +8,7 @@ mod columns;
 mod doris;
 mod policy;
 mod random;
+mod recovery;
 mod source;
 mod statements;
 mod tables;

@@ -2,7 +2,7 @@
 
 use millstream_tests::rig::PATIENCE;
 
-use crate::schema_changes::bed::{assert_says, beds, plain, wait_until};
+use crate::schema_changes::bed::{assert_says, beds, plain, report, wait_until};
 
 #[test]
 fn drops_are_kept_or_followed() {
@@ -23,32 +23,63 @@ fn drops_are_kept_or_followed() {
 
 #[test]
 fn a_target_that_holds_more_is_never_rebuilt_by_itself() {
-    const WAITING: [&str; 5] = ["own", "kept", "both_", "rows_", "again"];
+    const WAITING: [&str; 3] = ["own", "rows_", "again"];
     for bed in beds("sc_more", &(plain(&WAITING) + &plain(&["other"]))) {
         bed.rig.run_well();
         for table in ["own", "again"] {
             bed.rig.sql(&format!("ALTER TABLE up_sc_more.{table} ADD COLUMN mine INT DEFAULT '4'")).unwrap();
         }
         bed.sql(
-            "ALTER TABLE own MODIFY id BIGINT; ALTER TABLE kept DROP w; ALTER TABLE kept MODIFY id BIGINT; ALTER TABLE both_ DROP w, MODIFY id BIGINT;
+            "ALTER TABLE own MODIFY id BIGINT;
              ALTER TABLE rows_ PARTITION BY HASH (id) PARTITIONS 2; ALTER TABLE rows_ TRUNCATE PARTITION p0; ALTER TABLE rows_ MODIFY id BIGINT;
              DROP TABLE again; CREATE TABLE again LIKE other; DELETE FROM other WHERE id = 1",
         );
         let before = WAITING.map(|table| bed.rig.table(&bed.up, table));
         bed.sql(&WAITING.map(|table| format!("INSERT INTO {table} (id) VALUES (3);")).concat());
-        let log = bed.rig.run().stderr;
-        assert_eq!(WAITING.map(|table| bed.rig.table(&bed.up, table)), before, "{log}");
-        assert!(bed.differences("other").is_empty() && bed.history("own") == "r1 r2 c3", "{log}");
-        let status = bed.status();
-        for table in WAITING {
-            assert_says(&status, &[&format!("`millstream resync -c FILE --truncate sc_more.{table}`")]);
-            bed.command(&["resync", "--truncate", &format!("sc_more.{table}")]);
-        }
+        let output = bed.rig.run();
+        assert!(
+            !output.exit.success() && report(&output)["quarantined"].as_array().unwrap().len() == 3,
+            "{}",
+            output.stderr
+        );
+        assert_eq!(WAITING.map(|table| bed.rig.table(&bed.up, table)), before, "{}", output.stderr);
+        assert!(bed.differences("other").is_empty() && bed.history("own") == "r1 r2 c3", "{}", output.stderr);
+        assert_eq!(
+            WAITING.map(|table| bed.follow_advice(table).concat()),
+            ["resync sc_more.own", "resync --truncate --quarantined sc_more.rows_", "resync sc_more.again"]
+        );
         bed.ends_equal(&WAITING);
-        assert_eq!(WAITING.map(|table| bed.columns(table)), ["id v w mine", "id v", "id v", "id v w", "id v w mine"]);
-        // They keep nothing any more.
-        bed.sql("ALTER TABLE kept MODIFY v TEXT; ALTER TABLE rows_ MODIFY v TEXT");
-        bed.ends_equal(&["kept", "rows_"]);
+        assert_eq!(WAITING.map(|table| bed.columns(table)), ["id v w mine", "id v w", "id v w mine"]);
+        assert_eq!(WAITING.map(|table| bed.old_tables(&bed.up, table).len()), [1, 0, 1]);
+        assert_eq!(bed.history("rows_"), "r1 r2 c3");
+        // It keeps no rows any more.
+        bed.sql("ALTER TABLE rows_ MODIFY v TEXT");
+        bed.ends_equal(&["rows_"]);
+    }
+}
+
+#[test]
+fn a_dropped_column_does_not_stop_a_rebuild_and_keeps_its_values() {
+    const TABLES: [&str; 3] = ["earlier", "at_once", "blank"];
+    for bed in beds("sc_kept", &(plain(&TABLES) + "UPDATE blank SET w = NULL")) {
+        bed.rig.run_well();
+        bed.sql(
+            "ALTER TABLE earlier DROP w; ALTER TABLE earlier MODIFY id BIGINT; ALTER TABLE at_once DROP w, MODIFY id BIGINT;
+             ALTER TABLE blank DROP w, MODIFY id BIGINT",
+        );
+        let log = bed.ends_equal(&TABLES).stderr;
+        assert_eq!(TABLES.map(|table| bed.columns(table)), ["id v w"; 3]);
+        assert!(bed.old_tables(&bed.up, "blank").is_empty(), "it had no value to keep");
+        for table in ["earlier", "at_once"] {
+            let [old] = &bed.old_tables(&bed.up, table)[..] else { panic!("no old table of {table}\n{log}") };
+            let values: Vec<_> = bed.rig.rows(&bed.up, old).into_iter().filter_map(|row| row[2].clone()).collect();
+            assert_eq!(values, ["100", "200"]);
+            [&log, &bed.status()].into_iter().for_each(|text| assert_says(text, &[old, "can be dropped"]));
+            bed.rig.sql(&format!("DROP TABLE up_sc_kept.{old}")).unwrap();
+        }
+        bed.sql("ALTER TABLE earlier MODIFY v TEXT");
+        bed.ends_equal(&TABLES);
+        assert!(bed.old_tables(&bed.up, "earlier").is_empty() && !bed.status().contains("can be dropped"));
     }
 }
 
@@ -59,8 +90,8 @@ fn the_last_target_waits_without_ending_the_run() {
         bed.rig.run_well();
         let mut engine = bed.start();
         bed.sql("ALTER TABLE t MODIFY v TEXT; UPDATE t SET v = 'x'");
-        wait_until(&mut engine, "word of it", || bed.status().contains("--truncate sc_ask.t"));
-        bed.command(&["resync", "--truncate", "sc_ask.t"]);
+        wait_until(&mut engine, "word of it", || bed.status().contains("resync -c FILE sc_ask.t"));
+        bed.follow_advice("t");
         bed.stop_when_equal(engine, &["t"]);
     }
 }

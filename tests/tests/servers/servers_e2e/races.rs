@@ -303,11 +303,8 @@ fn mysql_5_7_logs_xa_behind_what_came_later() {
             rig.assert_exact(&server.endpoint(), "behind", &["t"]);
             continue;
         }
-        for words in [
-            "behind.t: XA COMMIT X'",
-            "is logged behind a change of the same row",
-            "resync -c FILE --truncate behind.t",
-        ] {
+        for words in ["behind.t: XA COMMIT X'", "is logged behind a change of the same row", "resync -c FILE behind.t"]
+        {
             assert!(output.stderr.contains(words), "{words}: {}", output.stderr);
         }
         rig.begin_anew();

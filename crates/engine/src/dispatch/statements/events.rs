@@ -39,7 +39,7 @@ struct EventSource<'a> {
 
 impl Dispatcher {
     pub(super) fn events_of(&self, statement: &Statement, database: &str, sql: &[u8]) -> Events {
-        if !self.rules.has_events() || !self.outputs.keeps_rows(0) {
+        if !self.rules.has_events() || !self.statements.writes_lines {
             return Events::default();
         }
         let named = statement.changed_tables().into_iter().map(|name| name.in_database(database));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use millstream_binlog::Position;
 
-use crate::checkpoint::{PendingChanges, TableNotes};
+use crate::checkpoint::TableNotes;
 use crate::delivery::SourceOffset;
 use crate::dispatch::Dispatcher;
 use crate::schema::ddl::{Name, Statement};
@@ -26,6 +26,11 @@ impl Past {
         &self.migrations
     }
 
+    pub(super) fn forget(&mut self, table: usize) {
+        self.since.remove(&table);
+        self.from_catalog.remove(&table);
+    }
+
     /// Whether a table's schema may show the statement that ends `here` already.
     pub(super) fn is_ahead(&self, table: usize, here: &Position) -> bool {
         self.from_catalog.get(&table).is_some_and(|end| end.as_ref().is_none_or(|end| here <= end))
@@ -33,23 +38,23 @@ impl Past {
 }
 
 impl Dispatcher {
-    /// Takes over what earlier runs have written down, before the first event of `server`.
-    pub(crate) fn remember(&mut self, pending: &PendingChanges, server: &str) {
+    /// Takes over the migrations that earlier runs have stored, before the first event.
+    pub(crate) fn remember(&mut self, stored: &Migrations) {
         let past = &mut self.statements.past;
-        past.migrations = pending.migrations.clone();
+        past.migrations = stored.clone();
         past.migrations.rewind(self.merge.judged());
         // The start finds those that are still there.
         past.migrations.left_out.clear();
-        past.unsaved = past.migrations != pending.migrations;
-        for ((database, name), notes) in &pending.notes {
-            let Some(table) = self.names.find(database, name) else { continue };
-            let since = notes.since.as_ref().filter(|since| !self.merge.judged().is_superset(since));
-            self.statements.past.since.extend(since.map(|since| (table, since.clone())));
-            self.note_origin(table, notes, server);
-        }
+        past.unsaved = past.migrations != *stored;
     }
 
-    /// Notes whether a table's schema is the catalog's.
+    /// Notes from which position a table's schema holds, if the stream has not reached that.
+    pub(crate) fn note_since(&mut self, table: usize, notes: &TableNotes) {
+        let since = notes.since.as_ref().filter(|since| !self.merge.judged().is_superset(since));
+        self.statements.past.since.extend(since.map(|since| (table, since.clone())));
+    }
+
+    /// Notes whether a table's schema is the catalog's, for a stream from `server`.
     pub(crate) fn note_origin(&mut self, table: usize, notes: &TableNotes, server: &str) {
         let all = &mut self.statements.past.from_catalog;
         match &notes.from_catalog {
@@ -107,6 +112,10 @@ impl Dispatcher {
     pub(crate) fn migration_table_gone(&mut self, name: &Name) {
         let past = &mut self.statements.past;
         past.unsaved |= past.migrations.left_out.remove(name);
+    }
+
+    pub(crate) const fn migrations(&self) -> &Migrations {
+        &self.statements.past.migrations
     }
 
     /// What is remembered of migrations, if that has changed.

@@ -215,7 +215,17 @@ impl XaTracker {
     /// Nothing of `table` is Done, and its rows are kept from now on: no chunk of it is opened before every transaction that
     /// is undecided at this moment is decided, as its rows were not kept.
     pub fn fence(&mut self, table: GroupId) {
-        self.fences.insert(table, self.undecided.keys().cloned().collect());
+        self.fence_for(table, |_| true);
+    }
+
+    /// The same, for those of the transactions that `may_have_rows` of it.
+    pub(crate) fn fence_for(&mut self, table: GroupId, may_have_rows: impl Fn(&Xid) -> bool) {
+        self.fences.insert(table, self.undecided.keys().filter(|xid| may_have_rows(xid)).cloned().collect());
+    }
+
+    /// A table is no longer read.
+    pub(crate) fn forget(&mut self, table: GroupId) {
+        self.fences.remove(&table);
     }
 
     /// Whether chunks of the table may be opened, as far as XA is concerned.

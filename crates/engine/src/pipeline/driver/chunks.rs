@@ -81,11 +81,29 @@ impl ChunkScheduler {
             paid: BTreeMap::new(),
         }
     }
+
+    /// Forgets the open chunks of a group, and returns them.
+    pub(super) fn abandon_all(&mut self, group: GroupId) -> Vec<ChunkId> {
+        let chunks: Vec<ChunkId> = self.tables.extract_if(.., |_, id| *id == group).map(|(chunk, _)| chunk).collect();
+        self.pending.retain(|chunk, _| !chunks.contains(chunk));
+        chunks
+    }
+
+    /// A group no longer exists.
+    pub(super) fn forget(&mut self, group: GroupId) {
+        self.abandon_all(group);
+        self.cutting.remove(&group);
+        self.whole.remove(&group);
+        self.altered.remove(&group);
+        self.rows.remove(&group);
+        self.row_bytes.remove(&group);
+        self.in_one_piece.forget(group);
+    }
 }
 
 impl<B: Backend> Driver<'_, B> {
     pub(crate) fn give_up_youngest(&mut self) {
-        let Some(chunk) = self.core.merge().youngest_holding() else { return };
+        let Some(chunk) = self.dispatcher.merge().youngest_holding() else { return };
         self.smaller_chunks(chunk);
         self.abandon_chunk(chunk);
     }
@@ -101,7 +119,7 @@ impl<B: Backend> Driver<'_, B> {
     pub(crate) fn abandon_chunk(&mut self, chunk: ChunkId) {
         self.chunks.pending.remove(&chunk);
         self.chunks.tables.remove(&chunk);
-        self.core.abandon_chunk(chunk);
+        self.dispatcher.abandon_chunk(chunk);
     }
 
     pub(crate) fn on_chunk(&mut self, outcome: Outcome, now: Instant) -> Result<(), RunError> {
@@ -114,8 +132,14 @@ impl<B: Backend> Driver<'_, B> {
             self.session.rate.give_back(paid.saturating_sub(rows));
         }
         match outcome {
+            Outcome::Cut { id, .. } | Outcome::Failed { id: Some(id), .. } if self.dispatcher.group(id).is_none() => {}
+            // Its table has been altered or detached meanwhile.
+            Outcome::Failed { chunk: Some(chunk), error, .. }
+                if !self.chunks.tables.contains_key(&chunk)
+                    && !error.is_transient()
+                    && !matches!(error, Failure::OtherServer(_)) => {}
             Outcome::Chunk { chunk, lw, rows, bytes, covered, hw, unlogged } => {
-                if !self.core.merge().is_open(chunk) {
+                if !self.dispatcher.merge().is_open(chunk) {
                     return Ok(());
                 }
                 self.chunks.backoff.reset();
@@ -126,10 +150,10 @@ impl<B: Backend> Driver<'_, B> {
                     self.chunks.row_bytes.insert(*table, of_row);
                 }
                 if let Some(hw) = hw.as_ref().filter(|_| !unlogged.is_empty()) {
-                    self.core.hold_chunk(chunk, true);
+                    self.dispatcher.hold_chunk(chunk, true);
                     self.xa.unlogged.wait(chunk, hw.clone(), unlogged);
                 }
-                if !self.core.chunk_read(chunk, ReadChunk { lw, rows, covered, hw }) {
+                if !self.dispatcher.chunk_read(chunk, ReadChunk { lw, rows, covered, hw }) {
                     self.abandon_chunk(chunk);
                     return Ok(());
                 }
@@ -140,7 +164,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.chunks.cutting.remove(&id);
                 self.chunks.whole.insert(id);
                 for key in keys {
-                    self.core.split_range(id, &key);
+                    self.dispatcher.split_range(id, &key);
                 }
             }
             Outcome::Failed { chunk, id, error } => {
@@ -158,7 +182,7 @@ impl<B: Backend> Driver<'_, B> {
                 }
                 match table {
                     Some(table) if error.is_altered() => self.table_altered(table, &error, now)?,
-                    // The stream came to the statement first: the table is left out already.
+                    // The stream came to the statement first.
                     None if error.is_altered() => {}
                     _ => self.chunk_failed(error, now)?,
                 }
@@ -169,18 +193,16 @@ impl<B: Backend> Driver<'_, B> {
 
     /// A table was altered or dropped while it is read. The stream says which when it comes there; until then the others are read.
     pub(crate) fn table_altered(&mut self, id: GroupId, error: &Failure, now: Instant) -> Result<(), RunError> {
+        let Some((table, ..)) = self.dispatcher.group(id) else { return Ok(()) };
         let (since, until) = self.chunks.altered.entry(id).or_insert((now, now));
         *until = now.checked_add(AGAIN).unwrap_or(now);
         let waited = now.duration_since(*since);
-        let Some(table) = self.core.tables().iter().position(|t| t.groups.iter().any(|g| g.id == id)) else {
-            return Ok(());
-        };
-        let name = self.core.table_name(table);
+        let name = self.dispatcher.table_name(table);
         if waited.is_zero() {
             tracing::info!(table = name, reason = %error, "the table is not what it was: waiting for what the log says of that");
         } else if waited > PATIENCE {
-            self.core.leave_out_changed(table, &format!("{name} cannot be read: {error}"))?;
-            self.quarantine_failed()?;
+            self.dispatcher.leave_out_changed(table, &format!("{name} cannot be read: {error}"))?;
+            self.lifecycle().apply_found()?;
         }
         Ok(())
     }
@@ -309,14 +331,14 @@ impl<B: Backend> Driver<'_, B> {
         let idle = self.workers.count().saturating_sub(self.workers.running());
         let mut ranges = 0usize;
         let mut first: Option<(GroupId, Arc<TableReader>, KeyRange)> = None;
-        for (captured, id) in self.core.to_read(false) {
+        for (captured, id) in self.dispatcher.to_read(false) {
             if self.chunks.cutting.contains(&id)
                 || self.chunks.altered.get(&id).is_some_and(|(_, until)| now < *until)
-                || self.xa.unlogged.keeps_out(id, &self.core)
+                || self.xa.unlogged.keeps_out(id, &self.dispatcher)
             {
                 continue;
             }
-            let unread = self.core.merge().unread(id);
+            let unread = self.dispatcher.merge().unread(id);
             ranges = ranges.saturating_add(unread.len());
             if first.is_none() {
                 let schema = &captured.schema;
@@ -336,7 +358,7 @@ impl<B: Backend> Driver<'_, B> {
         let rows = self.chunks.rows.get(&id).copied().unwrap_or(self.limits.chunk_rows).min(self.fitting_rows(id));
         // A chunk that nobody pays for is not marked: its changes would be held for nothing.
         let rows = self.session.rate.take(Reads::Ranges, rows, self.session.clock(now))?;
-        let Some(opening) = self.core.open_chunk(id, range.clone()) else {
+        let Some(opening) = self.dispatcher.open_chunk(id, range.clone()) else {
             self.session.rate.give_back(rows);
             return None;
         };
@@ -349,7 +371,7 @@ impl<B: Backend> Driver<'_, B> {
             access,
             range,
             covers: opening.covers,
-            decided: self.core.recent_xa_decisions(),
+            decided: self.dispatcher.recent_xa_decisions(),
             rows,
             bytes: self.limits.chunk_bytes,
         })

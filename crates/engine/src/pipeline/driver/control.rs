@@ -4,11 +4,13 @@ use tokio::time::Instant;
 
 use crate::checkpoint::Backend;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
-use crate::control::resync;
-use crate::control::{Asked, left_out};
+use crate::control::resync::{self, Asking};
+use crate::control::{Asked, left_out, uncaptured};
 use crate::error::RunError;
 use crate::merge::RangeState;
 use crate::pipeline::driver::{Driver, chunk_bytes};
+use crate::schema::ident::QualifiedName;
+use crate::topology::{SourceTable, TableEvent};
 
 impl<B: Backend> Driver<'_, B> {
     /// Carries a request out, or begins to.
@@ -18,6 +20,12 @@ impl<B: Backend> Driver<'_, B> {
             Asked::Verify(request, reply) => {
                 if !reply.is_closed() {
                     reply.send(self.on_verify_request(request)).ok();
+                }
+                return Ok(());
+            }
+            Asked::Recover(resync, reply) => {
+                if !reply.is_closed() {
+                    reply.send(self.request_resync(&resync, true)?).ok();
                 }
                 return Ok(());
             }
@@ -33,7 +41,7 @@ impl<B: Backend> Driver<'_, B> {
         let answer = match request {
             Request::Status => Reply::Status(Box::new(self.status())),
             Request::Set(speed) => self.set_speed(speed),
-            Request::Resync(resync) => self.request_resync(&resync)?,
+            Request::Resync(resync) => self.request_resync(&resync, false)?.map_or_else(Reply::Error, Reply::Done),
         };
         // Whoever asked may be gone by now.
         reply.send(answer).ok();
@@ -59,94 +67,79 @@ impl<B: Backend> Driver<'_, B> {
         Reply::Done(format!("{text}, until the engine ends; for longer change [snapshot] in the configuration"))
     }
 
-    /// Keeps the request, durably; it is carried out when everything judged so far is committed.
-    fn request_resync(&mut self, resync: &Resync) -> Result<Reply, RunError> {
+    /// Stores the request; it is carried out at the next barrier.
+    fn request_resync(&mut self, resync: &Resync, only_quarantined: bool) -> Result<Result<String, String>, RunError> {
         if self.ending {
-            return Ok(Reply::Error("the engine is ending; ask again".to_owned()));
+            return Ok(Err("the engine is ending; ask again".to_owned()));
         }
-        let pending = self.store.pending_changes()?;
-        let known = self.store.read()?.map_or_else(Vec::new, |state| resync::known(&state, &pending));
-        let suits = resync::check_sink(&self.preparer.config.sink, resync, true);
-        let requests = match suits.and_then(|()| resync::requests(resync, &known, self.preparer.case)) {
-            Ok(requests) => requests,
-            Err(problem) => return Ok(Reply::Error(problem)),
+        let asked = Asking { resync, only_quarantined, running: true };
+        let known = resync::known(self.dispatcher.topology(), &[]);
+        let (requests, answer) = match asked.accept(&self.preparer.config.sink, &known, self.preparer.case) {
+            Ok(accepted) => accepted,
+            Err(problem) => return Ok(Err(problem)),
         };
-        self.store.request_resync(&requests)?;
-        for request in &requests {
-            tracing::info!(
-                table = format!("{}.{}", request.database, request.table),
-                truncate = request.truncate,
-                "asked to read a table again"
-            );
+        for (table, request) in &requests {
+            tracing::info!(%table, truncate = request.truncate || request.discard, "asked to read a table again");
         }
-        self.change.request(&requests);
-        Ok(Reply::Done(resync::accepted(&requests, true)))
+        self.lifecycle().apply(TableEvent::ResyncRequested(requests))?;
+        Ok(Ok(answer))
+    }
+
+    fn table_status(&self, name: &QualifiedName, source: &SourceTable) -> TableStatus {
+        let (topology, merge) = (self.dispatcher.topology(), self.dispatcher.merge());
+        let captured = self.dispatcher.served(name).and_then(|index| self.dispatcher.table(index));
+        let groups = || captured.into_iter().flat_map(|captured| &captured.groups);
+        let mut ranges = [0usize; 3];
+        for (_, state) in groups().filter_map(|group| merge.ranges(group.id)).flat_map(|ranges| ranges.iter()) {
+            let [done, reading, unread] = &mut ranges;
+            let count = match state {
+                RangeState::Done(_) => done,
+                RangeState::Reading(_) => reading,
+                RangeState::Unread => unread,
+            };
+            *count = count.saturating_add(1);
+        }
+        let is_rebuilt = topology.targets_of(source).any(|(_, destination)| destination.rebuild.is_some());
+        let state = match (
+            groups().all(|g| merge.is_live(g.id)) && !is_rebuilt,
+            groups().any(|g| merge.keeps_emitting(g.id)),
+        ) {
+            _ if topology.request(name).is_any() => TableState::Requested,
+            (true, _) => TableState::Live,
+            (false, true) => TableState::Resync,
+            (false, false) => TableState::Snapshot,
+        };
+        let targets = || groups().flat_map(|group| &group.targets).filter_map(|index| self.dispatcher.target(*index));
+        let reason = targets()
+            .find_map(|target| self.commits.why_stuck(target))
+            .or_else(|| topology.activity(source, |no| self.background.steps.hindrance(no)))
+            .or_else(|| source.notes.summary(name, self.dispatcher.migrations()));
+        TableStatus {
+            table: name.to_string(),
+            state,
+            targets: targets().map(|t| format!("{} ({})", t.name(), t.mode)).collect(),
+            ranges,
+            snapshot_rows: Some(captured.map_or(0, |captured| captured.snapshot_rows)),
+            reason,
+        }
     }
 
     pub(super) fn status(&self) -> Status {
-        let pending = self.store.pending_changes().unwrap_or_default();
-        let change = &self.change;
-        let mut tables: Vec<TableStatus> = self
-            .core
-            .tables()
-            .iter()
-            .enumerate()
-            // One that is forgotten has no name.
-            .filter(|(_, captured)| !captured.schema.table.is_empty())
-            .map(|(i, captured)| {
-                let mut ranges = [0usize; 3];
-                let mut live = true;
-                let mut again = false;
-                let mut targets = Vec::new();
-                for group in &captured.groups {
-                    live &= self.core.merge().is_live(group.id);
-                    again |= self.core.merge().keeps_emitting(group.id);
-                    for (_, state) in self.core.merge().ranges(group.id).into_iter().flat_map(|r| r.iter()) {
-                        let [done, reading, unread] = &mut ranges;
-                        let count = match state {
-                            RangeState::Done(_) => done,
-                            RangeState::Reading(_) => reading,
-                            RangeState::Unread => unread,
-                        };
-                        *count = count.saturating_add(1);
-                    }
-                    let of_group = group.targets.iter().filter_map(|i| self.core.target(*i));
-                    targets.extend(of_group.map(|t| format!("{}.{} ({})", t.database, t.table, t.mode)));
-                }
-                let schema = &captured.schema;
-                let state = match (live, again) {
-                    _ if change.is_requested(&schema.database, &schema.table) => TableState::Requested,
-                    (true, _) => TableState::Live,
-                    (false, true) => TableState::Resync,
-                    (false, false) => TableState::Snapshot,
-                };
-                let table = self.core.table_name(i);
-                let snapshot_rows = Some(captured.snapshot_rows);
-                let reason = self
-                    .why_stuck(i)
-                    .or_else(|| self.changing(i))
-                    .or_else(|| pending.kept(&schema.database, &schema.table));
-                TableStatus { table, state, targets, ranges, snapshot_rows, reason }
-            })
-            .collect();
-        tables.extend(change.adding());
+        let topology = self.dispatcher.topology();
+        let captured = topology.sources().filter(|(_, source)| source.is_captured());
+        let mut tables: Vec<TableStatus> = captured.map(|(name, source)| self.table_status(name, source)).collect();
+        tables.extend(uncaptured(topology));
         tables.sort_by(|a, b| a.table.cmp(&b.table));
         Status {
             pipeline: self.preparer.config.name.clone(),
             running: true,
             era: self.era,
-            position: self.core.merge().position().map(ToString::to_string),
+            position: self.dispatcher.merge().position().map(ToString::to_string),
             durable: self.reporter.durable(),
-            undecided: self.core.undecided(),
+            undecided: self.dispatcher.undecided(),
             rows_per_second: Some(self.session.rate.rows_per_second()),
             workers: Some(self.session.workers),
-            left_out: self
-                .core
-                .report()
-                .quarantined
-                .iter()
-                .map(|q| left_out(&q.source, &q.target, &q.reason))
-                .collect(),
+            left_out: topology.quarantined().iter().map(|q| left_out(&q.target)).collect(),
             tables,
         }
     }

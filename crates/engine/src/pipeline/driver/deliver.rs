@@ -9,15 +9,17 @@ use tokio::time::Instant;
 
 use crate::checkpoint::{Backend, Recording, StoreError};
 use crate::delivery::{CommitPermit, LoadId, Step, TargetNo};
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
 use crate::pipeline::driver::Driver;
 use crate::sink::doris::atomic::{Group, Moved};
-use crate::sink::schedule::Schedule;
-use crate::sink::target::Upload;
+use crate::sink::open_load::Upload;
+use crate::sink::schedule::{Schedule, millis};
 use crate::sink::throttle::Close;
 use crate::sink::{Sink, SinkEvent};
 use crate::status::Phase;
+use crate::verify::Verifier;
 
 /// How long a stop waits for loads that Doris does not take, when everything else is done.
 const LATE_PATIENCE: Duration = Duration::from_secs(5);
@@ -44,6 +46,7 @@ pub(super) struct CommitState {
     pub(super) leftovers_at: Instant,
     /// Whether it was said that loads wait for their commit for long.
     pub(super) precommit_warned: bool,
+    began: Instant,
 }
 
 impl CommitState {
@@ -61,6 +64,43 @@ impl CommitState {
             strain: None,
             leftovers_at: now.checked_add(Duration::from_secs(60)).unwrap_or(now),
             precommit_warned: false,
+            began: now,
+        }
+    }
+
+    /// Milliseconds since the attempt began.
+    pub(super) fn clock(&self, now: Instant) -> u64 {
+        millis(now.duration_since(self.began))
+    }
+
+    /// Hands the loads that were cut to the sink.
+    pub(super) fn send_uploads(&mut self, dispatcher: &mut Dispatcher, sink: &mut Sink, verifier: &mut Verifier) {
+        let new = dispatcher.outputs_mut().take_uploads();
+        for upload in &new {
+            self.uploading_bytes = self.uploading_bytes.saturating_add(upload.weight());
+        }
+        let waiting = core::mem::take(&mut self.waiting_uploads);
+        // Rows that are changed in part must find the rows that earlier epochs brought.
+        let parts = waiting.iter().chain(&new).any(|upload| upload.columns.is_some());
+        let before = if parts { dispatcher.delivery().first_uncommitted() } else { BTreeMap::new() };
+        for upload in waiting.into_iter().chain(new) {
+            if upload.columns.is_some() && before.get(&upload.id.target).is_some_and(|epoch| *epoch < upload.id.epoch) {
+                self.waiting_uploads.push(upload);
+                continue;
+            }
+            let Some(target) = dispatcher.target(upload.target) else { continue };
+            self.schedule.loaded(&target.database, target.no, self.clock(Instant::now()));
+            verifier.sealed(target, &upload);
+            sink.upload(target, upload);
+        }
+    }
+
+    /// A target gets no more rows.
+    pub(super) fn forget(&mut self, target: TargetNo) {
+        self.committing.retain(|id| id.target != target);
+        self.stuck.remove(&target);
+        for upload in self.waiting_uploads.extract_if(.., |upload| upload.id.target == target) {
+            self.uploading_bytes = self.uploading_bytes.saturating_sub(upload.weight());
         }
     }
 
@@ -76,42 +116,42 @@ impl CommitState {
 impl<B: Backend> Driver<'_, B> {
     /// Cuts loads where batches take too much.
     pub(crate) fn make_room(&mut self) -> Result<(), RunError> {
-        while self.core.outputs().memory() > self.limits.output / 2 && self.core.make_room()? {
-            self.send_uploads();
+        while self.dispatcher.outputs().memory() > self.limits.output / 2 && self.dispatcher.make_room()? {
+            self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier);
         }
-        if self.core.outputs().has_full_lines() {
-            self.sink.flush_lines(self.core.outputs_mut().lines_mut())?;
+        if self.dispatcher.outputs().has_full_lines() {
+            self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
         }
         Ok(())
     }
 
     /// Closes the filling epoch, between transactions, if that is due.
     pub(super) fn close_epoch(&mut self, now: Instant) -> Result<(), RunError> {
-        let clock = self.clock(now);
+        let clock = self.commits.clock(now);
         let close = match self.commits.schedule.due(clock) {
-            _ if !self.core.delivery().may_close() => return Ok(()),
+            _ if !self.dispatcher.delivery().may_close() => return Ok(()),
             _ if self.ending || self.pausing => Close::Flush,
-            _ if self.core.outputs().wants_close() => Close::Regular,
+            _ if self.dispatcher.outputs().wants_close() => Close::Regular,
             Some(close) => close,
             None if self.hurry_for_verifier(clock) => Close::Overflow,
             None => return Ok(()),
         };
-        self.sink.flush_lines(self.core.outputs_mut().lines_mut())?;
-        if matches!(self.sink, Sink::Jsonl(_)) && self.core.outputs().has_emitted() {
+        self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
+        if matches!(self.sink, Sink::Jsonl(_)) && self.dispatcher.outputs().has_emitted() {
             self.session.board.committed();
         }
-        self.core.outputs().check_lines(self.sink.lines_written())?;
-        self.core.drain_encoders()?;
+        self.dispatcher.outputs().check_lines(self.sink.lines_written())?;
+        self.dispatcher.drain_encoders()?;
         // The encoders may have rejected a row just now. Its quarantine must be durable before a checkpoint passes the row.
-        self.quarantine_failed()?;
+        self.lifecycle().apply_found()?;
         self.observe_strain(clock);
-        let overflow = self.core.select_throttled(&self.commits.schedule, close, clock);
-        let closed = self.core.close_epoch(self.sink.output_bytes())?;
+        let overflow = self.dispatcher.select_throttled(&self.commits.schedule, close, clock);
+        let closed = self.dispatcher.close_epoch(self.sink.output_bytes())?;
         if closed {
             self.report_close();
         }
         // The first change after a quiet time goes at once; rows that wait are looked at again a tick later.
-        if closed || close == Close::Overflow || self.core.outputs().active().any(|(_, t)| t.held) {
+        if closed || close == Close::Overflow || self.dispatcher.outputs().active().any(|(_, t)| t.held) {
             self.commits.schedule.closed(close, clock, overflow);
         }
         Ok(())
@@ -126,27 +166,6 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
-    pub(crate) fn send_uploads(&mut self) {
-        let new = self.core.outputs_mut().take_uploads();
-        for upload in &new {
-            self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_add(upload.weight());
-        }
-        let waiting = core::mem::take(&mut self.commits.waiting_uploads);
-        // Rows that are changed in part must find the rows that earlier epochs brought.
-        let parts = waiting.iter().chain(&new).any(|upload| upload.columns.is_some());
-        let before = if parts { self.core.delivery().first_uncommitted() } else { BTreeMap::new() };
-        for upload in waiting.into_iter().chain(new) {
-            if upload.columns.is_some() && before.get(&upload.id.target).is_some_and(|epoch| *epoch < upload.id.epoch) {
-                self.commits.waiting_uploads.push(upload);
-                continue;
-            }
-            let Some(target) = self.core.target(upload.target) else { continue };
-            self.commits.schedule.loaded(&target.database, target.no, self.clock(Instant::now()));
-            self.verifier.sealed(target, &upload);
-            self.sink.upload(target, upload);
-        }
-    }
-
     pub(crate) fn sink_event(&mut self, event: SinkEvent) -> Result<(), RunError> {
         match event {
             SinkEvent::Uploaded { id, bytes, memory, result } => {
@@ -155,13 +174,10 @@ impl<B: Backend> Driver<'_, B> {
                     Ok(uploaded) => uploaded,
                     Err(failed) => return self.sink_failed(id, failed, bytes),
                 };
-                let clock = self.clock(Instant::now());
-                if self.core.delivery().has(id) {
-                    self.core.outputs_mut().loaded(id.target, uploaded.too_many_versions, clock);
-                    self.core.delivery_mut().precommitted(id, uploaded.txn, clock);
-                } else if let Some(target) = self.core.numbered(id.target) {
-                    // It was left out meanwhile.
-                    self.sink.abort(target, uploaded.txn);
+                let clock = self.commits.clock(Instant::now());
+                if self.dispatcher.delivery().has(id) {
+                    self.dispatcher.outputs_mut().loaded(id.target, uploaded.too_many_versions, clock);
+                    self.dispatcher.delivery_mut().precommitted(id, uploaded.txn, clock);
                 }
             }
             SinkEvent::Committed { id, result } => {
@@ -169,27 +185,27 @@ impl<B: Backend> Driver<'_, B> {
                 if let Err(failed) = result {
                     return self.sink_failed(id, failed, 0);
                 }
-                let target = self.core.numbered(id.target);
+                let target = self.dispatcher.numbered(id.target);
                 if let Some(target) = target {
                     self.sink.remember(target, id);
                 }
                 self.session.board.committed();
-                self.verifier.committed(id, self.core.delivery().label(id));
+                self.verifier.committed(id, self.dispatcher.delivery().label(id));
                 self.commits.committing.remove(&id);
-                self.core.delivery_mut().committed(id);
-                self.core.count(|report| &mut report.loads);
+                self.dispatcher.delivery_mut().committed(id);
+                self.dispatcher.count(|report| &mut report.loads);
             }
             SinkEvent::Moved { group, result } => match result? {
                 Moved::Visible(_) => {
                     self.sink.moved(&group);
                     self.session.board.committed();
-                    let Self { core, commits, verifier, .. } = self;
+                    let Self { dispatcher, commits, verifier, .. } = self;
                     commits.committing.retain(|id| {
-                        let moved = id.epoch == group.epoch && core.delivery().is_staged(*id);
+                        let moved = id.epoch == group.epoch && dispatcher.delivery().is_staged(*id);
                         if moved {
                             verifier.committed(*id, None);
-                            core.delivery_mut().committed(*id);
-                            core.count(|report| &mut report.loads);
+                            dispatcher.delivery_mut().committed(*id);
+                            dispatcher.count(|report| &mut report.loads);
                         }
                         !moved
                     });
@@ -209,20 +225,20 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Record, commit, mark: whatever the epoch's next step is.
     pub(crate) async fn deliver(&mut self) -> Result<(), RunError> {
-        if let Some(targets) = self.core.delivery_mut().gather() {
+        if let Some(targets) = self.dispatcher.delivery_mut().gather() {
             self.look(&targets);
         }
         if self.commits.looking {
             return Ok(());
         }
         loop {
-            match self.core.delivery_mut().step() {
+            match self.dispatcher.delivery_mut().step() {
                 Step::Write(record) => {
-                    self.commits.group = Group::of(&record, self.core.outputs().pipeline(), |no| {
-                        self.core.numbered(no).map(|t| (t.database.clone(), t.table.clone()))
+                    self.commits.group = Group::of(&record, self.dispatcher.outputs().pipeline(), |no| {
+                        self.dispatcher.numbered(no).map(|t| (t.database.clone(), t.table.clone()))
                     })?;
                     let here = Subject::Record { epoch: record.epoch };
-                    self.verifier.recording(&record, &self.core).await;
+                    self.verifier.recording(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
                     self.commits.recording = Some(self.store.begin_record(self.era, &record)?);
                     if let Some(permit) = self.commits.permit().now_or_never() {
@@ -235,19 +251,19 @@ impl<B: Backend> Driver<'_, B> {
                         if !self.commits.committing.insert(id) {
                             continue;
                         }
-                        if self.core.delivery().is_staged(id) {
+                        if self.dispatcher.delivery().is_staged(id) {
                             // All of them are here; the first one takes the others along.
                             if let (Some(permit), Some(group)) =
-                                (self.core.delivery().permit(), self.commits.group.take())
+                                (self.dispatcher.delivery().permit(), self.commits.group.take())
                             {
                                 self.sink.publish(permit, group);
                                 started = true;
                             }
                         } else {
-                            let target = self.core.numbered(id.target);
-                            let load = self.core.delivery().label(id);
+                            let target = self.dispatcher.numbered(id.target);
+                            let load = self.dispatcher.delivery().label(id);
                             if let (Some(target), Some(permit), Some(load)) =
-                                (target, self.core.delivery().permit(), load)
+                                (target, self.dispatcher.delivery().permit(), load)
                             {
                                 self.sink.commit(permit, target, id, txn, load);
                                 started = true;
@@ -263,9 +279,9 @@ impl<B: Backend> Driver<'_, B> {
                     self.hooks.at(Point::BeforeMark, here).await?;
                     self.store.mark_committed(self.era, epoch)?;
                     self.hooks.at(Point::AfterMark, here).await?;
-                    self.sink.forget(self.core.delivery().labels(epoch));
-                    self.core.delivery_mut().marked();
-                    self.core.count(|report| &mut report.epochs);
+                    self.sink.forget(self.dispatcher.delivery().labels(epoch));
+                    self.dispatcher.delivery_mut().marked();
+                    self.dispatcher.count(|report| &mut report.epochs);
                 }
                 _ => return Ok(()),
             }
@@ -275,18 +291,18 @@ impl<B: Backend> Driver<'_, B> {
     pub(super) async fn recorded(&mut self, permit: CommitPermit) -> Result<(), RunError> {
         let here = Subject::Record { epoch: permit.epoch() };
         self.commits.recording = None;
-        self.core.delivery_mut().recorded(permit);
-        self.sink.forget(self.core.delivery().superseded());
+        self.dispatcher.delivery_mut().recorded(permit);
+        self.sink.forget(self.dispatcher.delivery().superseded());
         Ok(self.hooks.at(Point::AfterRecord, here).await?)
     }
 
     pub(crate) async fn is_finished(&mut self) -> Result<bool, RunError> {
         let idle = self.ending
-            && !self.core.is_inside()
-            && self.core.delivery().is_at_rest()
-            && self.core.is_clean(false)
-            && !self.core.outputs().has_failed()
-            && (self.stop_seen.is_some() || !self.alters.has_steps())
+            && !self.dispatcher.is_inside()
+            && self.dispatcher.delivery().is_at_rest()
+            && self.dispatcher.is_clean(false)
+            && !self.dispatcher.has_events()
+            && (self.stop_seen.is_some() || !self.dispatcher.topology().is_altering())
             && !self.sink.is_aborting()
             && self.commits.uploading_bytes == 0;
         let patience = LATE_PATIENCE.min(self.preparer.config.operation().shutdown_timeout.div_f32(4.0));

@@ -9,12 +9,13 @@ use millstream_binlog::Position;
 use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
-use crate::checkpoint::{Backend, ResyncRequest, StoredTarget};
+use crate::checkpoint::Backend;
 use crate::connect::way_on;
 use crate::error::RunError;
 use crate::merge::{GroupId, KeyRange};
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::sink::spill::lost;
 use crate::snapshot::full_scan::{Piece, Quota, WholeEvent, WholeReader};
 use crate::snapshot::pool::Failure;
@@ -70,6 +71,12 @@ impl FullScans {
         self.reading.clear();
     }
 
+    /// Ends a group's scan.
+    pub(super) fn forget(&mut self, id: GroupId) {
+        self.reading.retain(|reading| reading.id != id);
+        self.paused.remove(&id);
+    }
+
     pub(super) fn is_reading(&self, id: GroupId) -> bool {
         self.reading.iter().any(|reading| reading.id == id)
     }
@@ -90,16 +97,16 @@ impl<B: Backend> Driver<'_, B> {
         if self.stream.source.is_none() {
             return;
         }
-        let (merge, state) = (self.core.merge(), &mut self.chunks);
+        let (merge, state) = (self.dispatcher.merge(), &mut self.chunks);
         let range = KeyRange::default();
-        for (table, id) in self.core.to_read(true) {
+        for (table, id) in self.dispatcher.to_read(true) {
             if state.in_one_piece.count() >= self.workers.count() {
                 return;
             }
             let is_next = !merge.reads_whole(id)
                 && !state.in_one_piece.is_reading(id)
                 && !state.in_one_piece.is_paused(id, now)
-                && !self.change.is_requested(&table.schema.database, &table.schema.table)
+                && !self.dispatcher.topology().request(&QualifiedName::of(&table.schema)).truncate
                 && self.hooks.may_open(&table.schema.database, &table.schema.table, &range);
             if !is_next {
                 continue;
@@ -130,7 +137,7 @@ impl<B: Backend> Driver<'_, B> {
                     return Ok(());
                 }
                 // No event is judged between the note and this.
-                if self.core.open_full_scan(id, hw.clone(), seen) {
+                if self.dispatcher.open_full_scan(id, hw.clone(), seen) {
                     tracing::info!(table = reading.name, at = %hw, "reading the table in one piece, as no key leads through it");
                     reading.hw = Some(hw);
                     state.paused.remove(&id);
@@ -163,13 +170,17 @@ impl<B: Backend> Driver<'_, B> {
             Failure::Read(e) => e.connection().filter(|e| e.is_access_denied()),
             _ => None,
         };
-        if let Some(denied) = denied {
-            return Err(StopReason::SourceRefuses.stopped(format!(
-                "{name} is read in one piece, under a short lock, and the source refuses that: {failure}{}",
-                way_on(denied)
-            )));
+        if let (Some(denied), Some((table, ..))) = (denied, self.dispatcher.group(id)) {
+            let way = way_on(denied);
+            let text =
+                format!("{name} is read in one piece, under a short lock, and the source refuses that: {failure}{way}");
+            self.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
+            return self.lifecycle().apply_found();
         }
-        if failure.is_altered() && !begun {
+        if failure.is_altered() {
+            if begun {
+                self.lifecycle().interrupt_scans(&[id], &failure.to_string())?;
+            }
             let until = now.checked_add(PAUSES.0).unwrap_or(now);
             self.chunks.in_one_piece.paused.insert(id, (until, Backoff::new(PAUSES.0, PAUSES.1)));
             return self.table_altered(id, &failure, now);
@@ -178,7 +189,7 @@ impl<B: Backend> Driver<'_, B> {
             return self.chunk_failed(failure, now);
         }
         if begun {
-            return self.begin_anew(&[id], &failure.to_string());
+            return self.lifecycle().interrupt_scans(&[id], &failure.to_string());
         }
         let (until, backoff) =
             self.chunks.in_one_piece.paused.entry(id).or_insert_with(|| (now, Backoff::new(PAUSES.0, PAUSES.1)));
@@ -210,11 +221,11 @@ impl<B: Backend> Driver<'_, B> {
                 continue;
             };
             // Otherwise its targets are left out, or it is to be read again.
-            let mut goes_on = self.core.merge().reads_whole(reading.id);
+            let mut goes_on = self.dispatcher.merge().reads_whole(reading.id);
             if goes_on && let Some(piece) = reading.piece.take() {
-                self.core.enter_whole(reading.id, &piece.rows, hw)?;
+                self.dispatcher.enter_whole(reading.id, &piece.rows, hw)?;
                 if piece.last {
-                    self.core.full_scan_read(reading.id);
+                    self.dispatcher.full_scan_read(reading.id);
                     goes_on = false;
                 }
             } else if goes_on
@@ -232,51 +243,18 @@ impl<B: Backend> Driver<'_, B> {
                 self.chunks.in_one_piece.reading.remove(at);
             }
         }
-        self.core.finish_whole()
+        self.dispatcher.finish_whole()
     }
 
     /// jsonl: writes the lines that lie in a file, which come before any others are written. No epoch can end between them, and nothing else comes there.
     pub(crate) async fn write_pieces(&mut self) -> Result<(), RunError> {
-        while let Some(piece) = self.core.outputs_mut().next_piece() {
+        while let Some(piece) = self.dispatcher.outputs_mut().next_piece() {
             for part in piece.parts() {
                 self.sink.write_lines(&part.map_err(lost)?)?;
                 // There may be many: whoever keeps connections alive goes on meanwhile.
                 tokio::task::yield_now().await;
             }
         }
-        Ok(())
-    }
-
-    /// The stream is lost: a snapshot that it has not reached may have seen what the server has forgotten since.
-    pub(crate) fn whole_lost(&mut self, why: &str) -> Result<(), RunError> {
-        let ahead: Vec<GroupId> = self.core.merge().whole_ahead().collect();
-        self.begin_anew(&ahead, why)
-    }
-
-    /// Reading these in one piece was interrupted: asks for them to be read again, with empty targets. Nothing of them can be Done
-    /// before that, as the stream pauses for it at its next boundary; and the request outlives this run.
-    pub(super) fn begin_anew(&mut self, tables: &[GroupId], why: &str) -> Result<(), RunError> {
-        let mut requests = Vec::new();
-        for table in self.core.tables().iter().filter(|t| t.groups.iter().any(|g| tables.contains(&g.id))) {
-            let (database, table) = (table.schema.database.clone(), table.schema.table.clone());
-            tracing::warn!(
-                table = format!("{database}.{table}"),
-                reason = why,
-                "reading the table in one piece was interrupted: its targets are emptied, and it is read from its beginning"
-            );
-            requests.push(ResyncRequest { database, table, truncate: true });
-        }
-        if requests.is_empty() {
-            return Ok(());
-        }
-        let asked = |t: &StoredTarget| requests.iter().any(|r| r.database == t.source.0 && r.table == t.source.1);
-        if self.store.read()?.is_some_and(|state| state.targets.iter().any(|t| t.quarantine.is_some() && asked(t))) {
-            // A request would heal a target that nobody has mended. The next start empties the others without one.
-            return Err(RunError::away(format!("reading a table in one piece was interrupted: {why}")));
-        }
-        self.chunks.in_one_piece.reading.retain(|reading| !tables.contains(&reading.id));
-        self.store.request_full_scan(&requests)?;
-        self.change.request(&requests);
         Ok(())
     }
 }

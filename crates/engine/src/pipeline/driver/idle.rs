@@ -57,14 +57,16 @@ impl Ticks {
 impl<B: Backend> Driver<'_, B> {
     /// Whether all that the source has sent is delivered, and nothing waits for a time.
     pub(super) fn is_idle(&self) -> bool {
-        let (core, stream) = (&self.core, &self.stream);
-        let read = stream.source.is_some() && stream.backlog.is_empty() && !core.is_inside() && !core.is_paused();
-        let closed = core.closed_at().passed == *core.merge().judged()
-            && !core.outputs().has_emitted()
-            && core.outputs().active().all(|(_, target)| target.is_at_rest());
-        let delivered = core.delivery().is_at_rest() && !core.delivery().wants_record() && !self.sink.is_busy();
-        let changing = self.change.is_any() || self.alters.is_any() || core.is_held() || self.verifier.is_busy();
-        read && closed && delivered && !changing && core.is_live() && !self.ending && self.may_read()
+        let (dispatcher, stream) = (&self.dispatcher, &self.stream);
+        let read =
+            stream.source.is_some() && stream.backlog.is_empty() && !dispatcher.is_inside() && !dispatcher.is_paused();
+        let closed = dispatcher.closed_at().passed == *dispatcher.merge().judged()
+            && !dispatcher.outputs().has_emitted()
+            && dispatcher.outputs().active().all(|(_, target)| target.is_at_rest());
+        let delivered =
+            dispatcher.delivery().is_at_rest() && !dispatcher.delivery().wants_record() && !self.sink.is_busy();
+        let changing = dispatcher.topology().is_busy() || dispatcher.is_held() || self.verifier.is_busy();
+        read && closed && delivered && !changing && dispatcher.is_live() && !self.ending && self.may_read()
     }
 }
 

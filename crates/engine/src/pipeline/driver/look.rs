@@ -4,17 +4,17 @@ use millstream_doris_sink::client::NameSum;
 use millstream_doris_sink::table::ExistingTable;
 
 use crate::checkpoint::Backend;
-use crate::delivery::{TableMode, TargetNo};
+use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
-use crate::sink::target::{Target, Writer};
+use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::{Changed, Matter, Watched};
 
 impl<B: Backend> Driver<'_, B> {
     /// Begins to look at the tables of these targets. The epoch's record waits for the answer.
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
-        let watched = targets.iter().filter_map(|no| self.core.numbered(*no)).filter_map(|t| {
+        let watched = targets.iter().filter_map(|no| self.dispatcher.numbered(*no)).filter_map(|t| {
             let Writer::Doris { plan, .. } = &t.writer else { return None };
             let matter = Matter::Target(t.no);
             let made_with = || NameSum::of(plan.columns.iter().map(|column| column.name.as_str()));
@@ -32,16 +32,9 @@ impl<B: Backend> Driver<'_, B> {
             match changed.matter {
                 Matter::Mark => self.sink.is_owned(&changed)?,
                 Matter::Target(no) => {
-                    let Some(index) = self.core.find_target(no) else {
-                        continue;
-                    };
-                    let late = self.sink.shows_at_once();
-                    let found = self.core.target(index).and_then(|target| {
-                        let source = self.core.table_name(target.source);
-                        wrong(target, changed.now.as_ref(), &source, late)
-                    });
-                    match found {
-                        Some(reason) => self.poisoned(index, StopReason::TargetChanged, reason)?,
+                    let Some(target) = self.dispatcher.numbered(no) else { continue };
+                    match wrong(target, changed.now.as_ref(), self.sink.shows_at_once()) {
+                        Some(reason) => self.fail(no, StopReason::TargetChanged, reason)?,
                         None => self.sink.expect(&changed),
                     }
                 }
@@ -52,7 +45,7 @@ impl<B: Backend> Driver<'_, B> {
 }
 
 /// What keeps rows from a target's table as it is `now`; `late`: some are there already.
-fn wrong(target: &Target, now: Option<&ExistingTable>, source: &str, late: bool) -> Option<String> {
+fn wrong(target: &OpenLoad, now: Option<&ExistingTable>, late: bool) -> Option<String> {
     let name = format!("{}.{}", target.database, target.table);
     let Some(now) = now else { return Some(format!("{name} is gone from Doris")) };
     let Writer::Doris { plan, .. } = &target.writer else { return None };
@@ -64,10 +57,5 @@ fn wrong(target: &Target, now: Option<&ExistingTable>, source: &str, late: bool)
     }
     let rows =
         if late { "rows of the last epoch are there without its values" } else { "no row is shown without its values" };
-    let truncate = if target.mode == TableMode::Append { "--truncate " } else { "" };
-    Some(format!(
-        "{name} has lost the column {} (dropped or renamed in Doris), and {rows}: make it as it was, then read the table again \
-         (`millstream resync -c FILE {truncate}{source}`)",
-        missing.join(", ")
-    ))
+    Some(format!("{name} has lost the column {} (dropped or renamed in Doris), and {rows}", missing.join(", ")))
 }

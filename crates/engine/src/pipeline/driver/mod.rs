@@ -1,19 +1,18 @@
 //! One attempt of a run: the loop between the source, the chunk readers, the sink and the state.
 
+mod barrier;
 mod behind;
 mod chunks;
 mod control;
 mod deliver;
 mod full_scan;
 mod idle;
+mod lifecycle;
 mod look;
-mod quarantine;
+mod questions;
 mod report;
-mod schema;
 mod source;
-mod statements;
 mod stop;
-mod tables;
 mod verify;
 mod xa;
 
@@ -32,7 +31,7 @@ use crate::failpoint::{Hooks, Point, Subject};
 use crate::key::Collations;
 use crate::metrics::Report;
 use crate::mutants::Rules;
-use crate::pipeline::add_table::{TableKey, TablePreparer};
+use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::sink::Sink;
@@ -46,13 +45,13 @@ use crate::verify::Verifier;
 use chunks::ChunkScheduler;
 use deliver::CommitState;
 use idle::Ticks;
+use lifecycle::Background;
+pub(crate) use lifecycle::Inherited;
+use questions::Questions;
 use report::Reporter;
-use schema::Alters;
 use source::StreamState;
-use statements::Questions;
-use tables::Changes;
 
-use crate::checkpoint::{Backend, PendingChanges, Remark, Store};
+use crate::checkpoint::{Backend, Remark, Store};
 use crate::delivery::{PrecommitAge, SourceOffset, TargetNo};
 use crate::source::events::Events;
 use crate::source::unwanted::Unwanted;
@@ -100,7 +99,7 @@ pub(crate) struct Limits {
     /// Bytes of a chunk.
     pub(crate) chunk_bytes: usize,
     /// How long the source may be away before another of its hosts is tried; `None`: there is no other.
-    pub(crate) away: Option<Duration>,
+    pub(crate) failover_after: Option<Duration>,
 }
 
 /// Bytes of a chunk, for so many readers that share `chunks`.
@@ -110,14 +109,14 @@ pub(crate) fn chunk_bytes(chunks: usize, workers: usize) -> usize {
 
 /// What a loop turns over, made by the start.
 pub(crate) struct Parts<'r, B> {
-    pub(crate) core: Dispatcher,
+    pub(crate) dispatcher: Dispatcher,
     pub(crate) sink: Sink,
     pub(crate) store: &'r mut Store<B>,
     pub(crate) era: u32,
     pub(crate) plan: StreamPlan,
     pub(crate) workers: Workers,
-    pub(crate) weigher: WeightFetcher,
-    pub(crate) lister: XaPoller,
+    pub(crate) weight_fetcher: WeightFetcher,
+    pub(crate) xa_poller: XaPoller,
     pub(crate) limits: Limits,
     pub(crate) goal: StopCondition,
     pub(crate) stop: watch::Receiver<bool>,
@@ -127,15 +126,7 @@ pub(crate) struct Parts<'r, B> {
     /// How texts of keys are ordered.
     pub(crate) collations: Collations,
     pub(crate) rules: Rules,
-}
-
-/// Changes of tables that an earlier run has left, or that the start has found.
-pub(crate) struct LeftOver {
-    pub(crate) pending: PendingChanges,
-    /// Tables that are emptied before they are read again.
-    pub(crate) allowed: Vec<TableKey>,
-    /// Tables that appeared.
-    pub(crate) appeared: Vec<TableKey>,
+    pub(crate) inherited: Inherited,
 }
 
 /// How an attempt ended, and what the next one keeps of it.
@@ -148,14 +139,14 @@ pub(crate) struct Ended {
 }
 
 pub(crate) struct Driver<'r, B> {
-    core: Dispatcher,
+    dispatcher: Dispatcher,
     sink: Sink,
     store: &'r mut Store<B>,
     era: u32,
     plan: StreamPlan,
     workers: Workers,
-    weigher: WeightFetcher,
-    lister: XaPoller,
+    weight_fetcher: WeightFetcher,
+    xa_poller: XaPoller,
     limits: Limits,
     goal: StopCondition,
     stop: watch::Receiver<bool>,
@@ -170,10 +161,9 @@ pub(crate) struct Driver<'r, B> {
     chunks: ChunkScheduler,
     commits: CommitState,
     xa: XaTimers,
-    change: Changes,
-    alters: Alters,
+    background: Background,
+    inherited: Inherited,
     questions: Questions,
-    began: Instant,
     /// The run is ending: nothing new is read, the epoch is closed.
     ending: bool,
     stop_seen: Option<Instant>,
@@ -184,31 +174,37 @@ pub(crate) struct Driver<'r, B> {
 }
 
 impl<'r, B: Backend> Driver<'r, B> {
-    pub(crate) fn new(parts: Parts<'r, B>, left: LeftOver) -> Result<Self, RunError> {
+    pub(crate) fn new(parts: Parts<'r, B>) -> Self {
         let now = Instant::now();
         let Parts {
-            core, sink, store, era, plan, workers, weigher, lister, limits, goal, stop, hooks, session, ..
-        } = parts;
-        let LeftOver { pending, allowed, appeared } = left;
-        let mut change = Changes::default();
-        allowed.into_iter().for_each(|key| change.allow(key));
-        appeared.into_iter().for_each(|key| change.appear(key));
-        let (config, case) = (&parts.preparer.config, parts.preparer.case);
-        change.resume(store.not_followed()?, |database, table| {
-            config.source.tables.captures(database, table, case) && core.find(database, table).is_none()
-        });
-        let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
-        Ok(Self {
-            verifier: verify::verifier(&parts.preparer, &workers, era),
-            reporter: Reporter::new(core.closed_at().passed.clone(), now),
-            core,
+            dispatcher,
             sink,
             store,
             era,
             plan,
             workers,
-            weigher,
-            lister,
+            weight_fetcher,
+            xa_poller,
+            limits,
+            goal,
+            stop,
+            hooks,
+            session,
+            ..
+        } = parts;
+        let config = &parts.preparer.config;
+        let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
+        Self {
+            verifier: verify::verifier(&parts.preparer, &workers, era),
+            reporter: Reporter::new(dispatcher.closed_at().passed.clone(), now),
+            dispatcher,
+            sink,
+            store,
+            era,
+            plan,
+            workers,
+            weight_fetcher,
+            xa_poller,
             limits,
             goal,
             stop,
@@ -221,33 +217,33 @@ impl<'r, B: Backend> Driver<'r, B> {
             chunks: ChunkScheduler::new(),
             commits: CommitState::new(now, schedule),
             xa: XaTimers::new(now),
-            change,
-            alters: Alters::of(&pending, now),
+            background: Background::default(),
+            inherited: parts.inherited,
             questions: Questions::default(),
-            began: now,
             ending: false,
             stop_seen: None,
             stopped: None,
             pausing: false,
-        })
+        }
     }
 
     /// Runs to its end, however that comes.
     pub(crate) async fn run(mut self) -> Ended {
         tracing::info!(
             era = self.era,
-            tables = self.core.tables().len(),
-            live = self.core.live_tables(),
-            begins_at = %self.core.merge().judged(),
+            tables = self.dispatcher.tables().count(),
+            live = self.dispatcher.live_tables(),
+            begins_at = %self.dispatcher.merge().judged(),
             chunks = self.preparer.dialect.describe(),
             "running"
         );
         self.session.began_to_run(&self.plan.connect);
         let result = self.turn().await;
-        self.core.finish_report();
-        let paces = self.core.targets().iter().map(|t| (t.no, t.pace.carried())).collect();
-        let partial_updates = self.core.targets().iter().filter(|t| t.patched).map(|t| t.no).collect();
-        Ended { result, report: core::mem::take(self.core.report_mut()), paces, partial_updates }
+        self.dispatcher.finish_report();
+        self.reporter.refresh_quarantines(&mut self.dispatcher);
+        let paces = self.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
+        let partial_updates = self.dispatcher.targets().filter(|t| t.partial_updates).map(|t| t.no).collect();
+        Ended { result, report: core::mem::take(self.dispatcher.report_mut()), paces, partial_updates }
     }
 }
 
@@ -266,15 +262,15 @@ impl<B: Backend> Driver<'_, B> {
         loop {
             self.write_pieces().await?;
             let now = Instant::now();
-            self.quarantine_failed()?;
-            self.renew_misfits()?;
+            self.lifecycle().apply_found()?;
+            self.reporter.refresh_quarantines(&mut self.dispatcher);
             self.serve_verifier()?;
-            if !self.core.is_inside() {
+            if !self.dispatcher.is_inside() {
                 self.at(Point::Boundary).await?;
                 self.boundary(now).await?;
             }
             self.make_room()?;
-            self.send_uploads();
+            self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier);
             self.deliver().await?;
             self.report_commits();
             self.make_changes().await?;
@@ -288,12 +284,12 @@ impl<B: Backend> Driver<'_, B> {
 
     /// A place of the driver's own is reached.
     pub(crate) async fn at(&self, point: Point) -> Result<(), RunError> {
-        Ok(self.hooks.at(point, Subject::Stream { position: self.core.merge().position() }).await?)
+        Ok(self.hooks.at(point, Subject::Stream { position: self.dispatcher.merge().position() }).await?)
     }
 
     async fn poll_once(&mut self, ticks: &mut Ticks) -> Result<(), RunError> {
         let may_read = self.may_read();
-        let has_backlog = !self.stream.backlog.is_empty() || self.core.is_paused();
+        let has_backlog = !self.stream.backlog.is_empty() || self.dispatcher.is_paused();
         let wants_batch = may_read && !has_backlog && self.stream.source.is_some();
         let (resting, mut ticked) = (ticks.begin_wait(|| self.is_idle()), false);
         tokio::select! {
@@ -304,22 +300,17 @@ impl<B: Backend> Driver<'_, B> {
             permit = self.commits.permit() => self.recorded(permit?).await?,
             event = self.sink.next(), if self.sink.is_busy() => self.sink_event(event)?,
             outcome = self.workers.next() => self.chunks.outcomes.push_back(outcome),
-            answers = self.weigher.next(), if self.weigher.is_busy() => self.on_weights(answers)?,
+            answers = self.weight_fetcher.next(), if self.weight_fetcher.is_busy() => self.on_weights(answers)?,
             asked = self.session.control.next() => self.on_request(asked)?,
-            (key, prepared) = self.change.next(), if self.change.is_preparing() => {
-                self.prepared(key, prepared);
-            }
-            (target, ended) = self.alters.next(), if self.alters.is_busy() => {
-                self.stepped(target, ended)?;
-            }
-            answer = self.lister.next(), if self.lister.is_busy() => self.xa_listed(answer)?,
+            finished = self.background.next(), if self.dispatcher.topology().is_busy() => self.lifecycle().finished(finished)?,
+            answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
             answer = self.questions.next(), if self.questions.is_busy() => self.answered(answer)?,
             () = self.verifier.next(), if self.verifier.is_busy() => {}
             () = ticks.next(&mut self.stop) => {
                 ticked = true;
                 self.on_tick()?;
             }
-            () = core::future::ready(()), if may_read && has_backlog && !self.core.is_waiting() => self.events()?,
+            () = core::future::ready(()), if may_read && has_backlog && !self.dispatcher.is_waiting() => self.events()?,
             batch = source::next_batch(&mut self.stream.source), if wants_batch => {
                 if resting {
                     // The source had nothing until now: the age of these events counts from here.
@@ -334,15 +325,16 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Whether more of the stream may be judged now.
     fn may_read(&self) -> bool {
-        let closing = self.ending || self.reporter.paused().stream || self.pausing || self.core.outputs().wants_close();
-        if closing && !self.core.is_inside() {
+        let closing =
+            self.ending || self.reporter.paused().stream || self.pausing || self.dispatcher.outputs().wants_close();
+        if closing && !self.dispatcher.is_inside() {
             return false;
         }
         self.output_bytes() < self.limits.output && self.hooks.may_judge()
     }
 
     fn output_bytes(&self) -> usize {
-        self.core.outputs().memory().saturating_add(self.commits.uploading_bytes)
+        self.dispatcher.outputs().memory().saturating_add(self.commits.uploading_bytes)
     }
 
     /// Judges events of the backlog until something else has to be done.
@@ -350,11 +342,12 @@ impl<B: Backend> Driver<'_, B> {
         let judged = self.process_events();
         if judged.is_err() || self.stopped.is_some() {
             // A row that cannot be written comes before an event that cannot be followed.
-            self.core.drain_encoders()?;
+            self.dispatcher.drain_encoders()?;
         } else {
-            self.core.collect_encoded()?;
+            self.dispatcher.collect_encoded()?;
         }
-        if self.stream.backlog.is_empty() && !self.core.is_paused() {
+        self.lifecycle().apply_found()?;
+        if self.stream.backlog.is_empty() && !self.dispatcher.is_paused() {
             (self.stream.backlog, self.stream.memory) = Default::default();
         }
         judged
@@ -362,51 +355,51 @@ impl<B: Backend> Driver<'_, B> {
 
     fn process_events(&mut self) -> Result<(), RunError> {
         for _ in 0..EVENTS_PER_TURN {
-            let next = if self.core.is_paused() {
-                self.core.resume()
+            let next = if self.dispatcher.is_paused() {
+                self.dispatcher.resume()
             } else {
                 let Some(raw) = self.stream.backlog.pop() else { break };
-                self.core.handle_event(raw)
+                self.dispatcher.handle_event(raw)
             };
             let flow = match next {
                 Ok(flow) => flow,
-                Err(e) if e.kind() == RunErrorKind::Stopped && self.core.discard_open_txn() => {
+                Err(e) if e.kind() == RunErrorKind::Stopped && self.dispatcher.discard_open_txn() => {
                     // What came before it is delivered first.
                     self.stopped = Some((e, Instant::now()));
                     self.ending = true;
                     self.stream.backlog = Events::default();
                     break;
                 }
-                Err(e) => return Err(e.in_transaction(self.core.open_transaction())),
+                Err(e) => return Err(e.in_transaction(self.dispatcher.open_transaction())),
             };
-            if let Some(left) = self.core.take_proposed() {
-                let quiet = self.evolve_quietly(&left)?;
-                self.core.proposed(quiet);
+            if let Some(changed) = self.dispatcher.take_proposed() {
+                let is_applied = self.lifecycle().evolve_in_place(&changed)?;
+                self.dispatcher.proposed(is_applied);
                 continue;
             }
-            if let Some(question) = self.core.take_question() {
+            if let Some(question) = self.dispatcher.take_question() {
                 self.questions.ask(&self.preparer, question);
                 break;
             }
-            if self.core.is_waiting() {
+            if self.dispatcher.is_waiting() {
                 self.ask_for_weights();
                 break;
             }
-            let outputs = self.core.outputs();
-            if outputs.has_uploads() || outputs.has_pieces() || outputs.has_failed() || self.core.has_misfits() {
+            let outputs = self.dispatcher.outputs();
+            if outputs.has_uploads() || outputs.has_pieces() || self.dispatcher.has_events() {
                 break;
             }
             if flow == Flow::Boundary
                 && (!self.chunks.outcomes.is_empty()
-                    || self.core.merge().entry_due().is_some()
-                    || self.core.outputs().wants_close()
+                    || self.dispatcher.merge().entry_due().is_some()
+                    || self.dispatcher.outputs().wants_close()
                     || self.ending
-                    || self.core.is_held()
-                    || self.change.is_any())
+                    || self.dispatcher.is_held()
+                    || self.dispatcher.topology().has_pending())
             {
                 break;
             }
-            if self.core.merge().held_bytes() > self.limits.held {
+            if self.dispatcher.merge().held_bytes() > self.limits.held {
                 self.give_up_youngest();
             }
         }
@@ -415,21 +408,23 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Asks for what the event that waits needs, and for what those behind it will need.
     fn ask_for_weights(&mut self) {
-        let Self { core, stream, .. } = self;
+        let Self { dispatcher, stream, .. } = self;
         for raw in stream.backlog.iter().take(LOOK_AHEAD_EVENTS) {
-            if core.weights_wanted() >= LOOK_AHEAD_TEXTS {
+            if dispatcher.weights_wanted() >= LOOK_AHEAD_TEXTS {
                 break;
             }
-            core.look_ahead(raw);
+            dispatcher.look_ahead(raw);
         }
-        self.weigher.ask(|| core.weight_questions());
+        self.weight_fetcher.ask(|| dispatcher.weight_questions());
     }
 
     fn on_weights(&mut self, answers: Answers) -> Result<(), RunError> {
         match answers {
-            Ok(answers) => self.core.weights_answered(answers),
+            Ok(answers) => self.dispatcher.weights_answered(answers),
             Err(failure @ Failure::OtherServer(_)) => return Err(RunError::away(failure.to_string())),
-            Err(failure) if failure.is_transient() => return Err(RunError::away(failure.to_string()).source_lost()),
+            Err(failure) if failure.is_transient() => {
+                return Err(RunError::away(failure.to_string()).source_lost());
+            }
             Err(failure) => {
                 return Err(StopReason::KeyOrder
                     .stopped(format!("the weights of keys, by which text is ordered, cannot be had: {failure}")));
@@ -440,14 +435,14 @@ impl<B: Backend> Driver<'_, B> {
 
     fn on_tick(&mut self) -> Result<(), RunError> {
         let now = Instant::now();
-        if self.stream.reconnect_at.is_some_and(|at| now >= at) && (!self.ending || self.core.is_inside()) {
+        if self.stream.reconnect_at.is_some_and(|at| now >= at) && (!self.ending || self.dispatcher.is_inside()) {
             self.stream.reconnect_at = None;
-            let judged = self.core.xa_book().read_from(self.core.merge().judged());
+            let judged = self.dispatcher.xa_book().read_from(self.dispatcher.merge().judged());
             let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case);
             self.stream.source =
                 Some(SourceReader::open_without(self.plan.clone(), judged, self.limits.packets, Some(unwanted)));
         }
-        if let (Some(since), Some(limit)) = (self.stream.lost_at, self.limits.away)
+        if let (Some(since), Some(limit)) = (self.stream.lost_at, self.limits.failover_after)
             && now.duration_since(since) > limit
         {
             return Err(RunError::away("the source is away: trying its next host").source_lost());
@@ -455,8 +450,8 @@ impl<B: Backend> Driver<'_, B> {
         self.heed_stop(now)?;
         self.look_after(now)?;
         self.advance_changes(now)?;
-        let clock = self.clock(now);
-        match self.core.delivery().precommit_age(clock) {
+        let clock = self.commits.clock(now);
+        match self.dispatcher.delivery().precommit_age(clock) {
             PrecommitAge::Fine => self.commits.precommit_warned = false,
             PrecommitAge::Old { ms } if !self.commits.precommit_warned => {
                 self.commits.precommit_warned = true;
@@ -468,7 +463,7 @@ impl<B: Backend> Driver<'_, B> {
             PrecommitAge::Old { .. } => {}
             PrecommitAge::TooOld => {
                 let text = "an epoch has been pre-committed for too long: uploading it again";
-                return Err(RunError::away(if self.core.is_inside() {
+                return Err(RunError::away(if self.dispatcher.is_inside() {
                     format!(
                         "{text}. It has a transaction that Doris does not take within half an hour; if that stays so, set delivery = \
                          \"label\", which has no such limit"
@@ -487,10 +482,6 @@ impl<B: Backend> Driver<'_, B> {
         self.report_snapshots(now, false)
     }
 
-    fn clock(&self, now: Instant) -> u64 {
-        millis(now.duration_since(self.began))
-    }
-
     /// Everything that belongs between transactions.
     async fn boundary(&mut self, now: Instant) -> Result<(), RunError> {
         while let Some(outcome) = self.chunks.outcomes.pop_front() {
@@ -498,37 +489,36 @@ impl<B: Backend> Driver<'_, B> {
             self.at(Point::Read).await?;
         }
         self.let_chunks_in(now);
-        self.consider_changes(now);
-        self.keep_refused()?;
+        self.consider_pause()?;
         let pausing = self.pausing;
-        if !pausing && self.core.merge().entry_due().is_some() {
+        if !pausing && self.dispatcher.merge().entry_due().is_some() {
             self.at(Point::BeforeEntry).await?;
         }
-        let was_live = self.core.is_live();
+        let was_live = self.dispatcher.is_live();
         let room = self.limits.output.saturating_sub(self.commits.uploading_bytes);
-        let entered = if pausing { 0 } else { self.core.emit_ready_chunks(room)? };
+        let entered = if pausing { 0 } else { self.dispatcher.emit_ready_chunks(room)? };
         let finished = if pausing { false } else { self.whole_rows(now)? };
         self.write_pieces().await?;
-        let open = self.core.merge();
+        let open = self.dispatcher.merge();
         // A resync drops chunks without an event; forget them here.
         self.chunks.pending.retain(|chunk, _| open.is_open(*chunk));
         if entered > 0 || finished {
-            let merge = self.core.merge();
+            let merge = self.dispatcher.merge();
             self.chunks.pending.retain(|chunk, _| merge.is_open(*chunk));
             self.chunks.tables.retain(|chunk, _| merge.is_open(*chunk));
-            if !was_live && self.core.is_live() {
+            if !was_live && self.dispatcher.is_live() {
                 // A full disk is told instead of the good news, not after it.
-                self.sink.flush_lines(self.core.outputs_mut().lines_mut())?;
-                if matches!(self.sink, Sink::Jsonl(_)) && self.core.outputs().has_emitted() {
+                self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
+                if matches!(self.sink, Sink::Jsonl(_)) && self.dispatcher.outputs().has_emitted() {
                     self.session.board.committed();
                 }
                 let seconds = self.chunks.snapshot_began.take().map_or(0.0, |at| now.duration_since(at).as_secs_f64());
-                self.core.report_mut().snapshot_seconds += seconds;
-                tracing::info!(rows = self.core.report().snapshot_rows, seconds, "every table is live");
+                self.dispatcher.report_mut().snapshot_seconds += seconds;
+                tracing::info!(rows = self.dispatcher.report().snapshot_rows, seconds, "every table is live");
             }
             self.at(Point::AfterEntry).await?;
         }
-        self.quarantine_failed()?;
+        self.lifecycle().apply_found()?;
         if !self.ending {
             if self.goal_reached() && self.is_last_sweep_over() {
                 self.ending = true;
@@ -546,14 +536,14 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     fn goal_reached(&self) -> bool {
-        if !self.core.is_live() || self.change.is_any() || self.alters.is_any() {
+        if !self.dispatcher.is_live() || self.dispatcher.topology().is_busy() {
             return false;
         }
         match &self.goal {
             StopCondition::None => false,
             StopCondition::Live => true,
-            StopCondition::Reached(wanted) => self.core.merge().judged().is_superset(wanted),
-            StopCondition::Position(at) => self.core.merge().position().is_some_and(|here| here >= at),
+            StopCondition::Reached(wanted) => self.dispatcher.merge().judged().is_superset(wanted),
+            StopCondition::Position(at) => self.dispatcher.merge().position().is_some_and(|here| here >= at),
         }
     }
 }

@@ -8,10 +8,11 @@ use tokio::time::Instant;
 
 use crate::checkpoint::{Backend, Remark};
 use crate::delivery::{SourceOffset, TargetNo};
+use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::TableKey;
 use crate::pipeline::driver::Driver;
-use crate::status::{Freshness, Paused, Pulse, Reached, Side, Tables, Time};
+use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
 /// An idle source sends a heartbeat every second. It counts as idle for so long after one.
 const HEARTBEAT: Duration = Duration::from_millis(2500);
@@ -42,6 +43,8 @@ pub(super) struct Reporter {
     read_before: BTreeMap<usize, u64>,
     counted: Option<Instant>,
     kept: Instant,
+    /// The report's list of quarantined targets may be out of date.
+    pub(super) quarantines_changed: bool,
 }
 
 impl Reporter {
@@ -58,6 +61,7 @@ impl Reporter {
             read_before: BTreeMap::new(),
             counted: None,
             kept: now,
+            quarantines_changed: true,
         }
     }
 
@@ -72,6 +76,25 @@ impl Reporter {
     /// A target gets no rows any more.
     pub(super) fn forget(&mut self, target: TargetNo) {
         self.freshness.forget(target);
+    }
+
+    /// A table's index is free for another one.
+    pub(super) fn forget_table(&mut self, index: usize, board: &Board) {
+        self.read_before.remove(&index);
+        let rows = self.begun.remove(&index).map_or(0, |(_, rows)| rows);
+        if let Some((name, ..)) = self.reading.remove(&index) {
+            board.snapshots(|snapshots| {
+                snapshots.read(name, rows, true);
+                snapshots.sample(Time::now());
+            });
+        }
+    }
+
+    pub(super) fn refresh_quarantines(&mut self, dispatcher: &mut Dispatcher) {
+        if core::mem::take(&mut self.quarantines_changed) {
+            dispatcher.report_mut().quarantined =
+                dispatcher.topology().quarantined().into_iter().map(|q| q.target).collect();
+        }
     }
 
     /// A time of the source on this machine's clock. A session can set any time for its statements.
@@ -89,25 +112,25 @@ impl<B: Backend> Driver<'_, B> {
 
     /// The last moment of the source up to which the stream is read.
     fn read_as_of(&self) -> Option<Time> {
-        let latest = self.core.activity().times().map(|(_, latest)| self.reporter.local(latest));
+        let latest = self.dispatcher.activity().times().map(|(_, latest)| self.reporter.local(latest));
         if latest > self.reporter.idle_at { latest } else { self.reporter.idle_at }
     }
 
     pub(super) fn report_close(&mut self) {
         let (passed, position) =
-            (Arc::new(self.core.closed_at().passed.clone()), self.core.merge().position().cloned());
+            (Arc::new(self.dispatcher.closed_at().passed.clone()), self.dispatcher.merge().position().cloned());
         self.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
     }
 
     /// Notes the end of the closed epoch, if it is over.
     pub(super) fn report_commits(&mut self) {
-        let delivery = self.core.delivery();
+        let delivery = self.dispatcher.delivery();
         if delivery.is_idle() {
             let freshness = &mut self.reporter.freshness;
-            let without = self.core.outputs().active().map(|(_, t)| t).filter(|t| {
+            let without = self.dispatcher.outputs().active().map(|(_, t)| t).filter(|t| {
                 // A late load that has arrived since the close is committed by the next epoch.
                 let was_late = t.last.ahead.is_some() && freshness.behind_since(t.no).is_some();
-                !t.out && (t.held || delivery.is_late(t.no) || was_late)
+                t.held || delivery.is_late(t.no) || was_late
             });
             let without: Vec<_> = if freshness.is_closed() { without.map(|t| t.no).collect() } else { Vec::new() };
             freshness.settle(without.into_iter());
@@ -124,14 +147,14 @@ impl<B: Backend> Driver<'_, B> {
             None => self.session.board.connected(Side::Doris),
         }
         let wait = self.wait();
-        let (as_of, core, reporter) = (self.read_as_of(), &self.core, &mut self.reporter);
-        let first = core.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);
-        if let Some((position, first)) = core.merge().position().zip(first) {
+        let (as_of, dispatcher, reporter) = (self.read_as_of(), &self.dispatcher, &mut self.reporter);
+        let first = dispatcher.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);
+        if let Some((position, first)) = dispatcher.merge().position().zip(first) {
             reporter.freshness.began(position, first);
         }
-        let nothing_new = !core.outputs().has_emitted() && !core.is_inside() && !core.is_held();
+        let nothing_new = !dispatcher.outputs().has_emitted() && !dispatcher.is_inside() && !dispatcher.is_held();
         if nothing_new {
-            reporter.freshness.nothing_new(core.merge().position(), as_of);
+            reporter.freshness.nothing_new(dispatcher.merge().position(), as_of);
         }
         let committed = reporter.freshness.committed();
         let held_back = committed.as_of.and_then(|as_of| self.sink.held_back(as_of));
@@ -140,14 +163,14 @@ impl<B: Backend> Driver<'_, B> {
             committed: Some(committed),
             caught_up: at_end && nothing_new && held_back.is_none() && reporter.freshness.is_settled(),
             blocked: reporter.busy.saturating_duration_since(reporter.heard) > HEARTBEAT && reporter.busy == now,
-            counters: core.report().into(),
+            counters: dispatcher.report().into(),
             wait,
         });
     }
 
     /// Reports a stream that is silent. Whether the source has nothing more to send.
     fn report_source(&mut self, now: Instant) -> bool {
-        if !self.may_read() || self.core.is_paused() {
+        if !self.may_read() || self.dispatcher.is_paused() {
             self.reporter.busy = now;
             return false;
         }
@@ -156,7 +179,8 @@ impl<B: Backend> Driver<'_, B> {
         if silent >= SILENCE && self.stream.lost_at.is_none() {
             self.session.board.away(Side::Source, silent, "neither events nor heartbeats come");
         }
-        let at_end = self.core.activity().is_at_end() && now.saturating_duration_since(reporter.heard) < HEARTBEAT;
+        let at_end =
+            self.dispatcher.activity().is_at_end() && now.saturating_duration_since(reporter.heard) < HEARTBEAT;
         if at_end && silent >= DRAINED && self.stream.backlog.is_empty() {
             reporter.idle_at = Some(Time::now());
         }
@@ -165,24 +189,25 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Counts the rows of tables that are being read, when that is due or `asked` for.
     pub(super) fn report_snapshots(&mut self, now: Instant, asked: bool) -> Result<(), RunError> {
-        let Self { core, reporter, store, session, .. } = self;
+        let Self { dispatcher, reporter, store, session, .. } = self;
         let due = asked || reporter.counted.is_none_or(|at| now.saturating_duration_since(at) >= COUNT);
-        if !due || reporter.reading.is_empty() && core.is_live() {
+        if !due || reporter.reading.is_empty() && dispatcher.is_live() {
             return Ok(());
         }
         let is_first = reporter.counted.replace(now).is_none();
         let earlier: Option<Vec<(TableKey, u64)>> = if is_first { store.remark(Remark::SnapshotRows) } else { None };
         let earlier: BTreeMap<TableKey, u64> = earlier.into_iter().flatten().collect();
-        let progressed = core.take_progressed();
+        let progressed = dispatcher.take_progressed();
         session.board.snapshots(|snapshots| {
-            for (index, table) in progressed.into_iter().filter_map(|index| Some((index, core.tables().get(index)?))) {
-                let live = table.groups.iter().all(|group| core.merge().is_live(group.id));
+            for (index, table) in progressed.into_iter().filter_map(|index| Some((index, dispatcher.table(index)?))) {
+                let live = table.groups.iter().all(|group| dispatcher.merge().is_live(group.id));
                 if live && !reporter.reading.contains_key(&index) {
                     continue;
                 }
                 let (name, from, before) = reporter.reading.entry(index).or_insert_with(|| {
                     let name = (table.schema.database.clone(), table.schema.table.clone());
-                    let resumed = table.groups.iter().any(|group| !core.merge().durable_ranges(group.id).is_empty());
+                    let resumed =
+                        table.groups.iter().any(|group| !dispatcher.merge().durable_ranges(group.id).is_empty());
                     let before = earlier.get(&name).copied().filter(|_| resumed).unwrap_or(0);
                     (name, reporter.read_before.get(&index).copied().unwrap_or(0), before)
                 });
@@ -213,10 +238,11 @@ impl<B: Backend> Driver<'_, B> {
         self.report_snapshots(now, true)?;
         let (reporter, board) = (&self.reporter, &self.session.board);
         let mut tables = Tables::from(self.status());
-        for (index, captured) in self.core.tables().iter().enumerate() {
-            let Some(table) = tables.find(&self.core.table_name(index)) else { continue };
-            let activity = self.core.activity().of(index);
-            let targets = captured.groups.iter().flat_map(|group| &group.targets).filter_map(|i| self.core.target(*i));
+        for (index, captured) in self.dispatcher.tables() {
+            let Some(table) = tables.find(&self.dispatcher.table_name(index)) else { continue };
+            let activity = self.dispatcher.activity().of(index);
+            let targets =
+                captured.groups.iter().flat_map(|group| &group.targets).filter_map(|i| self.dispatcher.target(*i));
             let ages =
                 targets.filter_map(|t| reporter.freshness.behind_since(t.no)).map(|since| Time::now().since(since));
             table.changes = Some(activity.changes);
@@ -225,8 +251,8 @@ impl<B: Backend> Driver<'_, B> {
             table.snapshot_percent =
                 reporter.reading.get(&index).and_then(|(name, ..)| board.snapshots(|all| all.percent_of(name)));
         }
-        self.core.report().quarantined.iter().for_each(|target| tables.quarantine(target));
-        tables.verified(self.verified());
+        self.dispatcher.topology().quarantined().into_iter().for_each(|target| tables.quarantine(target));
+        tables.verified(self.verifier.summaries());
         board.set_tables(tables);
         Ok(())
     }

@@ -76,10 +76,10 @@ impl<B: Backend> Driver<'_, B> {
             return Err(RunError::away(format!("the source does not list what it sent: {e}")).with_source(e));
         }
         if e.is_position_lost() {
-            if self.limits.away.is_some() {
+            if self.limits.failover_after.is_some() {
                 return Err(RunError::away(format!("the source has purged binlogs that are needed: {e}")).source_lost());
             }
-            let from = self.core.xa_book().read_from(self.core.merge().judged());
+            let from = self.dispatcher.xa_book().read_from(self.dispatcher.merge().judged());
             let missing = crate::source::identity::missing_set(&self.plan, &from).await;
             return Err(StopReason::LogPurged
                 .stopped(format!(
@@ -112,12 +112,14 @@ impl<B: Backend> Driver<'_, B> {
     /// The stream will be opened again from the last whole transaction, `least` from now at the earliest; chunks begin
     /// again.
     pub(crate) fn source_lost(&mut self, why: &str, least: Duration) -> Result<(), RunError> {
-        self.whole_lost(why)?;
+        // A full scan that the stream has not reached may have seen what the server has forgotten since.
+        let ahead: Vec<_> = self.dispatcher.merge().whole_ahead().collect();
+        self.lifecycle().interrupt_scans(&ahead, why)?;
         self.stream.source = None;
-        self.core.connection_lost(stream_decoder());
-        for chunk in self.core.abandon_chunks() {
+        self.dispatcher.connection_lost(stream_decoder());
+        for chunk in self.dispatcher.abandon_chunks() {
             self.abandon_chunk(chunk);
-            self.core.count(|report| &mut report.chunks_abandoned);
+            self.dispatcher.count(|report| &mut report.chunks_abandoned);
         }
         let pause = self.stream.backoff.next(&mut fastrand::Rng::new()).max(least);
         self.session.board.away(Side::Source, Duration::ZERO, why);

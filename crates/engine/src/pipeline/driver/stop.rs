@@ -27,12 +27,12 @@ impl<B: Backend> Driver<'_, B> {
         }
         let awaited = match self.sink.outage(now) {
             Some((_, reason)) => format!("Doris ({reason})"),
-            None if self.core.is_inside() => "the end of the source's open transaction".to_owned(),
+            None if self.dispatcher.is_inside() => "the end of the source's open transaction".to_owned(),
             None if !self.commits.committing.is_empty() => {
                 format!("Doris to commit {} load(s)", self.commits.committing.len())
             }
-            None if !self.core.delivery().is_at_rest() => "Doris to take the last loads".to_owned(),
-            None if self.alters.has_steps() => "a schema change in Doris".to_owned(),
+            None if !self.dispatcher.delivery().is_at_rest() => "Doris to take the last loads".to_owned(),
+            None if self.dispatcher.topology().is_altering() => "a schema change in Doris".to_owned(),
             None => "the last rows to become visible".to_owned(),
         };
         self.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
@@ -51,21 +51,21 @@ impl<B: Backend> Driver<'_, B> {
 
     /// What the loop waits for, for the watchdog; `None` if it has no work that is due.
     pub(super) fn wait(&self) -> Option<Wait> {
-        let (core, paused) = (&self.core, self.reporter.paused());
-        let reads = !paused.is_any() && !core.is_live();
+        let (dispatcher, paused) = (&self.dispatcher, self.reporter.paused());
+        let reads = !paused.is_any() && !dispatcher.is_live();
         let wait = if !self.commits.stuck.is_empty() {
             Wait::Long("Doris to accept the loads of a table")
-        } else if !core.delivery().is_at_rest() {
+        } else if !dispatcher.delivery().is_at_rest() {
             Wait::Short("Doris to commit the loads of an epoch")
-        } else if self.alters.has_steps() {
+        } else if self.dispatcher.topology().is_altering() {
             Wait::Long("a schema change in Doris")
-        } else if core.is_waiting() {
+        } else if dispatcher.is_waiting() {
             Wait::Short("the source to answer a catalog query")
         } else if self.ending {
             Wait::Short("the last epoch of the run")
         } else if !paused.stream && !self.may_read() {
             Wait::Short("pending rows to be loaded, before more of the binlog is read")
-        } else if reads && core.xa_book().undecided().next().is_some() {
+        } else if reads && dispatcher.xa_book().undecided().next().is_some() {
             Wait::Long("a prepared XA transaction, before a table is read")
         } else if reads && (self.chunks.in_one_piece.waits_for_lock() || self.chunks.pause_until.is_some()) {
             Wait::Long("the source to allow a snapshot query")
@@ -73,7 +73,7 @@ impl<B: Backend> Driver<'_, B> {
             Wait::Long("the rows of a snapshot query")
         } else if reads {
             Wait::Short("a snapshot to continue")
-        } else if !paused.stream && self.change.is_any() {
+        } else if !paused.stream && dispatcher.topology().has_pending() {
             Wait::Long("a table to be added or resynced")
         } else {
             return None;

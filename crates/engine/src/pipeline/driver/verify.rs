@@ -1,7 +1,5 @@
 //! What the loop does for verifications.
 
-use std::collections::BTreeMap;
-
 use serde_json::Value;
 
 use crate::checkpoint::Backend;
@@ -13,7 +11,6 @@ use crate::snapshot::pool::Workers;
 use crate::verify::Verifier;
 use crate::verify::link::{Setup, Stream};
 use crate::verify::protocol::Reply;
-use crate::verify::report::Summary;
 
 /// A target that a verification waits for is loaded early, but not more often: in milliseconds.
 const EARLY: u64 = 1000;
@@ -35,15 +32,14 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, era: u32) ->
 
 impl<B: Backend> Driver<'_, B> {
     pub(super) fn serve_verifier(&mut self) -> Result<(), RunError> {
-        let at_boundary = !(self.core.is_inside() || self.core.is_held() || self.pausing || self.ending);
-        let Self { core, sink, collations, store, verifier, change, .. } = self;
-        let (pending, uncaptured) = (&|| store.pending_changes(), &|| change.adding().collect());
-        verifier.serve(&mut Stream { core, sink, collations, pending, uncaptured, at_boundary })
+        let at_boundary = !(self.dispatcher.is_inside() || self.dispatcher.is_held() || self.pausing || self.ending);
+        let Self { dispatcher, sink, collations, verifier, .. } = self;
+        verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary })
     }
 
     pub(super) fn on_verify_request(&mut self, request: Value) -> Value {
         let reply = match serde_json::from_value(request) {
-            Ok(request) => self.verifier.answer(request, &self.core, &|| self.change.adding().collect()),
+            Ok(request) => self.verifier.answer(request, &self.dispatcher),
             Err(e) => Reply::Refused(format!("the engine does not know this request: {e}")),
         };
         serde_json::to_value(reply).unwrap_or_default()
@@ -52,19 +48,13 @@ impl<B: Backend> Driver<'_, B> {
     /// Whether an epoch is to be closed out of turn, for the target that a verification waits for.
     pub(super) fn hurry_for_verifier(&mut self, clock: u64) -> bool {
         let Some(index) = self.verifier.awaited() else { return false };
-        let has_rows = self.core.outputs().batch_bytes(index) > 0;
-        let target = self.core.target_mut(index).filter(|t| (has_rows || t.loads > 0) && !t.altering);
-        target.is_some_and(|t| t.pace.hurry(clock, self.commits.schedule.gap(&t.database, t.no).max(EARLY)))
+        let has_rows = self.dispatcher.outputs().batch_bytes(index) > 0;
+        let target = self.dispatcher.target_mut(index).filter(|t| (has_rows || t.loads > 0) && !t.gate.holds_loads());
+        target.is_some_and(|t| t.throttle.hurry(clock, self.commits.schedule.gap(&t.database, t.no).max(EARLY)))
     }
 
     /// A run has reached its goal: whether it has no sweep to wait for.
     pub(super) fn is_last_sweep_over(&mut self) -> bool {
-        let skipped = || self.change.adding().collect();
-        self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.core, &skipped))
-    }
-
-    /// What is proved, by source table.
-    pub(super) fn verified(&self) -> BTreeMap<String, Summary> {
-        self.verifier.summaries()
+        self.preparer.config.operation().last_sweep.is_none_or(|id| self.verifier.last_sweep(id, &self.dispatcher))
     }
 }

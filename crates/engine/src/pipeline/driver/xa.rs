@@ -48,8 +48,8 @@ impl Unlogged {
     }
 
     /// Whether a transaction that stays prepared keeps the table from being read.
-    pub(crate) fn keeps_out(&self, table: GroupId, core: &Dispatcher) -> bool {
-        self.tables.get(&table).is_some_and(|xids| core.prepared_for(table, xids.iter()).is_some())
+    pub(crate) fn keeps_out(&self, table: GroupId, dispatcher: &Dispatcher) -> bool {
+        self.tables.get(&table).is_some_and(|xids| dispatcher.prepared_for(table, xids.iter()).is_some())
     }
 }
 
@@ -74,16 +74,16 @@ impl<B: Backend> Driver<'_, B> {
     /// stream has passed HW was prepared below it, so its table is known.
     pub(crate) fn let_chunks_in(&mut self, now: Instant) {
         let mut given_up = Vec::new();
-        let Self { core, chunks: scheduler, xa, .. } = self;
+        let Self { dispatcher, chunks: scheduler, xa, .. } = self;
         let of_table = &scheduler.tables;
         let Unlogged { chunks, tables } = &mut xa.unlogged;
         chunks.retain(|chunk, waiting| {
-            let Some(table) = of_table.get(chunk).copied().filter(|_| core.merge().is_open(*chunk)) else { return false };
-            if core.merge().position().is_none_or(|at| *at < waiting.hw) {
+            let Some(table) = of_table.get(chunk).copied().filter(|_| dispatcher.merge().is_open(*chunk)) else { return false };
+            if dispatcher.merge().position().is_none_or(|at| *at < waiting.hw) {
                 return true;
             }
-            let Some(xid) = core.prepared_for(table, waiting.seen.iter()) else {
-                core.hold_chunk(*chunk, false);
+            let Some(xid) = dispatcher.prepared_for(table, waiting.seen.iter()) else {
+                dispatcher.hold_chunk(*chunk, false);
                 return false;
             };
             if now.duration_since(*waiting.since.get_or_insert(now)) < UNLOGGED_PATIENCE {
@@ -92,7 +92,7 @@ impl<B: Backend> Driver<'_, B> {
             if !tables.contains_key(&table) {
                 tracing::warn!(
                     xid = %xid,
-                    table = core.name_of(table),
+                    table = dispatcher.name_of(table),
                     "an XA transaction that has changed the table stays prepared: this server shows its rows before its log has them, \
                      so the table is read on once it is committed or rolled back"
                 );
@@ -100,7 +100,7 @@ impl<B: Backend> Driver<'_, B> {
             given_up.push((*chunk, table, core::mem::take(&mut waiting.seen)));
             false
         });
-        tables.retain(|table, xids| core.prepared_for(*table, xids.iter()).is_some());
+        tables.retain(|table, xids| dispatcher.prepared_for(*table, xids.iter()).is_some());
         for (chunk, table, seen) in given_up {
             self.xa.unlogged.tables.entry(table).or_default().extend(seen);
             self.abandon_chunk(chunk);
@@ -109,13 +109,13 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Has prepared transactions listed, once the stream has passed P0 and while a table waits for it.
     pub(crate) fn ask_for_xa(&mut self, now: Instant) {
-        if now < self.xa.list_at || !self.core.xa_book().wants_list() {
+        if now < self.xa.list_at || !self.dispatcher.xa_book().wants_list() {
             return;
         }
-        let mut groups = self.core.tables().iter().flat_map(|t| &t.groups);
-        if groups.any(|group| self.core.merge().may_open(group.id)) {
+        let mut groups = self.dispatcher.tables().flat_map(|(_, t)| &t.groups);
+        if groups.any(|group| self.dispatcher.merge().may_open(group.id)) {
             self.xa.list_at = now.checked_add(LIST_EVERY).unwrap_or(now);
-            self.lister.ask();
+            self.xa_poller.ask();
         }
     }
 
@@ -123,8 +123,8 @@ impl<B: Backend> Driver<'_, B> {
         match answer {
             Answer::Listed(xids, end) => {
                 let prepared = xids.len();
-                self.core.xa_listed(xids, end);
-                if self.core.xa_book().wants_list() && !self.xa.told {
+                self.dispatcher.xa_listed(xids, end);
+                if self.dispatcher.xa_book().wants_list() && !self.xa.told {
                     self.xa.told = true;
                     tracing::warn!(
                         prepared,
@@ -136,7 +136,7 @@ impl<B: Backend> Driver<'_, B> {
             Answer::Refused(e) => {
                 // The preflight has warned of it.
                 tracing::debug!(reason = %e, "prepared XA transactions cannot be listed");
-                self.core.xa_not_listed();
+                self.dispatcher.xa_not_listed();
             }
             Answer::Failed(failure @ Failure::OtherServer(_)) => return Err(RunError::away(failure.to_string())),
             Answer::Failed(failure) if failure.is_transient() => {
@@ -153,11 +153,11 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Looks for transactions that stay prepared.
     pub(crate) fn report_xa(&mut self, now: Instant) {
-        if now < self.xa.old_at || self.core.xa_book().undecided().next().is_none() {
+        if now < self.xa.old_at || self.dispatcher.xa_book().undecided().next().is_none() {
             return;
         }
         self.xa.old_at = now.checked_add(LOOK_FOR_OLD_EVERY).unwrap_or(now);
         let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
-        self.core.report_undecided(clock, XA_WARN_AFTER);
+        self.dispatcher.report_undecided(clock, XA_WARN_AFTER);
     }
 }

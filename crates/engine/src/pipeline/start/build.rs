@@ -8,17 +8,16 @@ use tokio::sync::watch;
 
 use crate::pipeline::start::bounds::check_bounds;
 use crate::pipeline::start::identify::Known;
-use crate::pipeline::start::layout::Layout;
+use crate::pipeline::start::layout::{Layout, restore};
 use crate::pipeline::start::offset::Offset;
 use crate::pipeline::start::{RetryState, lines};
 use crate::source::identity::{SourceFacts, prints_plain_doubles, unavailable, unread};
 
-use crate::checkpoint::Renewal;
 use crate::checkpoint::{Backend, Store, StoredState, StoredTarget};
 use crate::config::{self, Config, NameCase, SnapshotMode, TablePatterns, Until};
-use crate::delivery::{Delivery, SourceKind, TargetOffset};
+use crate::delivery::{Delivery, SourceKind, TargetNo, TargetOffset};
 use crate::dispatch::xa_buffer::XaBuffer;
-use crate::dispatch::{Captured, Carried, Dispatcher, Group, Wanted, Xa};
+use crate::dispatch::{Carried, Dispatcher, Wanted, Xa};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::failpoint::Hooks;
 use crate::key::Collations;
@@ -26,10 +25,11 @@ use crate::key::weight_cache::Weights;
 use crate::merge::{Merge, RecentXaDecisions, XaTracker};
 use crate::pipeline::RunOptions;
 use crate::pipeline::add_table::TablePreparer;
-use crate::pipeline::driver::{Driver, LeftOver, Limits, Parts, StopCondition, chunk_bytes, stream_decoder};
+use crate::pipeline::driver::{Driver, Inherited, Limits, Parts, StopCondition, chunk_bytes, stream_decoder};
 use crate::pipeline::session::RunContext;
-use crate::pipeline::targets::groups_and_outputs;
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+use crate::sink::batcher::Batcher;
 use crate::sink::doris::takeover::Marks;
 use crate::sink::{self, CommitStrategy, DorisSink, JsonlSink, Sink};
 use crate::snapshot::dialect::ChunkReadMode;
@@ -40,18 +40,19 @@ use crate::snapshot::weights::WeightFetcher;
 use crate::snapshot::xa_recover::{XaPoller, logs_prepare};
 use crate::source::StreamPlan;
 use crate::source::failover::FAILOVER_AFTER;
+use crate::topology::{TableEvent, impossible};
 
 /// Makes the loop of what the start has found and written down.
 pub(crate) async fn build<'r, B: Backend>(
     known: Known,
-    layout: Layout,
+    (layout, new): (Layout, BTreeSet<TargetNo>),
     offset: Offset,
     (store, options, stop): (&'r mut Store<B>, &RunOptions, watch::Receiver<bool>),
     session: &'r mut RunContext,
     carried: &mut RetryState,
 ) -> Result<Driver<'r, B>, RunError> {
     let Known { mut control, connect, facts, fence, parts_are_logged, state, doris, config, .. } = known;
-    let Layout { era, marks, tables, appeared, targets, recovered, pending, quarantined, .. } = layout;
+    let Layout { era, marks, tables, appeared, vanished, targets, recovered, .. } = layout;
     let Offset { begin, source, xa: xa_place } = offset;
     let (config, hosts) = (&config, &mut carried.hosts);
     let stream = TargetOffset::boundary(begin.clone());
@@ -64,8 +65,18 @@ pub(crate) async fn build<'r, B: Backend>(
         )));
     }
     let collations = Collations::read(&mut control, tables.iter().map(|t| &*t.schema)).await.map_err(unavailable)?;
-    check_bounds(&mut control, &tables, &targets, &recovered, &collations).await?;
-    let mut xa = XaTracker::new(xa_place.clone(), fence, logs_prepare(control.version()));
+    let (stored, pending) = (store.read()?.ok_or_else(|| impossible("the state is gone"))?, store.pending_changes()?);
+    let topology = restore(config, facts.case, options.rules(), (&stored, &pending));
+    let is_kept = |t: &&StoredTarget| !topology.request(&QualifiedName::from(&t.source)).refill;
+    check_bounds(
+        &mut control,
+        &tables,
+        &targets.iter().filter(is_kept).cloned().collect::<Vec<_>>(),
+        &recovered,
+        &collations,
+    )
+    .await?;
+    let xa = XaTracker::new(xa_place.clone(), fence, logs_prepare(control.version()));
     let mut start_fence = source.fence();
     let mut listed = BTreeSet::new();
     if !fencing.dialect.covers_xa() {
@@ -86,36 +97,16 @@ pub(crate) async fn build<'r, B: Backend>(
         last_epoch = last_epoch.max(shown.unwrap_or(0));
     }
     let epoch = last_epoch.saturating_add(1);
-    let (groups, mut outputs) = groups_and_outputs(config, era, &state, &tables, &targets, &recovered)?;
-    for target in outputs.targets_mut() {
-        target.altering = target.staging.is_none() && pending.altering.contains_key(&target.no);
-        if let Some(pace) = carried.paces.remove(&target.no) {
-            target.pace = pace;
-        }
-    }
+    let flush_bytes = usize::try_from(config.sink.flush().bytes).unwrap_or(usize::MAX);
+    let mut outputs = Batcher::new(state.pipeline, era, flush_bytes, config.state_dir.clone());
     let mut merge = Merge::new(begin.clone(), start_fence, options.rules());
     if !fencing.dialect.covers_xa() {
         merge.lw_lacks_xa();
     }
-    let mut captured: Vec<Captured> = Vec::new();
-    for (table, groups) in tables.iter().zip(groups) {
-        let version = table
-            .version(config, facts.case, &collations)
-            .map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
-        let mut of_table = Vec::new();
-        for (id, state, targets) in groups {
-            merge.add_table(id, &state.done, state.may_hold_more, state.ahead.clone());
-            if state.done.is_empty() {
-                xa.fence(id);
-            }
-            of_table.push(Group::new(id, targets));
-        }
-        captured.push(Captured { version, groups: of_table, snapshot_rows: 0 });
-    }
-    outputs.expect_parts(|no| parts_are_logged || carried.partial_updates.contains(&no));
     let wanted = Box::new(Patterns { patterns: config.source.tables.clone(), case: facts.case });
     let delivery = Delivery::new(era, epoch);
-    let limits = Limits { away: hosts.are_several().then_some(FAILOVER_AFTER), ..limits(config, session.workers) };
+    let limits =
+        Limits { failover_after: hosts.are_several().then_some(FAILOVER_AFTER), ..limits(config, session.workers) };
     outputs.set_room(limits.output);
     outputs.set_log_values(config.operation().log_values);
     let weights = Weights::new(limits.weights);
@@ -124,21 +115,21 @@ pub(crate) async fn build<'r, B: Backend>(
     })?;
     let decided = RecentXaDecisions::new(!fencing.dialect.covers_xa(), &listed, &xa_place);
     let xa = Xa::new(xa, room, begin, xa_place, decided);
-    let mut core =
-        Dispatcher::new(stream_decoder(), captured, merge, delivery, outputs, xa, stream, wanted, facts.case, weights);
+    let mut dispatcher =
+        Dispatcher::new(stream_decoder(), topology, merge, delivery, outputs, xa, stream, wanted, facts.case, weights);
     let mut report = core::mem::take(&mut carried.total);
-    report.quarantined = quarantined;
     if let config::Sink::Doris(doris) = &config.sink {
         report.delivery = Some(doris.delivery.describe());
     }
-    core.carry(Carried {
+    dispatcher.carry(Carried {
         report,
         barrier: session.barrier.clone(),
         rules: config.table_rules.clone(),
+        writes_lines: matches!(config.sink, config::Sink::Jsonl(_)),
         plain_doubles,
         xa_is_logged_late: logs_xa_late,
     });
-    core.remember(&store.pending_changes()?, &facts.server_uuid);
+    dispatcher.remember(&pending.migrations);
     let client = doris.clone();
     let sink =
         sink(config, CommitStrategy::of(config, store.lease()), &options.hooks, marks, &state, &targets, era).await?;
@@ -157,7 +148,7 @@ pub(crate) async fn build<'r, B: Backend>(
         dialect: fencing.dialect,
     };
     let parts = Parts {
-        core,
+        dispatcher,
         sink,
         store,
         era,
@@ -174,13 +165,13 @@ pub(crate) async fn build<'r, B: Backend>(
         ),
         preparer: Arc::new(preparer),
         session,
-        lister: XaPoller::start(connect.clone(), plan.server_uuid.clone()),
-        weigher: WeightFetcher::start(
+        xa_poller: XaPoller::start(connect.clone(), plan.server_uuid.clone()),
+        weight_fetcher: WeightFetcher::start(
             connect,
             plan.server_uuid.clone(),
             collations.clone(),
             options.hooks.clone(),
-            limits.away,
+            limits.failover_after,
         ),
         collations,
         rules: options.rules(),
@@ -189,12 +180,18 @@ pub(crate) async fn build<'r, B: Backend>(
         limits,
         goal,
         stop,
+        inherited: Inherited {
+            paces: core::mem::take(&mut carried.paces),
+            parts_are_logged,
+            partial_updates: carried.partial_updates.clone(),
+        },
     };
-    let is_emptied = |renewal: &&Renewal| {
-        state.resync.iter().any(|r| r.truncate && r.database == renewal.database && r.table == renewal.table)
-    };
-    let allowed = pending.renewals.iter().filter(is_emptied).map(|r| (r.database.clone(), r.table.clone())).collect();
-    Driver::new(parts, LeftOver { pending, allowed, appeared })
+    let mut events = vec![TableEvent::Started { states: recovered, new }];
+    events.extend(vanished.iter().map(|table| TableEvent::Vanished(table.into())));
+    events.extend(appeared.iter().map(|table| TableEvent::Appeared(table.into())));
+    let mut driver = Driver::new(parts);
+    driver.begin(events).await?;
+    Ok(driver)
 }
 
 /// Shares of the memory budget: an eighth for packets, a quarter for held changes, an eighth for chunk rows, and three
@@ -212,7 +209,7 @@ fn limits(config: &Config, workers: usize) -> Limits {
         xa: memory / 32,
         chunk_rows: config.snapshot.chunk_rows,
         chunk_bytes: chunk_bytes(eighth, workers),
-        away: None,
+        failover_after: None,
     }
 }
 
@@ -244,7 +241,7 @@ fn goal_of(
 
 async fn sink(
     config: &Config,
-    promise: CommitStrategy,
+    strategy: CommitStrategy,
     hooks: &Hooks,
     marks: Option<Marks>,
     state: &StoredState,
@@ -292,7 +289,7 @@ async fn sink(
             if let config::Sink::Doris(doris) = &config.sink {
                 tracing::info!(delivery = doris.delivery.describe(), "loading into Doris");
             }
-            Ok(Sink::Doris(DorisSink::new(promise, marks, labels, last, hooks.clone())))
+            Ok(Sink::Doris(DorisSink::new(strategy, marks, labels, last, hooks.clone())))
         }
         (config::Sink::Doris(_), None) => Err(StopReason::Fault.stopped("no client for Doris")),
     }

@@ -1,11 +1,11 @@
 //! `millstream check`: the preflight, then those steps of a start that change nothing.
 
-use crate::checkpoint::{MemoryBackend, Store, StoredState, StoredTarget};
+use crate::checkpoint::{MemoryBackend, Store, StoredState};
 use crate::config::{Config, SnapshotMode};
 use crate::error::RunError;
+use crate::pipeline::start::layout::{early_topology, has_enough_targets};
 use crate::pipeline::targets::{self, StartMode};
 use crate::preflight::{self, Checked, Refused};
-use crate::reason::StopReason;
 use crate::source::failover::Hosts;
 use crate::source::identity::{self, Unfit};
 
@@ -37,7 +37,8 @@ async fn dry_run(config: &Config, store: &Store<MemoryBackend>) -> Result<(), Ru
         let pending = store.pending_changes()?;
         let tables = targets::tables(config, &mut control, &facts, state, &pending, StartMode::Kept).await?;
         let targets = targets::targets(config, &tables.captured, &facts, state, &pending, StartMode::Kept)?;
-        has_enough_targets(config, state, &targets)?;
+        let topology = early_topology(config, facts.case, (state, &pending), &tables.captured, &targets);
+        has_enough_targets(config, &topology, !tables.appeared.is_empty() || !tables.vanished.is_empty())?;
         let places = targets.into_iter().filter(|t| t.quarantine.is_none()).map(|t| (t.target, t.state)).collect();
         // Of several hosts a run takes the one that fits.
         if !hosts.are_several() {
@@ -48,17 +49,4 @@ async fn dry_run(config: &Config, store: &Store<MemoryBackend>) -> Result<(), Ru
     }
     control.close().await;
     Ok(())
-}
-
-/// A run needs one target outside of quarantine, and all of an atomic database. A request to read a table again takes its targets back.
-fn has_enough_targets(config: &Config, state: &StoredState, targets: &[StoredTarget]) -> Result<(), RunError> {
-    let is_asked = |t: &StoredTarget| state.resync.iter().any(|r| r.database == t.source.0 && r.table == t.source.1);
-    let out: Vec<_> = targets.iter().filter(|t| t.quarantine.is_some() && !is_asked(t)).collect();
-    let Some(needed) = out.iter().find(|t| out.len() == targets.len() || config.sink.is_atomic(&t.sink.0)) else {
-        return Ok(());
-    };
-    let (database, table) = &needed.sink;
-    Err(StopReason::Quarantined.refused(format!(
-        "{database}.{table} is quarantined, and no run begins without it: `millstream status` says why, `millstream resync` heals it"
-    )))
 }

@@ -17,6 +17,7 @@ use crate::pipeline::targets::StartMode;
 use crate::preflight;
 use crate::random::{new_uuid, random_bits};
 use crate::reason::StopReason;
+use crate::sink::evolve::run::kept_table;
 use crate::sink::{self};
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
@@ -91,7 +92,8 @@ pub(crate) async fn identify<B: Backend>(
     Ok(Known { control, connect, facts, fence, parts_are_logged, past, state, doris, config })
 }
 
-/// Finds targets that have taken the place of the table beside which they were filled, before that was written down.
+/// Finds targets that have taken the place of the table beside which they were filled, before that was stored. Forgets old
+/// tables that are gone.
 async fn have_taken_place<B: Backend>(
     store: &mut Store<B>,
     client: &DorisClient,
@@ -103,8 +105,20 @@ async fn have_taken_place<B: Backend>(
         let target = state.targets.iter().find(|t| t.target == *no);
         let (Some(target), Some(place), 0) = (target, pending.beside.get(no), change.next) else { continue };
         if client.describe_table(&target.sink.0, &target.sink.1).await.map_err(sink::unanswered)?.is_none() {
+            let old = kept_table(client, &target.sink.0, change).await.map_err(sink::unanswered)?;
+            store.note(state.era, (&target.source.0, &target.source.1), |notes| {
+                notes.keep_old_table(&target.sink.0, old)
+            })?;
             store.replaced(state.era, *no, place)?;
             any = true;
+        }
+    }
+    for ((database, table), notes) in &pending.notes {
+        // The user has dropped it.
+        for old in &notes.old_tables {
+            if client.describe_table(&old.0, &old.1).await.map_err(sink::unanswered)?.is_none() {
+                store.note(state.era, (database, table), |notes| notes.old_tables.retain(|other| other != old))?;
+            }
         }
     }
     Ok(if any { store.read()?.unwrap_or(state) } else { state })

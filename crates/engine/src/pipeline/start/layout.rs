@@ -9,37 +9,37 @@ use crate::pipeline::start::owner::own;
 use crate::pipeline::start::recover::recover;
 use crate::pipeline::start::unchanged::Unchanged;
 
-use crate::checkpoint::{Backend, Remark, ResyncRequest, Step, Store, StoredState, StoredTarget, restarted};
-use crate::config::{self};
+use crate::checkpoint::{Backend, Remark, Store, StoredState, StoredTarget, restarted};
+use crate::config::{self, Config, NameCase};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
-use crate::metrics::Quarantined;
+use crate::mutants::Rules;
 use crate::pipeline::RunOptions;
-use crate::pipeline::quarantine::{FailedTargets, gone_and_requested};
+use crate::pipeline::quarantine::FailedTargets;
 use crate::pipeline::targets::{StartMode, Tables, ToCapture, prepare_targets, tables, targets};
 use crate::random::random_bits;
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
+use crate::topology::{Destination, Policy, QuarantinedTarget, Topology};
 
 /// What was found of them.
 pub(crate) struct Layout {
     pub(crate) era: u32,
     pub(crate) marks: Option<Marks>,
     pub(crate) tables: Vec<ToCapture>,
-    /// Tables that are added while the stream goes on.
+    /// Tables that are added while the stream goes on, and quarantined ones that the source has dropped.
     pub(crate) appeared: Vec<TableKey>,
+    pub(crate) vanished: Vec<TableKey>,
     /// Tables that are not captured any more.
     pub(crate) forgotten: Vec<TableKey>,
-    /// Those of them that come again, into emptied targets.
-    pub(crate) renewed: Vec<TableKey>,
     pub(crate) targets: Vec<StoredTarget>,
     /// Targets of the state that are none any more.
     pub(crate) gone: Vec<TargetNo>,
     /// Where each target stands.
     pub(crate) recovered: BTreeMap<TargetNo, TargetState>,
     pub(crate) pending: PendingChanges,
-    pub(crate) quarantined: Vec<Quarantined>,
 }
 
 /// Takes the pipeline over, settles its last epoch, and prepares the targets.
@@ -51,8 +51,8 @@ pub(crate) async fn lay_out<B: Backend>(
 ) -> Result<Layout, RunError> {
     let Known { control, facts, state, doris, config, .. } = known;
     let (past, parts_are_logged) = (known.past, known.parts_are_logged);
-    let mut pending = changes_that_go_on(store, state, past)?;
-    let Tables { captured: tables, appeared, forgotten, renewed, unfit, notes } =
+    let mut pending = pending_changes(store, state, past)?;
+    let Tables { captured: tables, appeared, vanished, forgotten, unfit, notes } =
         tables(config, control, facts, state, &pending, past).await?;
     pending.notes.extend(notes);
     let targets = targets(config, &tables, facts, state, &pending, past)?;
@@ -69,7 +69,7 @@ pub(crate) async fn lay_out<B: Backend>(
     let (mut era, mut marks, found) = match doris {
         Some(client) => {
             let source = (&*facts, parts_are_logged);
-            own(config, store, client, state, (&tables, &targets, past), source, hold).await?
+            own(config, store, client, (state, &pending), (&tables, &targets, past), source, hold).await?
         }
         None => {
             if past == StartMode::Dropped && store.is_worn_out()? {
@@ -82,20 +82,22 @@ pub(crate) async fn lay_out<B: Backend>(
     if let Some(now) = store.read()? {
         *state = now;
     }
-    let targets = release_from_quarantine(store, era, state, targets)?;
-    let mut poisoned = FailedTargets::new(&config.sink, config.sink.on_poison(), &targets);
+    let topology = early_topology(config, facts.case, (state, &pending), &tables, &targets);
+    topology.quarantined().iter().for_each(QuarantinedTarget::log);
+    has_enough_targets(config, &topology, !appeared.is_empty() || !vanished.is_empty())?;
+    let mut failed_targets = FailedTargets::new(topology, state);
     for (source, reason) in &unfit {
         for target in targets.iter().filter(|t| t.source == *source && t.quarantine.is_none()) {
-            poisoned.add(target.target, StopReason::TargetChanged, reason)?;
+            failed_targets.add(target.target, StopReason::TargetChanged, reason)?;
         }
     }
     let mut recovered = match doris {
         // Every target is emptied: what is left of the last epoch is aborted before anything is loaded.
         _ if past == StartMode::Dropped => BTreeMap::new(),
         Some(client) => {
-            let spill = LoadLog::new(&config.state_dir).shared(store.lease());
+            let load_log = LoadLog::new(&config.state_dir).shared(store.lease());
             let owned = marks.as_ref().map(Marks::owned).unwrap_or_default();
-            recover(state, client, &spill, &options.hooks, (replication_num, &owned), &mut poisoned).await?
+            recover(state, client, &load_log, &options.hooks, (replication_num, &owned), &mut failed_targets).await?
         }
         None => state.targets.iter().map(|t| (t.target, t.state.clone())).collect(),
     };
@@ -118,20 +120,17 @@ pub(crate) async fn lay_out<B: Backend>(
     if let (true, Some(client)) = (store.was_emptied()?, &*doris) {
         nothing_is_lost(client, &targets, &config.state_dir).await?;
     }
-    let emptied = |t: &&StoredTarget| {
-        let asked = |r: &ResyncRequest| r.truncate && r.database == t.source.0 && r.table == t.source.1;
-        (t.emptying || state.resync.iter().any(asked)) && pending.notes(&t.source.0, &t.source.1).history_end.is_none()
-    };
-    pending.remade = targets.iter().filter(emptied).map(|t| t.target).collect();
-    if let Some(client) = &*doris {
-        pending.remade.extend(gone_and_requested(client, &targets, &state.resync).await?);
-    }
+    failed_targets.recovered(&recovered);
     let unchanged = Unchanged::find(doris.as_deref(), store.remark(Remark::CheckedTargets), &tables, &targets).await;
-    let is_ready = |no| unchanged.has(no) && recovered.contains_key(&no) && !pending.remade.contains(&no);
-    let others: Vec<StoredTarget> = targets.iter().filter(|t| !is_ready(t.target)).cloned().collect();
-    let floor =
-        prepare_targets(config, doris.as_deref(), &tables, &others, &recovered, &mut pending, &mut poisoned).await?;
-    unchanged.keep(doris.as_deref(), store, |no| !poisoned.is_out(no) && !pending.altering.contains_key(&no)).await?;
+    // The table of one that is about to be changed or emptied is looked at then.
+    let is_left = |t: &StoredTarget| pending.altering.contains_key(&t.target) || pending.begins_empty(t);
+    let left: BTreeSet<TargetNo> = targets.iter().filter(|t| is_left(t)).map(|t| t.target).collect();
+    let is_due =
+        |no| !(failed_targets.is_out(no) || left.contains(&no) || unchanged.has(no) && recovered.contains_key(&no));
+    let due: Vec<StoredTarget> = targets.iter().filter(|t| is_due(t.target)).cloned().collect();
+    let (floor, unfit) = prepare_targets(config, doris.as_deref(), &tables, &due, &recovered, &mut pending).await?;
+    unfit.iter().try_for_each(|(no, reason)| failed_targets.add(*no, StopReason::TargetChanged, reason))?;
+    unchanged.keep(doris.as_deref(), store, |no| !failed_targets.is_out(no) && !left.contains(&no)).await?;
     era = era.max(floor);
     if let Some(marks) = &mut marks {
         era = if floor < era { era } else { marks.free(era) };
@@ -145,72 +144,67 @@ pub(crate) async fn lay_out<B: Backend>(
             );
         }
     }
-    // What was left out before, and what has to be left out now.
-    let targets = poisoned.leave_out(store, era, state, targets, &mut recovered)?;
-    let quarantined: Vec<Quarantined> = targets.iter().filter_map(Quarantined::of).collect();
-    quarantined.iter().for_each(Quarantined::log);
-    if let Some(out) = targets.iter().find(|t| t.quarantine.is_some() && config.sink.is_atomic(&t.sink.0)) {
-        return Err(StopReason::Quarantined.refused(format!(
-            "{0}.{1} is quarantined, and {0} is atomic, which needs all of its tables: heal it with `millstream resync`, or \
-             remove atomic = true",
-            out.sink.0, out.sink.1
-        )));
-    }
-    Ok(Layout { era, marks, tables, appeared, forgotten, renewed, targets, gone, recovered, pending, quarantined })
+    recovered.retain(|no, _| !failed_targets.is_out(*no));
+    let targets = targets.into_iter().filter(|t| !failed_targets.is_out(t.target)).collect();
+    failed_targets.persist(store, era)?;
+    Ok(Layout { era, marks, tables, appeared, vanished, forgotten, targets, gone, recovered, pending })
 }
 
-/// What is under way since tables have changed, without the changes of targets that are to be emptied and made anew.
-fn changes_that_go_on<B: Backend>(
+/// The topology as it will be once the start has stored its tables and targets.
+pub(super) fn early_topology(
+    config: &Config,
+    case: NameCase,
+    (state, pending): (&StoredState, &PendingChanges),
+    tables: &[ToCapture],
+    targets: &[StoredTarget],
+) -> Topology {
+    let state = StoredState {
+        tables: tables.iter().map(ToCapture::stored).collect(),
+        targets: targets.to_vec(),
+        ..state.clone()
+    };
+    restore(config, case, Rules::NONE_BROKEN, (&state, pending))
+}
+
+pub(super) fn restore(
+    config: &Config,
+    case: NameCase,
+    rules: Rules,
+    stored: (&StoredState, &PendingChanges),
+) -> Topology {
+    let wants = |name: &QualifiedName| config.source.tables.captures(&name.database, &name.table, case);
+    Topology::restore(Policy::of(config, case, rules), stored, &wants, fastrand::Rng::new())
+}
+
+/// A run needs something to do, and all targets of an atomic database. `has_news`: tables have appeared or vanished.
+pub(super) fn has_enough_targets(config: &Config, topology: &Topology, has_news: bool) -> Result<(), RunError> {
+    let Some(Destination { name, .. }) = topology.indispensable(has_news) else { return Ok(()) };
+    let why = if config.sink.is_atomic(&name.database) {
+        format!("{name} is quarantined, and {} is atomic, which needs all of its tables", name.database)
+    } else {
+        "every target is quarantined".to_owned()
+    };
+    Err(StopReason::Quarantined
+        .refused(format!("{why}: run the `millstream resync` command that `millstream status` shows")))
+}
+
+/// What is under way for tables and targets. A pipeline that begins again gives all of that up.
+fn pending_changes<B: Backend>(
     store: &mut Store<B>,
     state: &mut StoredState,
     past: StartMode,
 ) -> Result<PendingChanges, RunError> {
+    let mut is_changed = store.adopt_orphans(state)?;
     if past == StartMode::Dropped {
         store.forget_statements(state.era)?;
+        let PendingChanges { altering, beside, .. } = store.pending_changes()?;
+        for target in altering.keys().chain(beside.keys()) {
+            store.give_up_change(state.era, *target)?;
+            is_changed = true;
+        }
     }
-    let pending = store.pending_changes()?;
-    let is_given_up = |t: &&StoredTarget| {
-        let asked = |r: &ResyncRequest| r.truncate && r.database == t.source.0 && r.table == t.source.1;
-        // The last record may have loads of a table that is about to take its place.
-        pending.altering.get(&t.target).is_some_and(|change| !change.steps.contains(&Step::Replace))
-            && state.resync.iter().any(asked)
-    };
-    let given_up: Vec<TargetNo> = state.targets.iter().filter(is_given_up).map(|t| t.target).collect();
-    if given_up.is_empty() {
-        return Ok(pending);
-    }
-    given_up.into_iter().try_for_each(|target| store.give_up_change(state.era, target))?;
-    if let Some(now) = store.read()? {
+    if is_changed && let Some(now) = store.read()? {
         *state = now;
     }
     Ok(store.pending_changes()?)
-}
-
-/// Takes targets back that were left out, where their table is to be read again: as targets of which nothing is Done.
-fn release_from_quarantine<B: Backend>(
-    store: &mut Store<B>,
-    era: u32,
-    state: &mut StoredState,
-    mut targets: Vec<StoredTarget>,
-) -> Result<Vec<StoredTarget>, RunError> {
-    let mut back = Vec::new();
-    for target in targets.iter_mut().filter(|t| t.quarantine.is_some()) {
-        let request = state.resync.iter().find(|r| r.database == target.source.0 && r.table == target.source.1);
-        let Some(request) = request else { continue };
-        // Where it stood is far behind, and means nothing without its ranges.
-        target.state = restarted(target.mode, &TargetState::default(), request.truncate);
-        target.quarantine = None;
-        target.emptying = request.truncate;
-        back.push((target.target, target.state.clone(), target.emptying));
-        tracing::info!(table = format!("{}.{}", target.sink.0, target.sink.1), "taken back from quarantine");
-    }
-    if back.is_empty() {
-        return Ok(targets);
-    }
-    // The request stays until every target of the table is read again.
-    store.begin_again(era, &back, &[])?;
-    if let Some(now) = store.read()? {
-        *state = now;
-    }
-    Ok(targets)
 }

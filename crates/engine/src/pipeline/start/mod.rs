@@ -81,10 +81,10 @@ pub(crate) async fn run_once<B: Backend>(
     let mut layout = lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told)).await?;
     session.board.starting("finding the place in the source's log");
     let offset = find_offset(&mut known, &mut layout, store, &mut carried.hosts).await?;
-    session.board.starting("writing the state, and emptying what is read anew");
-    persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
+    session.board.starting("writing the state");
+    let new = persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
     session.board.starting("aborting loads that earlier runs left open");
-    let driver = Box::pin(build(known, layout, offset, (store, options, stop), session, carried)).await?;
+    let driver = Box::pin(build(known, (layout, new), offset, (store, options, stop), session, carried)).await?;
     let Ended { result, report, paces, partial_updates } = Box::pin(driver.run()).await;
     (carried.total, carried.paces, carried.partial_updates) = (report, paces, partial_updates);
     result

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use millstream_doris_sink::client::DorisClient;
 
-use crate::checkpoint::{Backend, Store, StoredState, StoredTarget};
+use crate::checkpoint::{Backend, PendingChanges, Store, StoredState, StoredTarget};
 use crate::config::{self, Config, Delivery};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
@@ -22,7 +22,7 @@ pub(crate) async fn own<B: Backend>(
     config: &Config,
     store: &mut Store<B>,
     client: &Arc<DorisClient>,
-    state: &StoredState,
+    (state, pending): (&StoredState, &PendingChanges),
     (tables, targets, past): (&[ToCapture], &[StoredTarget], StartMode),
     (facts, parts_are_logged): (&SourceFacts, bool),
     hold: &mut Hold,
@@ -39,7 +39,7 @@ pub(crate) async fn own<B: Backend>(
         marks = Marks::find(client, pipeline, doris.replication_num, &all).await?;
     }
     let search = Search {
-        targets: if past == StartMode::Kept { kept(state, targets, tables) } else { Vec::new() },
+        targets: if past == StartMode::Kept { kept((state, pending), targets, tables) } else { Vec::new() },
         live_too: parts_are_logged,
         early: doris.delivery == Delivery::AtLeastOnce,
         ahead: doris.delivery == Delivery::Label,
@@ -50,15 +50,17 @@ pub(crate) async fn own<B: Backend>(
 }
 
 /// Targets that are to hold what the state says: not those that are left out, and none that is emptied before it is loaded.
-fn kept<'t>(state: &'t StoredState, targets: &[StoredTarget], tables: &[ToCapture]) -> Vec<&'t StoredTarget> {
+fn kept<'t>(
+    (state, pending): (&'t StoredState, &PendingChanges),
+    targets: &[StoredTarget],
+    tables: &[ToCapture],
+) -> Vec<&'t StoredTarget> {
     let routed: HashSet<TargetNo> = targets.iter().map(|t| t.target).collect();
-    let emptied: HashSet<(&str, &str)> =
-        state.resync.iter().filter(|r| r.truncate).map(|r| (r.database.as_str(), r.table.as_str())).collect();
     let whole: HashSet<(&str, &str)> =
         tables.iter().filter(|t| t.is_whole()).map(|t| targets::name(&t.schema)).collect();
     let is_kept = |t: &&StoredTarget| {
         let source = (t.source.0.as_str(), t.source.1.as_str());
-        let begins_anew = t.emptying || emptied.contains(&source) || t.state.done.is_empty() && whole.contains(&source);
+        let begins_anew = pending.begins_empty(t) || t.state.done.is_empty() && whole.contains(&source);
         routed.contains(&t.target) && t.quarantine.is_none() && !begins_anew
     };
     state.targets.iter().filter(is_kept).collect()

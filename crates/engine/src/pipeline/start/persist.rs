@@ -1,44 +1,40 @@
-//! What is durable before the first event: new tables and targets, where the stream begins, and what is read again.
+//! What is durable before the first event: new tables and targets, and where the stream begins.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
 use crate::pipeline::start::offset::Offset;
 use crate::source::identity::check_xa;
 
-use crate::checkpoint::{
-    Again, Backend, Renewal, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes, with_interrupted,
-};
+use crate::checkpoint::{Backend, Store, StoredTable, StoredTarget, TableNotes};
 use crate::config::{self, SnapshotMode};
-use crate::delivery::{LoadRecord, TargetNo, TargetOffset, TargetState};
+use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::pipeline::targets::{StartMode, ToCapture};
 use crate::reason::StopReason;
-use crate::sink::doris::empty::begin_anew;
+use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
-use crate::sink::doris::takeover::{Hold, Marks};
-use crate::sink::sequence::Sequence;
-use crate::sink::{self};
+use crate::sink::doris::takeover::Hold;
 
-/// Writes it down, and empties what is to be emptied.
+/// Stores it. Returns the targets that begin with this start.
 pub(crate) async fn persist<B: Backend>(
     known: &mut Known,
     layout: &mut Layout,
     offset: &Offset,
     store: &mut Store<B>,
     hold: &mut Hold,
-) -> Result<(), RunError> {
-    let Known { control, state, doris, config, .. } = known;
-    let Layout { marks, tables, forgotten, renewed, targets, gone, recovered, pending, .. } = layout;
+) -> Result<BTreeSet<TargetNo>, RunError> {
+    let Known { control, state, config, .. } = known;
+    let Layout { marks, tables, appeared, forgotten, targets, gone, recovered, pending, .. } = layout;
     let (past, era) = (known.past, layout.era);
     let stream = TargetOffset::boundary(offset.begin.clone());
     // New tables and targets are durable before their first chunk is marked.
     let whole = || vec![KeyRange::default()];
     let mut new_targets = Vec::new();
     for target in targets.iter() {
-        if recovered.contains_key(&target.target) || target.quarantine.is_some() {
+        if recovered.contains_key(&target.target) {
             continue;
         }
         let unread = config.snapshot.mode == SnapshotMode::Never && past != StartMode::Dropped;
@@ -52,7 +48,8 @@ pub(crate) async fn persist<B: Backend>(
         // Loads are visible before anything is written down, so the tables may hold more than the state says.
         // One that is read in one piece is emptied where that matters.
         let whole = in_one_piece(tables, targets);
-        recovered.iter_mut().filter(|(no, _)| !whole.contains(no)).for_each(|(_, state)| state.may_hold_more = true);
+        let holders = targets.iter().filter(|t| !whole.contains(&t.target) && !pending.begins_empty(t));
+        holders.for_each(|t| recovered.get_mut(&t.target).into_iter().for_each(|state| state.may_hold_more = true));
     }
     let stored: HashSet<_> = state.tables.iter().map(|t| crate::pipeline::targets::name(&t.schema)).collect();
     let new_tables: Vec<StoredTable> = tables
@@ -64,8 +61,12 @@ pub(crate) async fn persist<B: Backend>(
         check_xa(control).await?;
     }
     for ((database, table), found) in &pending.notes {
-        store
-            .note(era, (database, table), |notes| *notes = TableNotes { since: notes.since.take(), ..found.clone() })?;
+        // The stream's position and a quarantine of this start are newer than `found`.
+        store.note(era, (database, table), |notes| {
+            let frozen_columns =
+                if past == StartMode::Dropped { Vec::new() } else { core::mem::take(&mut notes.frozen_columns) };
+            *notes = TableNotes { since: notes.since.take(), frozen_columns, ..found.clone() };
+        })?;
     }
     store.add_tables(era, &new_tables, &new_targets)?;
     let settled: Vec<(TargetNo, TargetState)> = recovered.iter().map(|(no, s)| (*no, s.clone())).collect();
@@ -90,30 +91,22 @@ pub(crate) async fn persist<B: Backend>(
     if past == StartMode::Dropped {
         // The requests are there until all of this is durable: a crash before that begins it again.
         store.forget_past(era, &stream)?;
+        // The targets are marked for emptying now. Only tables that are still to be added need their requests.
+        let appeared: HashSet<QualifiedName> = appeared.iter().map(QualifiedName::from).collect();
+        store.forget_requests(
+            era,
+            &pending.requests.keys().filter(|name| !appeared.contains(name)).cloned().collect::<Vec<_>>(),
+        )?;
         tracing::warn!("every table is read again into emptied targets: going on from the source's position of now");
     }
-    for target in state.targets.iter().filter(|t| renewed.contains(&t.source)) {
-        let (database, table) = &target.sink;
-        if let Some(client) = &*doris
-            && client.describe_table(database, table).await.map_err(sink::unanswered)?.is_some()
-        {
-            begin_anew(client, store, (era, &Sequence::new(era)), target).await?;
-        }
-    }
-    for (database, table) in forgotten.iter().filter(|table| !renewed.contains(table)) {
+    for (database, table) in forgotten.iter() {
         tracing::info!(
             table = format!("{database}.{table}"),
             "table dropped or no longer matched by source.tables: capture stopped, target tables kept"
         );
     }
-    for (database, name) in renewed.iter() {
-        let (table, notes) = store.table(database, name)?;
-        let of_table = state.targets.iter().filter(|t| t.source.0 == *database && t.source.1 == *name);
-        let (places, numbers): (_, Vec<_>) = of_table.map(|t| (t.sink.clone(), t.target)).unzip();
-        store.renew_table(era, &Renewal { asked: true, ..Renewal::new(&table, places, notes, "resync") }, &numbers)?;
-    }
     store.forget(era, forgotten, gone)?;
-    begin_again(store, era, marks.as_mut(), state, (tables, targets), recovered).await
+    Ok(new_targets.iter().map(|target| target.target).collect())
 }
 
 /// The targets of tables that are read in one piece.
@@ -121,49 +114,4 @@ fn in_one_piece(tables: &[ToCapture], targets: &[StoredTarget]) -> HashSet<Targe
     let whole: HashSet<_> =
         tables.iter().filter(|t| t.is_whole()).map(|t| crate::pipeline::targets::name(&t.schema)).collect();
     targets.iter().filter(|t| whole.contains(&(&*t.source.0, &*t.source.1))).map(|t| t.target).collect()
-}
-
-/// Carries out what was asked for while no engine ran, and what an engine had begun: tables that are read again, targets that
-/// are emptied first, and tables in one piece that were read in part. The last record is settled: nothing of these targets is on
-/// its way.
-async fn begin_again<B: Backend>(
-    store: &mut Store<B>,
-    era: u32,
-    marks: Option<&mut Marks>,
-    state: &StoredState,
-    (tables, targets): (&[ToCapture], &[StoredTarget]),
-    recovered: &mut BTreeMap<TargetNo, TargetState>,
-) -> Result<(), RunError> {
-    // Not one that this start has made.
-    let known: HashSet<TargetNo> = state.targets.iter().map(|t| t.target).collect();
-    let known: Vec<StoredTarget> = targets.iter().filter(|t| known.contains(&t.target)).cloned().collect();
-    let whole = in_one_piece(tables, targets);
-    let requests = with_interrupted(&state.resync, &known, recovered, |t| whole.contains(&t.target));
-    let again = Again::plan(targets, &requests, recovered);
-    for request in requests.iter().filter(|r| targets.iter().any(|t| t.source.0 == r.database && t.source.1 == r.table))
-    {
-        tracing::info!(table = format!("{}.{}", request.database, request.table), "reading the table again");
-    }
-    store.begin_again(era, &again.changes, &state.resync)?;
-    if let Some(marks) = marks.filter(|_| !again.emptied.is_empty()) {
-        marks.renew(store).await?;
-        let client = marks.client();
-        let emptied: Vec<&StoredTarget> = targets.iter().filter(|t| again.emptied.contains(&t.target)).collect();
-        // What is committed must not become visible in a table that was emptied.
-        let loads = state.record.iter().flat_map(|r| &r.loads);
-        let of_target = |load: &LoadRecord| {
-            let target = emptied.iter().find(|t| t.target == load.id.target)?;
-            Some((target.sink.0.clone(), load.label.parse().ok()?))
-        };
-        sink::wait_published(client, loads.filter_map(of_target)).await?;
-        let pending = store.pending_changes()?;
-        for target in &emptied {
-            if pending.altering.get(&target.target).is_some_and(|change| change.steps.contains(&Step::Create)) {
-                continue;
-            }
-            begin_anew(client, store, (era, &Sequence::new(era)), target).await?;
-        }
-    }
-    store.emptied(era, &again.emptied)?;
-    Ok(())
 }

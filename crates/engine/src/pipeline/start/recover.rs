@@ -1,6 +1,6 @@
 //! The last record's loads: what became of them, and what is done about it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_doris_sink::Label;
 use millstream_doris_sink::classify::AbortOutcome;
@@ -22,44 +22,45 @@ use crate::sink::{self, Ahead, Failed};
 pub(crate) async fn recover(
     state: &StoredState,
     client: &DorisClient,
-    spill: &LoadLog,
+    load_log: &LoadLog,
     hooks: &Hooks,
     (replication_num, owned): (Option<u16>, &Owned),
-    poisoned: &mut FailedTargets,
+    failed_targets: &mut FailedTargets,
 ) -> Result<BTreeMap<TargetNo, TargetState>, RunError> {
     let included = state.targets.iter().filter(|t| t.quarantine.is_none());
     let mut targets: BTreeMap<TargetNo, TargetState> = included.map(|t| (t.target, t.state.clone())).collect();
     let Some(record) = state.record.as_ref().filter(|r| !r.committed) else { return Ok(targets) };
-    // A table that is gone can tell nothing of its loads, and is left out.
+    let record = &without(record, failed_targets);
+    // A table that is gone can tell nothing of its loads, and is quarantined.
     for change in &record.targets {
         let Some(target) = state.targets.iter().find(|t| t.target == change.target) else { continue };
         let (database, table) = &target.sink;
         let described = client.describe_table(database, table).await.map_err(sink::unanswered)?;
-        if !poisoned.is_out(target.target) && described.is_none() {
-            poisoned.add(
+        if !failed_targets.is_out(target.target) && described.is_none() {
+            failed_targets.add(
                 target.target,
                 StopReason::TargetChanged,
                 &format!("{database}.{table} is gone from Doris"),
             )?;
         }
     }
-    let record = &without(record, poisoned);
+    let record = &without(record, failed_targets);
     tracing::info!(epoch = record.epoch, loads = record.loads.len(), "finishing the last epoch");
     let mut last: BTreeMap<TargetNo, (String, Label)> = BTreeMap::new();
     for load in record.loads.iter().filter(|l| l.txn == LoadRecord::AHEAD && !l.staged) {
         let Some(target) = state.targets.iter().find(|t| t.target == load.id.target) else { continue };
-        if poisoned.is_out(target.target) {
+        if failed_targets.is_out(target.target) {
             continue;
         }
-        match finish_ahead(load, target, client, spill, last.get(&target.target)).await {
+        match finish_ahead(load, target, client, load_log, last.get(&target.target)).await {
             Ok(label) => drop(last.insert(target.target, (target.sink.0.clone(), label))),
             Err(Failed::Run(e) | Failed::GaveUp(_, e)) => return Err(e),
             Err(Failed::TooLarge(reason) | Failed::OfTable(reason)) => {
-                poisoned.add(target.target, StopReason::LoadRefused, &reason)?
+                failed_targets.add(target.target, StopReason::LoadRefused, &reason)?
             }
         }
     }
-    let record = &without(record, poisoned);
+    let record = &without(record, failed_targets);
     let sink = |no| state.targets.iter().find(|t| t.target == no).map(|t| t.sink.clone());
     let staged = match Group::of(record, state.pipeline, sink)? {
         Some(group) => {
@@ -107,11 +108,18 @@ pub(crate) async fn recover(
     Err(RunError::away("the last epoch could not be finished"))
 }
 
-/// The record as far as it is about targets that are not left out.
-fn without(record: &EpochRecord, poisoned: &FailedTargets) -> EpochRecord {
+/// The record as far as it is about targets that are not quarantined and have loads in it. The state has where the others stand, and a
+/// rebuild may have changed that since.
+fn without(record: &EpochRecord, failed_targets: &FailedTargets) -> EpochRecord {
+    let loaded: BTreeSet<TargetNo> = record.loads.iter().map(|load| load.id.target).collect();
     EpochRecord {
-        targets: record.targets.iter().filter(|c| !poisoned.is_out(c.target)).cloned().collect(),
-        loads: record.loads.iter().filter(|l| !poisoned.is_out(l.id.target)).cloned().collect(),
+        targets: record
+            .targets
+            .iter()
+            .filter(|c| loaded.contains(&c.target) && !failed_targets.is_out(c.target))
+            .cloned()
+            .collect(),
+        loads: record.loads.iter().filter(|l| !failed_targets.is_out(l.id.target)).cloned().collect(),
         ..record.clone()
     }
 }
@@ -121,7 +129,7 @@ async fn finish_ahead(
     load: &LoadRecord,
     target: &StoredTarget,
     client: &DorisClient,
-    spill: &LoadLog,
+    load_log: &LoadLog,
     before: Option<&(String, Label)>,
 ) -> Result<Label, Failed> {
     let (database, table) = &target.sink;
@@ -134,7 +142,7 @@ async fn finish_ahead(
     tracing::info!(label = load.label, ?status, seen, "load of the last epoch, written ahead");
     if !seen {
         let ahead = Ahead { database: database.clone(), table: table.clone(), label: load.label.clone() };
-        ahead.send(client, spill, before).await?;
+        ahead.send(client, load_log, before).await?;
     }
     Ok(label)
 }

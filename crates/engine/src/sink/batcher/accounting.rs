@@ -19,7 +19,7 @@ impl Batcher {
         }
     }
 
-    /// Gives up a target's rows that are in no load. The state must already say that it is quarantined, dropped or read again.
+    /// Gives up a target's rows that are in no load. The state must already say that it is read again.
     pub(crate) fn write_off(&mut self, target: usize) {
         if let Some(t) = self.targets.get_mut(target) {
             t.account.write_off();
@@ -72,8 +72,8 @@ impl Batcher {
                 assert!(!core::mem::replace(batch, super::Batch::new(super::sink_mode(t.mode))).is_empty());
             }
             (Leak::Batch, super::Writer::Jsonl { .. }) => assert!(!core::mem::take(&mut self.lines).is_empty()),
-            (Leak::SpillFile, _) => assert!(!core::mem::take(&mut t.away).is_empty()),
-            (Leak::Deferred, _) => assert!(core::mem::take(&mut t.late).count() > 0),
+            (Leak::SpillFile, _) => assert!(!core::mem::take(&mut t.spilled).is_empty()),
+            (Leak::Deferred, _) => assert!(core::mem::take(&mut t.deferred).count() > 0),
         }
     }
 

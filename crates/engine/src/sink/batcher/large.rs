@@ -7,9 +7,8 @@ use millstream_doris_sink::{Op, RowMeta};
 use super::{Batcher, place};
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::projection::shown;
+use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::spill::lost;
-use crate::sink::target::{Target, Writer};
 
 /// Rows of so many bytes get their room in the batch at once.
 const LARGE_ROW: usize = 256 << 10;
@@ -19,18 +18,18 @@ pub(super) const HUGE_ROW: usize = 4 << 20;
 
 type Values<'a> = [(usize, ColumnValue<'a>)];
 
-fn shown_of<'a>(target: &Target, image: &Values<'a>) -> Vec<(usize, ColumnValue<'a>)> {
-    shown(&target.shown, image.iter().copied()).collect()
+fn shown_of<'a>(target: &OpenLoad, image: &Values<'a>) -> Vec<(usize, ColumnValue<'a>)> {
+    target.mapping.apply(image.iter().copied()).collect()
 }
 
 /// What a load gets of a change, and whether that has every column.
 fn row_of<'a>(
-    target: &Target,
+    target: &OpenLoad,
     meta: &RowMeta<'_>,
     [before, after]: [Option<&Values<'a>>; 2],
 ) -> Option<(Vec<(usize, ColumnValue<'a>)>, bool)> {
     let row = shown_of(target, if meta.op == Op::Delete { before.or(after) } else { after }?);
-    let whole = row.len() == target.shown.schema.columns.len();
+    let whole = row.len() == target.mapping.schema().columns.len();
     Some((row, whole))
 }
 
@@ -61,8 +60,8 @@ impl Batcher {
     }
 
     fn make_room(&mut self, target: usize, bytes: usize) {
-        if let Some(Target { writer: Writer::Doris { encoder, batch, .. }, out: false, .. }) =
-            self.targets.get_mut(target)
+        if let Some(OpenLoad { writer: Writer::Doris { encoder, batch, .. }, .. }) =
+            self.targets.get_mut(target).filter(|t| t.gate.takes_rows())
         {
             let held = batch.memory();
             batch.make_room(encoder, bytes);
@@ -79,8 +78,8 @@ impl Batcher {
         images: [Option<&Values<'_>>; 2],
     ) -> Result<bool, RunError> {
         self.join_encoders()?;
-        let Some(t) = self.targets.get(target).filter(|t| !t.out) else { return Ok(true) };
-        let (row, patched) = (row_of(t, meta, images), t.patched);
+        let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) else { return Ok(true) };
+        let (row, partial_updates) = (row_of(t, meta, images), t.partial_updates);
         self.emitted = true;
         if let Some(line) = self.event_in_pieces(target, meta, images)? {
             self.push_pieces([line]);
@@ -89,7 +88,7 @@ impl Batcher {
         }
         let Some((row, whole)) = row else { return Ok(true) };
         match (whole, meta.op) {
-            (true, _) if !patched => self.put_behind(target, meta, &row)?,
+            (true, _) if !partial_updates => self.put_behind(target, meta, &row)?,
             // What it lacks is what made its change huge.
             (false, Op::Delete) => return Ok(false),
             _ => self.put_with_references(target, meta, &row)?,
@@ -108,18 +107,20 @@ impl Batcher {
         let (event, load) = (self.event_in_pieces(target, meta, images)?, self.load_limit(target));
         let Some(t) = self.targets.get_mut(target) else { return Ok(true) };
         if let Some(line) = event {
-            return t.late.lines(meta.op).push_stored(line, &mut self.overflow).map(|()| true).map_err(lost);
+            return t.deferred.lines(meta.op).push_stored(line, &mut self.spill_file).map(|()| true).map_err(lost);
         }
         let (Some((row, true)), Writer::Doris { encoder, .. }) = (row_of(t, meta, images), &mut t.writer) else {
             return Ok(false);
         };
-        self.batches = self.batches.saturating_sub(t.late.memory());
-        t.late.spill(&mut self.overflow, t.mode, load).map_err(lost)?;
-        match self.overflow.write_pieces(|write| encoder.encode_in_pieces(&row, meta, write)).map_err(lost)? {
+        self.batches = self.batches.saturating_sub(t.deferred.memory());
+        t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
+        match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(&row, meta, write)).map_err(lost)? {
             Ok((line, told)) => {
-                t.late.push_load(load, |last| self.overflow.put_pieces(line, told, meta.seq, last)).map_err(lost)?;
+                t.deferred
+                    .push_load(load, |last| self.spill_file.put_pieces(line, told, meta.seq, last))
+                    .map_err(lost)?;
             }
-            Err(e) => self.refused_row(target, &e, &place(meta))?,
+            Err(e) => self.refused_row(target, &e, &place(meta), None),
         }
         Ok(true)
     }
@@ -131,11 +132,11 @@ impl Batcher {
         meta: &RowMeta<'_>,
         images: [Option<&Values<'_>>; 2],
     ) -> Result<Option<LoadBody>, RunError> {
-        let Some(t @ Target { writer: Writer::Jsonl { encoder }, .. }) = self.targets.get(target) else {
+        let Some(t @ OpenLoad { writer: Writer::Jsonl { encoder }, .. }) = self.targets.get(target) else {
             return Ok(None);
         };
         let [before, after] = images.map(|image| Some(shown_of(t, image?).into_iter()));
-        let written = self.overflow.write_pieces(|write| encoder.encode_in_pieces(before, after, meta, write));
+        let written = self.spill_file.write_pieces(|write| encoder.encode_in_pieces(before, after, meta, write));
         let refused = |e| StopReason::ValueRefused.stopped(self.refusal(&e, &place(meta)));
         let (line, ()) = written.map_err(lost)?.map_err(refused)?;
         Ok(Some(line.into()))
@@ -144,25 +145,30 @@ impl Batcher {
     /// Writes a whole row behind what waits of its target.
     fn put_behind(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
         self.put_away(target)?;
-        let Some(Target { writer: Writer::Doris { encoder, .. }, away, created, .. }) = self.targets.get_mut(target)
+        let Some(OpenLoad { writer: Writer::Doris { encoder, .. }, spilled, created, .. }) =
+            self.targets.get_mut(target)
         else {
             return Ok(());
         };
         *created |= matches!(meta.op, Op::Create | Op::Read);
-        match self.overflow.write_pieces(|write| encoder.encode_in_pieces(row, meta, write)).map_err(lost)? {
-            Ok((line, told)) => self.overflow.put_pieces(line, told, meta.seq, away).map_err(lost),
-            Err(e) => self.refused_row(target, &e, &place(meta)),
+        match self.spill_file.write_pieces(|write| encoder.encode_in_pieces(row, meta, write)).map_err(lost)? {
+            Ok((line, told)) => self.spill_file.put_pieces(line, told, meta.seq, spilled).map_err(lost),
+            Err(e) => {
+                self.refused_row(target, &e, &place(meta), None);
+                Ok(())
+            }
         }
     }
 
     /// Where rows come in part they go onto those of the batch, which therefore stays in memory. Only long values go to the file.
     fn put_with_references(&mut self, target: usize, meta: &RowMeta<'_>, row: &Values<'_>) -> Result<(), RunError> {
-        let Some(Target { writer: Writer::Doris { encoder, batch, .. }, long, .. }) = self.targets.get_mut(target)
+        let Some(OpenLoad { writer: Writer::Doris { encoder, batch, .. }, long, .. }) = self.targets.get_mut(target)
         else {
             return Ok(());
         };
         let (held, before) = (batch.memory(), long.size());
-        let written = self.overflow.write_pieces(|write| batch.push_with_references(encoder, row, meta, before, write));
+        let written =
+            self.spill_file.write_pieces(|write| batch.push_with_references(encoder, row, meta, before, write));
         self.batches = self.batches.saturating_sub(held).saturating_add(batch.memory());
         let pushed = written.map_err(lost)?.map(|(values, pushed)| {
             long.push(values);

@@ -19,7 +19,7 @@ use crate::sink::doris::patience::spoken;
 use crate::sink::doris::txn::visible;
 use crate::sink::doris::{CommitStrategy, DorisSink};
 use crate::sink::event::{Failed, SinkEvent, Uploaded};
-use crate::sink::target::{Target, Upload};
+use crate::sink::open_load::{OpenLoad, Upload};
 
 /// How often a load is sent that Doris refuses for its rows or its table.
 const TABLE_TRIES: u32 = 3;
@@ -30,7 +30,7 @@ const PARKED: usize = 64 << 10;
 type Tell<'t> = &'t (dyn Fn(&str) + Send + Sync);
 
 impl DorisSink {
-    pub(crate) fn upload(&mut self, target: &Target, mut upload: Upload) {
+    pub(crate) fn upload(&mut self, target: &OpenLoad, mut upload: Upload) {
         let (id, same) = (upload.id, upload.clone());
         let (client, slots) = (Arc::clone(&self.client), Arc::clone(&self.slots));
         let hooks = self.hooks.clone();
@@ -42,18 +42,18 @@ impl DorisSink {
         }
         // What the rows of such a load lack is read from the table, which must show everything that came before.
         let before = self.last.get(&target.no).filter(|_| partial).cloned();
-        let promise = self.promise.clone();
+        let strategy = self.strategy.clone();
         let format = upload.format();
         let flights = self.flights.clone();
         let task = self.tasks.spawn(async move {
             let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
             let memory = upload.weight();
-            if let CommitStrategy::Ahead(spill) = promise {
+            if let CommitStrategy::Ahead(load_log) = strategy {
                 let here = Subject::Load { load: upload.id, database: &database, table: &table };
                 let result = async {
                     hooks.at(Point::BeforeLoad, here).await?;
                     let head = Head { columns, csv: format? == Format::Csv, partial, rows: upload.rows };
-                    keep(spill, upload.label, head, upload.body).await?;
+                    keep(load_log, upload.label, head, upload.body).await?;
                     hooks.at(Point::AfterLoad, here).await?;
                     Ok(Uploaded { txn: LoadRecord::AHEAD, too_many_versions: 0 })
                 };
@@ -75,9 +75,9 @@ impl DorisSink {
                 partial,
                 body: upload.body,
                 rows: upload.rows,
-                two_phase: if matches!(promise, CommitStrategy::TwoPhases) { TwoPhase::Yes } else { TwoPhase::No },
+                two_phase: if matches!(strategy, CommitStrategy::TwoPhases) { TwoPhase::Yes } else { TwoPhase::No },
             };
-            let group_commit = if let CommitStrategy::AtLeastOnce(group) = promise { group } else { GroupCommit::Off };
+            let group_commit = if let CommitStrategy::AtLeastOnce(group) = strategy { group } else { GroupCommit::Off };
             let here = Subject::Load { load: upload.id, database: &database, table: &table };
             let result = async {
                 hooks.at(Point::BeforeLoad, here).await?;
@@ -99,7 +99,7 @@ impl DorisSink {
     /// how much memory that sets free.
     pub(crate) fn move_out(
         &mut self,
-        target: &Target,
+        target: &OpenLoad,
         mut park: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
     ) -> Result<usize, RunError> {
         let ours = self.uploads.iter().filter(|(id, (_, upload))| id.target == target.no && upload.weight() > PARKED);
@@ -118,7 +118,7 @@ impl DorisSink {
     }
 
     /// Loads rows into a staging table, where the transaction that moves them will find them.
-    fn stage(&mut self, staging: Arc<Staging>, target: &Target, upload: Upload, columns: String) {
+    fn stage(&mut self, staging: Arc<Staging>, target: &OpenLoad, upload: Upload, columns: String) {
         let (client, hooks, slots) = (Arc::clone(&self.client), self.hooks.clone(), Arc::clone(&self.slots));
         let (database, table) = (target.database.clone(), target.table.clone());
         let format = upload.format();
@@ -153,35 +153,37 @@ impl DorisSink {
     }
 
     /// Sends a load whose label and bytes are durable.
-    pub(crate) fn load_ahead(&mut self, spill: LoadLog, target: &Target, id: LoadId, label: String) {
+    pub(crate) fn load_ahead(&mut self, load_log: LoadLog, target: &OpenLoad, id: LoadId, label: String) {
         let (client, hooks, slots) = (Arc::clone(&self.client), self.hooks.clone(), Arc::clone(&self.slots));
         let (before, owned) = (self.last.get(&target.no).cloned(), Arc::clone(&self.owned));
         let ahead = Ahead { database: target.database.clone(), table: target.table.clone(), label };
         let flights = self.flights.clone();
-        self.tasks.spawn(async move {
+        let task = self.tasks.spawn(async move {
             let way = flights.begin(id, 0, slots.acquire_owned().await.ok());
             let here = Subject::Load { load: id, database: &ahead.database, table: &ahead.table };
             let result = async {
                 hooks.at(Point::BeforeCommit, here).await?;
                 owned.lately(&client, &ahead.database).await?;
-                let txn = ahead.send_telling(&client, &spill, before.as_ref(), &|reason| way.refused(reason)).await?;
+                let txn =
+                    ahead.send_telling(&client, &load_log, before.as_ref(), &|reason| way.refused(reason)).await?;
                 hooks.at(Point::AfterCommit, here).await?;
                 Ok(txn)
             };
             SinkEvent::Committed { id, result: result.await }
         });
+        self.commits.insert(id, task);
     }
 }
 
-async fn keep(spill: LoadLog, label: Label, head: Head, body: LoadBody) -> Result<(), RunError> {
+async fn keep(load_log: LoadLog, label: Label, head: Head, body: LoadBody) -> Result<(), RunError> {
     let failed = |e: std::io::Error| {
         StopReason::StateDirectory
             .stopped(format!("a load cannot be written ahead to the state directory: {e}"))
             .with_source(e)
     };
     let kept = tokio::task::spawn_blocking(move || {
-        spill.keep(&label.to_string(), &head, &body).map_err(failed)?;
-        Ok(spill.upload(&label.to_string())?)
+        load_log.keep(&label.to_string(), &head, &body).map_err(failed)?;
+        Ok(load_log.upload(&label.to_string())?)
     });
     kept.await.map_err(|e| failed(std::io::Error::other(e)))?
 }
@@ -200,24 +202,24 @@ impl Ahead {
     pub(crate) async fn send(
         &self,
         client: &DorisClient,
-        spill: &LoadLog,
+        load_log: &LoadLog,
         before: Option<&(String, Label)>,
     ) -> Result<Option<u64>, Failed> {
         let what = format!("{}.{}: a load of the last epoch is not taken; it is sent again", self.database, self.table);
-        spill.download(&self.label).map_err(RunError::from)?;
-        self.send_telling(client, spill, before, &spoken(what)).await
+        load_log.download(&self.label).map_err(RunError::from)?;
+        self.send_telling(client, load_log, before, &spoken(what)).await
     }
 
     /// The same; `tell` hears why it is sent again.
     async fn send_telling(
         &self,
         client: &DorisClient,
-        spill: &LoadLog,
+        load_log: &LoadLog,
         before: Option<&(String, Label)>,
         tell: Tell<'_>,
     ) -> Result<Option<u64>, Failed> {
         let name = format!("{}.{}", self.database, self.table);
-        let (head, body) = spill.body(&self.label).map_err(|e| {
+        let (head, body) = load_log.body(&self.label).map_err(|e| {
             StopReason::StateDirectory
                 .stopped(format!("{name}: the bytes of load {} are not in the state directory: {e}", self.label))
         })?;

@@ -2,6 +2,7 @@
 
 pub(crate) mod atomic;
 pub(crate) mod checked;
+mod detach;
 pub(crate) mod empty;
 pub(crate) mod finish;
 pub(crate) mod flight;
@@ -30,8 +31,8 @@ use crate::delivery::{CommitPermit, LoadId, TargetNo};
 use crate::error::RunError;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::sink::event::{Failed, SinkEvent};
+use crate::sink::open_load::{OpenLoad, Upload};
 use crate::sink::sequence::staged_range;
-use crate::sink::target::{Target, Upload};
 use atomic::Group;
 use flight::{Flights, Stuck};
 use load_log::LoadLog;
@@ -74,7 +75,7 @@ impl CommitStrategy {
 /// Stream Loads.
 pub(crate) struct DorisSink {
     client: Arc<DorisClient>,
-    promise: CommitStrategy,
+    strategy: CommitStrategy,
     labels: Arc<Labels>,
     tasks: JoinSet<SinkEvent>,
     /// Aborts among them.
@@ -89,6 +90,10 @@ pub(crate) struct DorisSink {
     statement: Option<Instant>,
     /// Loads that are not PRECOMMITTED, each with its task.
     uploads: BTreeMap<LoadId, (AbortHandle, Upload)>,
+    /// Commits on their way.
+    commits: BTreeMap<LoadId, AbortHandle>,
+    /// Uploads of targets that were detached, each with its database. Their transactions are aborted when they return.
+    orphans: BTreeMap<LoadId, String>,
     /// The last load of each target, with its database.
     last: BTreeMap<TargetNo, (String, Label)>,
     /// Rows and epochs that went through each staging table since it was emptied.
@@ -104,7 +109,7 @@ pub(crate) struct DorisSink {
 impl DorisSink {
     /// `last`: the last load of each target, with its database.
     pub(crate) fn new(
-        promise: CommitStrategy,
+        strategy: CommitStrategy,
         marks: Marks,
         labels: Labels,
         last: BTreeMap<TargetNo, (String, Label)>,
@@ -117,7 +122,7 @@ impl DorisSink {
             last_commit: Instant::now(),
             statement: None,
             client: Arc::clone(marks.client()),
-            promise,
+            strategy,
             labels: Arc::new(labels),
             tasks: JoinSet::new(),
             aborts: 0,
@@ -125,6 +130,8 @@ impl DorisSink {
             commit_slots: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
             flights: Flights::default(),
             uploads: BTreeMap::new(),
+            commits: BTreeMap::new(),
+            orphans: BTreeMap::new(),
             last,
             staged: BTreeMap::new(),
             names: BTreeMap::new(),
@@ -139,14 +146,14 @@ impl DorisSink {
     }
 
     /// Commits one load. The permit proves that its epoch's record is durable.
-    pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &Target, id: LoadId, txn: u64, label: &str) {
+    pub(crate) fn commit(&mut self, permit: &CommitPermit, target: &OpenLoad, id: LoadId, txn: u64, label: &str) {
         // Late loads are part of later records.
         if permit.epoch() < id.epoch {
             return;
         }
-        match &self.promise {
+        match &self.strategy {
             CommitStrategy::TwoPhases => {}
-            CommitStrategy::Ahead(spill) => return self.load_ahead(spill.clone(), target, id, label.to_owned()),
+            CommitStrategy::Ahead(load_log) => return self.load_ahead(load_log.clone(), target, id, label.to_owned()),
             // It is visible since it was loaded.
             CommitStrategy::AtLeastOnce(_) => {
                 self.tasks.spawn(async move { SinkEvent::Committed { id, result: Ok(Some(txn)) } });
@@ -156,7 +163,7 @@ impl DorisSink {
         let (client, hooks) = (Arc::clone(&self.client), self.hooks.clone());
         let (database, table) = (target.database.clone(), target.table.clone());
         let (flights, slots) = (self.flights.clone(), Arc::clone(&self.commit_slots));
-        self.tasks.spawn(async move {
+        let task = self.tasks.spawn(async move {
             let way = flights.begin(id, 0, slots.acquire_owned().await.ok());
             let here = Subject::Load { load: id, database: &database, table: &table };
             let result = async {
@@ -170,6 +177,7 @@ impl DorisSink {
             };
             SinkEvent::Committed { id, result: result.await }
         });
+        self.commits.insert(id, task);
     }
 
     /// Makes the staged rows of an epoch visible together. The permit proves that its record is durable.
@@ -224,23 +232,6 @@ impl DorisSink {
         true
     }
 
-    /// Aborts a transaction that nobody will commit, beside everything else. One that stays goes by itself within the hour.
-    pub(crate) fn abort(&mut self, target: &Target, txn: u64) {
-        // Staged rows are nobody's until they are moved.
-        if !matches!(self.promise, CommitStrategy::TwoPhases) || target.staging.is_some() {
-            return;
-        }
-        let client = Arc::clone(&self.client);
-        let (database, table) = (target.database.clone(), target.table.clone());
-        self.aborts = self.aborts.saturating_add(1);
-        self.tasks.spawn(async move {
-            if let Err(e) = client.abort(&database, txn).await {
-                tracing::warn!(table = format!("{database}.{table}"), txn, reason = %e, "a transaction could not be aborted");
-            }
-            SinkEvent::Aborted
-        });
-    }
-
     /// Aborts transactions of earlier eras that are still open, beside everything else.
     pub(crate) fn abort_leftovers(&mut self) {
         let (client, labels) = (Arc::clone(&self.client), Arc::clone(&self.labels));
@@ -258,7 +249,7 @@ impl DorisSink {
     }
 
     /// The last load of a target, which the end of the run waits for.
-    pub(crate) fn remember(&mut self, target: &Target, id: LoadId) {
+    pub(crate) fn remember(&mut self, target: &OpenLoad, id: LoadId) {
         if let Some(label) = self.labels.label(id) {
             self.publishing.committed(target.no, &target.database, label);
             self.last.insert(target.no, (target.database.clone(), label));
@@ -282,8 +273,16 @@ impl DorisSink {
                 Some(Ok(event)) => {
                     match &event {
                         SinkEvent::Aborted => self.aborts = self.aborts.saturating_sub(1),
-                        SinkEvent::Uploaded { id, .. } => drop(self.uploads.remove(id)),
-                        SinkEvent::Committed { result: Ok(_), .. } => self.last_commit = Instant::now(),
+                        SinkEvent::Uploaded { id, result, .. } => {
+                            self.uploads.remove(id);
+                            if let (Some(database), Ok(uploaded)) = (self.orphans.remove(id), result) {
+                                self.abort(database, uploaded.txn);
+                            }
+                        }
+                        SinkEvent::Committed { id, result } => {
+                            self.commits.remove(id);
+                            self.last_commit = if result.is_ok() { Instant::now() } else { self.last_commit };
+                        }
                         SinkEvent::Looked(_) | SinkEvent::Moved { .. } => self.statement = None,
                         _ => {}
                     }
@@ -338,13 +337,13 @@ impl DorisSink {
 
     /// Whether rows can be seen before an epoch's record is written.
     pub(crate) const fn shows_at_once(&self) -> bool {
-        matches!(self.promise, CommitStrategy::AtLeastOnce(_))
+        matches!(self.strategy, CommitStrategy::AtLeastOnce(_))
     }
 
     /// The epoch of these loads is marked: their bytes are not needed any more.
     pub(crate) fn forget<'l>(&self, labels: impl Iterator<Item = &'l str>) {
-        if let CommitStrategy::Ahead(spill) = &self.promise {
-            labels.for_each(|label| spill.forget(label));
+        if let CommitStrategy::Ahead(load_log) = &self.strategy {
+            labels.for_each(|label| load_log.forget(label));
         }
     }
 

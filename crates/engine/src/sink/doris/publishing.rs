@@ -77,6 +77,11 @@ impl Publishing {
         entry.or_insert_with(|| Unseen { database: database.to_owned(), first: load, rest: None });
     }
 
+    /// Whether a target has a load that may not be visible yet.
+    pub(super) fn is_unseen(&self, target: TargetNo) -> bool {
+        lock(&self.known).unseen.contains_key(&target)
+    }
+
     /// The last load of each target that may not be visible yet, with its database.
     pub(super) fn unseen(&self) -> Vec<(String, Label)> {
         lock(&self.known).unseen.values().map(|of| (of.database.clone(), of.rest.unwrap_or(of.first).label)).collect()

@@ -9,7 +9,7 @@ use millstream_doris_sink::{DorisType, EncodeOptions, Format, Mode, Op, RowEncod
 use crate::checkpoint::Step;
 use crate::config::Drops;
 use crate::schema::ddl::Evolution;
-use crate::sink::projection::Projection;
+use crate::sink::mapping::RowMapping;
 
 /// How the names begin that columns have while others take theirs.
 pub(crate) const SWAPPED: &str = "_ms_swap_";
@@ -18,16 +18,13 @@ pub(crate) const SWAPPED: &str = "_ms_swap_";
 #[derive(Clone, Copy)]
 pub(crate) struct Shape<'a> {
     pub(crate) table: &'a TargetTable,
-    pub(crate) shown: &'a Projection,
+    pub(crate) mapping: &'a RowMapping,
 }
 
 impl Shape<'_> {
     /// The target's column that has the source's with this ordinal.
     fn of(&self, ordinal: usize) -> Option<&TargetColumn> {
-        let shown = match &self.shown.ordinals {
-            None => ordinal,
-            Some(ordinals) => (*ordinals.get(ordinal)?)?,
-        };
+        let shown = self.mapping.ordinal(ordinal)?;
         self.table.columns.iter().find(|column| column.source == Source::Column(shown))
     }
 }

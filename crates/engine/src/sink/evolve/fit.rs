@@ -2,7 +2,7 @@
 //! somebody has added. Pure.
 
 use millstream_doris_sink::table::ExistingColumn;
-use millstream_doris_sink::{DorisType, TargetTable};
+use millstream_doris_sink::{DorisType, Mode, TargetTable};
 
 use crate::checkpoint::{Step, TableNotes};
 use crate::schema::hidden::is_among;
@@ -63,13 +63,38 @@ pub(crate) fn for_another_table(
     fitted(&adds, columns, kept)
 }
 
-/// The columns of a table whose values would be lost if it was rebuilt as `plan`.
-pub(crate) fn lost_by_rebuild(columns: &[ExistingColumn], plan: &TargetTable, notes: &TableNotes) -> Vec<String> {
-    let planned: Vec<String> = plan.columns.iter().map(|column| column.name.clone()).collect();
-    let is_read_again = |name: &str| {
-        name.starts_with(SWAPPED)
-            || is_among(name, &notes.superseded)
-            || is_among(name, &planned) && !is_among(name, &notes.kept_columns)
-    };
-    columns.iter().map(|column| column.name.clone()).filter(|name| !is_read_again(name)).collect()
+/// The columns of a table that do not get their values from the source.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct ExtraColumns {
+    /// The source has dropped them, and the target keeps them. The source may use such a name again.
+    pub(crate) kept: Vec<String>,
+    /// The source had them, and they need not be kept.
+    pub(crate) superseded: Vec<String>,
+    /// A user has added them.
+    pub(crate) own: Vec<String>,
+}
+
+impl ExtraColumns {
+    /// Of a table with these columns, which is to become `plan`.
+    pub(crate) fn of(columns: &[ExistingColumn], plan: &TargetTable, notes: &TableNotes) -> Self {
+        let planned: Vec<String> = plan.columns.iter().map(|column| column.name.clone()).collect();
+        let kept = if plan.mode == Mode::Upsert { notes.kept_columns.clone() } else { notes.all_kept() };
+        let mut extra = Self::default();
+        for name in columns.iter().map(|column| column.name.clone()) {
+            if is_among(&name, &kept) {
+                extra.kept.push(name);
+            } else if is_among(&name, &planned) {
+            } else if name.starts_with(SWAPPED) || is_among(&name, &notes.superseded) {
+                extra.superseded.push(name);
+            } else {
+                extra.own.push(name);
+            }
+        }
+        extra
+    }
+
+    /// Those that a rebuilt table gets too, without their values.
+    pub(crate) fn carried(&self) -> Vec<String> {
+        [&self.kept[..], &self.own].concat()
+    }
 }

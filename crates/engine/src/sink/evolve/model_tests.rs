@@ -1,7 +1,7 @@
 //! The model of schema changes: random histories of statements, rows, chunks, crashes and late requests around the real parser, prediction,
-//! plan, merge and state. Its loop stands for the driver's, and can break each rule of it (docs/internals/schema-changes.md).
+//! plan, merge, topology and state. Its loop stands for the executor, and can break each rule of it (docs/internals/schema-changes.md).
 //!
-//! One table with one upsert target. An epoch is one step here: that it is, `tests/tests/model` shows. A restart begins anywhere in front
+//! One table with one upsert target. An epoch is one step here: that it is, `tests/tests/offline/model` shows. A restart begins anywhere in front
 //! of the target's place, as it does where another table is late.
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
@@ -13,18 +13,20 @@ use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
 use millstream_doris_sink::{EncodeOptions, Mode, TargetTable};
 
 use super::columns::Shape;
-use super::fit::{fitted, lost_by_rebuild};
+use super::fit::{ExtraColumns, fitted};
 use super::plan::{Change, Plan, Read, Standing};
 use super::world_tests::{Event, Row, Source, Table, column};
-use crate::checkpoint::{
-    Altering, MemoryBackend, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes, TargetEvolution,
-};
+use crate::checkpoint::{MemoryBackend, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes, TableWrite};
 use crate::config::{Drops, NameCase, SchemaPolicy};
 use crate::delivery::{SourceOffset, TableMode, TargetNo, TargetOffset, TargetState, TxnId};
 use crate::merge::{ChangeKind, Covered, GroupId, Key, Merge, Rules, Verdict};
 use crate::schema::ddl::{self, Context, Evolution, Facts, Follow, Known, Rows};
+use crate::schema::ident::QualifiedName;
 use crate::schema::migration::Migrations;
-use crate::sink::projection::Projection;
+use crate::sink::mapping::RowMapping;
+use crate::topology::{
+    self, AllCommitted, Destination, DestinationState, Outcome, Policy, TableAction, TableEvent, TargetPlan, Topology,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rule {
@@ -85,15 +87,12 @@ fn planned(schema: &TableSchema) -> TargetTable {
 /// What an engine has in memory.
 struct Run {
     table: StoredTable,
-    notes: TableNotes,
+    topology: Topology,
     merge: Merge<Vec<i64>>,
     /// The next transaction.
     at: usize,
     /// Rows that are not committed, and whether each is deleted.
     batch: Vec<(Row, bool)>,
-    /// The table in Doris that is loaded.
-    name: String,
-    altering: Option<Altering>,
 }
 
 impl ddl::Tables for Run {
@@ -111,6 +110,14 @@ impl ddl::Tables for Run {
 }
 
 impl Run {
+    fn destination(&self) -> &Destination {
+        self.topology.destination(NO).unwrap()
+    }
+
+    fn notes(&self) -> &TableNotes {
+        &self.topology.source(&QualifiedName::new("d", "t")).unwrap().notes
+    }
+
     fn emit(&mut self, values: Vec<i64>, deleted: bool) {
         self.batch.push((self.table.column_names().into_iter().zip(values).collect(), deleted));
     }
@@ -137,9 +144,9 @@ impl Run {
     fn plan(&self, evolution: &Evolution, drops: Drops, notes: &mut TableNotes) -> Result<Plan, String> {
         let before = &self.table.schema;
         let forms = [before, &evolution.schema]
-            .map(|schema| (planned(schema), Projection::new(&Arc::new(schema.clone()), &[])));
-        let shapes = Some(forms.each_ref().map(|(table, shown)| Shape { table, shown }));
-        let (partly_read, rebuilding) = (!self.merge.is_live(GROUP), self.name != "t");
+            .map(|schema| (planned(schema), RowMapping::new(&Arc::new(schema.clone()), &[])));
+        let shapes = Some(forms.each_ref().map(|(table, mapping)| Shape { table, mapping }));
+        let (partly_read, rebuilding) = (!self.merge.is_live(GROUP), self.destination().rebuild.is_some());
         let policy = SchemaPolicy { drops, ..SchemaPolicy::default() };
         let change = Change {
             before,
@@ -165,8 +172,6 @@ struct World {
     store: Store<MemoryBackend>,
     /// Transactions that are committed.
     committed: usize,
-    /// The target waits for somebody, as it holds more than its source.
-    waits: bool,
 }
 
 impl World {
@@ -205,7 +210,7 @@ impl World {
             .unwrap();
         let drops = if rng.u8(..4) == 0 { Drops::Keep } else { Drops::Follow };
         let doris = [("t".to_owned(), table)].into();
-        Self { rng, broken, drops, source: Source::new(), doris, late: Vec::new(), store, committed: 0, waits: false }
+        Self { rng, broken, drops, source: Source::new(), doris, late: Vec::new(), store, committed: 0 }
     }
 
     fn holds(&self, rule: Rule) -> bool {
@@ -213,24 +218,49 @@ impl World {
     }
 
     fn start(&mut self) -> Run {
-        let StoredTarget { state, sink, .. } = self.store.read().unwrap().unwrap().targets.remove(0);
+        let StoredTarget { state, .. } = self.store.read().unwrap().unwrap().targets.remove(0);
         let at = self.committed.saturating_sub(self.rng.usize(..6));
         let ahead = state.ahead.filter(|ahead| ahead.passed != place(at));
         if self.holds(Rule::SchemaIsRewound) {
             self.store.as_of(ERA, ("d", "t"), &ahead.clone().map_or_else(|| place(at), |ahead| ahead.passed)).unwrap();
         }
-        let (table, notes) = self.store.table("d", "t").unwrap();
+        let (table, _) = self.store.table("d", "t").unwrap();
         let mut merge = Merge::new(place(at), None, Rules::default());
         merge.add_table(GROUP, &state.done, state.may_hold_more, ahead);
         merge.advance(position(at));
-        let altering = self.store.pending_changes().unwrap().altering.remove(&NO);
-        Run { table, notes, merge, at, batch: Vec::new(), name: sink.1, altering }
+        let stored = (&self.store.read().unwrap().unwrap(), &self.store.pending_changes().unwrap());
+        let topology = Topology::restore(Policy::default(), stored, &|_| true, self.rng.fork());
+        Run { table, topology, merge, at, batch: Vec::new() }
+    }
+
+    fn apply(&mut self, run: &mut Run, event: TableEvent) {
+        let (state, is_progress) = (run.state(run.at), matches!(event, TableEvent::StepEnded(_, Outcome::Done)));
+        let is_statement = matches!(event, TableEvent::Changed { .. });
+        let policy = &|_: &QualifiedName| SchemaPolicy { drops: self.drops, ..SchemaPolicy::default() };
+        for action in
+            run.topology.apply(event, &topology::Context { now: 0, committed: &|_| state.clone(), policy }).unwrap()
+        {
+            match action {
+                TableAction::Persist(TableWrite::Update(mut update)) => {
+                    if is_statement && !self.holds(Rule::StepsAreDurable) {
+                        update.targets[0].altering = None;
+                    }
+                    if !is_progress || update.targets[0].altering.is_none() || self.holds(Rule::ProgressIsDurable) {
+                        self.store.write_table(ERA, &TableWrite::Update(update)).unwrap();
+                    }
+                }
+                TableAction::Reconfigure { targets, reread: true } => {
+                    run.merge.restart(GROUP, targets[0].1.may_hold_more)
+                }
+                _ => {}
+            }
+        }
     }
 
     fn next_event(&mut self, run: &mut Run) -> Result<(), String> {
         let Some(event) = self.source.log.get(run.at).cloned() else { return Ok(()) };
         let txn = TxnId::At(position(run.at));
-        let is_old = run.notes.since.as_ref().is_some_and(|since| since.contains(&txn));
+        let is_old = run.notes().since.as_ref().is_some_and(|since| since.contains(&txn));
         if let Event::Statement(sql) = &event
             && !is_old
             && run.merge.ahead(GROUP).is_none()
@@ -263,37 +293,36 @@ impl World {
         if evolution.rows == Rows::Other && !self.holds(Rule::UnknownRowsAreRebuilt) {
             evolution.rows = Rows::Changed;
         }
-        let (table, mut notes) = (run.table.evolved(&evolution), run.notes.clone());
+        let (table, mut notes) = (run.table.evolved(&evolution), run.notes().clone());
         let mut plan = run.plan(&evolution, self.drops, &mut notes)?;
         if plan.read == Read::Refill && !self.holds(Rule::UnknownValuesAreRead) {
             plan.read = Read::No;
         }
-        if plan.is_idle() && notes == run.notes {
+        if plan.is_idle() && notes == *run.notes() {
             assert!(self.store.evolve_at(ERA, &run.table, &table, &notes, &TxnId::At(position(run.at))).unwrap());
-        } else if run.altering.is_some() || !run.batch.is_empty() && self.holds(Rule::CommitFirst) {
-            return Ok(false);
+            self.apply(
+                run,
+                TableEvent::ChangedInPlace { schema: Arc::new(table.schema.clone()), notes: Box::new(notes) },
+            );
+        } else if let Some(proof) =
+            AllCommitted::when(!run.destination().is_held() && (run.batch.is_empty() || !self.holds(Rule::CommitFirst)))
+        {
+            let behind = run.at + usize::from(self.holds(Rule::PlaceWithSchema));
+            let notes = Box::new(TableNotes { since: Some(place(behind)), ..notes });
+            let state = plan.state(TableMode::Upsert, run.state(behind));
+            let plans = vec![(NO, Ok(TargetPlan { steps: plan.steps, reread: plan.read != Read::No, state }))];
+            self.apply(
+                run,
+                TableEvent::Changed { proof, table: Box::new(table.clone()), notes, statement: sql.to_owned(), plans },
+            );
         } else {
-            self.carry_out(run, &plan, &table, &mut notes);
+            return Ok(false);
         }
         if self.holds(Rule::ChunksAreGivenUp) {
             run.merge.abandon_all();
         }
-        (run.table, run.notes) = (table, notes);
+        run.table = table;
         Ok(true)
-    }
-
-    fn carry_out(&mut self, run: &mut Run, plan: &Plan, table: &StoredTable, notes: &mut TableNotes) {
-        let behind = run.at + usize::from(self.holds(Rule::PlaceWithSchema));
-        notes.since = Some(place(behind));
-        let state = plan.state(TableMode::Upsert, run.state(behind));
-        if plan.read != Read::No {
-            run.merge.restart(GROUP, state.may_hold_more);
-        }
-        let beside = (plan.read == Read::Rebuild).then(|| self.rng.u64(..).to_string());
-        run.name = beside.clone().unwrap_or_else(|| run.name.clone());
-        run.altering = (!plan.steps.is_empty()).then(|| Altering { steps: plan.steps.clone(), ..Altering::default() });
-        let altering = run.altering.clone().filter(|_| self.holds(Rule::StepsAreDurable));
-        self.store.evolve(ERA, table, notes, &[TargetEvolution { target: NO, state, altering, beside }]).unwrap();
     }
 
     /// Reads two rows at the end of the log, by the names that the engine knows; or lets a chunk enter.
@@ -302,7 +331,7 @@ impl World {
             entry.rows.into_iter().for_each(|(_, values)| run.emit(values, false));
             return Some(());
         }
-        let range = run.merge.unread(GROUP).into_iter().next().filter(|_| run.altering.is_none())?;
+        let range = run.merge.unread(GROUP).into_iter().next().filter(|_| run.topology.may_read(NO))?;
         let names = run.table.column_names();
         let read = |(id, row): (&i64, &Row)| {
             Some((key(*id), names.iter().map(|name| row.get(name).copied()).collect::<Option<_>>()?))
@@ -321,67 +350,73 @@ impl World {
     }
 
     fn commit(&mut self, run: &mut Run) -> Result<(), String> {
-        if run.altering.is_some() && (self.holds(Rule::NoLoadBeforeLastStep) || run.name != "t") {
+        if run.destination().is_held()
+            && (self.holds(Rule::NoLoadBeforeLastStep) || run.destination().rebuild.is_some())
+        {
             return Ok(());
         }
-        let table = self.doris.get_mut(&run.name).ok_or("the table is not there")?;
+        let table = self.doris.get_mut(run.destination().loads_into()).ok_or("the table is not there")?;
         for (row, deleted) in run.batch.drain(..) {
             row.get("id").ok_or("a row has no key")?;
             table.load(row, deleted);
         }
         self.store.settle(ERA, &TargetOffset::boundary(place(run.at)), &[(NO, run.state(run.at))]).unwrap();
         self.committed = self.committed.max(run.at);
-        let is_whole = run.merge.is_live(GROUP) && run.merge.ahead(GROUP).is_none() && run.altering.is_none();
+        let is_whole = run.merge.is_live(GROUP) && run.merge.ahead(GROUP).is_none() && !run.destination().is_held();
         if is_whole && !table.shows(&self.source.states[run.at]) {
             return Err(format!("at {}: {table:?}, and the source has {:?}", run.at, self.source.states[run.at]));
         }
         Ok(())
     }
 
-    fn begin_replace(&mut self, run: &mut Run) {
-        let committed = run.batch.is_empty() || !self.holds(Rule::ReplaceWhenCommitted);
-        if run.name != "t" && run.merge.is_live(GROUP) && committed {
-            run.altering = Some(Altering { steps: vec![Step::Replace], ..Altering::default() });
-            self.store.altered(ERA, NO, run.altering.as_ref()).unwrap();
-        }
-    }
-
     fn step(&mut self, run: &mut Run) -> Result<(), String> {
-        let Some(mut change) = run.altering.clone() else {
-            self.begin_replace(run);
+        let destination = run.destination().clone();
+        let Some(change) = destination.altering() else {
+            let committed = run.batch.is_empty() || !self.holds(Rule::ReplaceWhenCommitted);
+            if destination.state == DestinationState::Draining {
+                self.apply(run, TableEvent::Drained(NO));
+            } else if destination.rebuild.is_some() && run.merge.is_live(GROUP) && committed {
+                self.apply(run, TableEvent::Filled(NO));
+            }
             return Ok(());
         };
-        let step = change.steps[change.next].clone();
-        self.send(run, &step)?;
-        if self.rng.u8(..4) == 0 {
-            // The answer is lost.
-            return Ok(());
-        }
-        if step == Step::Describe && self.holds(Rule::StepsFitTheTable) {
-            change.steps = fitted(&change.steps, self.doris[&run.name].columns.clone(), &mut run.notes.kept_columns);
-            self.store.note(ERA, ("d", "t"), |notes| notes.clone_from(&run.notes)).unwrap();
-        } else {
-            change.next += 1;
-        }
-        run.altering = (change.next < change.steps.len()).then_some(change);
-        if step == Step::Replace {
-            "t".clone_into(&mut run.name);
-            self.store.replaced(ERA, NO, "t").unwrap();
-        } else if run.altering.is_none() || step == Step::Describe || self.holds(Rule::ProgressIsDurable) {
-            self.store.altered(ERA, NO, run.altering.as_ref()).unwrap();
+        let (name, plan) = (destination.loads_into(), planned(&run.table.schema));
+        let outcome = match &change.steps[change.next] {
+            Step::Create => self.create(name, &plan, run.notes()),
+            Step::Describe if self.holds(Rule::StepsFitTheTable) => {
+                let (columns, mut kept) = (
+                    self.doris.get(name).ok_or("the table is not there")?.columns.clone(),
+                    run.notes().kept_columns.clone(),
+                );
+                Outcome::Fitted { steps: fitted(&change.steps, columns, &mut kept), kept }
+            }
+            Step::Replace => {
+                self.send(name.to_owned(), &Step::Replace)?;
+                Outcome::Swapped { columns: run.table.column_names(), old: None }
+            }
+            step => self.send(name.to_owned(), step).map(|()| Outcome::Done)?,
+        };
+        // The answer may be lost.
+        if self.rng.u8(..4) > 0 {
+            self.apply(run, TableEvent::StepEnded(NO, outcome));
         }
         Ok(())
     }
 
-    fn send(&mut self, run: &Run, step: &Step) -> Result<(), String> {
-        let name = run.name.clone();
-        if *step == Step::Create {
-            let plan = planned(&run.table.schema);
-            let loses = !lost_by_rebuild(&self.doris["t"].columns, &plan, &run.notes).is_empty();
-            self.waits = loses && self.holds(Rule::RebuildLosesNoColumn);
-            self.doris.entry(name).or_insert_with(|| Table::new(&plan));
-            return Ok(());
+    fn create(&mut self, name: &str, plan: &TargetTable, notes: &TableNotes) -> Outcome {
+        let ExtraColumns { kept, own, .. } = ExtraColumns::of(&self.doris["t"].columns, plan, notes);
+        if !own.is_empty() && self.holds(Rule::RebuildLosesNoColumn) {
+            return Outcome::WouldLose(own);
         }
+        let mut table = Table::new(plan);
+        let carried =
+            self.doris["t"].columns.iter().filter(|column| kept.contains(&column.name) && !table.has(&column.name));
+        table.columns.extend(carried.cloned().collect::<Vec<_>>());
+        self.doris.entry(name.to_owned()).or_insert(table);
+        Outcome::Done
+    }
+
+    fn send(&mut self, name: String, step: &Step) -> Result<(), String> {
         let by = self.holds(Rule::EmptyByReplace).then(|| self.rng.u64(..).to_string());
         let Some(table) = self.doris.get_mut(&name) else {
             return if *step == Step::Replace { Ok(()) } else { Err("the table is not there".to_owned()) };
@@ -426,19 +461,11 @@ impl World {
             if had_own && !self.doris["t"].has("own") {
                 return Err("a column of the user's is lost".to_owned());
             }
-            if self.waits {
-                return if had_own || self.drops == Drops::Keep {
-                    Ok(())
-                } else {
-                    Err("it waits for nothing".to_owned())
-                };
+            if let Some(why) = run.destination().quarantine() {
+                return if had_own { Ok(()) } else { Err(format!("it waits for nothing: {}", why.reason)) };
             }
-            if !is_wild
-                && run.at == self.source.log.len()
-                && run.merge.is_live(GROUP)
-                && run.altering.is_none()
-                && run.name == "t"
-            {
+            let is_idle = run.merge.is_live(GROUP) && run.topology.changing().next().is_none();
+            if !is_wild && run.at == self.source.log.len() && is_idle {
                 return self.commit(&mut run);
             }
         }

@@ -8,6 +8,7 @@ use crate::config::{Drops, Reread, SchemaPolicy};
 use crate::delivery::{TableMode, TargetState};
 use crate::schema::ddl::{Evolution, Rows};
 use crate::sink::evolve::columns::{ColumnChanges, Shape, changes};
+use crate::topology::{KEEPS_ROWS, MUST_ASK};
 
 /// A statement about a table, and what holds for all of its targets.
 pub(crate) struct Change<'a> {
@@ -54,7 +55,7 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(crate) fn rebuild() -> Self {
+    fn rebuild() -> Self {
         let done = "is filled anew beside the old one, which shows the last true rows until then";
         Self { steps: vec![Step::Create], read: Read::Rebuild, done }
     }
@@ -74,22 +75,14 @@ impl Plan {
 }
 
 /// Why a table may not be read again by itself, if it may not.
-pub(crate) fn may_read(read: Read, policy: SchemaPolicy, notes: &TableNotes) -> Result<(), String> {
+fn may_read(read: Read, policy: SchemaPolicy, notes: &TableNotes) -> Result<(), String> {
     if read != Read::No && policy.reread == Reread::Ask {
-        return Err("its rows have to be read again, and schema.reread = \"ask\"".to_owned());
+        return Err(MUST_ASK.to_owned());
     }
     if read == Read::Rebuild && notes.keeps_rows {
-        return Err("it has to be filled anew, and would lose rows that the source has not".to_owned());
+        return Err(KEEPS_ROWS.to_owned());
     }
     Ok(())
-}
-
-/// Why a target with these columns is not rebuilt by itself.
-pub(crate) fn would_lose(columns: &[String]) -> String {
-    format!(
-        "it has to be filled anew, and would lose the values of columns that the source has not ({})",
-        columns.join(", ")
-    )
 }
 
 impl Change<'_> {
@@ -108,7 +101,6 @@ impl Change<'_> {
         self.note(target, &columns, read, notes);
         may_read(read, self.policy, notes)?;
         match read {
-            Read::Rebuild if !columns.kept.is_empty() && !target.rebuilding => Err(would_lose(&columns.kept)),
             Read::Rebuild => Ok(Plan::rebuild()),
             _ => Ok(Plan { done: self.words(upsert, read, &columns, notes), steps: columns.steps, read }),
         }

@@ -1,151 +1,221 @@
-//! One step of a target's change, done in Doris. Each is safe to repeat.
+//! One step of a destination's change, done in Doris. Each is safe to repeat.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_doris_sink::client::DorisClient;
-use millstream_doris_sink::table::ExistingColumn;
+use millstream_doris_sink::client::{DorisClient, Right};
+use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model};
 use millstream_doris_sink::txn::TxnStatus;
-use millstream_doris_sink::{Label, SinkError, TargetTable};
+use millstream_doris_sink::{Label, Mode, SinkError, TargetTable};
 
-use crate::checkpoint::{Step, TableNotes};
+use crate::checkpoint::{Altering, Step, TableNotes};
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
-use crate::schema::hidden::is_among;
-use crate::sink::doris::empty::{empty, name_hash};
+use crate::sink::doris::empty::{empty, empty_for_snapshot};
 use crate::sink::doris::replicas::replicas;
-use crate::sink::evolve::columns::SWAPPED;
-use crate::sink::evolve::fit::lost_by_rebuild;
+use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
+use crate::topology::names::{rebuild_name, rebuild_prefix};
+use crate::topology::{Destination, Outcome};
 
 /// How long a job of Doris is waited for in one try; it goes on, and is found by the next one.
-pub(crate) const JOB_PATIENCE: Duration = Duration::from_secs(10);
+const JOB_PATIENCE: Duration = Duration::from_secs(10);
 
-/// What came of a step.
-#[derive(Debug)]
-pub(crate) enum Outcome {
-    Done,
-    /// The table has these columns.
-    Described(Vec<ExistingColumn>),
-    /// A rebuild would lose the values of these columns; nothing is done.
-    WouldLose(Vec<String>),
-    /// Not now: Doris is away, or the table is busy.
-    Later(String),
-    Refused(String),
-}
+/// How a step ended, or why it has to be tried again.
+pub(crate) type StepResult = Result<Outcome, String>;
 
-/// How the names of the tables begin that are filled to take the place of `table`.
-pub(crate) fn rebuild_prefix(pipeline: u64, table: &str) -> String {
-    format!("ms_new_{pipeline:016x}_{:016x}_", name_hash(table))
-}
-
-/// A name for such a table. None is used twice: a statement that comes late finds nothing.
-pub(crate) fn rebuild_name(pipeline: u64, table: &str) -> String {
-    format!("{}{:08x}", rebuild_prefix(pipeline, table), fastrand::u32(..))
-}
-
-/// Creates `plan`, named by [`rebuild_name`], in the shape of `place`, which has these columns. Those that never were the source's stay.
-/// What rebuilds have left that were given up is dropped.
-pub(crate) async fn create_beside(
-    client: &DorisClient,
-    (place, columns): (&str, &[ExistingColumn]),
-    plan: &TargetTable,
-    notes: &TableNotes,
-) -> Result<(), SinkError> {
-    let prefix = plan.table.trim_end_matches(|c| c != '_');
-    for table in client.drop_leftovers(&plan.database, prefix, &plan.table).await? {
-        tracing::warn!(
-            database = plan.database,
-            table,
-            "a rebuild was given up, and this account may not drop its table; drop it by hand"
-        );
-    }
-    let of_source = [notes.all_kept(), notes.superseded.clone()].concat();
-    let names = columns.iter().map(|column| column.name.as_str());
-    let own: Vec<&str> = names.filter(|name| !is_among(name, &of_source) && !name.starts_with(SWAPPED)).collect();
-    client.create_successor(place, plan, &own).await
-}
-
-/// A target, as a step needs it.
+/// The next step of a destination, with all that it needs.
 pub(crate) struct Work {
     pub(crate) client: Arc<DorisClient>,
+    pub(crate) pipeline: u64,
+    pub(crate) destination: Destination,
+    pub(crate) change: Altering,
+    /// The table that loads go into.
     pub(crate) plan: TargetTable,
-    /// The table whose place it is to take.
-    pub(crate) place: Option<String>,
     pub(crate) notes: TableNotes,
     /// Its last load.
     pub(crate) last: Option<Label>,
+    /// For a history that continues that of an earlier table: the sequence numbers of the present table's rows.
+    pub(crate) present_rows: Option<Vec<(i64, i64)>>,
     pub(crate) replicas: Option<u16>,
     pub(crate) buckets: Option<u32>,
 }
 
 impl Work {
-    pub(crate) async fn take(&self, step: &Step, hooks: &Hooks) -> Outcome {
+    pub(crate) async fn take(&self, hooks: &Hooks) -> StepResult {
         let here = Subject::Target { database: &self.plan.database, table: &self.plan.table };
-        if let Err(broken) = hooks.at(Point::BeforeStep, here).await {
-            return Outcome::Later(broken.to_string());
-        }
-        match self.run(step).await {
-            Ok(outcome) => {
-                hooks.at(Point::AfterStep, here).await.map_or_else(|e| Outcome::Later(e.to_string()), |()| outcome)
-            }
-            Err(e) if passes(&e) => Outcome::Later(chain(&e)),
-            Err(e) => Outcome::Refused(chain(&e)),
+        hooks.at(Point::BeforeStep, here).await.map_err(|e| e.to_string())?;
+        match self.run().await {
+            Ok(Some(outcome)) => hooks.at(Point::AfterStep, here).await.map(|()| outcome).map_err(|e| e.to_string()),
+            Ok(None) => Err("the last rows are committed, and not visible yet".to_owned()),
+            Err(e) if passes(&e) => Err(chain(&e)),
+            Err(e) => Ok(Outcome::Refused(chain(&e))),
         }
     }
 
-    async fn run(&self, step: &Step) -> Result<Outcome, SinkError> {
+    /// `None`: it waits for the last load.
+    async fn run(&self) -> Result<Option<Outcome>, SinkError> {
         let (client, database, table) = (&self.client, self.plan.database.as_str(), self.plan.table.as_str());
-        match (step, step.of_columns(), &self.place) {
-            (_, Some(step), _) => drop(client.alter_table((database, table), &step, JOB_PATIENCE).await?),
-            (Step::Describe, ..) => return Ok(Outcome::Described(self.columns_of(table).await?)),
-            (Step::Empty, ..) => empty(client, database, table).await?,
-            (Step::Create, _, Some(place)) => return self.create(place).await,
-            (Step::Replace, _, Some(place)) => return self.replace(place).await,
-            _ => return Ok(Outcome::Refused(format!("the state has a step that cannot be taken: {step:?}"))),
+        let Some(step) = self.change.steps.get(self.change.next) else { return Ok(Some(Outcome::Done)) };
+        if let (Step::Replace | Step::Reset | Step::Clear, Some(label)) = (step, self.last)
+            && client.label_status(database, label).await? == TxnStatus::Committed
+        {
+            return Ok(None);
         }
-        Ok(Outcome::Done)
+        Ok(Some(match (step, step.of_columns()) {
+            (_, Some(step)) => {
+                client.alter_table((database, table), &step, JOB_PATIENCE).await.map(|_| Outcome::Done)?
+            }
+            (Step::Describe, _) => {
+                let mut kept = self.kept();
+                Outcome::Fitted { steps: fitted(&self.change.steps, self.columns_of(table).await?, &mut kept), kept }
+            }
+            (Step::Empty, _) => empty(client, database, table).await.map(|()| Outcome::Done)?,
+            (Step::Create, _) => self.create().await?,
+            (Step::Replace, _) => self.replace().await?,
+            (Step::Reset, _) => self.reset().await.map(|()| Outcome::Done)?,
+            (Step::Clear, _) => self.clear().await.map(|()| Outcome::Done)?,
+            (Step::Adopt, _) => self.adopt().await?,
+            _ => Outcome::Refused(format!("the state has a step that cannot be taken: {step:?}")),
+        }))
     }
 
-    /// None, if there is no such table.
+    fn kept(&self) -> Vec<String> {
+        self.notes.clone().kept_mut(self.destination.mode).clone()
+    }
+
+    /// Empty if there is no such table.
     async fn columns_of(&self, table: &str) -> Result<Vec<ExistingColumn>, SinkError> {
         Ok(self.client.describe_table(&self.plan.database, table).await?.map_or_else(Vec::new, |found| found.columns))
     }
 
-    async fn create(&self, place: &str) -> Result<Outcome, SinkError> {
-        let columns = self.columns_of(place).await?;
-        let lost = lost_by_rebuild(&columns, &self.plan, &self.notes);
-        if !lost.is_empty() {
-            return Ok(Outcome::WouldLose(lost));
-        }
-        if columns.is_empty() {
-            let replicas = replicas(self.replicas, &self.client).await?;
-            self.client.create_table(&self.plan, Some(replicas), self.buckets).await?;
-        } else {
-            create_beside(&self.client, (place, &columns), &self.plan, &self.notes).await?;
-        }
-        Ok(Outcome::Done)
+    async fn create_plain(&self, plan: &TargetTable) -> Result<(), SinkError> {
+        self.client.ensure_database(&plan.database).await?;
+        let replicas = replicas(self.replicas, &self.client).await?;
+        self.client.create_table(plan, Some(replicas), self.buckets).await
     }
 
-    async fn replace(&self, place: &str) -> Result<Outcome, SinkError> {
-        let (database, table) = (&self.plan.database, &self.plan.table);
-        let new = self.columns_of(table).await?;
-        if new.is_empty() {
-            return Ok(Outcome::Done);
-        }
-        if let Some(label) = self.last
-            && self.client.label_status(database, label).await? == TxnStatus::Committed
+    /// Creates `plan` with the partitions and properties of the `visible` table, and with its columns `carried`. Drops what earlier
+    /// rebuilds have left.
+    async fn create_beside(
+        &self,
+        visible: &ExistingTable,
+        plan: &TargetTable,
+        carried: &[String],
+    ) -> Result<(), SinkError> {
+        let name = &self.destination.name.table;
+        for table in
+            self.client.drop_leftovers(&plan.database, &rebuild_prefix(self.pipeline, name), &plan.table).await?
         {
-            return Ok(Outcome::Later("the last rows are committed, and not visible yet".to_owned()));
+            tracing::warn!(
+                database = plan.database,
+                table,
+                "a rebuild was given up, and this account may not drop its table; drop it by hand"
+            );
         }
-        // Somebody may have added one while the new table was filled.
-        let mut lost = lost_by_rebuild(&self.columns_of(place).await?, &self.plan, &self.notes);
-        lost.retain(|name| !new.iter().any(|column| column.name == *name));
-        if !lost.is_empty() {
-            return Ok(Outcome::WouldLose(lost));
+        if visible.model != if plan.mode == Mode::Upsert { Model::Unique } else { Model::Duplicate } {
+            return self.create_plain(plan).await;
         }
-        self.client.replace_table(database, place, table).await?;
+        self.client.create_successor(name, plan, &carried.iter().map(String::as_str).collect::<Vec<_>>()).await
+    }
+
+    fn is_requested(&self) -> bool {
+        self.destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested)
+    }
+
+    async fn create(&self) -> Result<Outcome, SinkError> {
+        let Some(visible) = self.client.describe_table(&self.plan.database, &self.destination.name.table).await? else {
+            return self.create_plain(&self.plan).await.map(|()| Outcome::Done);
+        };
+        let extra = ExtraColumns::of(&visible.columns, &self.plan, &self.notes);
+        if !extra.own.is_empty() && !self.is_requested() {
+            return Ok(Outcome::WouldLose(extra.own));
+        }
+        self.create_beside(&visible, &self.plan, &extra.carried()).await.map(|()| Outcome::Done)
+    }
+
+    /// Puts the rebuilt table in place. An old table with values that the new one lacks is renamed first, so that for a moment neither
+    /// has the name: an atomic exchange would be undone if Doris ran it twice.
+    async fn replace(&self) -> Result<Outcome, SinkError> {
+        let (client, database, visible) = (&self.client, &self.plan.database, &*self.destination.name.table);
+        let new = self.columns_of(&self.plan.table).await?;
+        if !new.is_empty() {
+            let old = self.columns_of(visible).await?;
+            let extra = ExtraColumns::of(&old, &self.plan, &self.notes);
+            // A user may have added one while the new table was filled.
+            let added: Vec<String> =
+                extra.own.iter().filter(|name| new.iter().all(|c| c.name != **name)).cloned().collect();
+            if !added.is_empty() && !self.is_requested() {
+                return Ok(Outcome::WouldLose(added));
+            }
+            if let Some(dated) = self.change.keep_as.as_ref().filter(|_| !old.is_empty())
+                && (self.plan.mode != Mode::Upsert || client.has_values(database, visible, &extra.carried()).await?)
+            {
+                client.replace_table(database, dated, visible).await?;
+            }
+            client.replace_table(database, visible, &self.plan.table).await?;
+        }
+        let columns = self.plan.columns.iter().map(|column| column.name.clone()).collect();
+        Ok(Outcome::Swapped { columns, old: kept_table(client, database, &self.change).await? })
+    }
+
+    async fn reset(&self) -> Result<(), SinkError> {
+        let (client, TargetTable { database, table, .. }) = (&self.client, &self.plan);
+        let Some(found) = client.find_table(database, table).await? else {
+            self.create_plain(&self.plan).await?;
+            tracing::info!(table = %self.destination.name, "created");
+            return Ok(());
+        };
+        let ExtraColumns { kept, superseded, own } = ExtraColumns::of(&found.table.columns, &self.plan, &self.notes);
+        let (mut differences, former) = (self.plan.compare_found(&found), [kept, superseded].concat());
+        if !former.is_empty() && client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_none() {
+            differences.push(format!("the source has dropped {}, or they are excluded", former.join(", ")));
+        }
+        if differences.is_empty() {
+            return self.clear().await;
+        }
+        let anew =
+            TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
+        self.create_beside(&found.table, &anew, &own).await?;
+        client.replace_table(database, table, &anew.table).await?;
+        tracing::info!(table = %self.destination.name, "emptied, and made anew: {}", differences.join("; "));
+        Ok(())
+    }
+
+    async fn clear(&self) -> Result<(), SinkError> {
+        let (client, TargetTable { database, table, .. }) = (&self.client, &self.plan);
+        let Some(ranges) = &self.present_rows else {
+            empty_for_snapshot(client, database, table).await?;
+            tracing::info!(table = %self.destination.name, "emptied");
+            return Ok(());
+        };
+        for numbers in ranges {
+            client.empty_staging(database, table, *numbers).await?;
+        }
+        tracing::info!(table = %self.destination.name, "emptied, but for the history of the table that had this name before");
+        Ok(())
+    }
+
+    async fn adopt(&self) -> Result<Outcome, SinkError> {
+        let columns = self.columns_of(&self.plan.table).await?;
+        if columns.is_empty() {
+            self.create_plain(&self.plan).await?;
+            tracing::info!(table = %self.destination.name, "created");
+        } else if self.plan.mode != Mode::Upsert {
+            let mut kept = self.kept();
+            return Ok(Outcome::Fitted { steps: for_another_table(&self.plan, columns, &mut kept), kept });
+        }
         Ok(Outcome::Done)
     }
+}
+
+/// The name under which a swap has kept the old table, if it has.
+pub(crate) async fn kept_table(
+    client: &DorisClient,
+    database: &str,
+    swap: &Altering,
+) -> Result<Option<String>, SinkError> {
+    let Some(dated) = &swap.keep_as else { return Ok(None) };
+    Ok(client.describe_table(database, dated).await?.map(|_| dated.clone()))
 }
 
 /// Whether an error passes by itself: Doris is away, or the table has a job, whoever began it.

@@ -238,7 +238,7 @@ impl AppendSweep<'_> {
         });
         if rows > 0 {
             self.context.progress.shared.save_if_cheap();
-            self.context.pace(rows).await;
+            self.context.throttle(rows).await;
         }
         if findings > MOST_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }
     }

@@ -12,8 +12,8 @@ use tokio::task::JoinHandle;
 
 use crate::delivery::{EpochRecord, LoadId, TableMode, TargetNo};
 use crate::dispatch::Dispatcher;
+use crate::sink::open_load::{OpenLoad, Upload, Writer};
 use crate::sink::spill::Sums;
-use crate::sink::target::{Target, Upload, Writer};
 use crate::verify::append::journal::{JournalReader, Line, Shape};
 use crate::verify::append::sum;
 use crate::verify::files;
@@ -41,14 +41,6 @@ pub(crate) struct JournalWriter {
     altering: BTreeSet<String>,
 }
 
-fn name(target: &Target) -> String {
-    format!("{}.{}", target.database, target.table)
-}
-
-fn find(core: &Dispatcher, no: TargetNo) -> Option<&Target> {
-    core.target(core.find_target(no)?)
-}
-
 /// The columns of a table in the order of a row of CSV.
 fn columns(plan: &TargetTable, encoder: &RowEncoder) -> Arc<[(String, DorisType)]> {
     let types: BTreeMap<&str, _> = plan.columns.iter().map(|column| (&*column.name, column.doris_type)).collect();
@@ -74,14 +66,14 @@ impl JournalWriter {
     }
 
     /// A load was cut: unless its rows were hashed as they were encoded, it is summed beside its upload.
-    pub(crate) fn sealed(&mut self, target: &Target, upload: &Upload) {
+    pub(crate) fn sealed(&mut self, target: &OpenLoad, upload: &Upload) {
         let (TableMode::Append, Writer::Doris { plan, encoder, .. }) = (target.mode, &target.writer) else { return };
         let columns = columns(plan, encoder);
-        let id = files::fingerprint(&(name(target), &columns));
+        let id = files::fingerprint(&(target.name(), &columns));
         if self.shapes.insert(id) {
             let hashed = columns.iter().filter(|(_, ty)| is_hashed(*ty));
             let columns = hashed.map(|(name, ty)| (name.clone(), ty.to_string())).collect();
-            self.push(&Line::Shape(id, Shape { target: name(target), columns }));
+            self.push(&Line::Shape(id, Shape { target: target.name(), columns }));
         }
         let unknown = || Sums { known: LoadSums::default(), rest: Some(upload.body.clone()) };
         let Sums { known, rest } = upload.sums.clone().unwrap_or_else(unknown);
@@ -90,20 +82,20 @@ impl JournalWriter {
         self.summing.insert(upload.id, (id, summing));
     }
 
-    fn begin_fill(&mut self, target: &Target) {
+    fn begin_fill(&mut self, target: &OpenLoad) {
         if target.mode == TableMode::Append && self.filling.insert(target.no) {
-            self.push(&Line::Fill(name(target)));
+            self.push(&Line::Fill(target.name()));
         }
     }
 
     /// At every turn of the loop: keeps the journal's snapshots in step with the real ones, where no record tells.
-    pub(crate) fn track_snapshots(&mut self, core: &Dispatcher) -> io::Result<()> {
+    pub(crate) fn track_snapshots(&mut self, dispatcher: &Dispatcher) -> io::Result<()> {
         // A full scan has loads but no done range, so its records look the same after it was interrupted and its target emptied.
-        let continues = |t: &Target| core.merge().reads_whole(t.group) || core.merge().is_live(t.group);
-        self.filling.retain(|no| find(core, *no).is_some_and(continues));
+        let continues = |t: &OpenLoad| dispatcher.merge().reads_whole(t.group) || dispatcher.merge().is_live(t.group);
+        self.filling.retain(|no| dispatcher.numbered(*no).is_some_and(continues));
         // The snapshot of an empty table has no load, so a sweep would not wait for its record.
-        let verified = core.outputs().counter.as_ref().and_then(|counter| core.target(counter.target));
-        if let Some(target) = verified.filter(|t| t.last.done.is_empty() && core.merge().is_live(t.group)) {
+        let verified = dispatcher.outputs().counter.as_ref().and_then(|counter| dispatcher.target(counter.target));
+        if let Some(target) = verified.filter(|t| t.last.done.is_empty() && dispatcher.merge().is_live(t.group)) {
             self.begin_fill(target);
             return self.write(false);
         }
@@ -111,10 +103,10 @@ impl JournalWriter {
     }
 
     /// Before a record is written: makes the sums of its loads durable.
-    pub(crate) async fn record(&mut self, record: &EpochRecord, core: &Dispatcher) -> io::Result<()> {
+    pub(crate) async fn record(&mut self, record: &EpochRecord, dispatcher: &Dispatcher) -> io::Result<()> {
         for change in &record.targets {
             if change.previous.done.is_empty()
-                && let Some(target) = find(core, change.target)
+                && let Some(target) = dispatcher.numbered(change.target)
             {
                 self.begin_fill(target);
             }
@@ -136,8 +128,8 @@ impl JournalWriter {
             self.push(&Line::Altered(target));
         }
         // Of targets that were left out.
-        self.summing.retain(|id, _| core.delivery().has(*id));
-        self.recorded.retain(|id, _| core.delivery().has(*id));
+        self.summing.retain(|id, _| dispatcher.delivery().has(*id));
+        self.recorded.retain(|id, _| dispatcher.delivery().has(*id));
         self.write(true)
     }
 
@@ -149,9 +141,9 @@ impl JournalWriter {
 
     /// A pending statement moves the columns of a target. This covers its loads so far, and those until
     /// [`statement_passed`](Self::statement_passed).
-    pub(crate) fn altered(&mut self, target: &Target) -> io::Result<()> {
-        self.altering.insert(name(target));
-        self.push(&Line::Altered(name(target)));
+    pub(crate) fn altered(&mut self, target: &OpenLoad) -> io::Result<()> {
+        self.altering.insert(target.name());
+        self.push(&Line::Altered(target.name()));
         self.write(true)
     }
 

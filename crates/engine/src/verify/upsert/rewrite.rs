@@ -24,7 +24,7 @@ impl Rewrite {
     /// `None`: not yet. Nothing is written where the tap may lack a change; the comparison that follows finds that.
     pub(super) fn enter(&mut self, stream: &mut Stream<'_>) -> Result<Option<()>, RunError> {
         let is_due = self.hw.is_passed(stream, &self.subject);
-        let Some(tap) = stream.core.tap().filter(|tap| tap.broken.is_none() && !tap.was_lost) else {
+        let Some(tap) = stream.dispatcher.tap().filter(|tap| tap.broken.is_none() && !tap.was_lost) else {
             return Ok(Some(()));
         };
         let Some(mut repair) = self.repair.take_if(|_| is_due) else { return Ok(None) };
@@ -37,9 +37,9 @@ impl Rewrite {
         let Rows { table, layout, defaults, .. } = &mut self.rows;
         for (key, row) in repair.into_rows() {
             if let Some(row) = row {
-                stream.core.emit_repair(self.subject.index, Op::Read, &row.values(&table.schema, defaults))?;
+                stream.dispatcher.emit_repair(self.subject.index, Op::Read, &row.values(&table.schema, defaults))?;
             } else if let Some(values) = keys::values(table, layout, &key) {
-                stream.core.emit_repair(self.subject.index, Op::Delete, &keys::tombstone(table, &values))?;
+                stream.dispatcher.emit_repair(self.subject.index, Op::Delete, &keys::tombstone(table, &values))?;
             }
         }
         Ok(Some(()))

@@ -72,7 +72,7 @@ impl Scan {
         });
         let (rows, last) = (rows.selected(&read, RowText::hash), reach.is_none());
         drop(read);
-        context.pace(number).await;
+        context.throttle(number).await;
         Ok((Chunk { rows, reach: reach.unwrap_or_else(|| self.end.clone()), last }, hw))
     }
 

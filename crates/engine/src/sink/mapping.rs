@@ -1,4 +1,4 @@
-//! Source tables without the columns that targets do not get.
+//! From a source table's rows to those of its targets. Every row passes through here, whichever way it takes into a load.
 
 use std::sync::Arc;
 
@@ -7,17 +7,23 @@ use millstream_doris_sink::table::FoundTable;
 
 /// A source table without its excluded columns, as targets know it.
 #[derive(Clone, Debug)]
-pub(crate) struct Projection {
-    pub(crate) schema: TableSchema,
+pub(crate) struct RowMapping {
+    schema: TableSchema,
     /// By source ordinal; `None`: nothing is excluded and ordinals are the same.
-    pub(crate) ordinals: Option<Arc<[Option<usize>]>>,
+    ordinals: Option<Arc<[Option<usize>]>>,
+    /// A column whose values become empty. It stands for a mapping that is no mere projection.
+    #[cfg(test)]
+    pub(crate) blanked: Option<usize>,
 }
 
-impl Projection {
+/// Where each column of the source is among those of the target, if not at the same place.
+pub(crate) type Ordinals<'m> = Option<&'m [Option<usize>]>;
+
+impl RowMapping {
     /// `excluded` are ordinals in ascending order, none of them of the key.
     pub(crate) fn new(schema: &TableSchema, excluded: &[usize]) -> Self {
         if excluded.is_empty() {
-            return Self { schema: schema.clone(), ordinals: None };
+            return Self::of(schema.clone(), None);
         }
         let mut next = 0..;
         let shown = |i: &usize| excluded.binary_search(i).is_err();
@@ -25,7 +31,53 @@ impl Projection {
             (0..schema.columns.len()).map(|i| if shown(&i) { next.next() } else { None }).collect();
         let columns = schema.columns.iter().enumerate().filter(|(i, _)| shown(i)).map(|(_, c)| c.clone()).collect();
         let key = schema.key.iter().filter_map(|i| *ordinals.get(*i)?).collect();
-        Self { schema: TableSchema { columns, key, ..schema.clone() }, ordinals: Some(ordinals) }
+        Self::of(TableSchema { columns, key, ..schema.clone() }, Some(ordinals))
+    }
+
+    const fn of(schema: TableSchema, ordinals: Option<Arc<[Option<usize>]>>) -> Self {
+        Self {
+            schema,
+            ordinals,
+            #[cfg(test)]
+            blanked: None,
+        }
+    }
+
+    /// The table as targets know it.
+    pub(crate) const fn schema(&self) -> &TableSchema {
+        &self.schema
+    }
+
+    /// Where a column of the source is in [`schema`](Self::schema).
+    pub(crate) fn ordinal(&self, source: usize) -> Option<usize> {
+        self.ordinals.as_ref().map_or(Some(source), |ordinals| *ordinals.get(source)?)
+    }
+
+    /// A row as targets know it.
+    #[inline]
+    pub(crate) fn apply<R>(&self, row: R) -> MappedRow<'_, R> {
+        MappedRow { row, mapping: self }
+    }
+
+    /// The mapping as a choice of columns, if it is no more than that. Only then may rows be encoded straight from the binlog's bytes.
+    #[inline]
+    #[cfg_attr(
+        not(test),
+        allow(clippy::unnecessary_wraps, reason = "callers must be ready for a mapping that changes values")
+    )]
+    pub(crate) fn as_ordinals(&self) -> Option<Ordinals<'_>> {
+        #[cfg(test)]
+        if self.blanked.is_some() {
+            return None;
+        }
+        Some(self.ordinals.as_deref())
+    }
+
+    #[inline]
+    fn map<'a>(&self, (ordinal, value): (usize, ColumnValue<'a>)) -> Option<(usize, ColumnValue<'a>)> {
+        #[cfg(test)]
+        let value = if self.blanked == Some(ordinal) { ColumnValue::Bytes(b"") } else { value };
+        Some((self.ordinal(ordinal)?, value))
     }
 
     /// The same for rows that may have values behind those of `schema`, the source's, which are not shown.
@@ -35,39 +87,38 @@ impl Projection {
     }
 }
 
-/// The values of a row without those of excluded columns.
+/// The values of a row as targets know it. Only [`RowMapping::apply`] makes one.
 #[derive(Clone)]
-pub(crate) struct ProjectedRow<'s, R> {
-    pub(crate) row: R,
-    pub(crate) ordinals: Option<&'s [Option<usize>]>,
+pub(crate) struct MappedRow<'m, R> {
+    row: R,
+    mapping: &'m RowMapping,
 }
 
-impl<'a, R: Iterator<Item = (usize, ColumnValue<'a>)>> Iterator for ProjectedRow<'_, R> {
+impl<'a, R: Iterator<Item = (usize, ColumnValue<'a>)>> Iterator for MappedRow<'_, R> {
     type Item = (usize, ColumnValue<'a>);
 
     fn next(&mut self) -> Option<Self::Item> {
-        let Some(ordinals) = self.ordinals else { return self.row.next() };
-        self.row.find_map(|(ordinal, value)| Some(((*ordinals.get(ordinal)?)?, value)))
+        if matches!(self.mapping.as_ordinals(), Some(None)) {
+            return self.row.next();
+        }
+        self.row.find_map(|value| self.mapping.map(value))
     }
 
     /// As the row does it, which is much faster than one value after the other.
     fn fold<B, F: FnMut(B, Self::Item) -> B>(self, init: B, mut f: F) -> B {
-        let Some(ordinals) = self.ordinals else { return self.row.fold(init, f) };
-        self.row.fold(init, |folded, (ordinal, value)| match ordinals.get(ordinal) {
-            Some(Some(shown)) => f(folded, (*shown, value)),
-            _ => folded,
+        if matches!(self.mapping.as_ordinals(), Some(None)) {
+            return self.row.fold(init, f);
+        }
+        self.row.fold(init, |folded, value| match self.mapping.map(value) {
+            Some(mapped) => f(folded, mapped),
+            None => folded,
         })
     }
 }
 
-/// A row as targets know it.
-pub(crate) fn shown<R>(shown: &Projection, row: R) -> ProjectedRow<'_, R> {
-    ProjectedRow { row, ordinals: shown.ordinals.as_deref() }
-}
-
 /// A source table as its targets know it: without the columns with these ordinals (ascending, none of the key).
 pub(crate) fn shown_schema(schema: &TableSchema, excluded: &[usize]) -> TableSchema {
-    Projection::new(schema, excluded).schema
+    RowMapping::new(schema, excluded).schema
 }
 
 /// Columns that no target gets, and this one has: they would lose their values row by row.
@@ -99,10 +150,12 @@ mod tests {
             (&[0], "bcd", [2, 0], &[0, 1, 2]),
             (&[0, 2], "bd", [1, 0], &[0, 1]),
         ] {
-            let shown = Projection::new(&schema, excluded);
+            let shown = RowMapping::new(&schema, excluded);
             assert_eq!(shown.schema.columns.iter().map(|c| c.name.as_str()).collect::<String>(), names);
             assert_eq!(shown.schema.key, key);
-            let values = ProjectedRow { row: row.clone(), ordinals: shown.ordinals.as_deref() };
+            let values = shown.apply(row.clone());
+            let folded = values.clone().fold(Vec::new(), |all, (i, _)| [all, vec![i]].concat());
+            assert_eq!(folded, ordinals);
             assert_eq!(values.map(|(i, _)| i).collect::<Vec<_>>(), ordinals);
         }
     }

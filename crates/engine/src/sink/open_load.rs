@@ -11,11 +11,12 @@ use crate::error::{RESYNC_HINT, RunError};
 use crate::merge::{DeferPolicy, GroupId};
 use crate::reason::StopReason;
 use crate::sink::account::{RowAccount, count};
-use crate::sink::deferred::Late;
+use crate::sink::deferred::Deferred;
 use crate::sink::doris::atomic::Staging;
-use crate::sink::projection::Projection;
-use crate::sink::spill::{Away, Pieces, Sums, lost};
+use crate::sink::mapping::RowMapping;
+use crate::sink::spill::{Pieces, Spilled, Sums, lost};
 use crate::sink::throttle::Throttle;
+use crate::topology::Gate;
 
 /// A load on its way to the sink.
 #[derive(Clone, Debug)]
@@ -55,11 +56,13 @@ pub(crate) enum Writer {
 }
 
 /// One target table.
-pub(crate) struct Target {
+pub(crate) struct OpenLoad {
     pub(crate) no: TargetNo,
     pub(crate) mode: TableMode,
     pub(crate) database: String,
+    /// The table that loads go into, and the one that readers see. They differ during a rebuild.
     pub(crate) table: String,
+    pub(crate) visible: String,
     /// The `columns` header of its loads.
     pub(crate) columns: String,
     /// Where its loads go first, if its database is atomic.
@@ -69,7 +72,7 @@ pub(crate) struct Target {
     /// The merge's table it follows.
     pub(crate) group: GroupId,
     pub(crate) writer: Writer,
-    pub(crate) shown: Projection,
+    pub(crate) mapping: RowMapping,
     /// Its state in the last closed epoch.
     pub(crate) last: TargetState,
     /// Its ranges or its place may differ from `last`.
@@ -77,37 +80,44 @@ pub(crate) struct Target {
     /// Loads of it in the filling epoch.
     pub(crate) loads: usize,
     /// Rows that wait in a file before those in its batch.
-    pub(crate) away: Away,
+    pub(crate) spilled: Spilled,
     /// Values in a file that the rows of its next load have references to.
     pub(crate) long: Pieces,
     /// What waits until its table is read.
-    pub(crate) late: Late,
+    pub(crate) deferred: Deferred,
     /// How often and how largely it is loaded.
-    pub(crate) pace: Throttle,
+    pub(crate) throttle: Throttle,
     /// It waits for a later epoch: the one that closes now goes without it.
     pub(crate) held: bool,
-    /// Nothing is written to it any more.
-    pub(crate) out: bool,
+    /// Whether it takes rows, and whether its loads wait for a statement in Doris.
+    pub(crate) gate: Gate,
     /// Rows that have some of their columns come, or may come: its epochs close before a second load is needed, so that such
     /// rows find the rows that they change.
-    pub(crate) patched: bool,
+    pub(crate) partial_updates: bool,
     /// A load of the filling epoch may have rows that were not there before.
     pub(crate) created: bool,
     /// Its batch holds rows whose numbers are below those of changes ([`Sequence::next_snapshot_seq`](crate::sink::sequence::Sequence::next_snapshot_seq)). No load holds both: whether it is
     /// in the table is found by its range of numbers.
-    pub(crate) below: bool,
-    /// Its table is being changed: nothing is loaded into it, and its rows wait.
-    pub(crate) altering: bool,
+    pub(crate) has_scan_rows: bool,
+    /// It has rows that gathered while its table was altered. They go into one load, so that partial rows find them.
+    pub(crate) gathered: bool,
+    /// Its snapshot is complete, so its rows do not wait for its interval.
+    pub(crate) filled: bool,
     pub(crate) account: RowAccount,
 }
 
-impl Target {
+impl OpenLoad {
+    /// `database.table`, as readers know it.
+    pub(crate) fn name(&self) -> String {
+        format!("{}.{}", self.database, self.visible)
+    }
+
     /// Nothing is written to it from now on, and what waits of it is forgotten. Gives the memory that this took.
     pub(crate) fn leave(&mut self) -> usize {
-        self.out = true;
+        self.gate = Gate::CLOSED;
         self.dirty = false;
         self.loads = 0;
-        (self.away, self.long) = Default::default();
+        (self.spilled, self.long) = Default::default();
         match &mut self.writer {
             Writer::Doris { batch, .. } => core::mem::replace(batch, Batch::new(sink_mode(self.mode))).memory(),
             Writer::Jsonl { .. } => 0,
@@ -127,8 +137,8 @@ impl Target {
     /// A row that is changed in part comes behind a load of the same epoch that may have brought it: Doris would not find it.
     #[cold]
     pub(crate) fn unfindable(&self) -> RunError {
-        let name = format!("{}.{}", self.database, self.table);
-        if self.patched {
+        let name = self.name();
+        if self.partial_updates && !self.gathered {
             return StopReason::PartialRows.stopped(format!(
                 "{name}: one transaction inserts rows and changes rows in part (binlog_row_image is not FULL), and is larger than \
                  a load: raise sink.flush.bytes and memory, or set binlog_row_image = FULL for every session and \
@@ -142,23 +152,24 @@ impl Target {
     }
 }
 
-impl Target {
+impl OpenLoad {
     /// Whether epochs have nothing to do for it: no row waits, and it stands where the stream does.
     pub(crate) fn is_at_rest(&self) -> bool {
         let has_rows =
-            matches!(&self.writer, Writer::Doris { batch, .. } if batch.bytes() > 0) || !self.away.is_empty();
-        let stands_apart = self.held || self.altering || self.pace.is_behind() || self.last.ahead.is_some();
-        self.account.balances(0) && (self.out || !(has_rows || stands_apart || self.dirty || self.loads > 0))
+            matches!(&self.writer, Writer::Doris { batch, .. } if batch.bytes() > 0) || !self.spilled.is_empty();
+        let stands_apart =
+            self.held || self.gate.holds_loads() || self.throttle.is_behind() || self.last.ahead.is_some();
+        self.account.balances(0) && !(has_rows || stands_apart || self.dirty || self.loads > 0)
     }
 
     /// Rows that the closing epoch leaves for a later load. The checkpoint does not pass them: the target keeps an earlier position, or
     /// its full scan is not recorded as complete.
     pub(crate) fn waiting_rows(&self) -> u64 {
         let held = match &self.writer {
-            Writer::Doris { batch, .. } if self.held => count(batch.rows()).saturating_add(self.away.pushed()),
+            Writer::Doris { batch, .. } if self.held => count(batch.rows()).saturating_add(self.spilled.pushed()),
             _ => 0,
         };
-        held.saturating_add(self.late.count())
+        held.saturating_add(self.deferred.count())
     }
 
     /// Which changes wait while its table is read in one piece.

@@ -1,0 +1,148 @@
+//! What is remembered of a table's past: dropped columns, kept rows, and from which position its schema holds.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::delivery::{SourceOffset, TableMode};
+use crate::schema::hidden::is_among;
+use crate::schema::ident::QualifiedName;
+use crate::schema::migration::{Migrations, belongs_to};
+
+/// A place in one server's log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogPlace {
+    pub(crate) server: String,
+    pub(crate) file: String,
+    pub(crate) offset: u64,
+}
+
+/// What is to be remembered of a table's past.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct TableNotes {
+    /// Names of excluded columns that were renamed or dropped ([`renamed_after`](crate::schema::hidden::renamed_after)).
+    pub(crate) excluded: Vec<String>,
+    /// Columns that the source has no more, and upsert targets keep.
+    pub(crate) kept_columns: Vec<String>,
+    /// And those that append targets keep.
+    pub(crate) kept_in_history: Vec<String>,
+    /// Upsert targets hold rows that the source has not: of dropped partitions, or from before the pipeline.
+    pub(crate) keeps_rows: bool,
+    /// Append targets lack rows that came with a partition.
+    pub(crate) history_lacks_rows: bool,
+    /// Append targets hold the history of an earlier table of this name, which a full scan that begins anew leaves alone: the first
+    /// sequence numbers of this one's rows, and of its changes.
+    pub(crate) history_end: Option<(i64, i64)>,
+    /// Columns of the tables in Doris that a rebuild may do without: what they hold is read again under another name, or is to be dropped.
+    pub(crate) superseded: Vec<String>,
+    /// A place behind a statement. Everything in front of it is in the targets, and may have another schema.
+    pub(crate) since: Option<SourceOffset>,
+    /// The schema is the catalog's: statements up to here may be in it already.
+    pub(crate) from_catalog: Option<LogPlace>,
+    /// The last statement that was followed, and what was done for it.
+    pub(crate) last: Option<String>,
+    /// The source's columns when targets were quarantined: their tables in Doris still have these.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) frozen_columns: Vec<String>,
+    /// Tables that rebuilds have replaced and kept, each with its database.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) old_tables: Vec<(String, String)>,
+    /// Doris rejected a rebuild, so only emptying can recover a target.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) rebuild_refused: bool,
+}
+
+fn add_names(to: &mut Vec<String>, names: impl IntoIterator<Item = String>) {
+    for name in names {
+        if !to.contains(&name) {
+            to.push(name);
+        }
+    }
+}
+
+impl TableNotes {
+    /// The columns that targets of this mode keep.
+    pub(crate) const fn kept_mut(&mut self, mode: TableMode) -> &mut Vec<String> {
+        match mode {
+            TableMode::Upsert => &mut self.kept_columns,
+            TableMode::Append => &mut self.kept_in_history,
+        }
+    }
+
+    /// The columns that any target keeps.
+    pub(crate) fn all_kept(&self) -> Vec<String> {
+        let all: BTreeSet<&String> = self.kept_columns.iter().chain(&self.kept_in_history).collect();
+        all.into_iter().cloned().collect()
+    }
+
+    /// The targets are emptied: what they kept counts no more.
+    pub(crate) fn emptied(&mut self) {
+        self.history_end = None;
+        add_names(&mut self.superseded, self.kept_columns.drain(..).chain(self.kept_in_history.drain(..)));
+        (self.keeps_rows, self.history_lacks_rows, self.rebuild_refused, self.last) = (false, false, false, None);
+    }
+
+    /// These columns came from the source, so a new table may do without them.
+    pub(crate) fn supersede(&mut self, columns: impl IntoIterator<Item = String>) {
+        add_names(&mut self.superseded, columns);
+    }
+
+    /// A rebuild has replaced a table, and kept it under the name `old`, if at all.
+    pub(crate) fn keep_old_table(&mut self, database: &str, old: Option<String>) {
+        let Some(old) = old.map(|old| (database.to_owned(), old)).filter(|old| !self.old_tables.contains(old)) else {
+            return;
+        };
+        tracing::warn!(
+            table = format!("{database}.{}", old.1),
+            "the old table has values that the rebuilt one does not have, so it is kept under this name; it can be dropped when you no \
+             longer need them"
+        );
+        self.old_tables.push(old);
+    }
+
+    /// A target is quarantined while the source has these columns.
+    pub(crate) fn froze(&mut self, columns: impl IntoIterator<Item = String>) {
+        add_names(&mut self.frozen_columns, columns);
+    }
+
+    /// The source had the columns `before` and has these `now`. `keep`: upsert targets keep those that are gone.
+    pub(crate) fn reconcile(&mut self, before: &[String], now: &[String], keep: bool) {
+        let gone = || before.iter().filter(|name| !is_among(name, now)).cloned();
+        add_names(&mut self.kept_columns, gone().filter(|_| keep));
+        self.supersede(gone());
+    }
+
+    /// Quarantined targets get rows again, while the source has these columns.
+    pub(crate) fn recovered(&mut self, now: &[String], keep: bool) {
+        let frozen = core::mem::take(&mut self.frozen_columns);
+        self.reconcile(&frozen, now, keep);
+    }
+
+    /// For `status`: the last statement, and in what the targets differ from the source.
+    pub(crate) fn summary(&self, name: &QualifiedName, migrations: &Migrations) -> Option<String> {
+        let belongs = |(d, t): &&(String, String)| {
+            **d == *name.database && belongs_to(t).is_some_and(|(of, _)| *of == *name.table)
+        };
+        let of_tools: Vec<String> =
+            migrations.left_out.iter().filter(belongs).map(|(d, t)| format!("{d}.{t}")).collect();
+        let old: Vec<String> = self.old_tables.iter().map(|(database, table)| format!("{database}.{table}")).collect();
+        let parts = [
+            self.last.clone(),
+            listed("its targets keep columns that the source has dropped", &self.all_kept()),
+            listed("tables from before a rebuild are kept, and can be dropped", &old),
+            self.keeps_rows.then(|| {
+                "its targets keep rows that the source has not (dropped partitions, sink.on_existing)".to_owned()
+            }),
+            self.history_lacks_rows
+                .then(|| "its append targets lack rows that came with an exchanged partition".to_owned()),
+            listed("excluded under old and new names", &self.excluded),
+            listed("left out as tables of its migration", &of_tools),
+        ];
+        parts.into_iter().flatten().reduce(|all, part| format!("{all}; {part}"))
+    }
+}
+
+fn listed(what: &str, names: &[String]) -> Option<String> {
+    (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")))
+}

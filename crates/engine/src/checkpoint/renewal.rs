@@ -1,0 +1,128 @@
+//! What is stored for a table that is not captured at present, and the requests that wait for a table.
+
+use serde::{Deserialize, Serialize};
+
+use crate::checkpoint::notes::TableNotes;
+use crate::checkpoint::state::Quarantine;
+use crate::delivery::{TableMode, TargetNo, TargetOffset};
+use crate::schema::ident::QualifiedName;
+
+/// What users have asked for a table. Requests add up until they are carried out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Request {
+    /// Read its upsert targets again, over the rows that they have.
+    pub(crate) refill: bool,
+    /// Empty all of its targets first.
+    pub(crate) truncate: bool,
+    /// Recover its quarantined targets. Every other request does that too.
+    pub(crate) recover: bool,
+    /// Empty the quarantined targets instead of rebuilding them.
+    pub(crate) discard: bool,
+}
+
+impl Request {
+    pub(crate) const REFILL: Self = Self { refill: true, truncate: false, recover: false, discard: false };
+    pub(crate) const TRUNCATE: Self = Self { truncate: true, ..Self::REFILL };
+
+    pub(crate) const fn recover(discard: bool) -> Self {
+        Self { refill: false, truncate: false, recover: true, discard }
+    }
+
+    pub(crate) const fn is_any(self) -> bool {
+        self.refill || self.recover
+    }
+
+    pub(crate) const fn join(&mut self, other: Self) {
+        self.refill |= other.refill;
+        self.truncate |= other.truncate;
+        self.recover |= other.recover;
+        self.discard |= other.discard;
+    }
+}
+
+/// Requested work that had begun for a target, and begins again with the next table of its source's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Unfinished {
+    Reset,
+    Rebuild,
+}
+
+/// A target of a table that is not captured at present.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DetachedTarget {
+    pub(crate) no: TargetNo,
+    /// The table that readers see.
+    pub(crate) sink: (String, String),
+    pub(crate) mode: TableMode,
+    /// The position up to which it has its rows.
+    pub(crate) at: TargetOffset,
+    pub(crate) quarantine: Option<Quarantine>,
+    pub(crate) unfinished: Option<Unfinished>,
+    /// The greatest sequence number that a checkpoint has brought it.
+    pub(crate) last: Option<i64>,
+}
+
+/// A table that is not captured until the catalog shows what it is. Its targets are filled again then.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Renewal {
+    pub(crate) database: String,
+    pub(crate) table: String,
+    /// Since which statement.
+    pub(crate) statement: String,
+    /// The tables in Doris that belong to it, whatever they hold.
+    pub(crate) targets: Vec<(String, String)>,
+    /// What else is known of them. Earlier releases stored none of this.
+    #[serde(default)]
+    pub(crate) detached: Vec<DetachedTarget>,
+    /// The columns that they have from it.
+    #[serde(default)]
+    pub(crate) columns: Vec<String>,
+    #[serde(default)]
+    pub(crate) notes: TableNotes,
+    /// It is the same table, so that columns which it lacks were dropped from it.
+    #[serde(default)]
+    pub(crate) altered: bool,
+    /// How earlier releases stored [`Request::TRUNCATE`] for it.
+    #[serde(default)]
+    pub(crate) asked: bool,
+    /// The source no longer has it. It may come back.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) gone: bool,
+}
+
+impl Renewal {
+    /// Of a table with these columns and this past, since `statement`. It has no targets yet.
+    pub(crate) fn new(name: &QualifiedName, columns: Vec<String>, notes: TableNotes, statement: &str) -> Self {
+        let (database, table) = name.pair();
+        Self {
+            database,
+            table,
+            statement: statement.to_owned(),
+            targets: Vec::new(),
+            detached: Vec::new(),
+            columns,
+            notes: TableNotes { since: None, from_catalog: None, ..notes },
+            altered: false,
+            asked: false,
+            gone: false,
+        }
+    }
+
+    pub(crate) fn add(&mut self, target: DetachedTarget) {
+        self.targets.retain(|sink| *sink != target.sink);
+        self.targets.push(target.sink.clone());
+        self.detached.push(target);
+    }
+
+    /// Whether a table in Doris belongs to it.
+    pub(crate) fn owns(&self, destination: &QualifiedName) -> bool {
+        // Earlier releases stored the name of an abandoned rebuild instead of the table's own.
+        let is_it = |table: &str| table == &*destination.table || self.asked && table.starts_with("ms_new_");
+        self.targets.iter().any(|(database, table)| *database == *destination.database && is_it(table))
+    }
+
+    pub(crate) fn detached(&self, destination: &QualifiedName) -> Option<&DetachedTarget> {
+        self.detached.iter().find(|target| QualifiedName::from(&target.sink) == *destination)
+    }
+}

@@ -1,0 +1,217 @@
+//! The durable side of a table's life: each transition of the topology is one atomic write.
+
+use std::collections::BTreeSet;
+
+use crate::checkpoint::change::{
+    ALTERING, Altering, BESIDE, LEFTOVER, NOTES, REBUILD, RECOVER, RENEWAL, Rebuild, keys_of, keys_of_table, named,
+    numbered, written,
+};
+use crate::checkpoint::notes::TableNotes;
+use crate::checkpoint::renewal::{DetachedTarget, Renewal, Request};
+use crate::checkpoint::{
+    Backend, NotFollowed, Quarantine, ResyncRequest, Store, StoreError, StoredState, StoredTable, StoredTarget, encode,
+    kept, state,
+};
+use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::schema::ident::QualifiedName;
+
+#[derive(Clone, Debug)]
+pub(crate) enum TableWrite {
+    Update(Box<TableUpdate>),
+    /// A table is no longer captured, and its targets move into its renewal. Requests for it stay.
+    Released {
+        renewal: Box<Renewal>,
+        leftovers: Vec<QualifiedName>,
+    },
+    /// The source has dropped a table that is not captured.
+    Gone(QualifiedName),
+    /// These are added to the requests that are stored.
+    Requests(Vec<(QualifiedName, Request)>),
+    /// All tables that cannot be captured.
+    Refusals(Vec<NotFollowed>),
+    LeftoverDropped(QualifiedName),
+}
+
+/// A captured table, and some of its targets.
+#[derive(Clone, Debug)]
+pub(crate) struct TableUpdate {
+    pub(crate) name: QualifiedName,
+    /// Its schema, if that is new.
+    pub(crate) table: Option<StoredTable>,
+    pub(crate) notes: TableNotes,
+    /// What is still requested for it.
+    pub(crate) request: Request,
+    pub(crate) targets: Vec<TargetUpdate>,
+    /// Tables of abandoned rebuilds, to be dropped.
+    pub(crate) leftovers: Vec<QualifiedName>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct TargetUpdate {
+    pub(crate) no: TargetNo,
+    /// The table that readers see.
+    pub(crate) name: QualifiedName,
+    pub(crate) mode: TableMode,
+    /// `None`: it stays where the last checkpoint has it.
+    pub(crate) state: Option<TargetState>,
+    pub(crate) quarantine: Option<Quarantine>,
+    pub(crate) altering: Option<Altering>,
+    pub(crate) rebuild: Option<Rebuild>,
+    /// The greatest sequence number that it holds from an earlier table.
+    pub(crate) last: Option<i64>,
+}
+
+/// Values to write and keys to remove.
+#[derive(Default)]
+struct Batch {
+    values: Vec<(String, String)>,
+    removed: Vec<String>,
+}
+
+impl Batch {
+    fn set<T: serde::Serialize>(&mut self, key: String, value: Option<&T>) -> Result<(), StoreError> {
+        match value {
+            Some(value) => self.values.push(encode(&key, value)?),
+            None => self.removed.push(key),
+        }
+        Ok(())
+    }
+
+    fn request(&mut self, name: &QualifiedName, request: Request) -> Result<(), StoreError> {
+        let (database, table) = name.pair();
+        let resync = ResyncRequest { database, table, truncate: request.truncate };
+        self.set(resync.key(), request.refill.then_some(&resync))?;
+        self.set(key(RECOVER, name), request.recover.then_some(&request.discard))
+    }
+
+    fn leftovers(&mut self, leftovers: &[QualifiedName]) -> Result<(), StoreError> {
+        leftovers.iter().try_for_each(|name| self.set(key(LEFTOVER, name), Some(&true)))
+    }
+}
+
+fn key(kind: &str, name: &QualifiedName) -> String {
+    named(kind, &name.database, &name.table)
+}
+
+impl<B: Backend> Store<B> {
+    /// Makes one transition durable.
+    pub(crate) fn write_table(&mut self, era: u32, write: &TableWrite) -> Result<(), StoreError> {
+        self.own(era)?;
+        let mut batch = Batch::default();
+        match write {
+            TableWrite::Update(update) => self.update(update, &mut batch)?,
+            TableWrite::Released { renewal, leftovers } => {
+                self.release_table((**renewal).clone(), &mut batch)?;
+                batch.leftovers(leftovers)?;
+            }
+            TableWrite::Gone(name) => {
+                if let Some(renewal) = self.renewal(&name.database, &name.table)?.filter(|renewal| !renewal.gone) {
+                    batch.set(key(RENEWAL, name), Some(&Renewal { gone: true, ..renewal }))?;
+                }
+            }
+            TableWrite::Requests(requests) => {
+                requests.iter().try_for_each(|(name, request)| self.add_request(name, *request, &mut batch))?;
+            }
+            TableWrite::Refusals(tables) => return self.set_not_followed(era, tables),
+            TableWrite::LeftoverDropped(name) => batch.removed.push(key(LEFTOVER, name)),
+        }
+        self.apply(&batch.values, &batch.removed)
+    }
+
+    fn update(&self, update: &TableUpdate, batch: &mut Batch) -> Result<(), StoreError> {
+        let TableUpdate { name, table, notes, request, targets, leftovers } = update;
+        if let Some(table) = table {
+            (batch.values, batch.removed) = written(table, notes)?;
+            batch.removed.extend(self.outdated_schemas(name, notes)?);
+            batch.removed.push(key(RENEWAL, name));
+        } else {
+            batch.set(key(NOTES, name), Some(notes).filter(|notes| **notes != TableNotes::default()))?;
+        }
+        batch.request(name, *request)?;
+        batch.leftovers(leftovers)?;
+        for target in targets {
+            let is_stored = self.backend.value(&state::target_key(target.no))?.is_some();
+            let (state, last) = match &target.state {
+                Some(state) if !is_stored => (state.clone(), None),
+                state => self.target(target.no).map(|(stored, last)| (state.clone().unwrap_or(stored.state), last))?,
+            };
+            let (database, visible) = target.name.pair();
+            let stored = StoredTarget {
+                target: target.no,
+                source: name.pair(),
+                sink: (database, target.rebuild.as_ref().map_or(&visible, |rebuild| &rebuild.table).clone()),
+                mode: target.mode,
+                state,
+                quarantine: target.quarantine.clone(),
+                emptying: false,
+            };
+            batch.values.push(kept(&stored, last.max(target.last))?);
+            batch.set(numbered(ALTERING, target.no), target.altering.as_ref())?;
+            batch.set(numbered(BESIDE, target.no), target.rebuild.as_ref().map(|_| &visible))?;
+            batch.set(numbered(REBUILD, target.no), target.rebuild.as_ref())?;
+        }
+        Ok(())
+    }
+
+    fn release_table(&self, mut renewal: Renewal, batch: &mut Batch) -> Result<(), StoreError> {
+        for target in &mut renewal.detached {
+            if self.backend.value(&state::target_key(target.no))?.is_some() {
+                target.last = self.target(target.no)?.1;
+            }
+            batch.removed.push(state::target_key(target.no));
+            batch.removed.extend(keys_of(target.no));
+        }
+        batch.removed.push(state::table_key(&renewal.database, &renewal.table));
+        batch.removed.extend(keys_of_table(&renewal.database, &renewal.table));
+        batch.set(named(RENEWAL, &renewal.database, &renewal.table), Some(&renewal))
+    }
+
+    fn add_request(&self, name: &QualifiedName, mut request: Request, batch: &mut Batch) -> Result<(), StoreError> {
+        let notes = self.notes((&name.database, &name.table))?;
+        if request.truncate && notes.history_end.is_some() {
+            batch.set(key(NOTES, name), Some(&TableNotes { history_end: None, ..notes }))?;
+        }
+        if let Some(stored) = self.decoded::<ResyncRequest>(&state::resync_key(&name.database, &name.table))? {
+            request.join(if stored.truncate { Request::TRUNCATE } else { Request::REFILL });
+        }
+        if let Some(discard) = self.decoded(&key(RECOVER, name))? {
+            request.join(Request::recover(discard));
+        }
+        batch.request(name, request)
+    }
+
+    /// Removes the requests for these tables.
+    pub(crate) fn forget_requests(&mut self, era: u32, tables: &[QualifiedName]) -> Result<(), StoreError> {
+        self.own(era)?;
+        let mut batch = Batch::default();
+        tables.iter().try_for_each(|name| batch.request(name, Request::default()))?;
+        self.apply(&batch.values, &batch.removed)
+    }
+
+    /// Earlier releases left a quarantined target in the state when its table was replaced or dropped. Moves each into its table's
+    /// renewal. Returns whether there was one.
+    pub(crate) fn adopt_orphans(&mut self, state: &StoredState) -> Result<bool, StoreError> {
+        let tables: BTreeSet<_> = state.tables.iter().map(|t| (&t.schema.database, &t.schema.table)).collect();
+        let mut any = false;
+        for target in state.targets.iter().filter(|t| !tables.contains(&(&t.source.0, &t.source.1))) {
+            let Some(why) = &target.quarantine else { continue };
+            let name = QualifiedName::from(&target.source);
+            let new = || Renewal { gone: true, ..Renewal::new(&name, Vec::new(), TableNotes::default(), "DROP TABLE") };
+            let mut renewal = self.renewal(&name.database, &name.table)?.unwrap_or_else(new);
+            let visible: Option<String> = self.decoded(&numbered(BESIDE, target.target))?;
+            let leftovers = Vec::from_iter(visible.as_ref().map(|_| QualifiedName::from(&target.sink)));
+            renewal.add(DetachedTarget {
+                no: target.target,
+                sink: (target.sink.0.clone(), visible.unwrap_or_else(|| target.sink.1.clone())),
+                mode: target.mode,
+                at: why.at.clone(),
+                quarantine: Some(why.clone()),
+                unfinished: None,
+                last: None,
+            });
+            self.write_table(state.era, &TableWrite::Released { renewal: Box::new(renewal), leftovers })?;
+            any = true;
+        }
+        Ok(any)
+    }
+}

@@ -1,0 +1,211 @@
+//! The tables and targets that get rows, in their groups. The lifecycle's executor attaches and detaches them.
+
+use std::collections::BTreeSet;
+
+use crate::delivery::{TargetNo, TargetOffset, TargetState};
+use crate::dispatch::{Captured, Dispatcher, Group, TableVersion};
+use crate::merge::GroupId;
+use crate::schema::ident::QualifiedName;
+use crate::sink::open_load::OpenLoad;
+
+/// What is gone with a target.
+pub(crate) struct Detached {
+    pub(crate) target: OpenLoad,
+    /// Its transactions that are still open in Doris.
+    pub(crate) open: Vec<u64>,
+    /// Its group and its table, if it was their last target.
+    pub(crate) group: Option<GroupId>,
+    pub(crate) table: Option<usize>,
+}
+
+impl Dispatcher {
+    /// The index of a table that has a target which gets rows.
+    pub(crate) fn served(&self, name: &QualifiedName) -> Option<usize> {
+        self.names.tables.get(&name.pair()).copied()
+    }
+
+    /// Adds a table without targets, between transactions.
+    pub(crate) fn add_table(&mut self, version: TableVersion) -> usize {
+        let name = (version.schema.database.clone(), version.schema.table.clone());
+        let index = self.tables.insert(Captured { version, groups: Vec::new(), snapshot_rows: 0 });
+        self.names.tables.insert(name, index);
+        self.ordinals.resize(self.tables.end(), 0);
+        // Every table is named again before its rows.
+        self.maps.clear();
+        index
+    }
+
+    /// Adds targets of a table between transactions. Each begins at its `last` state, which must be durable.
+    pub(crate) fn attach(&mut self, table: usize, targets: Vec<OpenLoad>) {
+        let targets = targets.into_iter().map(|target| self.outputs.add_target(OpenLoad { source: table, ..target }));
+        let targets: Vec<usize> = targets.collect();
+        self.form_groups(table, &targets);
+    }
+
+    /// These targets of a table begin again at their `last` states. Returns the groups that no longer exist.
+    pub(crate) fn regroup(&mut self, table: usize, targets: &[usize]) -> Vec<GroupId> {
+        let gone = targets.iter().filter_map(|target| self.leave_group(*target)).collect();
+        self.form_groups(table, targets);
+        gone
+    }
+
+    /// Targets that stand at the same place share chunks and verdicts.
+    fn form_groups(&mut self, table: usize, targets: &[usize]) {
+        let mut groups: Vec<(TargetState, Vec<usize>)> = Vec::new();
+        for (index, state) in targets.iter().filter_map(|index| Some((*index, &self.outputs.target(*index)?.last))) {
+            match groups.iter_mut().find(|(other, _)| other == state) {
+                Some((_, members)) => members.push(index),
+                None => groups.push((state.clone(), vec![index])),
+            }
+        }
+        let Some(captured) = self.tables.get_mut(table) else { return };
+        for (TargetState { ahead, done, may_hold_more }, members) in groups {
+            let id = self.next_group;
+            self.next_group = GroupId(id.0.wrapping_add(1));
+            let is_passed = |at: &TargetOffset| at.partial.is_none() && self.merge.judged().is_superset(&at.passed);
+            let is_outdated = ahead.as_ref().is_some_and(is_passed);
+            self.merge.add_table(id, &done, may_hold_more, ahead.filter(|_| !is_outdated));
+            if done.is_empty() {
+                self.xa.fence(id, &QualifiedName::of(&captured.schema));
+            }
+            if captured.access.is_whole() && !self.merge.is_live(id) {
+                self.full_scans.insert(id);
+            }
+            for index in &members {
+                if let Some(target) = self.outputs.target_mut(*index) {
+                    (target.group, target.dirty) = (id, target.dirty || is_outdated);
+                }
+            }
+            self.table_of.insert(id, table);
+            captured.groups.push(Group { id, targets: members, plain: false });
+        }
+        self.progressed.insert(table);
+    }
+
+    /// Returns the target's group if that is empty now.
+    fn leave_group(&mut self, target: usize) -> Option<GroupId> {
+        let OpenLoad { source, group: id, .. } = *self.outputs.target(target)?;
+        let groups = &mut self.tables.get_mut(source)?.groups;
+        groups.iter_mut().for_each(|group| group.targets.retain(|other| *other != target));
+        groups.remove(groups.iter().position(|group| group.targets.is_empty())?);
+        self.merge.drop_table(id);
+        self.xa.book.forget(id);
+        self.table_of.remove(&id);
+        self.full_scans.remove(&id);
+        self.progressed.insert(source);
+        Some(id)
+    }
+
+    /// Takes a target out of the stream and out of both epochs. The state must already say that it is quarantined or released.
+    pub(crate) fn detach(&mut self, no: TargetNo) -> Option<Detached> {
+        let index = self.outputs.index_of(no)?;
+        let group = self.leave_group(index);
+        let target = self.outputs.remove_target(index)?;
+        let table = Some(target.source).filter(|table| self.tables.get(*table).is_some_and(|t| t.groups.is_empty()));
+        if let Some(Captured { version, .. }) = table.and_then(|table| self.tables.remove(table)) {
+            self.names.tables.remove(&(version.schema.database.clone(), version.schema.table.clone()));
+            self.activity.forget(target.source);
+            self.statements.forget(target.source);
+            for mapped in self.maps.values_mut() {
+                if matches!(mapped, super::Mapped::Captured { table, .. } if *table == target.source) {
+                    *mapped = super::Mapped::Asleep;
+                }
+            }
+        }
+        Some(Detached { open: self.delivery.drop_target(no).0, target, group, table })
+    }
+
+    /// A table has another schema from here on, between transactions.
+    pub(crate) fn evolve(&mut self, table: usize, version: TableVersion) {
+        if let Some(captured) = self.tables.get_mut(table) {
+            captured.version = version;
+            for Group { id, .. } in &captured.groups {
+                if captured.access.is_whole() && !self.merge.is_live(*id) {
+                    self.full_scans.insert(*id);
+                } else {
+                    self.full_scans.remove(id);
+                }
+            }
+        }
+        // Every table is named again before its rows.
+        self.maps.clear();
+    }
+
+    /// Forgets where a table of which nothing is read was cut into ranges: its key has another order now. Returns the groups that no
+    /// longer exist.
+    pub(crate) fn forget_cuts(&mut self, table: usize) -> Vec<GroupId> {
+        let is_unread = |index: &usize| self.target(*index).is_some_and(|t| !self.merge.is_live(t.group));
+        let unread: Vec<usize> = self.of_table(table).into_iter().filter(is_unread).collect();
+        self.regroup(table, &unread)
+    }
+
+    /// The indexes of a table's targets.
+    pub(crate) fn of_table(&self, table: usize) -> Vec<usize> {
+        self.tables.get(table).into_iter().flat_map(|t| &t.groups).flat_map(|group| &group.targets).copied().collect()
+    }
+
+    /// Their numbers.
+    pub(crate) fn numbers_of(&self, table: usize) -> Vec<TargetNo> {
+        self.of_table(table).into_iter().filter_map(|index| Some(self.target(index)?.no)).collect()
+    }
+
+    /// Whether a table is ahead of the stream.
+    pub(crate) fn is_ahead(&self, table: usize) -> bool {
+        self.tables.get(table).is_some_and(|t| t.groups.iter().any(|group| self.merge.ahead(group.id).is_some()))
+    }
+
+    pub(super) fn note_progress(&mut self, group: GroupId) {
+        self.progressed.extend(self.table_of.get(&group));
+    }
+
+    /// The tables whose snapshots may stand elsewhere than when this was asked last.
+    pub(crate) fn take_progressed(&mut self) -> BTreeSet<usize> {
+        core::mem::take(&mut self.progressed)
+    }
+
+    /// A group, with its table and that one's index.
+    pub(crate) fn group(&self, id: GroupId) -> Option<(usize, &Captured, &Group)> {
+        let index = *self.table_of.get(&id)?;
+        let table = self.tables.get(index)?;
+        Some((index, table, table.groups.iter().find(|group| group.id == id)?))
+    }
+
+    /// Whether the destinations of all of a group's targets are ready for snapshot rows.
+    pub(super) fn may_fill(&self, group: &Group) -> bool {
+        group.targets.iter().all(|index| self.target(*index).is_some_and(|t| self.topology.may_read(t.no)))
+    }
+
+    /// The groups that are not live and may be read now: in one piece (`whole`), or in chunks.
+    pub(crate) fn to_read(&self, whole: bool) -> impl Iterator<Item = (&Captured, GroupId)> {
+        let begun = self.merge.is_start_passed();
+        let chunked = begun && !whole && self.merge.not_live().len() > self.full_scans.len();
+        let scans = self.full_scans.iter().copied().take_while(move |_| begun && whole);
+        let groups = scans.chain(self.merge.not_live().take_while(move |_| chunked)).filter_map(|id| self.group(id));
+        let groups = groups.filter(move |(_, table, group)| table.access.is_whole() == whole && self.may_fill(group));
+        groups
+            .map(|(_, table, group)| (table, group.id))
+            .filter(|(_, id)| self.merge.may_open(*id) && self.xa.book.may_open(*id))
+    }
+
+    /// A group's last snapshot row is in the output. Its targets do not wait for their intervals.
+    pub(super) fn became_live(&mut self, id: GroupId) {
+        for index in self.targets_of(id) {
+            if let Some(target) = self.outputs.target_mut(index) {
+                target.filled = true;
+            }
+        }
+        if self.is_live() {
+            self.outputs.close_soon();
+        }
+        tracing::info!(table = self.name_of(id), "table is live");
+    }
+
+    /// The name of a group's table.
+    pub(crate) fn name_of(&self, group: GroupId) -> String {
+        self.table_of.get(&group).map_or_else(String::new, |table| self.table_name(*table))
+    }
+
+    pub(crate) fn table_name(&self, table: usize) -> String {
+        self.tables.get(table).map_or_else(String::new, |t| QualifiedName::of(&t.schema).to_string())
+    }
+}

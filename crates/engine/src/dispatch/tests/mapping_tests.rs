@@ -1,0 +1,75 @@
+//! Every row passes through its target's mapping, whichever way it takes.
+
+use millstream_doris_sink::client::LoadBody;
+
+use super::accounting_tests::{DELETE, INSERT, Kind, capturing, close, write};
+use super::*;
+use crate::merge::Entry;
+
+/// All bytes that leave for the sink.
+fn output(dispatcher: &mut Dispatcher) -> Vec<u8> {
+    while dispatcher.outputs.flush_deferred(0).unwrap() {
+        dispatcher.seal_load(0).unwrap();
+    }
+    dispatcher.drain_encoders().unwrap();
+    let mut bytes = dispatcher.outputs.lines_mut().clone();
+    let mut bodies: Vec<LoadBody> = core::iter::from_fn(|| dispatcher.outputs.next_piece()).collect();
+    if bytes.is_empty() && bodies.is_empty() {
+        assert!(close(dispatcher).unwrap());
+        bodies.extend(dispatcher.outputs.take_uploads().into_iter().map(|upload| upload.body));
+    }
+    bodies.iter().flat_map(LoadBody::parts).for_each(|part| bytes.extend(part.unwrap()));
+    bytes
+}
+
+fn chunk(dispatcher: &mut Dispatcher) {
+    let image = [&[0, 1, 0, 0, 0, 30, 0, 0, 0][..], &[b'x'; 30]].concat();
+    let schema = Arc::clone(&dispatcher.table(0).unwrap().schema);
+    let row = BufferedRow::Stream(millstream_binlog::Row::of_image(&image, &schema).share(&Bytes::new(), &schema));
+    dispatcher
+        .emit_chunk(
+            Entry {
+                table: GroupId(0),
+                chunk: crate::merge::ChunkId(0),
+                range: KeyRange::default(),
+                rows: vec![(vec![1].into(), row)],
+            },
+            &[0],
+        )
+        .unwrap();
+}
+
+#[test]
+fn a_column_that_the_mapping_blanks_is_in_no_load() {
+    type Path = (&'static str, Kind, fn(&mut Dispatcher));
+    let paths: [Path; 9] = [
+        ("chunk", Kind::Live, chunk),
+        ("encoder pool", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 30)),
+        ("large event", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 200 << 10)),
+        ("huge row", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 4 << 20)),
+        ("deferred row", Kind::FullScan, |dispatcher| write(dispatcher, DELETE, &[1], 30)),
+        ("deferred huge row", Kind::FullScan, |dispatcher| write(dispatcher, DELETE, &[1], 4 << 20)),
+        ("repair", Kind::Live, |dispatcher| {
+            dispatcher
+                .emit_repair(0, Op::Update, &[(0, ColumnValue::Int(1)), (1, ColumnValue::Bytes(&[b'x'; 30]))])
+                .unwrap();
+        }),
+        ("JSON line", Kind::JsonLines, |dispatcher| write(dispatcher, DELETE, &[1], 30)),
+        ("huge JSON line", Kind::JsonLines, |dispatcher| write(dispatcher, INSERT, &[1], 4 << 20)),
+    ];
+    for (name, kind, rows) in paths {
+        let shows_value = |blanked| {
+            let dir = tempfile::tempdir().unwrap();
+            let mut dispatcher = capturing(kind, dir.path());
+            dispatcher.target_mut(0).unwrap().mapping.blanked = blanked;
+            rows(&mut dispatcher);
+            let text = String::from_utf8(output(&mut dispatcher)).unwrap();
+            assert!(!text.is_empty(), "{name}");
+            // As base64 or as hex.
+            text.contains("eHh4eHh4") || text.contains("78787878")
+        };
+        // The delete of an upsert target has only its key.
+        assert!(shows_value(None) || kind == Kind::FullScan, "{name}");
+        assert!(!shows_value(Some(1)), "{name}");
+    }
+}

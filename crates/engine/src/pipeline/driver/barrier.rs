@@ -1,0 +1,109 @@
+//! Pauses of the stream at which everything is committed: schema changes are applied there, and tables are added and resynced.
+//!
+//! A pause lasts as long as one epoch takes. The change is made durable by a write of its own, and only then is anything of it done.
+
+use tokio::time::Instant;
+
+use crate::checkpoint::Backend;
+use crate::error::RunError;
+use crate::failpoint::Point;
+use crate::pipeline::driver::Driver;
+use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::topology::{AllCommitted, TableEvent};
+
+impl<B: Backend> Driver<'_, B> {
+    pub(super) fn lifecycle(&mut self) -> Lifecycle<'_, B> {
+        Lifecycle {
+            dispatcher: &mut self.dispatcher,
+            sink: &mut self.sink,
+            store: self.store,
+            era: self.era,
+            preparer: &self.preparer,
+            collations: &mut self.collations,
+            weight_fetcher: &mut self.weight_fetcher,
+            chunks: &mut self.chunks,
+            commits: &mut self.commits,
+            reporter: &mut self.reporter,
+            verifier: &mut self.verifier,
+            board: &self.session.board,
+            background: &mut self.background,
+            inherited: &mut self.inherited,
+            hooks: &self.hooks,
+            rules: self.rules,
+        }
+    }
+
+    /// Applies what the start has found. Nothing has been read yet, so this is a barrier too.
+    pub(crate) async fn begin(&mut self, events: Vec<TableEvent>) -> Result<(), RunError> {
+        events.into_iter().try_for_each(|event| self.lifecycle().apply(event))?;
+        match AllCommitted::when(self.dispatcher.delivery().is_at_rest()) {
+            Some(proof) => self.lifecycle().barrier(proof).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Between transactions: decides whether the stream has to pause.
+    pub(super) fn consider_pause(&mut self) -> Result<(), RunError> {
+        if let Some(migrations) = self.dispatcher.take_migrations() {
+            self.store.set_migrations(self.era, migrations)?;
+        }
+        let topology = self.dispatcher.topology();
+        if let Some(here) =
+            self.dispatcher.merge().position().filter(|here| topology.hidden_at(here).next().is_some()).cloned()
+        {
+            self.lifecycle().apply(TableEvent::Passed(here))?;
+        }
+        // Loads that Doris does not accept are waited for while the stream continues.
+        let wants_barrier = self.lifecycle().wants_barrier() && !self.dispatcher.delivery().has_late();
+        self.pausing = !self.ending
+            && (self.dispatcher.is_held() || wants_barrier || self.dispatcher.topology().is_altering_atomic());
+        Ok(())
+    }
+
+    /// Whether the stream pauses, and everything before that is committed.
+    fn settled(&self) -> Option<AllCommitted> {
+        let Self { dispatcher, commits, .. } = self;
+        AllCommitted::when(
+            self.pausing
+                && !dispatcher.is_inside()
+                && dispatcher.delivery().is_at_rest()
+                && dispatcher.is_clean(true)
+                && commits.uploading_bytes == 0,
+        )
+    }
+
+    /// Makes the changes that wait for a pause, and begins background work that is due.
+    pub(super) async fn make_changes(&mut self) -> Result<(), RunError> {
+        let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
+        if let Some(proof) = self.settled().filter(|_| may_change) {
+            if let Some(held) = self.dispatcher.take_held() {
+                self.at(Point::BeforeSchemaChange).await?;
+                self.lifecycle().apply_statement(&held, proof).await?;
+                self.at(Point::AfterSchemaChange).await?;
+                // A transaction may continue after it.
+                self.dispatcher.pass(held)?;
+            } else {
+                self.lifecycle().barrier(proof).await?;
+            }
+            self.pausing = self.dispatcher.topology().is_altering_atomic();
+        }
+        if self.background.is_due {
+            let settled = self.settled();
+            self.lifecycle().begin_work(settled).await?;
+        }
+        Ok(())
+    }
+
+    /// At every tick.
+    pub(super) fn advance_changes(&mut self, now: Instant) -> Result<(), RunError> {
+        if self.pausing || !self.stream.backlog.is_empty() {
+            // The statement for which readers of a table wait may still be ahead, however long the way.
+            self.chunks.altered.values_mut().for_each(|(since, _)| *since = now);
+        }
+        self.background.is_due = true;
+        let settled = self.settled();
+        self.lifecycle().finish_rebuilds(settled)?;
+        self.pausing |= !self.ending && self.dispatcher.topology().is_altering_atomic();
+        Ok(())
+    }
+}

@@ -1,0 +1,152 @@
+//! The lifecycle's work beside the loop: catalog queries, steps in Doris, and dropping leftover tables.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_doris_sink::client::DorisClient;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::Lifecycle;
+use crate::checkpoint::{Backend, Renewal};
+use crate::delivery::TargetNo;
+use crate::error::{RunError, chain};
+use crate::key::Collations;
+use crate::pipeline::add_table::PrepareError;
+use crate::schema::ident::QualifiedName;
+use crate::sink::evolve::queue::Steps;
+use crate::sink::evolve::run::{StepResult, passes};
+use crate::topology::{Described, Description, TableEvent};
+
+/// The pause before something is tried again.
+const PAUSE: Duration = Duration::from_secs(1);
+/// Tables that are described at the same time.
+const CONCURRENT_DESCRIPTIONS: usize = 2;
+
+pub(crate) enum Finished {
+    Described(Box<Answer>),
+    Step(TargetNo, StepResult),
+    Dropped(QualifiedName),
+}
+
+pub(crate) struct Answer {
+    table: QualifiedName,
+    ticket: u64,
+    renewal: Option<Box<Renewal>>,
+    found: Result<(Description, Collations), PrepareError>,
+}
+
+#[derive(Default)]
+pub(crate) struct Background {
+    /// Tables to describe, each with its ticket and the time from which on.
+    waiting: VecDeque<(QualifiedName, u64, Instant)>,
+    /// Tables whose next description waits a moment, as the last one came to nothing.
+    postponed: BTreeMap<QualifiedName, Instant>,
+    describing: JoinSet<Finished>,
+    dropping: JoinSet<Finished>,
+    pub(crate) steps: Steps,
+    /// Something may be ready to begin.
+    pub(crate) is_due: bool,
+    /// A table is about to be emptied, and the ownership marks were not renewed for that yet.
+    pub(super) will_empty: bool,
+}
+
+async fn next_of(tasks: &mut JoinSet<Finished>) -> Finished {
+    match tasks.join_next().await {
+        Some(Ok(finished)) => finished,
+        // A task never panics by itself.
+        Some(Err(_)) | None => core::future::pending().await,
+    }
+}
+
+impl Background {
+    /// What ends next. Waits for ever if nothing runs. Cancel-safe.
+    pub(crate) async fn next(&mut self) -> Finished {
+        tokio::select! {
+            biased;
+            (target, result) = self.steps.next() => Finished::Step(target, result),
+            finished = next_of(&mut self.describing) => finished,
+            finished = next_of(&mut self.dropping) => finished,
+        }
+    }
+
+    pub(super) fn describe(&mut self, table: QualifiedName, ticket: u64, now: Instant) {
+        let at = self.postponed.remove(&table).unwrap_or(now);
+        self.waiting.push_back((table, ticket, at));
+        self.is_due = true;
+    }
+
+    pub(super) fn postpone(&mut self, table: &QualifiedName, why: &PrepareError) {
+        let reason = if let PrepareError::Later(reason) = why { reason } else { "" };
+        tracing::warn!(%table, reason, "new table cannot be added yet; retrying");
+        self.postponed.extend(Instant::now().checked_add(PAUSE).map(|at| (table.clone(), at)));
+    }
+
+    pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, table: QualifiedName) {
+        self.dropping.spawn(async move {
+            while let Some(client) = &client
+                && let Err(e) = client.drop_table(&table.database, &table.table).await
+            {
+                if !passes(&e) {
+                    tracing::warn!(%table, reason = chain(&e), "a rebuild was given up, and its table cannot be dropped; drop it by hand");
+                    break;
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+            Finished::Dropped(table)
+        });
+    }
+}
+
+impl<B: Backend> Lifecycle<'_, B> {
+    pub(super) fn begin_descriptions(&mut self, now: Instant) -> Result<(), RunError> {
+        while self.background.describing.len() < CONCURRENT_DESCRIPTIONS {
+            let waiting = &mut self.background.waiting;
+            let next = waiting.iter().position(|(_, _, at)| *at <= now).and_then(|at| waiting.remove(at));
+            let Some((table, ticket, _)) = next else { break };
+            if !self.dispatcher.topology().awaits(&table, ticket) {
+                continue;
+            }
+            // The table that it helps to migrate may have appeared after it.
+            if self.dispatcher.leaves_to_migration(&table.database, &table.table) {
+                self.apply(TableEvent::Described { table, ticket, renewal: None, found: Described::NoTable })?;
+                continue;
+            }
+            let (preparer, renewal) =
+                (Arc::clone(self.preparer), self.store.renewal(&table.database, &table.table)?.map(Box::new));
+            self.background.describing.spawn(async move {
+                let found = preparer.describe(&table, renewal.as_deref()).await;
+                Finished::Described(Box::new(Answer { table, ticket, renewal, found }))
+            });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn finished(&mut self, finished: Finished) -> Result<(), RunError> {
+        self.background.is_due = true;
+        match finished {
+            Finished::Described(answer) => self.described(*answer),
+            Finished::Step(no, result) => self.step_ended(no, result),
+            Finished::Dropped(table) => self.apply(TableEvent::LeftoverDropped(table)),
+        }
+    }
+
+    fn described(&mut self, Answer { table, ticket, renewal, found }: Answer) -> Result<(), RunError> {
+        let found = match found {
+            Ok((description, collations)) => {
+                self.learn(collations);
+                Described::Table(Box::new(description))
+            }
+            Err(PrepareError::Gone(end)) => Described::Missing(end),
+            Err(PrepareError::NoTable) => Described::NoTable,
+            Err(PrepareError::Refused(reason)) => Described::Refused(reason),
+            Err(later @ PrepareError::Later(_)) => {
+                self.background.postpone(&table, &later);
+                self.background.describe(table, ticket, Instant::now());
+                return Ok(());
+            }
+        };
+        self.apply(TableEvent::Described { table, ticket, renewal, found })
+    }
+}

@@ -1,0 +1,256 @@
+//! Carries out what the [`Topology`](crate::topology::Topology) decides, for the start and for the loop. It decides nothing itself.
+
+mod background;
+mod statements;
+mod steps;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+pub(super) use background::Background;
+
+use super::chunks::ChunkScheduler;
+use super::deliver::CommitState;
+use super::report::Reporter;
+use crate::checkpoint::{Backend, Store, TableNotes};
+use crate::config::SnapshotMode;
+use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::dispatch::{Detached, Dispatcher};
+use crate::error::RunError;
+use crate::failpoint::Hooks;
+use crate::key::Collations;
+use crate::merge::GroupId;
+use crate::mutants::Rules;
+use crate::pipeline::add_table::{PrepareError, TablePreparer};
+use crate::pipeline::quarantine::unix_seconds;
+use crate::pipeline::targets::{ToCapture, output};
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+use crate::sink::Sink;
+use crate::sink::open_load::OpenLoad;
+use crate::sink::throttle::Throttles;
+use crate::snapshot::weights::WeightFetcher;
+use crate::status::Board;
+use crate::topology::{AllCommitted, Barrier, TableAction, TableEvent, impossible};
+use crate::verify::Verifier;
+
+/// What is known of targets from before this attempt.
+#[derive(Default)]
+pub(crate) struct Inherited {
+    pub(crate) paces: Throttles,
+    /// The source logs partial row images by default, or has done so for these targets.
+    pub(crate) parts_are_logged: bool,
+    pub(crate) partial_updates: BTreeSet<TargetNo>,
+}
+
+/// The parts of the loop that a table's life touches.
+pub(super) struct Lifecycle<'d, B> {
+    pub(super) dispatcher: &'d mut Dispatcher,
+    pub(super) sink: &'d mut Sink,
+    pub(super) store: &'d mut Store<B>,
+    pub(super) era: u32,
+    pub(super) preparer: &'d Arc<TablePreparer>,
+    pub(super) collations: &'d mut Collations,
+    pub(super) weight_fetcher: &'d mut WeightFetcher,
+    pub(super) chunks: &'d mut ChunkScheduler,
+    pub(super) commits: &'d mut CommitState,
+    pub(super) reporter: &'d mut Reporter,
+    pub(super) verifier: &'d mut Verifier,
+    pub(super) board: &'d Board,
+    pub(super) background: &'d mut Background,
+    pub(super) inherited: &'d mut Inherited,
+    pub(super) hooks: &'d Hooks,
+    pub(super) rules: Rules,
+}
+
+impl<B: Backend> Lifecycle<'_, B> {
+    /// Applies an event and carries out its actions, then does the same for whatever else has been found.
+    pub(super) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {
+        self.apply_one(event)?;
+        self.apply_found()
+    }
+
+    /// Applies the events that the stream and the output have found.
+    pub(super) fn apply_found(&mut self) -> Result<(), RunError> {
+        while let Some((event, txn)) = self.dispatcher.next_event() {
+            self.apply_one(event).map_err(|e| e.in_transaction(txn))?;
+        }
+        Ok(())
+    }
+
+    fn apply_one(&mut self, event: TableEvent) -> Result<(), RunError> {
+        self.dispatcher.transition(event, unix_seconds())?.into_iter().try_for_each(|action| self.perform(action))
+    }
+
+    fn perform(&mut self, action: TableAction) -> Result<(), RunError> {
+        self.reporter.quarantines_changed = true;
+        match action {
+            TableAction::Persist(write) => self.store.write_table(self.era, &write)?,
+            TableAction::Describe { table, ticket } => self.background.describe(table, ticket, Instant::now()),
+            TableAction::Create { .. } => return Err(impossible("targets are to be created outside of a barrier")),
+            TableAction::Attach { table, targets } => self.attach(&table, targets)?,
+            TableAction::Detach(no) => self.detach(no)?,
+            TableAction::Reconfigure { targets, reread } => self.reconfigure(targets, reread)?,
+            TableAction::Advance(no) => self.advance(no)?,
+            TableAction::DropLeftover(table) => self.background.drop_leftover(self.preparer.client.clone(), table),
+            TableAction::CountRefusal => self.dispatcher.count(|report| &mut report.tables_refused),
+        }
+        Ok(())
+    }
+
+    /// Whether a barrier here would change a table.
+    pub(super) fn wants_barrier(&self) -> bool {
+        self.dispatcher.topology().wants_barrier(self.dispatcher.merge().position(), self.may_add())
+    }
+
+    fn skips_snapshot(&self) -> bool {
+        self.preparer.config.snapshot.mode == SnapshotMode::Never
+    }
+
+    fn may_add(&self) -> bool {
+        self.dispatcher.may_add_table(self.skips_snapshot())
+    }
+
+    /// Adds and resyncs all tables that are ready for it.
+    pub(super) async fn barrier(&mut self, proof: AllCommitted) -> Result<(), RunError> {
+        while self.wants_barrier() {
+            let barrier = Barrier {
+                proof,
+                here: self.dispatcher.merge().position().cloned(),
+                offset: self.dispatcher.closed_at().clone(),
+                may_add: self.may_add(),
+                skips_snapshot: self.skips_snapshot(),
+                sequence: self.dispatcher.outputs().sequence().upcoming(),
+            };
+            for action in self.dispatcher.transition(TableEvent::Barrier(barrier), unix_seconds())? {
+                let TableAction::Create { description, destinations } = action else {
+                    self.perform(action)?;
+                    continue;
+                };
+                let table = QualifiedName::of(&description.table.schema);
+                let result = match self.preparer.make_targets(*description, destinations).await {
+                    Ok((floor, _)) if floor > self.era => {
+                        return Err(RunError::away(format!(
+                            "{table} is added to a target whose rows have greater sequence numbers: going on with a later era"
+                        )));
+                    }
+                    Ok((_, keeps_rows)) => Ok(keeps_rows),
+                    Err(PrepareError::Refused(reason)) => Err(Some(reason)),
+                    Err(other) => {
+                        self.background.postpone(&table, &other);
+                        Err(None)
+                    }
+                };
+                self.apply(TableEvent::Created { table, result })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A captured table as the state has it.
+    fn stored(&self, name: &QualifiedName) -> Result<(ToCapture, TableNotes), RunError> {
+        let (table, notes) = self.store.table(&name.database, &name.table)?;
+        Ok((ToCapture::new(&self.preparer.config, self.preparer.case, table, &notes)?, notes))
+    }
+
+    /// A target as it writes rows of `table` into its destination.
+    fn output(&self, no: TargetNo, table: &ToCapture, state: TargetState) -> Result<OpenLoad, RunError> {
+        output(
+            &self.preparer.config,
+            self.dispatcher.outputs().pipeline(),
+            table,
+            (no, self.dispatcher.topology()),
+            state,
+        )
+    }
+
+    fn index_of(&self, no: TargetNo) -> Result<usize, RunError> {
+        self.dispatcher.find_target(no).ok_or_else(|| impossible(format_args!("target {} is not attached", no.0)))
+    }
+
+    fn target(&self, no: TargetNo) -> Result<&OpenLoad, RunError> {
+        self.dispatcher.numbered(no).ok_or_else(|| impossible(format_args!("target {} is not attached", no.0)))
+    }
+
+    fn attach(&mut self, name: &QualifiedName, targets: Vec<(TargetNo, TargetState)>) -> Result<(), RunError> {
+        let (table, notes) = self.stored(name)?;
+        let mut outputs = Vec::new();
+        for (no, state) in targets {
+            let mut target = self.output(no, &table, state)?;
+            let Inherited { paces, parts_are_logged, partial_updates } = &mut *self.inherited;
+            let gets_parts = *parts_are_logged || partial_updates.contains(&no);
+            target.partial_updates = gets_parts && target.mode == TableMode::Upsert && target.staging.is_none();
+            target.throttle = paces.remove(&no).unwrap_or(target.throttle);
+            if target.last.done.is_empty() {
+                self.verifier.read_again(&name.to_string(), &target);
+            }
+            outputs.push(target);
+        }
+        let index = if let Some(index) = self.dispatcher.served(name) {
+            index
+        } else {
+            let version = table.version(&self.preparer.config, self.preparer.case, self.collations);
+            let index =
+                self.dispatcher.add_table(version.map_err(|e| StopReason::TableRefused.refused(e.to_string()))?);
+            self.dispatcher.note_since(index, &notes);
+            self.dispatcher.note_origin(index, &notes, &self.preparer.server_uuid);
+            index
+        };
+        self.dispatcher.attach(index, outputs);
+        Ok(())
+    }
+
+    fn detach(&mut self, no: TargetNo) -> Result<(), RunError> {
+        let detached =
+            self.dispatcher.detach(no).ok_or_else(|| impossible(format_args!("target {} is detached twice", no.0)))?;
+        let Detached { target, open, group, table } = detached;
+        self.background.steps.remove(no);
+        self.sink.detach(&target, open);
+        self.commits.forget(no);
+        self.reporter.forget(no);
+        if let Some(table) = table {
+            self.reporter.forget_table(table, self.board);
+        }
+        self.forget_groups(group);
+        Ok(())
+    }
+
+    fn forget_groups(&mut self, groups: impl IntoIterator<Item = GroupId>) {
+        groups.into_iter().for_each(|group| self.chunks.forget(group));
+    }
+
+    fn reconfigure(&mut self, targets: Vec<(TargetNo, TargetState)>, reread: bool) -> Result<(), RunError> {
+        let Some(&(first, _)) = targets.first() else { return Ok(()) };
+        let (table, _) = self.stored(self.dispatcher.topology().source_of(first)?)?;
+        let (source, mut indexes) = (self.target(first)?.source, Vec::new());
+        // No row in the old form may reach a batch later.
+        self.dispatcher.drain_encoders()?;
+        for (no, state) in targets {
+            let (index, group) = (self.index_of(no)?, self.target(no)?.group);
+            let fresh = OpenLoad { source, group, ..self.output(no, &table, state)? };
+            if reread {
+                self.verifier.read_again(&self.dispatcher.table_name(source), &fresh);
+            }
+            let is_rebuilt = reread && self.dispatcher.topology().destination(no)?.rebuild.is_some();
+            let outputs = self.dispatcher.outputs_mut();
+            outputs.forget_late(index);
+            outputs.set_form(index, fresh);
+            if is_rebuilt {
+                outputs.write_off(index);
+            }
+            indexes.push(index);
+        }
+        if reread {
+            let gone = self.dispatcher.regroup(source, &indexes);
+            self.forget_groups(gone);
+        }
+        Ok(())
+    }
+
+    fn learn(&mut self, collations: Collations) {
+        self.collations.learn(&collations);
+        self.weight_fetcher.learn(collations);
+    }
+}

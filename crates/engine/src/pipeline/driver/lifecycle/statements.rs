@@ -1,0 +1,315 @@
+//! Turns a statement about captured tables into events, with a [plan](crate::sink::evolve::plan) for each target.
+//!
+//! Everything before the statement is committed. One durable write says what the table is from there on, where its targets stand (after
+//! the statement, so that it is skipped if it comes again) and what is left to do for them. Then the stream continues; only a target whose
+//! table Doris still has to change waits with its rows.
+
+use super::Lifecycle;
+use crate::checkpoint::{Backend, LogPlace, StoredTable, TableNotes};
+use crate::config::{Drops, SchemaPolicy};
+use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
+use crate::dispatch::{ChangedTable, Held, TableVersion};
+use crate::error::{RunError, chain};
+use crate::merge::GroupId;
+use crate::mutants::Broken;
+use crate::pipeline::targets::{ToCapture, encode_options};
+use crate::reason::StopReason;
+use crate::schema::ddl::{Evolution, Follow, Rows};
+use crate::schema::hidden::renamed_after;
+use crate::schema::ident::QualifiedName;
+use crate::sink::doris::empty::empty;
+use crate::sink::evolve::columns::Shape;
+use crate::sink::evolve::plan::{Change, Plan, Read, Standing};
+use crate::sink::evolve::run::passes;
+use crate::sink::open_load::{OpenLoad, Writer};
+use crate::topology::{AllCommitted, TableEvent, TargetPlan};
+
+/// A table after a statement.
+struct Evolved {
+    table: ToCapture,
+    version: TableVersion,
+    notes: TableNotes,
+    /// How each target applies it, or why it needs a decision.
+    plans: Vec<(TargetNo, Result<Plan, String>)>,
+}
+
+impl<B: Backend> Lifecycle<'_, B> {
+    /// Applies the statement that waits to each of its tables.
+    pub(crate) async fn apply_statement(&mut self, held: &Held, proof: AllCommitted) -> Result<(), RunError> {
+        let behind = self.dispatcher.behind(held);
+        for changed in &held.tables {
+            // Its targets may have been quarantined or released while the statement waited.
+            match (&changed.follow, self.dispatcher.served(&changed.name)) {
+                (Follow::Replace | Follow::Drop, _) => self.replace(changed, proof).await?,
+                (_, None) => {}
+                (Follow::Evolve(evolution), Some(table)) => {
+                    self.evolve((table, changed), evolution, &behind, proof).await?
+                }
+                (Follow::Renew, _) => self.renew(changed, &changed.what)?,
+                (Follow::LeaveOut, Some(table)) => {
+                    self.dispatcher.fail_table(table, StopReason::Statement, &changed.reason);
+                    self.apply_found()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn renew(&mut self, changed: &ChangedTable, why: &str) -> Result<(), RunError> {
+        self.dispatcher.report_mut().followed();
+        self.apply(TableEvent::RowsDoNotFit {
+            table: changed.name.clone(),
+            what: format!("{} ({why})", changed.statement),
+        })
+    }
+
+    /// A table is dropped or renamed, or another one has its name.
+    async fn replace(&mut self, changed: &ChangedTable, proof: AllCommitted) -> Result<(), RunError> {
+        let ChangedTable { name, gone, statement, follow, .. } = changed.clone();
+        let emptied = gone && follow == Follow::Drop && self.policy(&name).drops == Drops::Follow;
+        let done = if !gone {
+            "another table has this name: upsert targets are filled anew, append targets go on with its rows"
+        } else if emptied {
+            self.empty_dropped(&name).await?;
+            "the source has this table no more: its upsert targets are emptied (schema.drops = \"follow\")"
+        } else {
+            "the source has this table no more: its targets stay as they are, and are filled anew if it comes back"
+        };
+        tracing::warn!(table = %name, statement, "{done}");
+        self.dispatcher.report_mut().followed();
+        self.apply(TableEvent::Replaced { proof, table: name, statement, gone, emptied })
+    }
+
+    /// Empties the upsert targets of a dropped table. Nothing is stored yet: a run that ends here meets the statement again.
+    async fn empty_dropped(&self, name: &QualifiedName) -> Result<(), RunError> {
+        let topology = self.dispatcher.topology();
+        let (Some(client), Ok(source)) = (self.preparer.client.clone(), topology.source(name)) else { return Ok(()) };
+        let upserts = topology.targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined());
+        for table in upserts.map(|(_, destination)| destination.name.clone()).collect::<Vec<_>>() {
+            match empty(&client, &table.database, &table.table).await {
+                Ok(()) => {}
+                Err(e) if passes(&e) => return Err(RunError::away(chain(&e))),
+                Err(e) => tracing::warn!(%table, reason = chain(&e), "not emptied; its rows stay"),
+            }
+        }
+        Ok(())
+    }
+
+    /// A table is what `evolution` says from `behind` on.
+    async fn evolve(
+        &mut self,
+        (index, changed): (usize, &ChangedTable),
+        evolution: &Evolution,
+        behind: &TargetOffset,
+        proof: AllCommitted,
+    ) -> Result<(), RunError> {
+        if evolution.reordered {
+            let collations = self.preparer.collations(&evolution.schema).await?;
+            self.learn(collations);
+        }
+        let (before, notes) = self.store.table(&changed.name.database, &changed.name.table)?;
+        let Evolved { table, version, mut notes, plans } = match self.plan(index, evolution, &before, notes) {
+            Ok(evolved) => evolved,
+            Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),
+        };
+        self.interrupt_scans(&self.full_scans_of(index), "its table was altered")?;
+        let is_placed = self.rules.hold(Broken::SchemaPlace);
+        notes.since = is_placed.then(|| behind.passed.clone());
+        notes.last = Some(self.summary(&plans, &changed.statement));
+        let mut placed = Vec::new();
+        for (no, plan) in plans {
+            let (target, merge) = (self.target(no)?, self.dispatcher.merge());
+            let ahead = is_placed.then(|| merge.place(target.group, behind.clone()));
+            let now = TargetState { ahead, ..merge.checkpoint(target.group) };
+            let place = |plan: Plan| TargetPlan {
+                state: plan.state(target.mode, now),
+                reread: plan.read != Read::No,
+                steps: plan.steps,
+            };
+            placed.push((no, plan.map(place)));
+        }
+        let (table, statement) = (Box::new(table.stored()), changed.statement.clone());
+        self.apply(TableEvent::Changed { proof, table, notes: Box::new(notes.clone()), statement, plans: placed })?;
+        self.switch_schema(&changed.name, evolution, version, &notes);
+        Ok(())
+    }
+
+    /// The same without a pause of the stream, where no target has anything to do. Returns whether that was so; if not, nothing is done.
+    pub(crate) fn evolve_in_place(&mut self, changed: &ChangedTable) -> Result<bool, RunError> {
+        let (Follow::Evolve(evolution), Some(txn), Some(index)) =
+            (&changed.follow, self.dispatcher.open_transaction(), self.dispatcher.served(&changed.name))
+        else {
+            return Ok(false);
+        };
+        let (before, known) = self.store.table(&changed.name.database, &changed.name.table)?;
+        let Ok(Evolved { table, version, mut notes, plans }) = self.plan(index, evolution, &before, known.clone())
+        else {
+            return Ok(false);
+        };
+        // A restart before the statement goes back to the earlier schema, but not to the earlier notes.
+        let is_idle = evolution.rows == Rows::Same
+            && notes == known
+            && plans.iter().all(|(_, plan)| plan.as_ref().is_ok_and(Plan::is_idle));
+        if !is_idle || self.dispatcher.is_ahead(index) || !self.full_scans_of(index).is_empty() {
+            return Ok(false);
+        }
+        self.dispatcher.drain_encoders()?;
+        let moved = evolution.schema.columns.iter().map(|column| &column.name).ne(&before.column_names());
+        // The plans may be about a target that is to be quarantined.
+        if self.dispatcher.outputs().has_failed() || moved && !self.seal_old_rows(index)? {
+            return Ok(false);
+        }
+        notes.last = Some(self.summary(&plans, &changed.statement));
+        if !self.store.evolve_at(self.era, &before, &table.stored(), &notes, &txn)? {
+            return Ok(false);
+        }
+        for (no, _) in plans {
+            let (index, fresh) = (self.index_of(no)?, self.output(no, &table, TargetState::default())?);
+            self.dispatcher.outputs_mut().set_encoder(index, fresh);
+        }
+        self.apply(TableEvent::ChangedInPlace { schema: table.schema, notes: Box::new(notes.clone()) })?;
+        self.switch_schema(&changed.name, evolution, version, &notes);
+        Ok(true)
+    }
+
+    /// Sends the rows that have their columns in the old order or spelling. `false`: they have to wait for the end of the epoch.
+    fn seal_old_rows(&mut self, table: usize) -> Result<bool, RunError> {
+        for index in self.dispatcher.of_table(table) {
+            let waits =
+                self.dispatcher.target(index).is_some_and(|target| target.partial_updates || target.gate.holds_loads());
+            if waits && self.dispatcher.outputs().batch_bytes(index) > 0 {
+                return Ok(false);
+            }
+        }
+        for index in self.dispatcher.of_table(table) {
+            self.dispatcher.seal_load(index)?;
+        }
+        self.commits.send_uploads(self.dispatcher, self.sink, self.verifier);
+        Ok(true)
+    }
+
+    /// What a table is after a statement, and what becomes of its targets; or why it cannot be captured like that.
+    fn plan(
+        &self,
+        index: usize,
+        evolution: &Evolution,
+        before: &StoredTable,
+        mut notes: TableNotes,
+    ) -> Result<Evolved, String> {
+        let (config, case, schema) = (&self.preparer.config, self.preparer.case, &evolution.schema);
+        let excluded = (config.table_rules.excluded_names(&schema.database, &schema.table, case), &*notes.excluded);
+        notes.excluded =
+            renamed_after(excluded, &before.column_names(), schema, &evolution.was, evolution.catalog.is_none());
+        if let Some(end) = evolution.catalog.as_ref().map(|catalog| &catalog.log_end) {
+            let server = self.preparer.server_uuid.clone();
+            notes.from_catalog = Some(LogPlace { server, file: end.file.to_string(), offset: end.offset });
+        }
+        let table = ToCapture::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
+        let version = table.version(config, case, self.collations).map_err(|e| e.to_string())?;
+        let change = Change {
+            before: &before.schema,
+            evolution,
+            policy: self.policy(&QualifiedName::of(schema)),
+            options: encode_options(config),
+            whole: table.is_whole(),
+            skips_backfill: config.skips_backfill(),
+        };
+        let targets = self.dispatcher.of_table(index).into_iter().filter_map(|index| self.dispatcher.target(index));
+        let plans = targets.map(|target| (target.no, self.plan_target(&change, target, &table, &mut notes))).collect();
+        Ok(Evolved { table, version, notes, plans })
+    }
+
+    fn plan_target(
+        &self,
+        change: &Change<'_>,
+        target: &OpenLoad,
+        table: &ToCapture,
+        notes: &mut TableNotes,
+    ) -> Result<Plan, String> {
+        let (merge, mapping) = (self.dispatcher.merge(), table.mapping());
+        let new;
+        let shapes = match &target.writer {
+            Writer::Doris { plan, .. } => {
+                new = table.plan((&target.database, &target.table), target.mode).map_err(|e| e.to_string())?;
+                Some([Shape { table: plan, mapping: &target.mapping }, Shape { table: &new, mapping: &mapping }])
+            }
+            Writer::Jsonl { .. } => None,
+        };
+        let standing = Standing {
+            mode: target.mode,
+            shapes,
+            partly_read: !merge.is_live(target.group) && !merge.durable_ranges(target.group).is_empty(),
+            has_watermarks: merge.has_watermarks(target.group),
+            rebuilding: target.table != target.visible,
+        };
+        change.plan(&standing, notes)
+    }
+
+    /// Rows are decoded and read by the new schema from here on. Chunks that are on their way may have been read on either side.
+    fn switch_schema(
+        &mut self,
+        name: &QualifiedName,
+        evolution: &Evolution,
+        version: TableVersion,
+        notes: &TableNotes,
+    ) {
+        self.dispatcher.report_mut().followed();
+        tracing::info!(table = %name, "{}", notes.last.as_deref().unwrap_or_default());
+        let Some(index) = self.dispatcher.served(name) else { return };
+        for group in self.groups_of(index) {
+            self.chunks.abandon_all(group).into_iter().for_each(|chunk| self.dispatcher.abandon_chunk(chunk));
+            self.chunks.altered.remove(&group);
+        }
+        self.dispatcher.evolve(index, version);
+        if evolution.reordered {
+            let gone = self.dispatcher.forget_cuts(index);
+            self.forget_groups(gone);
+        }
+        self.dispatcher.note_origin(index, notes, &self.preparer.server_uuid);
+    }
+
+    /// What is done for a statement, in one line.
+    fn summary(&self, plans: &[(TargetNo, Result<Plan, String>)], statement: &str) -> String {
+        let targets =
+            plans.iter().filter_map(|(no, plan)| Some((self.dispatcher.numbered(*no)?, plan.as_ref().ok()?.done)));
+        let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
+        let done = if done.is_empty() { "no target follows".to_owned() } else { done.join(", and ") };
+        format!("schema change {statement:?}: {done}")
+    }
+
+    fn policy(&self, name: &QualifiedName) -> SchemaPolicy {
+        self.preparer.config.table_rules.schema(&name.database, &name.table, self.preparer.case)
+    }
+
+    fn groups_of(&self, table: usize) -> Vec<GroupId> {
+        self.dispatcher.table(table).map_or_else(Vec::new, |t| t.groups.iter().map(|g| g.id).collect())
+    }
+
+    fn full_scans_of(&self, table: usize) -> Vec<GroupId> {
+        let is_read =
+            |id: &GroupId| self.dispatcher.merge().reads_whole(*id) || self.chunks.in_one_piece.is_reading(*id);
+        self.groups_of(table).into_iter().filter(is_read).collect()
+    }
+
+    /// The full table scans of these groups broke off. None of them can complete before its targets are emptied.
+    pub(crate) fn interrupt_scans(&mut self, groups: &[GroupId], why: &str) -> Result<(), RunError> {
+        for &group in groups {
+            tracing::warn!(
+                table = self.dispatcher.name_of(group),
+                reason = why,
+                "reading the table in one piece was interrupted: its targets are emptied, and it is read from its beginning"
+            );
+            self.chunks.in_one_piece.forget(group);
+            let targets = self
+                .dispatcher
+                .targets_of(group)
+                .into_iter()
+                .filter_map(|index| Some(self.dispatcher.target(index)?.no));
+            targets
+                .collect::<Vec<_>>()
+                .into_iter()
+                .try_for_each(|no| self.apply_one(TableEvent::ScanInterrupted(no)))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,136 @@
+//! When a destination's next step begins, and when its rebuild is ready for the swap.
+
+use tokio::time::Instant;
+
+use super::Lifecycle;
+use crate::checkpoint::{Backend, Step};
+use crate::config;
+use crate::delivery::{TableMode, TargetNo};
+use crate::error::RunError;
+use crate::merge::KeyRange;
+use crate::sink::evolve::run::{StepResult, Work};
+use crate::sink::open_load::Writer;
+use crate::topology::{AllCommitted, Destination, DestinationState, Outcome, TableEvent};
+
+/// Whether a destination's next step removes rows that an older copy of the state would count on.
+fn empties(destination: &Destination) -> bool {
+    destination
+        .altering()
+        .is_some_and(|change| matches!(change.steps.get(change.next), Some(Step::Reset | Step::Clear)))
+}
+
+impl<B: Backend> Lifecycle<'_, B> {
+    /// A destination has another state.
+    pub(super) fn advance(&mut self, no: TargetNo) -> Result<(), RunError> {
+        let (index, topology) = (self.index_of(no)?, self.dispatcher.topology());
+        let (gate, destination) = (topology.gate(no), topology.destination(no)?);
+        if destination.altering().is_some() {
+            self.background.steps.add(no, Instant::now());
+            self.background.is_due = true;
+            self.background.will_empty |= empties(destination);
+        } else {
+            self.background.steps.remove(no);
+        }
+        let table = destination.loads_into().to_owned();
+        self.dispatcher.outputs_mut().set_gate(index, gate, &table);
+        Ok(())
+    }
+
+    /// Whether nothing of a target is on its way, or will be. For the atomic database the stream has to pause.
+    fn rests(&self, no: TargetNo, settled: Option<AllCommitted>) -> bool {
+        let delivery = self.dispatcher.delivery();
+        self.dispatcher.numbered(no).is_some_and(|target| match target.staging {
+            Some(_) => settled.is_some(),
+            None => target.loads == 0 && !delivery.has_uncommitted(no) && !self.sink.is_sending(no),
+        })
+    }
+
+    /// Takes rebuilds that have all of their rows towards the swap.
+    pub(crate) fn finish_rebuilds(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
+        let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.rebuild.is_some());
+        for no in rebuilt.map(|(no, _)| no).collect::<Vec<_>>() {
+            let Some(target) = self.dispatcher.numbered(no) else { continue };
+            let is_filled =
+                target.last.done == [KeyRange::default()] && self.dispatcher.merge().ahead(target.group).is_none();
+            if is_filled && self.dispatcher.topology().may_read(no) {
+                self.apply(TableEvent::Filled(no))?;
+            }
+            let is_draining =
+                self.dispatcher.topology().destination(no).is_ok_and(|d| d.state == DestinationState::Draining);
+            if is_draining && self.rests(no, settled) {
+                self.apply(TableEvent::Drained(no))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins the catalog queries and the steps that are due.
+    pub(crate) async fn begin_work(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
+        let now = Instant::now();
+        self.background.is_due = false;
+        self.begin_descriptions(now)?;
+        // An epoch on its way checks the marks as they were.
+        if self.background.will_empty && self.dispatcher.delivery().is_idle() {
+            self.sink.will_empty(self.store).await?;
+            self.background.will_empty = false;
+        }
+        let waits = |no| self.background.will_empty && self.dispatcher.topology().destination(no).is_ok_and(empties);
+        let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no));
+        self.background.is_due |= self.background.will_empty;
+        for no in due {
+            let (work, hooks) = (self.work(no)?, self.hooks.clone());
+            self.background.steps.spawn(no, async move {
+                let Some(work) = work else { return Ok(Outcome::Done) };
+                work.take(&hooks).await
+            });
+        }
+        Ok(())
+    }
+
+    /// `None`: JSON Lines have no table to change.
+    fn work(&self, no: TargetNo) -> Result<Option<Work>, RunError> {
+        let (target, topology) = (self.target(no)?, self.dispatcher.topology());
+        let destination = topology.destination(no)?;
+        let (Writer::Doris { plan, .. }, Some(client), config::Sink::Doris(doris), Some(change)) =
+            (&target.writer, &self.preparer.client, &self.preparer.config.sink, destination.altering())
+        else {
+            return Ok(None);
+        };
+        let (table, mut notes) = self.stored(topology.source_of(no)?)?;
+        notes.supersede(table.excluded_names());
+        let continues = destination.mode == TableMode::Append
+            && destination.rebuild.is_none()
+            && !change.steps.contains(&Step::Reset);
+        let outputs = self.dispatcher.outputs();
+        Ok(Some(Work {
+            client: client.clone(),
+            pipeline: outputs.pipeline(),
+            destination: destination.clone(),
+            change: change.clone(),
+            plan: (**plan).clone(),
+            present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
+            notes,
+            last: self.sink.last_label(no),
+            replicas: doris.replication_num,
+            buckets: doris.buckets.map(u32::from),
+        }))
+    }
+
+    pub(super) fn step_ended(&mut self, no: TargetNo, result: StepResult) -> Result<(), RunError> {
+        // A rebuild would begin the target's snapshot again, and the checkpoint of an earlier epoch would undo that.
+        let is_in_epoch = self.dispatcher.delivery().committed_state(no).is_some();
+        let result = match result {
+            Ok(Outcome::Refused(why)) if is_in_epoch => Err(why),
+            other => other,
+        };
+        match result {
+            Ok(outcome) => self.apply(TableEvent::StepEnded(no, outcome))?,
+            Err(reason) if self.background.steps.retry(no, &reason, Instant::now()) => {
+                let table = &self.dispatcher.topology().destination(no)?.name;
+                tracing::warn!(%table, reason, "schema change in Doris not done yet; the table's rows wait");
+            }
+            Err(_) => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,52 @@
+//! Questions to the catalog that a statement in the stream raises.
+
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+
+use crate::checkpoint::Backend;
+use crate::error::RunError;
+use crate::pipeline::add_table::{PrepareError, TablePreparer};
+use crate::pipeline::driver::Driver;
+use crate::schema::ddl::{Facts, Question};
+
+/// Questions on their way to the catalog.
+#[derive(Default)]
+pub(crate) struct Questions {
+    tasks: JoinSet<Result<Facts, PrepareError>>,
+}
+
+impl Questions {
+    pub(crate) fn ask(&mut self, preparer: &Arc<TablePreparer>, question: Question) {
+        let preparer = Arc::clone(preparer);
+        self.tasks.spawn(async move { preparer.answer(&question).await });
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        !self.tasks.is_empty()
+    }
+
+    /// The next answer. Waits for ever when nothing is asked. Cancel-safe.
+    pub(crate) async fn next(&mut self) -> Result<Facts, PrepareError> {
+        match self.tasks.join_next().await {
+            Some(Ok(answer)) => answer,
+            // A task never panics by itself.
+            Some(Err(_)) | None => core::future::pending().await,
+        }
+    }
+}
+
+impl<B: Backend> Driver<'_, B> {
+    pub(crate) fn answered(&mut self, answer: Result<Facts, PrepareError>) -> Result<(), RunError> {
+        match answer {
+            Ok(facts) => self.dispatcher.learn(facts),
+            Err(PrepareError::Later(reason) | PrepareError::Refused(reason)) => {
+                return Err(
+                    RunError::away(format!("the source does not say what a statement led to: {reason}")).source_lost()
+                );
+            }
+            Err(PrepareError::Gone(_) | PrepareError::NoTable) => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,56 @@
+//! Loads of a target that no longer gets rows: none of them may arrive after its table is filled again.
+
+use crate::delivery::{LoadId, TargetNo};
+use crate::sink::doris::{CommitStrategy, DorisSink, Matter};
+use crate::sink::event::SinkEvent;
+use crate::sink::open_load::OpenLoad;
+
+impl DorisSink {
+    /// Aborts a target's `open` transactions, and those of its uploads when they return.
+    pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>) {
+        self.staged.remove(&target.no);
+        self.names.remove(&Matter::Target(target.no));
+        if !self.publishing.is_unseen(target.no) {
+            self.last.remove(&target.no);
+        }
+        // Staged rows are invisible until they are moved.
+        if target.staging.is_none() {
+            self.orphans.extend(
+                self.uploads.keys().filter(|id| id.target == target.no).map(|id| (*id, target.database.clone())),
+            );
+            open.into_iter().for_each(|txn| self.abort(target.database.clone(), txn));
+        }
+    }
+
+    /// Whether a load or a commit of a target is on its way.
+    pub(crate) fn is_sending(&self, target: TargetNo) -> bool {
+        self.uploads.keys().chain(self.commits.keys()).any(|id| id.target == target)
+    }
+
+    /// Stops sending a load that nobody waits for. Returns the memory that it took.
+    pub(crate) fn cancel(&mut self, id: LoadId) -> usize {
+        self.orphans.remove(&id);
+        self.commits.remove(&id).inspect(tokio::task::AbortHandle::abort);
+        // One that has just ended is accounted for by its event.
+        let upload = self.uploads.remove(&id).filter(|(task, _)| !task.is_finished());
+        upload.map_or(0, |(task, upload)| {
+            task.abort();
+            upload.weight()
+        })
+    }
+
+    /// Aborts a transaction in the background. If that fails, Doris drops it within the hour.
+    pub(super) fn abort(&mut self, database: String, txn: u64) {
+        if !matches!(self.strategy, CommitStrategy::TwoPhases) {
+            return;
+        }
+        let client = std::sync::Arc::clone(&self.client);
+        self.aborts = self.aborts.saturating_add(1);
+        self.tasks.spawn(async move {
+            if let Err(e) = client.abort(&database, txn).await {
+                tracing::warn!(database, txn, reason = %e, "a transaction could not be aborted");
+            }
+            SinkEvent::Aborted
+        });
+    }
+}

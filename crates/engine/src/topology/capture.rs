@@ -1,0 +1,333 @@
+//! Tables that appear, are described and are added, and those that vanish.
+
+use std::sync::Arc;
+
+use millstream_binlog::Position;
+
+use super::event::{Barrier, Context, Described, Description, TableAction};
+use super::state::{CaptureState, Destination, DestinationState, SourceTable};
+use super::{Topology, impossible};
+use crate::checkpoint::{
+    DetachedTarget, NotFollowed, Quarantine, Renewal, Request, Step, TableUpdate, TableWrite, Unfinished,
+};
+use crate::config::{Drops, Reread};
+use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::error::RunError;
+use crate::key::KeyRange;
+use crate::schema::ident::{QualifiedName, quoted};
+
+impl Topology {
+    pub(super) fn appeared(&mut self, name: &QualifiedName) {
+        let name = self.find(name).unwrap_or(name).clone();
+        if !self.sources.contains_key(&name) {
+            tracing::info!(table = %name, "a table that source.tables names has appeared");
+        }
+        if !self.sources.get(&name).is_some_and(SourceTable::is_captured) {
+            self.describe(&name);
+        }
+    }
+
+    /// Reads the catalog for a table without targets. Whatever was known of it is out of date.
+    pub(super) fn describe(&mut self, name: &QualifiedName) {
+        self.last_ticket = self.last_ticket.wrapping_add(1);
+        let state = CaptureState::Describing { ticket: self.last_ticket };
+        self.sources.entry(name.clone()).or_insert_with(|| SourceTable::new(CaptureState::Refused)).state = state;
+        self.touched.insert(name.clone());
+        self.actions.push(TableAction::Describe { table: name.clone(), ticket: self.last_ticket });
+    }
+
+    /// A table with a target that gets rows is left to [`TableEvent::Replaced`](super::TableEvent::Replaced), which waits for a barrier.
+    pub(super) fn vanished(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
+        let Some(name) = self.find(name).cloned() else { return Ok(()) };
+        let source = self.source(&name)?;
+        if !source.is_captured() {
+            self.persist(TableWrite::Gone(name.clone()));
+            self.forget(&name);
+        } else if !self.is_served(source) {
+            self.release(&name, "DROP or RENAME of a quarantined table", context, |renewal| {
+                (renewal.gone, renewal.altered) = (true, true);
+            })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn database_dropped(&mut self, database: &str, context: &Context<'_>) -> Result<(), RunError> {
+        let names = self.sources.keys().filter(|name| self.policy.case.same(&name.database, database));
+        names.cloned().collect::<Vec<_>>().iter().try_for_each(|name| self.vanished(name, context))
+    }
+
+    /// Removes a table that has no targets.
+    pub(super) fn forget(&mut self, name: &QualifiedName) {
+        self.touched.insert(name.clone());
+        if self.sources.remove(name).is_some_and(|source| source.refusal.is_some()) {
+            self.persist_refusals();
+        }
+    }
+
+    pub(super) fn refusals(&self) -> Vec<NotFollowed> {
+        let refused = |(name, source): (&QualifiedName, &SourceTable)| {
+            let (database, table) = name.pair();
+            Some(NotFollowed { database, table, reason: source.refusal.clone()? })
+        };
+        self.sources.iter().filter_map(refused).collect()
+    }
+
+    pub(super) fn persist_refusals(&mut self) {
+        self.persist(TableWrite::Refusals(self.refusals()));
+    }
+
+    fn refuse(&mut self, name: &QualifiedName, reason: String) -> Result<(), RunError> {
+        tracing::warn!(
+            table = %name,
+            reason,
+            "a table that source.tables names cannot be captured: its rows are skipped; it is tried again after a statement \
+             changes it, and at the next start"
+        );
+        let source = self.source_mut(name)?;
+        source.state = CaptureState::Refused;
+        if source.refusal.replace(reason.clone()) != Some(reason) {
+            self.persist_refusals();
+        }
+        self.actions.push(TableAction::CountRefusal);
+        Ok(())
+    }
+
+    pub(super) fn described(
+        &mut self,
+        name: &QualifiedName,
+        ticket: u64,
+        renewal: Option<Box<Renewal>>,
+        found: Described,
+    ) -> Result<(), RunError> {
+        if !self.awaits(name, ticket) {
+            return Ok(());
+        }
+        let source = self.source_mut(name)?;
+        source.renewal = renewal;
+        match found {
+            Described::Table(description) => {
+                let spelled = QualifiedName::of(&description.table.schema);
+                if spelled == *name {
+                    source.state = CaptureState::Described(description);
+                } else {
+                    // The statement spelled it in another case. Its past is stored under the catalog's spelling.
+                    self.forget(name);
+                    self.appeared(&spelled);
+                }
+            }
+            Described::Missing(until) => source.state = CaptureState::Invisible { until },
+            Described::NoTable => self.forget(name),
+            Described::Refused(reason) => self.refuse(name, reason)?,
+        }
+        Ok(())
+    }
+
+    /// Tables that are not in the catalog, and that the binlog has not dropped up to `here`.
+    pub(crate) fn hidden_at<'t>(&'t self, here: &'t Position) -> impl Iterator<Item = &'t QualifiedName> {
+        let is_hidden =
+            move |source: &SourceTable| matches!(&source.state, CaptureState::Invisible { until } if here >= until);
+        self.pending.iter().filter(move |name| self.sources.get(*name).is_some_and(is_hidden))
+    }
+
+    pub(super) fn passed(&mut self, here: &Position) -> Result<(), RunError> {
+        for name in self.hidden_at(here).cloned().collect::<Vec<_>>() {
+            let reason = format!(
+                "the log has rows of it, but this account may not see it: GRANT SELECT ON {}.{} TO the user of source.url, or \
+                 exclude it with \"!{name}\" in source.tables",
+                quoted(&name.database),
+                quoted(&name.table)
+            );
+            self.refuse(&name, reason)?;
+        }
+        Ok(())
+    }
+
+    /// Begins to add a table whose fence the stream has passed.
+    pub(super) fn add(
+        &mut self,
+        name: &QualifiedName,
+        description: Box<Description>,
+        barrier: Barrier,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        let (renewal, request) = (self.source(name)?.renewal.as_deref(), self.request(name));
+        let must_ask = (context.policy)(name).reread == Reread::Ask;
+        if let Some(reason) =
+            self.conflict(&description).or_else(|| needs_decision(renewal?, &description, request, must_ask))
+        {
+            return self.refuse(name, reason);
+        }
+        let is_new = |(route, _): &&(QualifiedName, TableMode)| renewal.is_none_or(|renewal| !renewal.owns(route));
+        let destinations = description.routes.iter().filter(is_new).cloned().collect();
+        let create = TableAction::Create { description: description.clone(), destinations };
+        self.source_mut(name)?.state = CaptureState::Creating { description, barrier: Box::new(barrier) };
+        self.actions.push(create);
+        Ok(())
+    }
+
+    fn conflict(&self, description: &Description) -> Option<String> {
+        let mut own = std::collections::BTreeSet::new();
+        let is_taken = |route: &&QualifiedName| self.taken.contains(&route.folded()) || !own.insert(route.folded());
+        let route = description.routes.iter().map(|(route, _)| route).find(is_taken)?;
+        Some(format!("its target {route} belongs to another table"))
+    }
+
+    pub(super) fn created(
+        &mut self,
+        name: &QualifiedName,
+        result: Result<bool, Option<String>>,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        let state = core::mem::replace(&mut self.source_mut(name)?.state, CaptureState::Refused);
+        let CaptureState::Creating { mut description, barrier } = state else {
+            return Err(impossible(format_args!("targets of {name} were created, and it is not being added")));
+        };
+        match result {
+            Ok(keeps_rows) => {
+                description.notes.keeps_rows |= keeps_rows;
+                self.attach(name, *description, &barrier, (context.policy)(name).drops)
+            }
+            Err(Some(reason)) => self.refuse(name, reason),
+            Err(None) => {
+                self.describe(name);
+                Ok(())
+            }
+        }
+    }
+
+    /// Captures a table. One write stores it with its targets and with the steps that its old destinations need.
+    fn attach(
+        &mut self,
+        name: &QualifiedName,
+        description: Description,
+        barrier: &Barrier,
+        drops: Drops,
+    ) -> Result<(), RunError> {
+        let Description { table, mut notes, routes, excluded, .. } = description;
+        let request = self.requests.remove(name).unwrap_or_default();
+        // A restart may begin before this position, at a target that is being altered.
+        notes.since = self.is_altering().then(|| barrier.offset.passed.clone());
+        let source = self.source_mut(name)?;
+        let (renewal, was_refused) = (source.renewal.take(), source.refusal.take().is_some());
+        source.state = CaptureState::Captured { schema: Arc::new(table.schema.clone()), whole: table.whole };
+        if let Some(renewal) = &renewal {
+            let keeps = drops == Drops::Keep;
+            notes.reconcile(&renewal.columns, &table.column_names(), keeps && renewal.altered);
+            notes.recovered(&table.column_names(), keeps);
+            notes.supersede(excluded);
+        }
+        let (mut lasts, mut keeps_something) = (Vec::new(), false);
+        for (route, mode) in routes {
+            let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
+            let detached = old.and_then(|renewal| renewal.detached(&route));
+            let no = detached.map_or_else(|| TargetNo(self.last_target.saturating_add(1)), |target| target.no);
+            let mut destination = Destination::new(route, mode);
+            if let Some(renewal) = old {
+                match resumption(mode, detached, request) {
+                    Resumption::Reset => destination.alter(vec![Step::Reset], "resync --truncate"),
+                    Resumption::Rebuild { requested } => {
+                        let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
+                        self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
+                    }
+                    Resumption::Continue => {
+                        destination.alter(vec![Step::Adopt], &renewal.statement);
+                        notes.history_end = table.whole.then_some(barrier.sequence);
+                        lasts.push((
+                            no,
+                            detached.map_or_else(|| Some(barrier.sequence.1.saturating_sub(1)), |target| target.last),
+                        ));
+                    }
+                    Resumption::Wait(why) => destination.state = DestinationState::Quarantined(why.clone()),
+                }
+                keeps_something |= !destination.is_reset();
+                if detached.is_some_and(|target| target.quarantine.is_some()) && !destination.is_quarantined() {
+                    tracing::info!(table = %destination.name, "taken back from quarantine");
+                }
+            }
+            self.add_target(name, no, destination);
+        }
+        if (request.truncate || request.discard) && !keeps_something {
+            notes.emptied();
+        } else if request.discard {
+            notes.keeps_rows = false;
+        }
+        self.source_mut(name)?.notes = notes;
+        let source = self.source(name)?;
+        // What replaces a table is filled first, whatever the mode.
+        let is_filled = |d: &Destination| d.rebuild.is_some() || d.is_reset();
+        let live = barrier.skips_snapshot && !self.targets_of(source).any(|(_, d)| is_filled(d));
+        let state = TargetState { done: Vec::from_iter(live.then(KeyRange::default)), ..TargetState::default() };
+        let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state.clone()))))?;
+        for target in &mut update.targets {
+            target.last = lasts.iter().find(|(no, _)| *no == target.no).and_then(|(_, last)| *last);
+        }
+        let served = self.targets_of(source).filter(|(_, d)| !d.is_quarantined());
+        let targets: Vec<_> = served.map(|(no, _)| (no, state.clone())).collect();
+        self.commit(TableUpdate { table: Some(table), ..update });
+        if was_refused {
+            self.persist_refusals();
+        }
+        let done = match &renewal {
+            None => "added",
+            Some(_) if request.is_any() => "reading the table again",
+            Some(_) => "added again, and read anew",
+        };
+        tracing::info!(table = %name, live, "{done}");
+        self.attach_targets(name, targets);
+        Ok(())
+    }
+
+    pub(super) fn attach_targets(&mut self, name: &QualifiedName, targets: Vec<(TargetNo, TargetState)>) {
+        let advance: Vec<_> = targets.iter().map(|(no, _)| TableAction::Advance(*no)).collect();
+        if !targets.is_empty() {
+            self.actions.push(TableAction::Attach { table: name.clone(), targets });
+        }
+        self.actions.extend(advance);
+    }
+}
+
+/// What becomes of a destination when a table of its source's name is captured again.
+enum Resumption<'r> {
+    Reset,
+    Rebuild {
+        requested: bool,
+    },
+    /// A history goes on with a snapshot of the new table.
+    Continue,
+    /// A history with a gap stays quarantined.
+    Wait(&'r Quarantine),
+}
+
+fn resumption(mode: TableMode, detached: Option<&DetachedTarget>, request: Request) -> Resumption<'_> {
+    let (quarantine, unfinished) =
+        detached.map_or((None, None), |target| (target.quarantine.as_ref(), target.unfinished));
+    let requested = request.is_any() || unfinished.is_some();
+    match (mode, quarantine) {
+        _ if request.truncate || unfinished == Some(Unfinished::Reset) => Resumption::Reset,
+        (_, Some(_)) if request.discard => Resumption::Reset,
+        (TableMode::Append, Some(why)) if !requested => Resumption::Wait(why),
+        (TableMode::Append, None) if unfinished.is_none() => Resumption::Continue,
+        _ => Resumption::Rebuild { requested },
+    }
+}
+
+/// Why a table that was captured before may not be read into its old destinations without being asked.
+fn needs_decision(renewal: &Renewal, description: &Description, request: Request, must_ask: bool) -> Option<String> {
+    let stays = |(route, mode): &&(QualifiedName, TableMode)| {
+        renewal.owns(route) && !matches!(resumption(*mode, renewal.detached(route), request), Resumption::Reset)
+    };
+    let old = || description.routes.iter().filter(stays);
+    let other_mode = old().find(|(route, mode)| renewal.detached(route).is_some_and(|target| target.mode != *mode));
+    let rebuilt = old().find(|(_, mode)| *mode == TableMode::Upsert);
+    let (route, why, flag) = match (other_mode, rebuilt, old().next()) {
+        (Some((route, _)), ..) => (route, "it was filled in another mode before", "--truncate "),
+        (_, Some((route, _)), _) if description.notes.keeps_rows => (route, super::change::KEEPS_ROWS, "--truncate "),
+        (.., Some((route, _))) if must_ask && !request.is_any() => (route, super::change::MUST_ASK, ""),
+        _ => return None,
+    };
+    let name = QualifiedName::of(&description.table.schema);
+    Some(format!(
+        "{route} does not follow {:?}: {why}. Run `millstream resync -c FILE {flag}{name}`",
+        renewal.statement
+    ))
+}

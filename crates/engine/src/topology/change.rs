@@ -1,0 +1,248 @@
+//! Schema changes of destinations: their steps, rebuilds, and the swap at the end of one.
+
+use std::sync::Arc;
+
+use millstream_binlog::TableSchema;
+
+use super::event::{Context, Outcome, TableAction, TargetPlan};
+use super::failure::visible_up_to;
+use super::names::{dated_name, rebuild_name};
+use super::state::{CaptureState, Destination, DestinationState};
+use super::{Topology, impossible};
+use crate::checkpoint::{Altering, Rebuild, Step, StoredTable, TableNotes, TableUpdate};
+use crate::config::Reread;
+use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
+use crate::error::RunError;
+use crate::mutants::Broken;
+use crate::schema::hidden::is_among;
+use crate::schema::ident::QualifiedName;
+
+/// Why a target is not read again without being asked.
+pub(crate) const MUST_ASK: &str = "its rows have to be read again, and schema.reread = \"ask\"";
+pub(crate) const KEEPS_ROWS: &str = "it has to be rebuilt, and would lose rows that the source no longer has";
+
+impl Destination {
+    pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
+        self.state = if steps.is_empty() {
+            DestinationState::Open
+        } else {
+            DestinationState::Altering(Altering { steps, statement: statement.to_owned(), ..Altering::default() })
+        };
+    }
+}
+
+impl Topology {
+    /// Sends a destination's loads into a new table. Returns the table of an earlier rebuild, which is left over.
+    pub(super) fn begin_rebuild(
+        &mut self,
+        destination: &mut Destination,
+        since: TargetOffset,
+        requested: bool,
+        statement: &str,
+    ) -> Option<QualifiedName> {
+        let requested = requested || destination.rebuild.as_ref().is_some_and(|earlier| earlier.requested);
+        let leftover = destination.abandon_rebuild();
+        let table = rebuild_name(self.pipeline, &destination.name.table, &mut self.rng);
+        (destination.rebuild, destination.interrupted) =
+            (Some(Rebuild { table, since: Some(since), requested }), false);
+        destination.alter(vec![Step::Create], statement);
+        leftover
+    }
+
+    /// The same for a target of a captured table.
+    pub(super) fn rebuild(
+        &mut self,
+        no: TargetNo,
+        (requested, statement): (bool, &str),
+        context: &Context<'_>,
+    ) -> Result<Option<QualifiedName>, RunError> {
+        let mut destination = self.destination(no)?.clone();
+        let since = visible_up_to(no, &destination, context);
+        let leftover = self.begin_rebuild(&mut destination, since, requested, statement);
+        *self.destination_mut(no)? = destination;
+        Ok(leftover)
+    }
+
+    fn set_schema(&mut self, schema: Arc<TableSchema>, whole: Option<bool>) -> Result<(), RunError> {
+        let name = QualifiedName::of(&schema);
+        let CaptureState::Captured { schema: known, whole: was } = &mut self.source_mut(&name)?.state else {
+            return Err(impossible(format_args!("{name} has a new schema, and is not captured")));
+        };
+        (*known, *was) = (schema, whole.unwrap_or(*was));
+        Ok(())
+    }
+
+    pub(super) fn changed_in_place(&mut self, schema: Arc<TableSchema>, notes: TableNotes) -> Result<(), RunError> {
+        self.source_mut(&QualifiedName::of(&schema))?.notes = notes;
+        self.set_schema(schema, None)
+    }
+
+    /// One write stores the new schema, each target's position after the statement, and the steps that are left to do.
+    pub(super) fn changed(
+        &mut self,
+        table: StoredTable,
+        mut notes: TableNotes,
+        statement: &str,
+        plans: Vec<(TargetNo, Result<TargetPlan, String>)>,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        let name = QualifiedName::of(&table.schema);
+        // First, as the next run must meet the statement again if this one ends here.
+        for (no, why) in plans.iter().filter_map(|(no, plan)| Some((*no, plan.as_ref().err()?))) {
+            self.wait_for_resync(no, (statement, why), context)?;
+        }
+        let source = self.source_mut(&name)?;
+        notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
+        source.notes = notes;
+        self.set_schema(Arc::new(table.schema.clone()), Some(table.whole))?;
+        let plans: Vec<_> = plans.into_iter().filter_map(|(no, plan)| Some((no, plan.ok()?))).collect();
+        let mut leftovers = Vec::new();
+        for (no, plan) in &plans {
+            let destination = self.destination_mut(*no)?;
+            // The swap of a rebuild in the atomic database may be due, and has to wait for this change.
+            if !matches!(destination.state, DestinationState::Open | DestinationState::Draining) {
+                return Err(impossible(format_args!(
+                    "{} is changed while it is {:?}",
+                    destination.name, destination.state
+                )));
+            }
+            if plan.steps.first() == Some(&Step::Create) {
+                leftovers.extend(self.rebuild(*no, (false, statement), context)?);
+            } else {
+                destination.alter(plan.steps.clone(), statement);
+            }
+        }
+        let mut update = self.update(&name, plans.iter().map(|(no, plan)| (*no, Some(plan.state.clone()))))?;
+        if !self.policy.rules.hold(Broken::SchemaIntent) {
+            update.targets.iter_mut().for_each(|target| target.altering = None);
+        }
+        self.commit(TableUpdate { table: Some(table), leftovers, ..update });
+        for (no, TargetPlan { reread, state, .. }) in plans {
+            self.reconfigure(vec![(no, state)], reread);
+        }
+        self.recover_if_unserved(&name, context)
+    }
+
+    pub(super) fn reconfigure(&mut self, targets: Vec<(TargetNo, TargetState)>, reread: bool) {
+        let advance: Vec<_> = targets.iter().map(|(no, _)| TableAction::Advance(*no)).collect();
+        if !targets.is_empty() {
+            self.actions.push(TableAction::Reconfigure { targets, reread });
+        }
+        self.actions.extend(advance);
+    }
+
+    pub(super) fn filled(&mut self, no: TargetNo) -> Result<(), RunError> {
+        let destination = self.destination_mut(no)?;
+        if destination.state != DestinationState::Open || destination.rebuild.is_none() || destination.interrupted {
+            return Err(impossible(format_args!("{} is filled, and is not being rebuilt", destination.name)));
+        }
+        destination.state = DestinationState::Draining;
+        self.actions.push(TableAction::Advance(no));
+        Ok(())
+    }
+
+    /// The swap becomes durable only now: before, a restart would show a table that is filled in part.
+    pub(super) fn drained(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
+        let old = dated_name(&self.destination(no)?.name.table.clone(), context.now, &mut self.rng);
+        let destination = self.destination_mut(no)?;
+        if destination.state != DestinationState::Draining {
+            return Err(impossible(format_args!("{} is drained, and was not draining", destination.name)));
+        }
+        let statement = "the end of its rebuild".to_owned();
+        let swap = Altering { steps: vec![Step::Replace], next: 0, statement, keep_as: Some(old) };
+        destination.state = DestinationState::Altering(swap);
+        self.advance(no, true)
+    }
+
+    fn advance(&mut self, no: TargetNo, durably: bool) -> Result<(), RunError> {
+        if durably {
+            let update = self.update(self.source_of(no)?, [(no, None)])?;
+            self.commit(update);
+        }
+        self.actions.push(TableAction::Advance(no));
+        Ok(())
+    }
+
+    pub(super) fn step_ended(&mut self, no: TargetNo, outcome: Outcome, context: &Context<'_>) -> Result<(), RunError> {
+        let (name, destination) = (self.source_of(no)?.clone(), self.destination(no)?);
+        let Some(mut change) = destination.altering().cloned() else {
+            return Err(impossible(format_args!(
+                "a step of {} has ended, and it is not being altered",
+                destination.name
+            )));
+        };
+        let is_swap = change.steps.get(change.next) == Some(&Step::Replace);
+        match outcome {
+            Outcome::Done if !is_swap => change.next = change.next.saturating_add(1),
+            Outcome::Fitted { steps, kept } if !is_swap => {
+                let mode = destination.mode;
+                *self.source_mut(&name)?.notes.kept_mut(mode) = kept;
+                (change.steps, change.next) = (steps, 0);
+            }
+            Outcome::Swapped { columns, old } if is_swap => return self.swapped(no, &columns, old),
+            Outcome::WouldLose(columns) => {
+                let why = format!(
+                    "it has to be rebuilt, and has columns that the source does not have ({})",
+                    columns.join(", ")
+                );
+                self.wait_for_resync(no, (&change.statement, &why), context)?;
+                return self.recover_if_unserved(&name, context);
+            }
+            Outcome::Refused(why) => return self.refused(no, &change, &why, context),
+            other => return Err(impossible(format_args!("{other:?} does not end a step of {}", destination.name))),
+        }
+        let is_done = change.next >= change.steps.len();
+        self.destination_mut(no)?.state =
+            if is_done { DestinationState::Open } else { DestinationState::Altering(change) };
+        self.advance(no, is_done || self.policy.rules.hold(Broken::SchemaSteps))
+    }
+
+    fn swapped(&mut self, no: TargetNo, columns: &[String], old: Option<String>) -> Result<(), RunError> {
+        let name = self.source_of(no)?.clone();
+        let destination = self.destination_mut(no)?;
+        (destination.state, destination.rebuild) = (DestinationState::Open, None);
+        let (table, mode) = (destination.name.clone(), destination.mode);
+        tracing::info!(%table, "rebuild done: the new table is in place");
+        let is_behind = |d: &Destination| d.mode == mode && (d.is_changing() || d.is_quarantined());
+        let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| is_behind(destination));
+        let notes = &mut self.source_mut(&name)?.notes;
+        if is_last && mode == TableMode::Upsert {
+            // A name that the source uses again is no longer that of a dropped column.
+            notes.kept_columns.retain(|kept| !is_among(kept, columns));
+        } else if is_last {
+            notes.history_lacks_rows = false;
+        }
+        notes.keep_old_table(&table.database, old);
+        self.advance(no, true)
+    }
+
+    /// Doris rejects a step. A table whose columns it will not change is rebuilt instead, where that loses nothing.
+    fn refused(&mut self, no: TargetNo, change: &Altering, why: &str, context: &Context<'_>) -> Result<(), RunError> {
+        let (name, destination) = (self.source_of(no)?.clone(), self.destination(no)?);
+        let (table, is_upsert) = (destination.name.clone(), destination.mode == TableMode::Upsert);
+        let may_reread = (context.policy)(&name).reread != Reread::Ask;
+        let notes = &mut self.source_mut(&name)?.notes;
+        for step in change.steps.iter().skip(change.next) {
+            // A column that was to be set aside still has its old name.
+            if let Step::Rename { name, to } = step {
+                notes.kept_columns.iter_mut().filter(|kept| *kept == to).for_each(|kept| kept.clone_from(name));
+            }
+        }
+        if !(is_upsert
+            && may_reread
+            && !notes.keeps_rows
+            && change.steps.iter().all(|step| step.of_columns().is_some()))
+        {
+            notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
+            self.wait_for_resync(no, (&change.statement, &format!("Doris refuses: {why}")), context)?;
+            return self.recover_if_unserved(&name, context);
+        }
+        tracing::warn!(%table, reason = why, "Doris refuses a schema change; the table is filled anew beside the old one");
+        let leftovers = Vec::from_iter(self.rebuild(no, (false, &change.statement), context)?);
+        let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
+        let update = self.update(&name, [(no, Some(state.clone()))])?;
+        self.commit(TableUpdate { leftovers, ..update });
+        self.reconfigure(vec![(no, state)], true);
+        Ok(())
+    }
+}

@@ -1,0 +1,60 @@
+//! The invariants of the topology. They are checked for every table that an event touches, in release builds too.
+
+use super::state::{CaptureState, Destination, DestinationState};
+use super::{Topology, impossible};
+use crate::checkpoint::Step;
+use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
+
+fn broken(destination: &Destination) -> Option<&'static str> {
+    let is_rebuilt = destination.rebuild.is_some();
+    match &destination.state {
+        DestinationState::Quarantined(_) if is_rebuilt || destination.interrupted => {
+            Some("is quarantined and has work")
+        }
+        DestinationState::Draining if !is_rebuilt => Some("is draining without a rebuild"),
+        DestinationState::Altering(change) => match change.steps.get(change.next) {
+            Some(Step::Create | Step::Replace) if !is_rebuilt => Some("has the step of a rebuild, and none"),
+            Some(Step::Reset) if is_rebuilt => Some("is emptied during a rebuild"),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+impl Topology {
+    pub(super) fn check_table(&self, name: &QualifiedName) -> Result<(), RunError> {
+        let Some(source) = self.sources.get(name) else { return Ok(()) };
+        let fault = match &source.state {
+            CaptureState::Captured { .. } if source.renewal.is_some() || source.refusal.is_some() => {
+                Some("is captured and also waits")
+            }
+            CaptureState::Captured { .. } => None,
+            _ if !source.targets.is_empty() => Some("has targets and is not captured"),
+            CaptureState::Refused if source.refusal.is_none() => Some("is refused without a reason"),
+            _ => None,
+        };
+        if let Some(fault) = fault {
+            return Err(impossible(format_args!("the table {name} {fault}")));
+        }
+        for no in &source.targets {
+            let destination = self.destination(*no)?;
+            let fault =
+                (self.source_of(*no)? != name).then_some("belongs to two tables").or_else(|| broken(destination));
+            if let Some(fault) = fault {
+                return Err(impossible(format_args!("the target {} {fault}", destination.name)));
+            }
+        }
+        Ok(())
+    }
+
+    /// The same for all tables, and for the indexes.
+    #[cfg(test)]
+    pub(super) fn check(&self) {
+        self.sources.keys().for_each(|name| self.check_table(name).unwrap());
+        let count = self.sources.values().map(|source| source.targets.len()).sum::<usize>();
+        assert_eq!([self.targets.len(), self.destinations.len(), self.taken.len()], [count; 3]);
+        assert!(self.sources.keys().filter(|name| self.is_pending(name)).eq(&self.pending), "{self:#?}");
+        assert!(self.targets.keys().filter(|no| self.destination(**no).unwrap().is_changing()).eq(&self.changing));
+    }
+}

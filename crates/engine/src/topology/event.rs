@@ -1,0 +1,211 @@
+//! What the topology is told, and what it asks for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millstream_binlog::{Position, TableSchema};
+
+use crate::checkpoint::{Renewal, Request, Step, StoredTable, TableNotes, TableWrite};
+use crate::config::SchemaPolicy;
+use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+
+/// What an event may need to know of the run.
+pub(crate) struct Context<'c> {
+    /// Seconds of Unix time.
+    pub(crate) now: u64,
+    /// What Doris is known to have of a target. `ahead` is always set.
+    pub(crate) committed: &'c dyn Fn(TargetNo) -> TargetState,
+    /// A table's `[schema]` settings.
+    pub(crate) policy: &'c dyn Fn(&QualifiedName) -> SchemaPolicy,
+}
+
+/// Proof that the stream is paused between two transactions and that every load is committed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AllCommitted(());
+
+impl AllCommitted {
+    /// For the loop's one check of that condition, and for models.
+    pub(crate) fn when(condition: bool) -> Option<Self> {
+        condition.then_some(Self(()))
+    }
+}
+
+/// A moment at which tables can be added and read again.
+#[derive(Clone, Debug)]
+pub(crate) struct Barrier {
+    #[allow(dead_code, reason = "it only has to exist")]
+    pub(crate) proof: AllCommitted,
+    /// The stream's position; `None` before its first event.
+    pub(crate) here: Option<Position>,
+    pub(crate) offset: TargetOffset,
+    /// No prepared XA transaction keeps a table from being added.
+    pub(crate) may_add: bool,
+    /// New targets get no snapshot (`snapshot.mode = "never"`).
+    pub(crate) skips_snapshot: bool,
+    /// The next sequence numbers of full scan rows, and of changes.
+    pub(crate) sequence: (i64, i64),
+}
+
+/// A table as the catalog has it.
+#[derive(Clone, Debug)]
+pub(crate) struct Description {
+    pub(crate) table: StoredTable,
+    pub(crate) notes: TableNotes,
+    /// The end of the binlog at a moment when the table was like this.
+    pub(crate) fence: Position,
+    pub(crate) routes: Vec<(QualifiedName, TableMode)>,
+    /// Columns that no target gets.
+    pub(crate) excluded: Vec<String>,
+}
+
+/// The catalog's answer.
+#[derive(Clone, Debug)]
+pub(crate) enum Described {
+    Table(Box<Description>),
+    /// It was not there when the binlog ended at this position.
+    Missing(Position),
+    /// A view or a sequence.
+    NoTable,
+    Refused(String),
+}
+
+/// What a failure is about. It decides whether the run may continue without the target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// Its table in Doris.
+    Destination,
+    /// The rows of its source table, so the table's other targets are about to fail too.
+    Source,
+    /// It needs a decision. The run continues even without any other target, so that it can take the command.
+    Decision,
+}
+
+/// Why a target cannot get its rows.
+#[derive(Clone, Debug)]
+pub(crate) struct Failure {
+    pub(crate) why: StopReason,
+    pub(crate) text: String,
+    pub(crate) cause: Cause,
+}
+
+/// How a target applies a schema change.
+#[derive(Clone, Debug)]
+pub(crate) struct TargetPlan {
+    pub(crate) steps: Vec<Step>,
+    /// Its rows are read again; into a new table if `steps` begin with [`Step::Create`].
+    pub(crate) reread: bool,
+    /// Its position after the statement.
+    pub(crate) state: TargetState,
+}
+
+/// How a step in Doris ended.
+#[derive(Clone, Debug)]
+pub(crate) enum Outcome {
+    Done,
+    /// The remaining steps, fitted to the table that Doris has, and the columns that the target keeps afterwards.
+    Fitted {
+        steps: Vec<Step>,
+        kept: Vec<String>,
+    },
+    /// The rebuilt table is in place. It has these source columns, and the old table is kept under this name, if at all.
+    Swapped {
+        columns: Vec<String>,
+        old: Option<String>,
+    },
+    /// A rebuild would lose the values of these columns, which a user has added.
+    WouldLose(Vec<String>),
+    Refused(String),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum TableEvent {
+    /// The last checkpoint is recovered, and targets stand at `states`. The `new` ones were created by this start.
+    Started {
+        states: BTreeMap<TargetNo, TargetState>,
+        new: BTreeSet<TargetNo>,
+    },
+    /// A matching table was created, or named by a statement or by rows.
+    Appeared(QualifiedName),
+    /// A statement dropped or renamed a table.
+    Vanished(QualifiedName),
+    DatabaseDropped(String),
+    /// `renewal` is what the state has of an earlier table of this name.
+    Described {
+        table: QualifiedName,
+        ticket: u64,
+        renewal: Option<Box<Renewal>>,
+        found: Described,
+    },
+    /// The stream has reached this position.
+    Passed(Position),
+    Barrier(Barrier),
+    /// The answer to [`TableAction::Create`]: whether the tables keep rows from before, or why they cannot be used. `Err(None)`: not
+    /// now.
+    Created {
+        table: QualifiedName,
+        result: Result<bool, Option<String>>,
+    },
+    /// A statement changed a captured table. A target without a plan needs a decision, for the given reason.
+    Changed {
+        #[allow(dead_code, reason = "it only has to exist")]
+        proof: AllCommitted,
+        table: Box<StoredTable>,
+        notes: Box<TableNotes>,
+        statement: String,
+        plans: Vec<(TargetNo, Result<TargetPlan, String>)>,
+    },
+    /// The same where no target has anything to do. It is already durable.
+    ChangedInPlace {
+        schema: Arc<TableSchema>,
+        notes: Box<TableNotes>,
+    },
+    /// A statement dropped or renamed a table (`gone`), or gave its name to another one. `emptied`: its upsert targets were emptied.
+    Replaced {
+        #[allow(dead_code, reason = "it only has to exist")]
+        proof: AllCommitted,
+        table: QualifiedName,
+        statement: String,
+        gone: bool,
+        emptied: bool,
+    },
+    /// Only the catalog can tell what the table is now.
+    RowsDoNotFit {
+        table: QualifiedName,
+        what: String,
+    },
+    Failed(TargetNo, Failure),
+    ResyncRequested(Vec<(QualifiedName, Request)>),
+    /// Doris does not accept a target's loads, so no barrier can come.
+    Blocked(TargetNo),
+    ScanInterrupted(TargetNo),
+    /// A rebuild has read its last row.
+    Filled(TargetNo),
+    /// And that row is committed.
+    Drained(TargetNo),
+    StepEnded(TargetNo, Outcome),
+    LeftoverDropped(QualifiedName),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum TableAction {
+    /// Write this durably.
+    Persist(TableWrite),
+    /// Read the catalog, and answer with [`TableEvent::Described`].
+    Describe { table: QualifiedName, ticket: u64 },
+    /// Create or check these new destinations, and answer with [`TableEvent::Created`] before anything else happens.
+    Create { description: Box<Description>, destinations: Vec<(QualifiedName, TableMode)> },
+    /// Send a table's rows to these targets from now on.
+    Attach { table: QualifiedName, targets: Vec<(TargetNo, TargetState)> },
+    /// Drop a target's rows that are not committed, and send it no more.
+    Detach(TargetNo),
+    /// Encode these targets' rows by the stored schema from now on. With `reread`, their snapshot begins again.
+    Reconfigure { targets: Vec<(TargetNo, TargetState)>, reread: bool },
+    /// A destination has another state or name: update its gate, and run its next step if it has one.
+    Advance(TargetNo),
+    /// Drop the table of an abandoned rebuild, and answer with [`TableEvent::LeftoverDropped`].
+    DropLeftover(QualifiedName),
+    /// Count a table that cannot be captured.
+    CountRefusal,
+}

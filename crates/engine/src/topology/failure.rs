@@ -1,0 +1,211 @@
+//! Targets that fail, and tables that lose all of their targets until they are described again.
+
+use super::event::{Cause, Context, Failure, TableAction};
+use super::state::{CaptureState, Destination, DestinationState, SourceTable};
+use super::{QuarantinedTarget, Topology, impossible};
+use crate::checkpoint::{DetachedTarget, Quarantine, Renewal, TableUpdate, TableWrite, Unfinished};
+use crate::delivery::{TableMode, TargetNo, TargetOffset};
+use crate::error::RunError;
+use crate::metrics::Quarantined;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+
+/// The position up to which the table that readers see has its rows.
+pub(super) fn visible_up_to(no: TargetNo, destination: &Destination, context: &Context<'_>) -> TargetOffset {
+    let frozen = destination.quarantine().map(|why| &why.at).or_else(|| destination.rebuild.as_ref()?.since.as_ref());
+    frozen.cloned().or_else(|| (context.committed)(no).ahead).unwrap_or_default()
+}
+
+impl Topology {
+    /// Whether a table has a target that gets rows.
+    pub(crate) fn is_served(&self, source: &SourceTable) -> bool {
+        self.targets_of(source).any(|(_, destination)| !destination.is_quarantined())
+    }
+
+    /// The one rule for "quarantine, or stop": whether the run continues without these targets.
+    pub(crate) fn may_quarantine(&self, targets: &[TargetNo], cause: Cause) -> bool {
+        let source = |no: &TargetNo| self.targets.get(no).map(|target| &target.source);
+        // Without one of its tables an atomic database would show half of a transaction.
+        let is_atomic = targets.iter().any(|no| self.destination(*no).is_ok_and(|d| d.is_atomic(&self.policy)));
+        // A resync is about to recover them.
+        let is_recovered = |name: &QualifiedName| {
+            let request = self.request(name);
+            request.truncate
+                || request.discard
+                || request.is_any() && self.source(name).is_ok_and(|s| !s.notes.keeps_rows)
+        };
+        if !(is_atomic && self.started) && targets.iter().all(|no| source(no).is_some_and(is_recovered)) {
+            return true;
+        }
+        if self.policy.stops_for_one || is_atomic {
+            return false;
+        }
+        let is_spared = |no: &TargetNo| match cause {
+            Cause::Source => !targets.iter().any(|failed| source(failed) == source(no)),
+            Cause::Destination | Cause::Decision => !targets.contains(no),
+        };
+        // With nothing else to replicate, a stop is better: the cause can be fixed, and no resync is needed.
+        cause == Cause::Decision
+            || self.targets.keys().any(|no| is_spared(no) && self.gate(*no).takes_rows())
+            || self.pending.iter().any(|name| self.sources.get(name).is_some_and(|source| source.renewal.is_some()))
+    }
+
+    pub(super) fn failed(&mut self, no: TargetNo, failure: &Failure, context: &Context<'_>) -> Result<(), RunError> {
+        let name = self.source_of(no)?.clone();
+        self.quarantine(no, failure, context)?;
+        self.recover_if_unserved(&name, context)
+    }
+
+    pub(super) fn quarantine(
+        &mut self,
+        no: TargetNo,
+        failure: &Failure,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        let (name, destination) = (self.source_of(no)?.clone(), self.destination(no)?);
+        if destination.is_quarantined() {
+            return Ok(());
+        }
+        if !self.may_quarantine(&[no], failure.cause) {
+            let advice = if self.started {
+                String::new()
+            } else {
+                format!(": fix it, or run `millstream resync -c FILE --truncate {name}`")
+            };
+            return Err(failure.why.stopped(format!("{}{advice}", failure.text)));
+        }
+        let at = visible_up_to(no, destination, context);
+        let why = Quarantine { at, reason: failure.why.marked(&failure.text), since: context.now };
+        let target = Quarantined::new(name.to_string(), destination.name.to_string(), &why.at, why.reason.clone());
+        let destination = self.destination_mut(no)?;
+        let leftovers = Vec::from_iter(destination.abandon_rebuild());
+        (destination.state, destination.interrupted) = (DestinationState::Quarantined(why), false);
+        let source = self.source_mut(&name)?;
+        if let CaptureState::Captured { schema, .. } = &source.state {
+            source.notes.froze(schema.columns.iter().map(|column| column.name.clone()));
+        }
+        QuarantinedTarget { way_out: self.way_out(&name, self.source(&name)?, &target.reason), target }.log();
+        // Durable before any checkpoint that no longer mentions the target.
+        let update = self.update(&name, [(no, Some((context.committed)(no)))])?;
+        self.persist(TableWrite::Update(Box::new(TableUpdate { leftovers: leftovers.clone(), ..update })));
+        self.actions.push(TableAction::Detach(no));
+        self.drop_leftovers(leftovers);
+        Ok(())
+    }
+
+    /// A target cannot apply a statement by itself. It keeps its rows until somebody asks for a resync.
+    pub(super) fn wait_for_resync(
+        &mut self,
+        no: TargetNo,
+        (statement, why): (&str, &str),
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        let mut text = format!("{} does not follow {statement:?}: {why}", self.destination(no)?.name);
+        if !self.may_quarantine(&[no], Cause::Decision) {
+            let name = self.source_of(no)?;
+            text = format!("{text}. Copy what you want to keep, then `millstream resync -c FILE --truncate {name}`");
+        }
+        self.quarantine(no, &Failure { why: StopReason::Statement, text, cause: Cause::Decision }, context)
+    }
+
+    pub(super) fn replaced(
+        &mut self,
+        name: &QualifiedName,
+        statement: &str,
+        (gone, emptied): (bool, bool),
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        if self.sources.get(name).is_some_and(SourceTable::is_captured) {
+            return self.release(name, statement, context, |renewal| {
+                renewal.gone = gone;
+                renewal.notes.keeps_rows &= !emptied;
+            });
+        }
+        // A resync released the table while the statement waited.
+        if gone {
+            return self.vanished(name, context);
+        }
+        self.appeared(name);
+        Ok(())
+    }
+
+    /// Changes are missing from here on: upsert targets are rebuilt, and a history ends.
+    pub(super) fn rows_do_not_fit(
+        &mut self,
+        name: &QualifiedName,
+        what: &str,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        if !self.sources.get(name).is_some_and(SourceTable::is_captured) {
+            self.appeared(name);
+            return Ok(());
+        }
+        let histories = self.targets_of(self.source(name)?).filter(|(_, d)| d.mode == TableMode::Append);
+        for no in histories.map(|(no, _)| no).collect::<Vec<_>>() {
+            let why = "the changes behind it cannot be decoded, and its history would lack them";
+            self.wait_for_resync(no, (what, why), context)?;
+        }
+        if !self.is_served(self.source(name)?) {
+            return self.recover_if_unserved(name, context);
+        }
+        tracing::warn!(table = %name, reason = what, "the table is looked at again, and its targets are filled anew");
+        self.release(name, what, context, |renewal| renewal.altered = true)
+    }
+
+    /// Takes back what this event has asked for targets that it now removes: actions are carried out in the state after the event.
+    /// Returns whether they were attached before it.
+    fn withdraw(&mut self, name: &QualifiedName, targets: &[TargetNo]) -> bool {
+        let attaches = |action: &TableAction| matches!(action, TableAction::Attach { table, .. } if table == name);
+        let was_attached = !self.actions.iter().any(attaches);
+        self.actions.retain(|action| match action {
+            TableAction::Reconfigure { targets: some, .. } => !some.iter().any(|(no, _)| targets.contains(no)),
+            TableAction::Advance(no) => !targets.contains(no),
+            other => !attaches(other),
+        });
+        was_attached
+    }
+
+    /// Ends the capture of a table. A renewal remembers its targets until a table of this name is added again.
+    pub(super) fn release(
+        &mut self,
+        name: &QualifiedName,
+        statement: &str,
+        context: &Context<'_>,
+        adjust: impl FnOnce(&mut Renewal),
+    ) -> Result<(), RunError> {
+        let source = self.source_mut(name)?;
+        let CaptureState::Captured { schema, .. } = &source.state else {
+            return Err(impossible(format_args!("{name} is released, and is not captured")));
+        };
+        let columns = schema.columns.iter().map(|column| column.name.clone()).collect();
+        let mut renewal = Renewal::new(name, columns, core::mem::take(&mut source.notes), statement);
+        let (mut leftovers, mut detach) = (Vec::new(), Vec::new());
+        let targets = core::mem::take(&mut source.targets);
+        let was_attached = self.withdraw(name, &targets);
+        for no in targets {
+            let mut destination = self.remove_target(no)?;
+            let (at, quarantine) = (visible_up_to(no, &destination, context), destination.quarantine().cloned());
+            detach.extend((quarantine.is_none() && was_attached).then_some(TableAction::Detach(no)));
+            let is_recovered = destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested);
+            let unfinished = if destination.is_reset() {
+                Some(Unfinished::Reset)
+            } else {
+                is_recovered.then_some(Unfinished::Rebuild)
+            };
+            leftovers.extend(destination.abandon_rebuild());
+            let (sink, mode) = (destination.name.pair(), destination.mode);
+            renewal.add(DetachedTarget { no, sink, mode, at, quarantine, unfinished, last: None });
+        }
+        adjust(&mut renewal);
+        self.persist(TableWrite::Released { renewal: Box::new(renewal.clone()), leftovers: leftovers.clone() });
+        self.actions.extend(detach);
+        self.drop_leftovers(leftovers);
+        if renewal.gone {
+            self.forget(name);
+        } else {
+            self.source_mut(name)?.renewal = Some(Box::new(renewal));
+            self.describe(name);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,340 @@
+//! The state of every source table and every Doris table. Pure: no sockets, no clock, no disk.
+//!
+//! [`Topology::apply`] is the only way to change a state. It returns [actions](TableAction), whose order is the order of durability:
+//! nothing happens in Doris or to the stream before the write that records it. `pipeline::driver::lifecycle` carries them out.
+//!
+//! A source table:
+//!
+//! ```text
+//!             Appeared          Described          Barrier          Created
+//! (unknown) ----------> Describing ------> Described ------> Creating ------> Captured
+//!     ^                  ^  |    \                                               |
+//!     | Vanished         |  |     `--> Invisible --> Refused                     |
+//!     `------------------|--'                           |  Appeared, resync      |
+//!                        `------------------------------'<-----------------------'
+//!                                   replaced, rows do not fit, resync --truncate, resync of its last target
+//! ```
+//!
+//! A destination, which exists while its source is captured:
+//!
+//! ```text
+//!          Changed, resync              Filled            Drained
+//! Altering <-------------- Open (rebuild) ----> Draining ---------> Altering (swap) --> Open
+//!    |    -------------->   |
+//!    |       StepEnded      | Failed
+//!    `--------------> Quarantined --- resync ---> Altering (create, or reset)
+//! ```
+//!
+//! Snapshot progress stays in `Merge`, late loads in `Delivery`, and pacing in `Throttle`.
+
+mod capture;
+mod change;
+mod check;
+mod event;
+mod failure;
+#[cfg(test)]
+mod model_tests;
+pub(crate) mod names;
+mod report;
+mod restore;
+mod resync;
+mod state;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) use change::{KEEPS_ROWS, MUST_ASK};
+pub(crate) use event::{
+    AllCommitted, Barrier, Cause, Context, Described, Description, Failure, Outcome, TableAction, TableEvent,
+    TargetPlan,
+};
+pub(crate) use report::QuarantinedTarget;
+pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
+use state::{DestinationId, Target};
+
+use crate::checkpoint::{Request, TableUpdate, TableWrite, TargetUpdate};
+use crate::config::{Config, NameCase, OnPoison, Sink};
+use crate::delivery::{TargetNo, TargetState};
+use crate::error::RunError;
+use crate::mutants::Rules;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+
+/// The settings that decide between transitions.
+#[derive(Clone, Debug)]
+pub(crate) struct Policy {
+    /// A target that fails ends the run instead of being quarantined.
+    pub(crate) stops_for_one: bool,
+    /// The Doris database whose tables change together.
+    pub(crate) atomic: Option<String>,
+    pub(crate) case: NameCase,
+    pub(crate) rules: Rules,
+}
+
+impl Policy {
+    pub(crate) fn of(config: &Config, case: NameCase, rules: Rules) -> Self {
+        let atomic = if let Sink::Doris(doris) = &config.sink { doris.atomic.clone() } else { None };
+        Self { stops_for_one: config.sink.on_poison() == OnPoison::Stop, atomic, case, rules }
+    }
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self { stops_for_one: false, atomic: None, case: NameCase::Sensitive, rules: Rules::NONE_BROKEN }
+    }
+}
+
+/// Source tables, the targets that connect them to destinations, and the requests that wait for them. A dropped table is not here: what
+/// its return needs is in the stored state.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Topology {
+    policy: Policy,
+    pipeline: u64,
+    sources: BTreeMap<QualifiedName, SourceTable>,
+    targets: BTreeMap<TargetNo, Target>,
+    destinations: BTreeMap<DestinationId, Destination>,
+    /// Accepted resync requests.
+    requests: BTreeMap<QualifiedName, Request>,
+    /// Tables of abandoned rebuilds that are still to be dropped.
+    leftovers: BTreeSet<QualifiedName>,
+    /// The highest target number ever used, and the last ticket of a description.
+    last_target: u32,
+    last_ticket: u64,
+    /// Indexes, so that no turn of the loop visits every table: sources with work to do, targets that are altered or rebuilt, and
+    /// the destinations' names in lower case.
+    pending: BTreeSet<QualifiedName>,
+    changing: BTreeSet<TargetNo>,
+    taken: BTreeSet<String>,
+    /// Targets, and the list of refused tables, that a start has to write anew.
+    outdated: BTreeSet<TargetNo>,
+    stale_refusals: bool,
+    /// Before that, a start only quarantines targets.
+    started: bool,
+    rng: fastrand::Rng,
+    /// Of the event that is being applied.
+    actions: Vec<TableAction>,
+    touched: BTreeSet<QualifiedName>,
+}
+
+/// A state that the engine itself must never reach.
+#[cold]
+pub(crate) fn impossible(what: impl core::fmt::Display) -> RunError {
+    StopReason::Fault.stopped(format!("internal error: {what}"))
+}
+
+impl Topology {
+    /// Applies an event, and returns what has to be done about it, in order.
+    ///
+    /// # Errors
+    /// The run must stop: a target failed that may not be quarantined, or the event is impossible in this state.
+    pub(crate) fn apply(&mut self, event: TableEvent, context: &Context<'_>) -> Result<Vec<TableAction>, RunError> {
+        self.actions.clear();
+        match event {
+            TableEvent::Started { states, new } => self.started(states, &new, context)?,
+            TableEvent::Appeared(name) => self.appeared(&name),
+            TableEvent::Vanished(name) => self.vanished(&name, context)?,
+            TableEvent::DatabaseDropped(database) => self.database_dropped(&database, context)?,
+            TableEvent::Described { table, ticket, renewal, found } => {
+                self.described(&table, ticket, renewal, found)?
+            }
+            TableEvent::Passed(here) => self.passed(&here)?,
+            TableEvent::Barrier(barrier) => self.barrier(barrier, context)?,
+            TableEvent::Created { table, result } => self.created(&table, result, context)?,
+            TableEvent::Changed { table, notes, statement, plans, .. } => {
+                self.changed(*table, *notes, &statement, plans, context)?;
+            }
+            TableEvent::ChangedInPlace { schema, notes } => self.changed_in_place(schema, *notes)?,
+            TableEvent::Replaced { table, statement, gone, emptied, .. } => {
+                self.replaced(&table, &statement, (gone, emptied), context)?;
+            }
+            TableEvent::RowsDoNotFit { table, what } => self.rows_do_not_fit(&table, &what, context)?,
+            TableEvent::Failed(target, failure) => self.failed(target, &failure, context)?,
+            TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,
+            TableEvent::Blocked(target) => self.blocked(target, context)?,
+            TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,
+            TableEvent::Filled(target) => self.filled(target)?,
+            TableEvent::Drained(target) => self.drained(target, context)?,
+            TableEvent::StepEnded(target, outcome) => self.step_ended(target, outcome, context)?,
+            TableEvent::LeftoverDropped(name) => {
+                self.leftovers.remove(&name);
+                self.persist(TableWrite::LeftoverDropped(name));
+            }
+        }
+        for name in core::mem::take(&mut self.touched) {
+            self.reindex(&name);
+            self.check_table(&name)?;
+        }
+        Ok(core::mem::take(&mut self.actions))
+    }
+
+    /// The name under which a table is known, as the source compares names.
+    pub(crate) fn find(&self, name: &QualifiedName) -> Option<&QualifiedName> {
+        let exact = self.sources.get_key_value(name).map(|(name, _)| name);
+        let case = self.policy.case;
+        let is_same =
+            |other: &&QualifiedName| case.same(&other.table, &name.table) && case.same(&other.database, &name.database);
+        exact.or_else(|| self.sources.keys().take_while(|_| case != NameCase::Sensitive).find(is_same))
+    }
+
+    pub(crate) fn source(&self, name: &QualifiedName) -> Result<&SourceTable, RunError> {
+        self.sources.get(name).ok_or_else(|| impossible(format_args!("the table {name} is not known")))
+    }
+
+    pub(crate) fn sources(&self) -> impl Iterator<Item = (&QualifiedName, &SourceTable)> {
+        self.sources.iter()
+    }
+
+    /// The source table of a target.
+    pub(crate) fn source_of(&self, target: TargetNo) -> Result<&QualifiedName, RunError> {
+        Ok(&self.target(target)?.source)
+    }
+
+    pub(crate) fn destination(&self, target: TargetNo) -> Result<&Destination, RunError> {
+        let found = self.destinations.get(&self.target(target)?.destination);
+        found.ok_or_else(|| impossible(format_args!("target {} has no destination", target.0)))
+    }
+
+    /// The targets of a table, with their destinations.
+    pub(crate) fn targets_of<'t>(
+        &'t self,
+        source: &'t SourceTable,
+    ) -> impl Iterator<Item = (TargetNo, &'t Destination)> {
+        source.targets.iter().filter_map(|no| Some((*no, self.destination(*no).ok()?)))
+    }
+
+    /// Whether the answer to this [`TableAction::Describe`] is still needed.
+    pub(crate) fn awaits(&self, name: &QualifiedName, ticket: u64) -> bool {
+        self.sources
+            .get(name)
+            .is_some_and(|source| matches!(source.state, CaptureState::Describing { ticket: t } if t == ticket))
+    }
+
+    /// What becomes of a target's rows.
+    pub(crate) fn gate(&self, target: TargetNo) -> Gate {
+        self.destination(target).map_or(Gate::CLOSED, |destination| Gate::of(destination, &self.policy))
+    }
+
+    /// Whether rows of the source may be read for a target.
+    pub(crate) fn may_read(&self, target: TargetNo) -> bool {
+        self.destination(target).is_ok_and(|d| d.state == DestinationState::Open && !d.interrupted)
+    }
+
+    /// Whether a table waits to be added or resynced.
+    pub(crate) fn has_pending(&self) -> bool {
+        !self.pending.is_empty() || !self.leftovers.is_empty()
+    }
+
+    /// Targets whose destinations are being altered or rebuilt.
+    pub(crate) fn changing(&self) -> impl Iterator<Item = (TargetNo, &Destination)> {
+        self.changing.iter().filter_map(|no| Some((*no, self.destination(*no).ok()?)))
+    }
+
+    /// Whether any table has something left to do, apart from its snapshot.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.has_pending() || !self.changing.is_empty()
+    }
+
+    /// Whether a statement in Doris is due or running.
+    pub(crate) fn is_altering(&self) -> bool {
+        self.changing().any(|(_, destination)| destination.is_held())
+    }
+
+    /// The same for the atomic database, whose tables wait for each other.
+    pub(crate) fn is_altering_atomic(&self) -> bool {
+        self.policy.atomic.is_some() && self.changing().any(|(_, d)| d.is_held() && d.is_atomic(&self.policy))
+    }
+
+    pub(crate) fn request(&self, name: &QualifiedName) -> Request {
+        self.requests.get(name).copied().unwrap_or_default()
+    }
+
+    fn target(&self, target: TargetNo) -> Result<&Target, RunError> {
+        self.targets.get(&target).ok_or_else(|| impossible(format_args!("there is no target {}", target.0)))
+    }
+
+    fn source_mut(&mut self, name: &QualifiedName) -> Result<&mut SourceTable, RunError> {
+        self.touched.insert(name.clone());
+        self.sources.get_mut(name).ok_or_else(|| impossible(format_args!("the table {name} is not known")))
+    }
+
+    fn destination_mut(&mut self, target: TargetNo) -> Result<&mut Destination, RunError> {
+        let Target { source, destination } = self.target(target)?.clone();
+        self.touched.insert(source);
+        let found = self.destinations.get_mut(&destination);
+        found.ok_or_else(|| impossible(format_args!("target {} has no destination", target.0)))
+    }
+
+    fn add_target(&mut self, source: &QualifiedName, no: TargetNo, destination: Destination) {
+        let id = DestinationId::of(no);
+        self.taken.insert(destination.name.folded());
+        self.destinations.insert(id, destination);
+        self.targets.insert(no, Target { source: source.clone(), destination: id });
+        self.last_target = self.last_target.max(no.0);
+        if let Some(table) = self.sources.get_mut(source) {
+            table.targets.push(no);
+        }
+        self.touched.insert(source.clone());
+    }
+
+    fn remove_target(&mut self, no: TargetNo) -> Result<Destination, RunError> {
+        let destination = self.targets.remove(&no).and_then(|target| self.destinations.remove(&target.destination));
+        let destination = destination.ok_or_else(|| impossible(format_args!("there is no target {}", no.0)))?;
+        self.taken.remove(&destination.name.folded());
+        self.changing.remove(&no);
+        Ok(destination)
+    }
+
+    fn is_pending(&self, name: &QualifiedName) -> bool {
+        self.sources.get(name).is_some_and(|source| match source.state {
+            CaptureState::Refused => false,
+            CaptureState::Captured { .. } => {
+                self.requests.contains_key(name) || self.targets_of(source).any(|(_, d)| d.interrupted)
+            }
+            _ => true,
+        })
+    }
+
+    fn reindex(&mut self, name: &QualifiedName) {
+        if self.is_pending(name) {
+            self.pending.insert(name.clone());
+        } else {
+            self.pending.remove(name);
+        }
+        for no in self.sources.get(name).into_iter().flat_map(|source| &source.targets) {
+            if self.destination(*no).is_ok_and(Destination::is_changing) {
+                self.changing.insert(*no);
+            } else {
+                self.changing.remove(no);
+            }
+        }
+    }
+
+    fn persist(&mut self, write: TableWrite) {
+        self.actions.push(TableAction::Persist(write));
+    }
+
+    /// What the state has to say of a captured table and of these targets, each with its new position if that changes.
+    fn update(
+        &self,
+        name: &QualifiedName,
+        targets: impl IntoIterator<Item = (TargetNo, Option<TargetState>)>,
+    ) -> Result<TableUpdate, RunError> {
+        let target = |(no, state)| Ok(self.destination(no)?.stored(no, state));
+        let targets = targets.into_iter().map(target).collect::<Result<Vec<TargetUpdate>, RunError>>()?;
+        let (notes, request) = (self.source(name)?.notes.clone(), self.request(name));
+        Ok(TableUpdate { name: name.clone(), table: None, notes, request, targets, leftovers: Vec::new() })
+    }
+
+    fn drop_leftovers(&mut self, leftovers: Vec<QualifiedName>) {
+        self.leftovers.extend(leftovers.iter().cloned());
+        self.actions.extend(leftovers.into_iter().map(TableAction::DropLeftover));
+    }
+
+    /// Makes an update durable, and then drops the tables of the rebuilds that it abandons.
+    fn commit(&mut self, update: TableUpdate) {
+        let leftovers = update.leftovers.clone();
+        self.persist(TableWrite::Update(Box::new(update)));
+        self.drop_leftovers(leftovers);
+    }
+}

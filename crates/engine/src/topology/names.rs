@@ -1,0 +1,44 @@
+//! Names of the tables that millstream creates in Doris for its own work.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+/// Doris' limit for a table name.
+const NAME_BYTES: usize = 64;
+
+/// A table's name as a part of other names, which have 64 bytes at most. FNV-1a: it must be the same in every release.
+pub(crate) fn name_hash(table: &str) -> u64 {
+    table.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |h, b| (h ^ u64::from(b)).wrapping_mul(0x100_0000_01b3))
+}
+
+/// The prefix of all tables that are filled to replace `table`.
+pub(crate) fn rebuild_prefix(pipeline: u64, table: &str) -> String {
+    format!("ms_new_{pipeline:016x}_{:016x}_", name_hash(table))
+}
+
+/// A name for such a table. None is used twice, so a statement that Doris runs late finds nothing.
+pub(crate) fn rebuild_name(pipeline: u64, table: &str, rng: &mut fastrand::Rng) -> String {
+    format!("{}{:08x}", rebuild_prefix(pipeline, table), rng.u32(..))
+}
+
+/// The name under which `table` is kept when a rebuild replaces it at `now`, such as `orders_until_20261226_041500_3f9a`.
+pub(super) fn dated_name(table: &str, now: u64, rng: &mut fastrand::Rng) -> String {
+    let time = UNIX_EPOCH.checked_add(Duration::from_secs(now.min(253_402_300_799))).unwrap_or(UNIX_EPOCH);
+    let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':', 'Z'], "").replace('T', "_");
+    // Two rebuilds may end in one second, and two long names may begin alike.
+    let suffix = format!("_until_{time}_{:04x}", rng.u16(..));
+    let stem = table.get(..table.floor_char_boundary(NAME_BYTES.saturating_sub(suffix.len()))).unwrap_or_default();
+    format!("{stem}{suffix}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dated_name_fits_the_limit_of_doris() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        assert!(dated_name("orders", 1_798_258_500, &mut rng).starts_with("orders_until_20261226_041500_"));
+        let long = dated_name(&"订".repeat(21), 0, &mut rng);
+        assert!(long.len() <= NAME_BYTES && long.starts_with(&"订".repeat(12)), "{long}");
+    }
+}

@@ -1,0 +1,123 @@
+//! What `status`, metrics and `verify` are told, with or without a running pipeline: which targets get no rows, and the command that
+//! makes each of them equal to its source.
+
+use super::Topology;
+use super::state::{CaptureState, SourceTable};
+use crate::delivery::TargetOffset;
+use crate::metrics::Quarantined;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+
+/// A target that gets no rows until somebody acts.
+#[derive(Clone, Debug)]
+pub(crate) struct QuarantinedTarget {
+    pub(crate) target: Quarantined,
+    /// What to do, with the exact command.
+    pub(crate) way_out: String,
+}
+
+impl QuarantinedTarget {
+    pub(crate) fn log(&self) {
+        let Quarantined { source, target, at, reason } = &self.target;
+        tracing::error!(
+            source,
+            target,
+            at,
+            reason,
+            fix = self.way_out,
+            "quarantined: this target gets no rows while the others continue"
+        );
+    }
+}
+
+impl Topology {
+    /// Every such target. Those of a refused table that was captured before are among them.
+    pub(crate) fn quarantined(&self) -> Vec<QuarantinedTarget> {
+        let mut all = Vec::new();
+        for (name, source) in &self.sources {
+            let mut add = |target: &QualifiedName, at: &TargetOffset, reason: &str, way_out| {
+                let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
+                all.push(QuarantinedTarget { target, way_out });
+            };
+            for (_, destination) in self.targets_of(source) {
+                let Some(why) = destination.quarantine() else { continue };
+                add(&destination.name, &why.at, &why.reason, self.way_out(name, source, &why.reason));
+            }
+            if let (CaptureState::Refused, Some(reason), Some(renewal)) =
+                (&source.state, &source.refusal, &source.renewal)
+            {
+                let flag = if renewal.notes.keeps_rows { "--truncate " } else { "" };
+                let way_out =
+                    format!("Do what the reason says. `millstream resync -c FILE {flag}{name}` tries the table again.");
+                for target in renewal.targets.iter().map(QualifiedName::from) {
+                    let at = renewal.detached(&target).map(|detached| detached.at.clone()).unwrap_or_default();
+                    add(&target, &at, &StopReason::Statement.marked(reason), way_out.clone());
+                }
+            }
+        }
+        all
+    }
+
+    /// A quarantined target without which no run can begin, and which no request is about to recover: one of the atomic database, or
+    /// any if nothing else is left to do.
+    pub(crate) fn indispensable(&self, has_other_work: bool) -> Option<&super::Destination> {
+        let unrequested = self.sources.iter().filter(|(name, _)| !self.request(name).is_any());
+        let mut quarantined =
+            unrequested.flat_map(|(_, source)| self.targets_of(source)).filter(|(_, d)| d.is_quarantined());
+        let is_idle = !has_other_work
+            && self.pending.is_empty()
+            && self.destinations.values().all(super::Destination::is_quarantined);
+        quarantined.find(|(_, d)| is_idle || d.is_atomic(&self.policy)).map(|(_, destination)| destination)
+    }
+
+    /// Whether a table's quarantined targets can only be recovered by emptying them.
+    pub(crate) fn must_discard(&self, source: &SourceTable) -> bool {
+        let is_upsert =
+            |(_, d): (_, &super::Destination)| d.is_quarantined() && d.mode == crate::delivery::TableMode::Upsert;
+        match &source.renewal {
+            Some(renewal) => renewal.notes.keeps_rows,
+            None => source.notes.keeps_rows && self.targets_of(source).any(is_upsert),
+        }
+    }
+
+    pub(super) fn way_out(&self, name: &QualifiedName, source: &SourceTable, reason: &str) -> String {
+        let first = match StopReason::of_marked(reason) {
+            Some(StopReason::ValueRefused) => {
+                "Fix or delete the row in the source, set sink.on_invalid_date or sink.string_limit, or exclude the column. Then run"
+            }
+            Some(StopReason::LoadRefused) => "Fix what Doris reports. Then run",
+            Some(StopReason::Statement | StopReason::TargetChanged) => "Run",
+            _ => "Fix the cause. Then run",
+        };
+        if !self.must_discard(source) && !source.notes.rebuild_refused {
+            return format!(
+                "{first} `millstream resync -c FILE {name}`. It rebuilds the quarantined target from the source, and keeps the old \
+                 table under a dated name if that has values which the new one lacks."
+            );
+        }
+        let only = if self.is_served(source) { "--quarantined " } else { "" };
+        format!(
+            "{first} `millstream resync -c FILE --truncate {only}{name}`. It empties the quarantined target and reads it again, so \
+             first copy any rows that only Doris has."
+        )
+    }
+
+    /// What a table's destinations are waiting for. `hindrance` is why a target's last step did not get through.
+    pub(crate) fn activity<'h>(
+        &self,
+        source: &SourceTable,
+        hindrance: impl Fn(crate::delivery::TargetNo) -> Option<&'h str>,
+    ) -> Option<String> {
+        self.targets_of(source).find_map(|(no, destination)| {
+            if let Some(change) = destination.altering() {
+                let hindrance = hindrance(no).map_or_else(String::new, |why| format!(" ({why})"));
+                return Some(format!("its table in Doris is being changed, for {:?}{hindrance}", change.statement));
+            }
+            let table = &destination.name.table;
+            destination
+                .rebuild
+                .as_ref()
+                .map(|_| format!("{table} shows the table as it was, until the new one is filled"))
+        })
+    }
+}

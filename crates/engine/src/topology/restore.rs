@@ -1,0 +1,133 @@
+//! The topology of a stored state, and the work that an earlier run has left unfinished.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::event::TableAction;
+use super::state::{CaptureState, Destination, DestinationState, SourceTable};
+use super::{Context, Policy, Topology, impossible};
+use crate::checkpoint::{PendingChanges, Rebuild, Request, Step, StoredState, StoredTarget, TableUpdate};
+use crate::delivery::{TargetNo, TargetState};
+use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
+
+impl Topology {
+    /// The tables of a stored state that the configuration `wants`. [`TableEvent::Started`](super::TableEvent::Started) then resumes
+    /// their work.
+    pub(crate) fn restore(
+        policy: Policy,
+        (state, pending): (&StoredState, &PendingChanges),
+        wants: &dyn Fn(&QualifiedName) -> bool,
+        rng: fastrand::Rng,
+    ) -> Self {
+        let (requests, leftovers) = (pending.requests.clone(), pending.leftovers.clone());
+        let mut this = Self { policy, pipeline: state.pipeline, requests, leftovers, rng, ..Self::default() };
+        this.last_target = pending.last_target(state);
+        for table in &state.tables {
+            let name = QualifiedName::of(&table.schema);
+            let mut source =
+                SourceTable::new(CaptureState::Captured { schema: Arc::new(table.schema.clone()), whole: table.whole });
+            source.notes = pending.notes(&name.database, &name.table);
+            this.sources.insert(name, source);
+        }
+        for target in &state.targets {
+            this.restore_target(target, pending);
+        }
+        let waiting = || SourceTable::new(CaptureState::Describing { ticket: 0 });
+        for refused in &pending.refusals {
+            let name = QualifiedName::new(&refused.database, &refused.table);
+            if wants(&name) && !this.sources.contains_key(&name) {
+                let refusal = Some(refused.reason.clone());
+                this.sources.insert(name, SourceTable { state: CaptureState::Refused, refusal, ..waiting() });
+            } else {
+                this.stale_refusals = true;
+            }
+        }
+        for renewal in &pending.renewals {
+            let name = QualifiedName::new(&renewal.database, &renewal.table);
+            if renewal.asked {
+                this.requests.entry(name.clone()).or_default().join(Request::TRUNCATE);
+            }
+            if wants(&name) && (!renewal.gone || this.sources.contains_key(&name)) {
+                let source = this.sources.entry(name).or_insert_with(waiting);
+                source.renewal = (!source.is_captured()).then(|| Box::new(renewal.clone()));
+            }
+        }
+        this.touched.clear();
+        this.sources.keys().cloned().collect::<Vec<_>>().iter().for_each(|name| this.reindex(name));
+        this
+    }
+
+    fn restore_target(&mut self, target: &StoredTarget, pending: &PendingChanges) {
+        let (no, name) = (target.target, QualifiedName::from(&target.source));
+        let Some(SourceTable { state: CaptureState::Captured { whole, .. }, notes, .. }) = self.sources.get_mut(&name)
+        else {
+            return;
+        };
+        let visible = pending.beside.get(&no);
+        let mut destination =
+            Destination::new(QualifiedName::new(&target.sink.0, visible.unwrap_or(&target.sink.1)), target.mode);
+        let stored = || pending.rebuilds.get(&no).cloned().unwrap_or_default();
+        destination.rebuild = visible.map(|_| Rebuild { table: target.sink.1.clone(), ..stored() });
+        // Earlier releases stored an interrupted scan as a request to empty the table, but kept this note.
+        let was_interrupted =
+            notes.history_end.is_some() && self.requests.get(&name).is_some_and(|request| request.truncate);
+        if was_interrupted {
+            self.requests.remove(&name);
+        }
+        if let Some(why) = &target.quarantine {
+            destination.state = DestinationState::Quarantined(why.clone());
+            if let Some(leftover) = destination.abandon_rebuild() {
+                self.leftovers.insert(leftover);
+                self.outdated.insert(no);
+            }
+        } else if target.emptying && visible.is_none() && notes.history_end.is_none() {
+            destination.alter(vec![Step::Reset], "resync --truncate");
+            notes.emptied();
+            self.outdated.insert(no);
+        } else {
+            if let Some(change) = pending.altering.get(&no) {
+                destination.state = DestinationState::Altering(change.clone());
+            }
+            let begins_empty = |step: &Step| matches!(step, Step::Create | Step::Reset | Step::Clear);
+            let is_empty = destination.altering().is_some_and(|change| change.steps.iter().any(begins_empty));
+            destination.interrupted = (target.emptying || *whole && target.state.done.is_empty()) && !is_empty;
+        }
+        self.add_target(&name, no, destination);
+    }
+
+    pub(super) fn started(
+        &mut self,
+        mut states: BTreeMap<TargetNo, TargetState>,
+        new: &BTreeSet<TargetNo>,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        self.started = true;
+        for no in new {
+            self.destination_mut(*no)?.interrupted = false;
+        }
+        for no in core::mem::take(&mut self.outdated) {
+            let update = self.update(self.source_of(no)?, [(no, None)])?;
+            self.commit(TableUpdate { leftovers: self.leftovers.iter().cloned().collect(), ..update });
+        }
+        if core::mem::take(&mut self.stale_refusals) {
+            self.persist_refusals();
+        }
+        self.actions.retain(|action| !matches!(action, TableAction::DropLeftover(_)));
+        self.actions.extend(self.leftovers.iter().cloned().map(TableAction::DropLeftover));
+        for name in self.sources.keys().cloned().collect::<Vec<_>>() {
+            let served = self.targets_of(self.source(&name)?).filter(|(_, destination)| !destination.is_quarantined());
+            let targets = served.map(|(no, _)| Some((no, states.remove(&no)?))).collect::<Option<Vec<_>>>();
+            self.attach_targets(
+                &name,
+                targets.ok_or_else(|| impossible(format_args!("a target of {name} has no position")))?,
+            );
+            if self.source(&name)?.is_captured() {
+                self.recover_if_unserved(&name, context)?;
+            } else {
+                self.describe(&name);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,154 @@
+//! Resync requests, and barriers: the moments at which tables are added and read again.
+//!
+//! | request | targets that get rows | quarantined targets |
+//! |---|---|---|
+//! | `refill` | upsert targets are read again in place | rebuilt |
+//! | `recover` | untouched | rebuilt; with `discard`, emptied |
+//! | `truncate` | emptied | emptied |
+//!
+//! The schema is the stream's while a target of the table gets rows. Otherwise, and for `truncate`, it is read from the catalog.
+
+use millstream_binlog::Position;
+
+use super::Topology;
+use super::event::{Barrier, Context};
+use super::state::{CaptureState, Destination, SourceTable};
+use crate::checkpoint::{Request, Step, TableWrite, restarted};
+use crate::config::Drops;
+use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
+
+impl Topology {
+    pub(super) fn resync_requested(
+        &mut self,
+        requests: Vec<(QualifiedName, Request)>,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        self.persist(TableWrite::Requests(requests.clone()));
+        for (name, request) in requests {
+            let source = self.source_mut(&name)?;
+            if request.truncate {
+                source.notes.history_end = None;
+            }
+            let is_refused = matches!(source.state, CaptureState::Refused);
+            self.requests.entry(name.clone()).or_default().join(request);
+            if is_refused {
+                self.describe(&name);
+            }
+            self.recover_if_unserved(&name, context)?;
+        }
+        Ok(())
+    }
+
+    /// Carries out a request at once where no barrier is needed: no target of the table gets rows, or one that is to be emptied is
+    /// being altered, which may take hours.
+    pub(super) fn recover_if_unserved(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
+        let (source, request) = (self.source(name)?, self.request(name));
+        let is_altered = |d: &Destination| {
+            !d.is_atomic(&self.policy) && d.altering().is_some_and(|c| !c.steps.contains(&Step::Replace))
+        };
+        let is_due = !self.is_served(source) || request.truncate && self.targets_of(source).any(|(_, d)| is_altered(d));
+        if self.started && source.is_captured() && request.is_any() && is_due {
+            self.release_for_resync(name, context)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn release_for_resync(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
+        self.release(name, "resync", context, |renewal| renewal.altered = true)
+    }
+
+    /// Loads that Doris does not accept are not waited for if their table is to be emptied.
+    pub(super) fn blocked(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
+        let name = self.source_of(no)?.clone();
+        if self.request(&name).truncate && !self.destination(no)?.is_atomic(&self.policy) {
+            tracing::warn!(table = %name, "the table is to be emptied, so the loads that Doris does not accept are given up");
+            self.release_for_resync(&name, context)?;
+        }
+        Ok(())
+    }
+
+    /// Whether a barrier at `here` would change anything.
+    pub(crate) fn wants_barrier(&self, here: Option<&Position>, may_add: bool) -> bool {
+        self.next_ready(here, may_add).is_some()
+    }
+
+    fn next_ready(&self, here: Option<&Position>, may_add: bool) -> Option<(&QualifiedName, &SourceTable)> {
+        self.pending.iter().filter_map(|name| self.sources.get_key_value(name)).find(|(_, source)| {
+            match &source.state {
+                CaptureState::Described(description) => may_add && here.is_some_and(|here| *here >= description.fence),
+                CaptureState::Captured { .. } => !self.targets_of(source).any(|(_, destination)| destination.is_held()),
+                _ => false,
+            }
+        })
+    }
+
+    /// Takes one table a step further. The barrier is applied again while [`wants_barrier`](Self::wants_barrier) holds.
+    pub(super) fn barrier(&mut self, barrier: Barrier, context: &Context<'_>) -> Result<(), RunError> {
+        let Some((name, source)) = self.next_ready(barrier.here.as_ref(), barrier.may_add) else { return Ok(()) };
+        let name = name.clone();
+        match &source.state {
+            CaptureState::Described(description) => self.add(&name, description.clone(), barrier, context),
+            _ if self.request(&name).truncate => self.release_for_resync(&name, context),
+            _ => self.read_again(&name, context),
+        }
+    }
+
+    /// Refills, recovers or rescans the targets of a table that stays captured.
+    fn read_again(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
+        let request = self.requests.remove(name).unwrap_or_default();
+        let source = self.source(name)?;
+        let CaptureState::Captured { schema, whole } = source.state.clone() else {
+            return Err(super::impossible(format_args!("{name} is read again, and is not captured")));
+        };
+        let keeps_rows = source.notes.keeps_rows;
+        let served = self.targets_of(source).find(|(_, destination)| !destination.is_quarantined());
+        let sibling = served.and_then(|(no, _)| (context.committed)(no).ahead);
+        let (mut rescanned, mut refilled, mut recovered) = (Vec::new(), Vec::new(), Vec::new());
+        for no in source.targets.clone() {
+            let destination = self.destination_mut(no)?;
+            let (table, mode) = (destination.name.clone(), destination.mode);
+            if destination.is_quarantined() {
+                if request.discard {
+                    destination.alter(vec![Step::Reset], "resync --truncate");
+                } else if request.is_any() && !(keeps_rows && mode == TableMode::Upsert) {
+                    self.rebuild(no, (true, "resync"), context)?;
+                } else {
+                    continue;
+                }
+                tracing::info!(%table, "taken back from quarantine");
+                recovered.push((no, TargetState { ahead: sibling.clone(), ..TargetState::default() }));
+            } else if core::mem::take(&mut destination.interrupted) {
+                destination.alter(vec![Step::Clear], "an interrupted full table scan");
+                rescanned.push((no, restarted(mode, &(context.committed)(no), true)));
+            } else if request.refill && mode == TableMode::Upsert && !whole {
+                destination.alter(vec![Step::Adopt], "resync");
+                refilled.push((no, restarted(mode, &(context.committed)(no), false)));
+            }
+        }
+        if !recovered.is_empty() {
+            let source = self.source(name)?;
+            let is_last = !self.targets_of(source).any(|(_, destination)| destination.is_quarantined());
+            let is_kept = |(no, d): (TargetNo, &Destination)| {
+                d.mode == TableMode::Upsert && recovered.iter().all(|(r, _)| *r != no)
+            };
+            let others_keep_rows = self.targets_of(source).any(is_kept);
+            let columns: Vec<String> = schema.columns.iter().map(|column| column.name.clone()).collect();
+            let notes = &mut self.source_mut(name)?.notes;
+            let frozen = notes.frozen_columns.clone();
+            notes.recovered(&columns, (context.policy)(name).drops == Drops::Keep);
+            notes.frozen_columns = if is_last { Vec::new() } else { frozen };
+            notes.keeps_rows &= !request.discard || others_keep_rows;
+        }
+        tracing::info!(table = %name, "reading the table again");
+        let all = rescanned.iter().chain(&refilled).chain(&recovered);
+        let update = self.update(name, all.map(|(no, state)| (*no, Some(state.clone()))))?;
+        self.commit(update);
+        self.reconfigure(rescanned, true);
+        self.reconfigure(refilled, true);
+        self.attach_targets(name, recovered);
+        Ok(())
+    }
+}

@@ -1,0 +1,298 @@
+//! Every event in every state, and the transitions whose order matters.
+#![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
+
+use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
+
+use super::*;
+use crate::checkpoint::{MemoryBackend, Step, Store, StoredState, StoredTable, TableNotes};
+use crate::config::SchemaPolicy;
+use crate::delivery::{TableMode, TargetOffset};
+
+pub(super) const ERA: u32 = 0;
+
+pub(super) fn position(n: usize) -> Position {
+    Position::new("log.1", u64::try_from(n).unwrap())
+}
+
+pub(super) fn offset(n: usize) -> TargetOffset {
+    TargetOffset::boundary(crate::delivery::SourceOffset::from(position(n)))
+}
+
+pub(super) fn proof() -> AllCommitted {
+    AllCommitted::when(true).unwrap()
+}
+
+pub(super) fn table(name: &str, whole: bool) -> StoredTable {
+    let ty = ColumnType::Int { unsigned: false };
+    let id = Column { name: "id".into(), ty, nullable: false, charset: Charset::Binary, collation: 63 };
+    let schema = TableSchema { database: "d".into(), table: name.into(), columns: vec![id], key: vec![0] };
+    StoredTable { schema, index: None, defaults: Vec::new(), whole }
+}
+
+/// A table with an upsert target of its name, and a history.
+pub(super) fn description(table: StoredTable, notes: TableNotes, fence: usize) -> Described {
+    let route = |suffix| QualifiedName::new("ods", &format!("{}{suffix}", table.schema.table));
+    let routes = vec![(route(""), TableMode::Upsert), (route("_log"), TableMode::Append)];
+    Described::Table(Box::new(Description { table, notes, fence: position(fence), routes, excluded: Vec::new() }))
+}
+
+pub(super) fn barrier(at: usize) -> TableEvent {
+    let (here, offset) = (Some(position(at)), offset(at));
+    TableEvent::Barrier(Barrier {
+        proof: proof(),
+        here,
+        offset,
+        may_add: true,
+        skips_snapshot: false,
+        sequence: (1, 2),
+    })
+}
+
+pub(super) fn failure(cause: Cause) -> Failure {
+    Failure { why: StopReason::LoadRefused, text: "no".into(), cause }
+}
+
+pub(super) fn new_store() -> Store<MemoryBackend> {
+    let mut store = Store::new(MemoryBackend::default());
+    store.create(&StoredState::new(1, String::new(), String::new())).unwrap();
+    store
+}
+
+pub(super) fn restored(store: &Store<MemoryBackend>, seed: u64) -> Topology {
+    let stored = (&store.read().unwrap().unwrap(), &store.pending_changes().unwrap());
+    Topology::restore(Policy::default(), stored, &|_| true, fastrand::Rng::with_seed(seed))
+}
+
+/// Applies an event while every target has its rows up to position `at`.
+pub(super) fn apply_at(topology: &mut Topology, event: TableEvent, at: usize) -> Result<Vec<TableAction>, RunError> {
+    let committed = &|_| TargetState { ahead: Some(offset(at)), ..TargetState::default() };
+    topology.apply(event, &Context { now: 0, committed, policy: &|_| SchemaPolicy::default() })
+}
+
+/// A topology with the state that it writes. `d.other` has the targets 1 and 2.
+struct Bench {
+    topology: Topology,
+    store: Store<MemoryBackend>,
+    at: usize,
+}
+
+const UPSERT: TargetNo = TargetNo(3);
+const HISTORY: TargetNo = TargetNo(4);
+
+fn t() -> QualifiedName {
+    QualifiedName::new("d", "t")
+}
+
+impl Bench {
+    fn new() -> Self {
+        let store = new_store();
+        let mut bench = Self { topology: restored(&store, 1), store, at: 10 };
+        bench.apply(TableEvent::Started { states: BTreeMap::new(), new: BTreeSet::new() });
+        bench.capture("other");
+        bench
+    }
+
+    fn apply(&mut self, event: TableEvent) -> Vec<TableAction> {
+        let actions = apply_at(&mut self.topology, event, self.at).unwrap();
+        for action in &actions {
+            if let TableAction::Persist(write) = action {
+                self.store.write_table(ERA, write).unwrap();
+            }
+        }
+        self.topology.check();
+        actions
+    }
+
+    fn answer(&self, name: &str, found: Described) -> TableEvent {
+        let renewal = self.store.renewal("d", name).unwrap().map(Box::new);
+        TableEvent::Described {
+            table: QualifiedName::new("d", name),
+            ticket: self.topology.last_ticket,
+            renewal,
+            found,
+        }
+    }
+
+    fn found(&self, name: &str) -> TableEvent {
+        let notes = self.store.renewal("d", name).unwrap().map(|renewal| renewal.notes).unwrap_or_default();
+        self.answer(name, description(table(name, false), notes, 5))
+    }
+
+    fn capture(&mut self, name: &str) {
+        self.apply(TableEvent::Appeared(QualifiedName::new("d", name)));
+        self.apply(self.found(name));
+        self.apply(barrier(self.at));
+        self.apply(TableEvent::Created { table: QualifiedName::new("d", name), result: Ok(false) });
+    }
+
+    fn changed(steps: Vec<Step>) -> TableEvent {
+        let plans =
+            vec![(UPSERT, Ok(TargetPlan { reread: steps == [Step::Create], steps, state: TargetState::default() }))];
+        let (table, notes) = (Box::new(table("t", false)), Box::default());
+        TableEvent::Changed { proof: proof(), table, notes, statement: "ALTER".into(), plans }
+    }
+
+    fn replaced(gone: bool) -> TableEvent {
+        TableEvent::Replaced { proof: proof(), table: t(), statement: "RENAME".into(), gone, emptied: false }
+    }
+
+    fn swapped() -> TableEvent {
+        TableEvent::StepEnded(UPSERT, Outcome::Swapped { columns: Vec::new(), old: None })
+    }
+
+    /// `d.t` and its upsert target in the state of this name.
+    fn in_state(state: &str) -> Self {
+        let from = |before, event: &dyn Fn(&Self) -> TableEvent| {
+            let mut bench = Self::in_state(before);
+            bench.apply(event(&bench));
+            bench
+        };
+        match state {
+            "unknown" => Self::new(),
+            "describing" => from("unknown", &|_| TableEvent::Appeared(t())),
+            "invisible" => from("describing", &|bench| bench.answer("t", Described::Missing(position(5)))),
+            "refused" => from("describing", &|bench| bench.answer("t", Described::Refused("no key".into()))),
+            "described" => from("describing", &|bench| bench.found("t")),
+            "creating" => from("described", &|_| barrier(10)),
+            "open" => from("creating", &|_| TableEvent::Created { table: t(), result: Ok(false) }),
+            "interrupted" => from("open", &|_| TableEvent::ScanInterrupted(UPSERT)),
+            "requested" => from("open", &|_| TableEvent::ResyncRequested(vec![(t(), Request::TRUNCATE)])),
+            "altering" => from("open", &|_| Self::changed(vec![Step::Empty])),
+            "creating a rebuild" => from("open", &|_| Self::changed(vec![Step::Create])),
+            "rebuilding" => from("creating a rebuild", &|_| TableEvent::StepEnded(UPSERT, Outcome::Done)),
+            "draining" => from("rebuilding", &|_| TableEvent::Filled(UPSERT)),
+            "swapping" => from("draining", &|_| TableEvent::Drained(UPSERT)),
+            "quarantined" => from("open", &|_| TableEvent::Failed(UPSERT, failure(Cause::Destination))),
+            "all quarantined" => from("quarantined", &|_| TableEvent::Failed(HISTORY, failure(Cause::Destination))),
+            "released" => from("rebuilding", &|_| Self::replaced(false)),
+            "gone" => from("rebuilding", &|_| Self::replaced(true)),
+            _ => panic!("there is no state {state}"),
+        }
+    }
+}
+
+#[test]
+fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
+    const UNCAPTURED: [&str; 8] =
+        ["unknown", "describing", "invisible", "refused", "described", "creating", "released", "gone"];
+    const OPEN: [&str; 5] = ["open", "interrupted", "requested", "rebuilding", "draining"];
+    const ALTERED: [&str; 3] = ["altering", "creating a rebuild", "swapping"];
+    const QUARANTINED: [&str; 2] = ["quarantined", "all quarantined"];
+    let served = [&OPEN[..], &ALTERED].concat();
+    let captured = [&served[..], &QUARANTINED].concat();
+    let all = [&captured[..], &UNCAPTURED].concat();
+    let known: Vec<&str> = all.iter().copied().filter(|state| !["unknown", "gone"].contains(state)).collect();
+    for state in &all {
+        let bench = Bench::in_state(state);
+        let ended = |outcome| TableEvent::StepEnded(UPSERT, outcome);
+        let requested = |request| TableEvent::ResyncRequested(vec![(t(), request)]);
+        let schema = std::sync::Arc::new(table("t", false).schema);
+        // Each with the states in which it is possible.
+        let events: Vec<(TableEvent, &[&str])> = vec![
+            (TableEvent::Appeared(t()), &all),
+            (TableEvent::Vanished(t()), &all),
+            (TableEvent::DatabaseDropped("d".into()), &all),
+            (bench.found("t"), &all),
+            (bench.answer("t", Described::NoTable), &all),
+            (TableEvent::Passed(position(9)), &all),
+            (barrier(10), &all),
+            (TableEvent::Created { table: t(), result: Ok(true) }, &["creating"]),
+            (TableEvent::Created { table: t(), result: Err(None) }, &["creating"]),
+            (TableEvent::Created { table: t(), result: Err(Some("has rows".into())) }, &["creating"]),
+            (Bench::changed(vec![Step::Empty]), &OPEN),
+            (Bench::changed(vec![Step::Create]), &OPEN),
+            (TableEvent::ChangedInPlace { schema, notes: Box::default() }, &captured),
+            (Bench::replaced(true), &all),
+            (Bench::replaced(false), &all),
+            (TableEvent::RowsDoNotFit { table: t(), what: "rows".into() }, &all),
+            (TableEvent::Failed(UPSERT, failure(Cause::Source)), &captured),
+            (requested(Request::REFILL), &known),
+            (requested(Request::TRUNCATE), &known),
+            (requested(Request::recover(false)), &known),
+            (requested(Request::recover(true)), &known),
+            (TableEvent::Blocked(UPSERT), &captured),
+            (TableEvent::ScanInterrupted(UPSERT), &served),
+            (TableEvent::Filled(UPSERT), &["rebuilding"]),
+            (TableEvent::Drained(UPSERT), &["draining"]),
+            (ended(Outcome::Done), &["altering", "creating a rebuild"]),
+            (ended(Outcome::Fitted { steps: Vec::new(), kept: Vec::new() }), &["altering", "creating a rebuild"]),
+            (Bench::swapped(), &["swapping"]),
+            (ended(Outcome::WouldLose(vec!["own".into()])), &ALTERED),
+            (ended(Outcome::Refused("no".into())), &ALTERED),
+            (TableEvent::LeftoverDropped(t()), &all),
+        ];
+        for (event, possible) in events {
+            let (mut topology, case) = (bench.topology.clone(), format!("{state}: {event:?}"));
+            match apply_at(&mut topology, event, 10) {
+                Ok(_) => {
+                    assert!(possible.contains(state), "no error for {case}");
+                    topology.check();
+                }
+                Err(e) => {
+                    assert!(!possible.contains(state) && e.to_string().contains("internal error"), "{e} for {case}")
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_table_that_is_swapped_a_thousand_times_leaves_nothing_behind() {
+    let mut bench = Bench::in_state("open");
+    for n in 0..1000 {
+        let copy = QualifiedName::new("d", &format!("copy_{n}"));
+        for event in [TableEvent::Appeared(copy.clone()), TableEvent::Vanished(copy), Bench::replaced(false)] {
+            for action in bench.apply(event) {
+                if let TableAction::DropLeftover(table) = action {
+                    bench.apply(TableEvent::LeftoverDropped(table));
+                }
+            }
+        }
+        bench.capture("t");
+    }
+    let Topology { sources, targets, leftovers, last_target, .. } = &bench.topology;
+    assert_eq!((sources.len(), targets.len(), leftovers.len(), *last_target), (2, 4, 0, HISTORY.0));
+    let pending = bench.store.pending_changes().unwrap();
+    assert!(pending.renewals.is_empty() && pending.leftovers.is_empty());
+}
+
+#[test]
+fn a_quarantine_during_a_rebuild_reports_the_position_of_the_table_that_readers_see() {
+    let mut bench = Bench::in_state("rebuilding");
+    bench.at = 99;
+    let actions = bench.apply(TableEvent::Failed(UPSERT, failure(Cause::Destination)));
+    assert!(matches!(
+        actions[..],
+        [TableAction::Persist(_), TableAction::Detach(UPSERT), TableAction::DropLeftover(_)]
+    ));
+    for topology in [&bench.topology, &restored(&bench.store, 1)] {
+        let [QuarantinedTarget { target, way_out }] = &topology.quarantined()[..] else { panic!("not one target") };
+        assert_eq!((&*target.target, &target.at), ("ods.t", &offset(10).passed.to_string()));
+        assert!(way_out.contains("`millstream resync -c FILE d.t`"), "{way_out}");
+    }
+}
+
+#[test]
+fn the_last_target_stops_the_run_unless_it_needs_a_decision() {
+    let mut bench = Bench::new();
+    assert!(!bench.topology.may_quarantine(&[TargetNo(1)], Cause::Source));
+    bench.apply(TableEvent::Failed(TargetNo(1), failure(Cause::Destination)));
+    let stop = apply_at(&mut bench.topology.clone(), TableEvent::Failed(TargetNo(2), failure(Cause::Destination)), 10);
+    assert_eq!(stop.unwrap_err().reason(), Some(StopReason::LoadRefused));
+    bench.apply(TableEvent::Failed(TargetNo(2), failure(Cause::Decision)));
+    assert_eq!(bench.topology.quarantined().len(), 2);
+}
+
+#[test]
+fn kept_rows_are_never_rebuilt_away_and_the_advice_spares_the_history() {
+    let mut bench = Bench::in_state("creating");
+    bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
+    bench.apply(TableEvent::Failed(UPSERT, failure(Cause::Destination)));
+    assert!(bench.topology.quarantined()[0].way_out.contains("--truncate --quarantined d.t`"));
+    for (discard, steps) in [(false, None), (true, Some(vec![Step::Reset]))] {
+        bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::recover(discard))]));
+        bench.apply(barrier(10));
+        assert_eq!(bench.topology.destination(UPSERT).unwrap().altering().map(|change| change.steps.clone()), steps);
+        assert_eq!(bench.topology.destination(HISTORY).unwrap().state, DestinationState::Open);
+    }
+}

@@ -1,0 +1,123 @@
+//! Quarantined targets: how they are reported, and that the command which `status` recommends makes them equal.
+
+use std::time::Duration;
+
+use millstream_tests::doris::{Fault, Knob};
+use millstream_tests::rig::PATIENCE;
+
+use crate::schema_changes::bed::{assert_says, beds, plain, report, wait_until};
+
+const DATED: &str =
+    "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT, d DATE); INSERT INTO t (id, v, w) VALUES (1, 1, 1), (2, 2, 2);";
+const BAD_ROW: &str = "SET sql_mode = ''; INSERT INTO t (id, d) VALUES (9, '0000-00-00');";
+
+#[test]
+fn a_bad_row_among_the_last_changes_of_a_run_is_reported_at_the_position_that_doris_has() {
+    for bed in beds("rc_last", &(plain(&["other"]) + DATED)) {
+        let before = report(&bed.rig.run_well())["gtids"].as_str().unwrap().to_owned();
+        bed.sql(&format!("UPDATE t SET v = 5; {BAD_ROW}"));
+        let output = bed.rig.run();
+        let ended = report(&output);
+        assert!(!output.exit.success() && ended["quarantined"].as_array().unwrap().len() == 2, "{}", output.stderr);
+        let number = |set: &str| set.rsplit(['-', ':']).next().unwrap().parse::<u64>().ok();
+        // Other tests write to this server too, so only the order is known.
+        let [before, at, end] =
+            [&before, ended["quarantined"][0]["at"].as_str().unwrap(), ended["gtids"].as_str().unwrap()].map(number);
+        assert!(before.is_none() || before <= at && at < end, "{ended}");
+    }
+}
+
+#[test]
+fn recovery_ends_equal_whatever_happened_meanwhile_and_restarts_nothing() {
+    let rows = "INSERT INTO bag WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) SELECT i FROM n";
+    for mut bed in beds("rc_equal", &(plain(&["other"]) + DATED)) {
+        bed.rig.top = "[[table]]\nmatch = \"rc_equal.bag\"\nmode = \"append\"".to_owned();
+        bed.rig.run_well();
+        bed.sql(BAD_ROW);
+        assert!(!bed.rig.run().exit.success());
+        bed.sql(
+            "DELETE FROM t WHERE id IN (1, 9); ALTER TABLE t RENAME COLUMN v TO w, RENAME COLUMN w TO v, ADD z ENUM('paid', 'gone');
+             UPDATE t SET v = 7, z = 'gone'",
+        );
+        bed.sql(&format!("GRANT LOCK TABLES ON rc_equal.* TO repl@'%'; CREATE TABLE bag (i INT); {rows}"));
+        bed.rig.snapshot = "rows_per_second = 5".to_owned();
+        let mut engine = bed.start();
+        engine.wait_for_log("a full scan", PATIENCE, |log| log.contains("reading the table in one piece"));
+        assert_eq!(bed.follow_advice("t"), ["resync rc_equal.t"]);
+        engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("taken back from quarantine"));
+        bed.command(&["set", "rows_per_second=0"]);
+        engine.wait_for_log("both swaps", PATIENCE, |log| log.matches("rebuild done").count() == 2);
+        bed.sql("INSERT INTO t (id, z) VALUES (3, 'paid')");
+        bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 2);
+        let output = bed.stop_when_equal(engine, &["t"]);
+        assert_eq!(
+            (report(&output)["restarts"].as_u64(), output.stderr.matches("reading the table in one piece").count()),
+            (Some(0), 1)
+        );
+        assert_eq!(bed.history("t"), "r2 c3");
+        let [history] = &bed.old_tables(&bed.log, "t")[..] else { panic!("the old history is not kept") };
+        assert_eq!(bed.history(history), "r1 r2");
+    }
+}
+
+#[test]
+fn a_new_table_that_may_not_be_locked_stops_no_other() {
+    for mut bed in beds("rc_lock", &plain(&["other"])) {
+        bed.rig.top = "[[table]]\nmatch = \"rc_lock.bag\"\nmode = \"append\"".to_owned();
+        bed.rig.run_well();
+        bed.sql("CREATE TABLE bag (i INT); INSERT INTO bag VALUES (1); DELETE FROM other WHERE id = 1");
+        let output = bed.rig.run();
+        assert!(output.exit.code == 1 && bed.differences("other").is_empty(), "{}", output.stderr);
+        assert_says(&bed.status(), &["GRANT LOCK TABLES"]);
+        bed.sql("GRANT LOCK TABLES ON rc_lock.* TO repl@'%'");
+        bed.follow_advice("bag");
+        bed.rig.run_well();
+        assert_eq!(bed.rig.row_count(&bed.log, "bag"), 1);
+    }
+}
+
+#[test]
+fn a_request_survives_a_kill_and_a_dropped_table_leaves_no_rebuild_behind() {
+    for bed in beds("rc_gone", &plain(&["t", "dropped", "other"])) {
+        bed.rig.run_well();
+        let mut engine = bed.start();
+        bed.command(&["pause", "snapshots"]);
+        bed.sql("ALTER TABLE dropped MODIFY id BIGINT");
+        let has_rebuild = || bed.rig.sim().tables(&bed.up).iter().any(|table| table.starts_with("ms_new_"));
+        wait_until(&mut engine, "rebuild", has_rebuild);
+        bed.sql("DROP TABLE dropped; DELETE FROM t WHERE id = 1");
+        wait_until(&mut engine, "end of the rebuild", || !has_rebuild());
+        bed.command(&["pause"]);
+        bed.command(&["resync", "--truncate", "rc_gone.t"]);
+        engine.kill9().unwrap();
+        bed.ends_equal(&["t"]);
+        assert_eq!(bed.history("t"), "r2");
+        assert!(!bed.status().contains("dropped"));
+    }
+}
+
+#[test]
+fn a_table_that_is_altered_waits_alone_after_the_run_has_begun_again() {
+    let wide = |table: &str, rows: u32| {
+        format!(
+            "INSERT INTO {table} (id, pad) WITH RECURSIVE n (i) AS (SELECT 10 UNION ALL SELECT i + 1 FROM n WHERE i < {rows}) \
+             SELECT i, REPEAT('x', 20000) FROM n"
+        )
+    };
+    let tables = plain(&["t", "big", "other"]) + "ALTER TABLE t ADD pad TEXT; ALTER TABLE big ADD pad TEXT";
+    for mut bed in beds("rc_retry", &tables) {
+        bed.rig.top = "memory = \"16MiB\"".to_owned();
+        bed.rig.run_well();
+        bed.rig.sim().set(Knob::always(Fault::TabletError { err: -238, above_rows: 15 }).table("up_rc_retry.big"));
+        bed.rig.sim().set(Knob::always(Fault::HeavyJob { ms: 300_000 }).table("rc_retry.t"));
+        let mut engine = bed.start();
+        bed.sql(&wide("big", 30));
+        bed.rig.wait_for_rows(&mut engine, &bed.up, "big", 23);
+        // More rows than fit into memory wait for the table.
+        bed.sql(&format!("ALTER TABLE t MODIFY v BIGINT; {}; INSERT INTO other (id) VALUES (3)", wide("t", 500)));
+        bed.rig.wait_for_rows(&mut engine, &bed.up, "other", 3);
+        assert_says(&bed.status(), &["is being changed"]);
+        bed.rig.sim().advance(Duration::from_secs(301));
+        assert!(report(&bed.stop_when_equal(engine, &["t"]))["restarts"].as_u64() > Some(0));
+    }
+}
