@@ -62,6 +62,8 @@ pub(super) async fn look(
                 let problem = account.lacks("SELECT", &format!("{}.{}", quoted(database), quoted(name)));
                 found.table_problem(database, name, problem);
             }
+            // It was dropped or altered since the catalog was read: the stream will say so.
+            Err(e) if e.server_error().is_some_and(|e| matches!(e.code, 1049 | 1054 | 1146 | 1412)) => {}
             Err(e) => return Err(e),
         }
     }
