@@ -64,11 +64,12 @@ fn a_dropped_column_does_not_stop_a_rebuild_and_keeps_its_values() {
     for bed in beds("sc_kept", &(plain(&TABLES) + "UPDATE blank SET w = NULL")) {
         bed.rig.run_well();
         bed.sql(
-            "ALTER TABLE earlier DROP w; ALTER TABLE earlier MODIFY id BIGINT; ALTER TABLE at_once DROP w, MODIFY id BIGINT;
+            "ALTER TABLE earlier ADD x INT DEFAULT 7; ALTER TABLE earlier DROP w, DROP x; ALTER TABLE earlier MODIFY id BIGINT; ALTER TABLE at_once DROP w, MODIFY id BIGINT;
              ALTER TABLE blank DROP w, MODIFY id BIGINT",
         );
         let log = bed.ends_equal(&TABLES).stderr;
-        assert_eq!(TABLES.map(|table| bed.columns(table)), ["id v w"; 3]);
+        assert_eq!(TABLES.map(|table| bed.columns(table)), ["id v w x", "id v w", "id v w"]);
+        assert!(bed.rig.rows(&bed.up, "earlier").iter().all(|row| row[2..] == [None, None]));
         assert!(bed.old_tables(&bed.up, "blank").is_empty(), "it had no value to keep");
         for table in ["earlier", "at_once"] {
             let [old] = &bed.old_tables(&bed.up, table)[..] else { panic!("no old table of {table}\n{log}") };

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_doris_sink::client::{DorisClient, Right};
-use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model};
+use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model, Source, TargetColumn};
 use millstream_doris_sink::txn::TxnStatus;
-use millstream_doris_sink::{Label, Mode, SinkError, TargetTable};
+use millstream_doris_sink::{DorisType, Label, Mode, SinkError, TargetTable};
 
 use crate::checkpoint::{Altering, Step, TableNotes};
 use crate::error::chain;
@@ -130,7 +130,21 @@ impl Work {
         if !extra.own.is_empty() && !self.is_requested() {
             return Ok(Outcome::WouldLose(extra.own));
         }
-        self.create_beside(&visible, &self.plan, &extra.carried()).await.map(|()| Outcome::Done)
+        // A kept column gets no default, which would pass for its old values.
+        let kept = visible.columns.iter().filter(|column| extra.kept.contains(&column.name));
+        let mut plan = self.plan.clone();
+        for column in
+            kept.filter(|kept| !self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(&kept.name)))
+        {
+            let (name, source) = (column.name.clone(), Source::Column(usize::MAX));
+            plan.columns.extend(DorisType::parse(&column.type_text).map(|doris_type| TargetColumn {
+                name,
+                doris_type,
+                nullable: true,
+                source,
+            }));
+        }
+        self.create_beside(&visible, &plan, &extra.carried()).await.map(|()| Outcome::Done)
     }
 
     /// Puts the rebuilt table in place. An old table with values that the new one lacks is renamed first, so that for a moment neither
