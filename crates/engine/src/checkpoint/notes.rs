@@ -83,6 +83,12 @@ impl TableNotes {
         (self.keeps_rows, self.history_lacks_rows, self.rebuild_refused, self.last) = (false, false, false, None);
     }
 
+    /// Whether `resync --truncate --quarantined` empties a quarantined target. Where that is needed because of kept rows, a history is
+    /// rebuilt instead, which keeps the old one.
+    pub(crate) fn is_discarded(&self, mode: TableMode) -> bool {
+        mode == TableMode::Upsert || !self.keeps_rows || self.rebuild_refused
+    }
+
     /// These columns came from the source, so a new table may do without them.
     pub(crate) fn supersede(&mut self, columns: impl IntoIterator<Item = String>) {
         add_names(&mut self.superseded, columns);

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use millstream_binlog::Position;
 
 use super::event::{Barrier, Context, Described, Description, TableAction};
+use super::resumption::Resumption;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
-use super::{Topology, impossible};
-use crate::checkpoint::{
-    DetachedTarget, NotFollowed, Quarantine, Renewal, Request, Step, TableUpdate, TableWrite, Unfinished,
-};
+use super::{KEEPS_ROWS, QuarantinedTarget, Topology, impossible};
+use crate::checkpoint::{NotFollowed, Quarantine, Renewal, Step, TableUpdate, TableWrite};
 use crate::config::{Drops, Reread};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
+use crate::metrics::Quarantined;
+use crate::reason::StopReason;
 use crate::schema::ident::{QualifiedName, quoted};
 
 impl Topology {
@@ -153,7 +154,7 @@ impl Topology {
         let (renewal, request) = (self.source(name)?.renewal.as_deref(), self.request(name));
         let must_ask = (context.policy)(name).reread == Reread::Ask;
         if let Some(reason) =
-            self.conflict(&description).or_else(|| needs_decision(renewal?, &description, request, must_ask))
+            self.conflict(&description).or_else(|| self.needs_decision(renewal?, &description, request, must_ask))
         {
             return self.refuse(name, reason);
         }
@@ -185,7 +186,7 @@ impl Topology {
         match result {
             Ok(keeps_rows) => {
                 description.notes.keeps_rows |= keeps_rows;
-                self.attach(name, *description, &barrier, (context.policy)(name).drops)
+                self.attach(name, *description, &barrier, context)
             }
             Err(Some(reason)) => self.refuse(name, reason),
             Err(None) => {
@@ -201,7 +202,7 @@ impl Topology {
         name: &QualifiedName,
         description: Description,
         barrier: &Barrier,
-        drops: Drops,
+        context: &Context<'_>,
     ) -> Result<(), RunError> {
         let Description { table, mut notes, routes, excluded, .. } = description;
         let request = self.requests.remove(name).unwrap_or_default();
@@ -211,22 +212,22 @@ impl Topology {
         let (renewal, was_refused) = (source.renewal.take(), source.refusal.take().is_some());
         source.state = CaptureState::Captured { schema: Arc::new(table.schema.clone()), whole: table.whole };
         if let Some(renewal) = &renewal {
-            let keeps = drops == Drops::Keep;
+            let keeps = (context.policy)(name).drops == Drops::Keep;
             notes.reconcile(&renewal.columns, &table.column_names(), keeps && renewal.altered);
             notes.recovered(&table.column_names(), keeps);
             notes.supersede(excluded);
         }
-        let (mut lasts, mut keeps_something) = (Vec::new(), false);
+        let (mut lasts, mut kept_modes, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
         for (route, mode) in routes {
             let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
             let detached = old.and_then(|renewal| renewal.detached(&route));
             let no = detached.map_or_else(|| TargetNo(self.last_target.saturating_add(1)), |target| target.no);
             let mut destination = Destination::new(route, mode);
             if let Some(renewal) = old {
-                match resumption(mode, detached, request) {
+                let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
+                match Resumption::of(renewal, (&destination.name, mode), request) {
                     Resumption::Reset => destination.alter(vec![Step::Reset], "resync --truncate"),
                     Resumption::Rebuild { requested } => {
-                        let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
                         self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
                     }
                     Resumption::Continue => {
@@ -238,21 +239,39 @@ impl Topology {
                         ));
                     }
                     Resumption::Wait(why) => destination.state = DestinationState::Quarantined(why.clone()),
+                    Resumption::KeepsRows => {
+                        let text =
+                            format!("{} does not follow {:?}: {KEEPS_ROWS}", destination.name, renewal.statement);
+                        let why =
+                            Quarantine { at: since, reason: StopReason::Statement.marked(&text), since: context.now };
+                        stopped.push(Quarantined::new(
+                            name.to_string(),
+                            destination.name.to_string(),
+                            &why.at,
+                            why.reason.clone(),
+                        ));
+                        destination.state = DestinationState::Quarantined(why);
+                    }
                 }
-                keeps_something |= !destination.is_reset();
+                kept_modes.extend((!destination.is_reset()).then_some(mode));
+                if destination.is_quarantined() {
+                    notes.froze(renewal.notes.frozen_columns.iter().chain(&renewal.columns).cloned());
+                }
                 if detached.is_some_and(|target| target.quarantine.is_some()) && !destination.is_quarantined() {
                     tracing::info!(table = %destination.name, "taken back from quarantine");
                 }
             }
             self.add_target(name, no, destination);
         }
-        if (request.truncate || request.discard) && !keeps_something {
+        if (request.truncate || request.discard) && kept_modes.is_empty() {
             notes.emptied();
-        } else if request.discard {
-            notes.keeps_rows = false;
         }
+        notes.keeps_rows &= !request.discard || kept_modes.contains(&TableMode::Upsert);
         self.source_mut(name)?.notes = notes;
         let source = self.source(name)?;
+        for target in stopped {
+            QuarantinedTarget { way_out: self.way_out(name, source, &target.reason), target }.log();
+        }
         // What replaces a table is filled first, whatever the mode.
         let is_filled = |d: &Destination| d.rebuild.is_some() || d.is_reset();
         let live = barrier.skips_snapshot && !self.targets_of(source).any(|(_, d)| is_filled(d));
@@ -284,50 +303,4 @@ impl Topology {
         }
         self.actions.extend(advance);
     }
-}
-
-/// What becomes of a destination when a table of its source's name is captured again.
-enum Resumption<'r> {
-    Reset,
-    Rebuild {
-        requested: bool,
-    },
-    /// A history goes on with a snapshot of the new table.
-    Continue,
-    /// A history with a gap stays quarantined.
-    Wait(&'r Quarantine),
-}
-
-fn resumption(mode: TableMode, detached: Option<&DetachedTarget>, request: Request) -> Resumption<'_> {
-    let (quarantine, unfinished) =
-        detached.map_or((None, None), |target| (target.quarantine.as_ref(), target.unfinished));
-    let requested = request.is_any() || unfinished.is_some();
-    match (mode, quarantine) {
-        _ if request.truncate || unfinished == Some(Unfinished::Reset) => Resumption::Reset,
-        (_, Some(_)) if request.discard => Resumption::Reset,
-        (TableMode::Append, Some(why)) if !requested => Resumption::Wait(why),
-        (TableMode::Append, None) if unfinished.is_none() => Resumption::Continue,
-        _ => Resumption::Rebuild { requested },
-    }
-}
-
-/// Why a table that was captured before may not be read into its old destinations without being asked.
-fn needs_decision(renewal: &Renewal, description: &Description, request: Request, must_ask: bool) -> Option<String> {
-    let stays = |(route, mode): &&(QualifiedName, TableMode)| {
-        renewal.owns(route) && !matches!(resumption(*mode, renewal.detached(route), request), Resumption::Reset)
-    };
-    let old = || description.routes.iter().filter(stays);
-    let other_mode = old().find(|(route, mode)| renewal.detached(route).is_some_and(|target| target.mode != *mode));
-    let rebuilt = old().find(|(_, mode)| *mode == TableMode::Upsert);
-    let (route, why, flag) = match (other_mode, rebuilt, old().next()) {
-        (Some((route, _)), ..) => (route, "it was filled in another mode before", "--truncate "),
-        (_, Some((route, _)), _) if description.notes.keeps_rows => (route, super::change::KEEPS_ROWS, "--truncate "),
-        (.., Some((route, _))) if must_ask && !request.is_any() => (route, super::change::MUST_ASK, ""),
-        _ => return None,
-    };
-    let name = QualifiedName::of(&description.table.schema);
-    Some(format!(
-        "{route} does not follow {:?}: {why}. Run `millstream resync -c FILE {flag}{name}`",
-        renewal.statement
-    ))
 }

@@ -37,6 +37,7 @@ mod model_tests;
 pub(crate) mod names;
 mod report;
 mod restore;
+mod resumption;
 mod resync;
 mod state;
 #[cfg(test)]

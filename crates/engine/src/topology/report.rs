@@ -46,9 +46,8 @@ impl Topology {
             if let (CaptureState::Refused, Some(reason), Some(renewal)) =
                 (&source.state, &source.refusal, &source.renewal)
             {
-                let flag = if renewal.notes.keeps_rows { "--truncate " } else { "" };
                 let way_out =
-                    format!("Do what the reason says. `millstream resync -c FILE {flag}{name}` tries the table again.");
+                    format!("Do what the reason says. `millstream resync -c FILE {name}` tries the table again.");
                 for target in renewal.targets.iter().map(QualifiedName::from) {
                     let at = renewal.detached(&target).map(|detached| detached.at.clone()).unwrap_or_default();
                     add(&target, &at, &StopReason::Statement.marked(reason), way_out.clone());
@@ -74,10 +73,7 @@ impl Topology {
     pub(crate) fn must_discard(&self, source: &SourceTable) -> bool {
         let is_upsert =
             |(_, d): (_, &super::Destination)| d.is_quarantined() && d.mode == crate::delivery::TableMode::Upsert;
-        match &source.renewal {
-            Some(renewal) => renewal.notes.keeps_rows,
-            None => source.notes.keeps_rows && self.targets_of(source).any(is_upsert),
-        }
+        source.notes.keeps_rows && self.targets_of(source).any(is_upsert)
     }
 
     pub(super) fn way_out(&self, name: &QualifiedName, source: &SourceTable, reason: &str) -> String {
@@ -95,7 +91,7 @@ impl Topology {
                  table under a dated name if that has values which the new one lacks."
             );
         }
-        let only = if self.is_served(source) { "--quarantined " } else { "" };
+        let only = if source.targets.len() > 1 { "--quarantined " } else { "" };
         format!(
             "{first} `millstream resync -c FILE --truncate {only}{name}`. It empties the quarantined target and reads it again, so \
              first copy any rows that only Doris has."

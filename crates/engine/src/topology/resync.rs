@@ -103,7 +103,7 @@ impl Topology {
         let CaptureState::Captured { schema, whole } = source.state.clone() else {
             return Err(super::impossible(format_args!("{name} is read again, and is not captured")));
         };
-        let keeps_rows = source.notes.keeps_rows;
+        let before = source.notes.clone();
         let served = self.targets_of(source).find(|(_, destination)| !destination.is_quarantined());
         let sibling = served.and_then(|(no, _)| (context.committed)(no).ahead);
         let (mut rescanned, mut refilled, mut recovered) = (Vec::new(), Vec::new(), Vec::new());
@@ -111,9 +111,9 @@ impl Topology {
             let destination = self.destination_mut(no)?;
             let (table, mode) = (destination.name.clone(), destination.mode);
             if destination.is_quarantined() {
-                if request.discard {
+                if request.discard && before.is_discarded(mode) {
                     destination.alter(vec![Step::Reset], "resync --truncate");
-                } else if request.is_any() && !(keeps_rows && mode == TableMode::Upsert) {
+                } else if request.is_any() && !(before.keeps_rows && mode == TableMode::Upsert) {
                     self.rebuild(no, (true, "resync"), context)?;
                 } else {
                     continue;

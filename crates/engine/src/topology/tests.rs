@@ -296,3 +296,30 @@ fn kept_rows_are_never_rebuilt_away_and_the_advice_spares_the_history() {
         assert_eq!(bench.topology.destination(HISTORY).unwrap().state, DestinationState::Open);
     }
 }
+
+#[test]
+fn kept_rows_stop_only_their_own_target_when_the_table_is_replaced() {
+    for history_fails in [false, true] {
+        let mut bench = Bench::in_state("creating");
+        bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
+        bench.apply(Bench::replaced(false));
+        bench.capture("t");
+        let [QuarantinedTarget { target, way_out }] = &bench.topology.quarantined()[..] else {
+            panic!("not one target")
+        };
+        assert!(target.target == "ods.t" && way_out.contains("--truncate --quarantined d.t`"), "{way_out}");
+        bench.apply(TableEvent::StepEnded(HISTORY, Outcome::Done));
+        if history_fails {
+            bench.apply(TableEvent::Failed(HISTORY, failure(Cause::Destination)));
+        }
+        bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::recover(true))]));
+        if history_fails {
+            bench.capture("t");
+        } else {
+            bench.apply(barrier(10));
+        }
+        let [upsert, history] = [UPSERT, HISTORY].map(|no| bench.topology.destination(no).unwrap());
+        assert!(upsert.is_reset() && !history.is_reset() && history.rebuild.is_some() == history_fails);
+        assert!(!bench.topology.source(&t()).unwrap().notes.keeps_rows);
+    }
+}

@@ -1,0 +1,70 @@
+//! What becomes of a table's old destinations when a table of its name is captured again.
+
+use super::change::{KEEPS_ROWS, MUST_ASK};
+use super::event::Description;
+use super::{Policy, Topology};
+use crate::checkpoint::{Quarantine, Renewal, Request, Unfinished};
+use crate::delivery::TableMode;
+use crate::schema::ident::QualifiedName;
+
+pub(super) enum Resumption<'r> {
+    Reset,
+    Rebuild {
+        requested: bool,
+    },
+    /// A history goes on with a snapshot of the new table.
+    Continue,
+    /// It stays quarantined: a history with a gap, or a table that a rebuild would take rows from.
+    Wait(&'r Quarantine),
+    /// The same for such a table that is not quarantined yet.
+    KeepsRows,
+}
+
+impl<'r> Resumption<'r> {
+    pub(super) fn of(renewal: &'r Renewal, (route, mode): (&QualifiedName, TableMode), request: Request) -> Self {
+        let (quarantine, unfinished) =
+            renewal.detached(route).map_or((None, None), |target| (target.quarantine.as_ref(), target.unfinished));
+        let requested = request.is_any() || unfinished.is_some();
+        match (mode, quarantine) {
+            _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
+            (_, Some(_)) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
+            (TableMode::Upsert, _) if renewal.notes.keeps_rows => quarantine.map_or(Self::KeepsRows, Self::Wait),
+            (TableMode::Append, Some(why)) if !requested => Self::Wait(why),
+            (TableMode::Append, None) if unfinished.is_none() => Self::Continue,
+            _ => Self::Rebuild { requested },
+        }
+    }
+}
+
+impl Topology {
+    /// Why none of a table's old destinations may get its rows without a request.
+    pub(super) fn needs_decision(
+        &self,
+        renewal: &Renewal,
+        description: &Description,
+        request: Request,
+        must_ask: bool,
+    ) -> Option<String> {
+        let Policy { stops_for_one, atomic, .. } = &self.policy;
+        let obstacle =
+            |(route, mode): &(QualifiedName, TableMode)| match Resumption::of(renewal, (route, *mode), request) {
+                Resumption::Reset => None,
+                _ if renewal.detached(route).is_some_and(|target| target.mode != *mode) => {
+                    Some(("it was filled in another mode before", "--truncate "))
+                }
+                // It may not be quarantined by itself.
+                Resumption::KeepsRows if *stops_for_one || atomic.as_deref() == Some(&*route.database) => {
+                    Some((KEEPS_ROWS, "--truncate "))
+                }
+                _ => (must_ask && !request.is_any()).then_some((MUST_ASK, "")),
+            };
+        let old = description.routes.iter().filter(|(route, _)| renewal.owns(route));
+        let (route, (why, flag)) =
+            old.filter_map(|route| Some((&route.0, obstacle(route)?))).max_by_key(|(_, (_, flag))| flag.len())?;
+        let name = QualifiedName::of(&description.table.schema);
+        Some(format!(
+            "{route} does not follow {:?}: {why}. Run `millstream resync -c FILE {flag}{name}`",
+            renewal.statement
+        ))
+    }
+}
