@@ -42,7 +42,7 @@ pub(crate) struct ColumnChanges {
 }
 
 /// Whether values of the two types read alike, so that the wider one can stand for both. Doris never converts any other.
-const fn is_same_kind(was: DorisType, now: DorisType) -> bool {
+pub(super) const fn is_same_kind(was: DorisType, now: DorisType) -> bool {
     use DorisType as D;
     match (was, now) {
         (D::Decimal { scale: a, .. }, D::Decimal { scale: b, .. }) => a == b,

@@ -6,7 +6,7 @@ use millstream_doris_sink::{DorisType, Mode, TargetTable};
 
 use crate::checkpoint::{Step, TableNotes};
 use crate::schema::hidden::is_among;
-use crate::sink::evolve::columns::SWAPPED;
+use crate::sink::evolve::columns::{SWAPPED, is_same_kind};
 
 fn find<'c>(columns: &'c mut [ExistingColumn], name: &str) -> Option<&'c mut ExistingColumn> {
     columns.iter_mut().find(|column| column.name.to_lowercase() == name.to_lowercase())
@@ -56,7 +56,14 @@ pub(crate) fn for_another_table(
 ) -> Vec<Step> {
     let mut adds = Vec::new();
     for column in &plan.columns {
-        if !find(&mut columns, &column.name).is_some_and(|there| column.doris_type.fits_described(&there.type_text)) {
+        // A DATE in a DATETIME column would fit, and read as another value.
+        let reads_alike =
+            |there: DorisType| is_same_kind(column.doris_type, there) && !matches!(there, DorisType::DateTime { .. });
+        let takes = |text: &str| {
+            column.doris_type.matches_described(text)
+                || column.doris_type.fits_described(text) && DorisType::parse(text).is_some_and(reads_alike)
+        };
+        if !find(&mut columns, &column.name).is_some_and(|there| takes(&there.type_text)) {
             adds.push(Step::Add { name: column.name.clone(), ty: column.doris_type.to_string(), default: None });
         }
     }
