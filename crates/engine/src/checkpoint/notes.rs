@@ -114,9 +114,9 @@ impl TableNotes {
 
     /// The source had the columns `before` and has these `now`. `keep`: upsert targets keep those that are gone.
     pub(crate) fn reconcile(&mut self, before: &[String], now: &[String], keep: bool) {
-        let gone = || before.iter().filter(|name| !is_among(name, now)).cloned();
-        add_names(&mut self.kept_columns, gone().filter(|_| keep));
-        self.supersede(gone());
+        add_names(&mut self.kept_columns, before.iter().filter(|name| keep && !is_among(name, now)).cloned());
+        // The source may also drop or rename the others before the old table is replaced.
+        self.supersede(before.iter().cloned());
     }
 
     /// Quarantined targets get rows again, while the source has these columns.

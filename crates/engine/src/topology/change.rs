@@ -179,7 +179,7 @@ impl Topology {
                 *self.source_mut(&name)?.notes.kept_mut(mode) = kept;
                 (change.steps, change.next) = (steps, 0);
             }
-            Outcome::Swapped { columns, old } if is_swap => return self.swapped(no, &columns, old),
+            Outcome::Swapped { extra, old } if is_swap => return self.swapped(no, &extra, old),
             Outcome::WouldLose(columns) => {
                 let why = format!(
                     "it has to be rebuilt, and has columns that the source does not have ({})",
@@ -197,7 +197,7 @@ impl Topology {
         self.advance(no, is_done || self.policy.rules.hold(Broken::SchemaSteps))
     }
 
-    fn swapped(&mut self, no: TargetNo, columns: &[String], old: Option<String>) -> Result<(), RunError> {
+    fn swapped(&mut self, no: TargetNo, extra: &[String], old: Option<String>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let destination = self.destination_mut(no)?;
         (destination.state, destination.rebuild) = (DestinationState::Open, None);
@@ -207,8 +207,7 @@ impl Topology {
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| is_behind(destination));
         let notes = &mut self.source_mut(&name)?.notes;
         if is_last && mode == TableMode::Upsert {
-            // A name that the source uses again is no longer that of a dropped column.
-            notes.kept_columns.retain(|kept| !is_among(kept, columns));
+            notes.kept_columns.retain(|kept| is_among(kept, extra));
         } else if is_last {
             notes.history_lacks_rows = false;
         }
@@ -222,10 +221,12 @@ impl Topology {
         let (table, is_upsert) = (destination.name.clone(), destination.mode == TableMode::Upsert);
         let may_reread = (context.policy)(&name).reread != Reread::Ask;
         let notes = &mut self.source_mut(&name)?.notes;
-        for step in change.steps.iter().skip(change.next) {
-            // A column that was to be set aside still has its old name.
-            if let Step::Rename { name, to } = step {
-                notes.kept_columns.iter_mut().filter(|kept| *kept == to).for_each(|kept| kept.clone_from(name));
+        // Any of the steps may be done, even the refused one. A column that was to be set aside has either name.
+        for step in &change.steps {
+            match step {
+                Step::Rename { name, to } if is_among(to, &notes.kept_columns) => notes.kept_columns.push(name.clone()),
+                Step::Rename { to: name, .. } | Step::Add { name, .. } => notes.supersede([name.clone()]),
+                _ => {}
             }
         }
         if !(is_upsert

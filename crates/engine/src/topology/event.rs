@@ -109,9 +109,9 @@ pub(crate) enum Outcome {
         steps: Vec<Step>,
         kept: Vec<String>,
     },
-    /// The rebuilt table is in place. It has these source columns, and the old table is kept under this name, if at all.
+    /// The rebuilt table is in place. It has these columns beside those of the source, and the old table is kept under this name, if at all.
     Swapped {
-        columns: Vec<String>,
+        extra: Vec<String>,
         old: Option<String>,
     },
     /// A rebuild would lose the values of these columns, which a user has added.

@@ -286,7 +286,7 @@ impl World {
                 let new = self.doris.remove(table);
                 let old = new.and_then(|new| self.doris.insert(visible, new)).filter(|old| old.history.is_some());
                 self.doris.extend(change.keep_as.clone().zip(old));
-                outcome = Outcome::Swapped { columns: Vec::new(), old: None };
+                outcome = Outcome::Swapped { extra: Vec::new(), old: None };
             }
             _ => {}
         }

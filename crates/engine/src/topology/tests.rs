@@ -137,7 +137,7 @@ impl Bench {
     }
 
     fn swapped() -> TableEvent {
-        TableEvent::StepEnded(UPSERT, Outcome::Swapped { columns: Vec::new(), old: None })
+        TableEvent::StepEnded(UPSERT, Outcome::Swapped { extra: Vec::new(), old: None })
     }
 
     /// `d.t` and its upsert target in the state of this name.

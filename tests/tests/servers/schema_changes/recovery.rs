@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use millstream_tests::doris::{Fault, Knob};
+use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
-use crate::schema_changes::bed::{assert_says, beds, plain, report, wait_until};
+use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report, wait_until};
 
 const DATED: &str =
     "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT, d DATE); INSERT INTO t (id, v, w) VALUES (1, 1, 1), (2, 2, 2);";
@@ -119,5 +120,35 @@ fn a_table_that_is_altered_waits_alone_after_the_run_has_begun_again() {
         assert_says(&bed.status(), &["is being changed"]);
         bed.rig.sim().advance(Duration::from_secs(301));
         assert!(report(&bed.stop_when_equal(engine, &["t"]))["restarts"].as_u64() > Some(0));
+    }
+}
+
+#[test]
+fn a_history_gets_a_new_column_where_the_next_table_has_a_type_that_reads_differently() {
+    for bed in beds("rc_type", "CREATE TABLE t (id BIGINT PRIMARY KEY, d DATETIME, n DECIMAL(9,2))") {
+        bed.rig.run_well();
+        bed.sql("DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY, d DATE, n INT); INSERT INTO t VALUES (1, '2026-03-15', 7)");
+        bed.ends_equal(&["t"]);
+        assert_eq!(
+            bed.history_of("t", &["id", "d", "n", "d_until_1"]),
+            [[Some("1"), Some("2026-03-15"), Some("7"), None].map(|v| v.map(str::to_owned))]
+        );
+    }
+}
+
+#[test]
+fn a_doris_that_cannot_rename_columns_needs_no_person_for_a_name_that_is_used_again() {
+    let bed = server::shared().and_then(|s| Bed::with(s, "rc_old", &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
+    let Some(mut bed) = bed else { return };
+    bed.rig.top = "[[table]]\nmatch = \"rc_old.t\"\nmode = \"upsert\"".to_owned();
+    bed.rig.run_well();
+    for statement in ["DROP v, ADD v VARCHAR(5)", "RENAME COLUMN w TO x", "RENAME COLUMN x TO y, DROP v"] {
+        bed.sql(&format!("ALTER TABLE t {statement}"));
+        bed.rig.run();
+        assert!(
+            bed.differences("t").is_empty() && !bed.status().contains("quarantined up_rc_old"),
+            "{statement}: {}",
+            bed.status()
+        );
     }
 }

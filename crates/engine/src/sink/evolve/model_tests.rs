@@ -392,7 +392,11 @@ impl World {
             }
             Step::Replace => {
                 self.send(name.to_owned(), &Step::Replace)?;
-                Outcome::Swapped { columns: run.table.column_names(), old: None }
+                let names = self.doris["t"].columns.iter().map(|column| column.name.clone());
+                Outcome::Swapped {
+                    extra: names.filter(|name| !run.table.column_names().contains(name)).collect(),
+                    old: None,
+                }
             }
             step => self.send(name.to_owned(), step).map(|()| Outcome::Done)?,
         };

@@ -168,8 +168,11 @@ impl Work {
             }
             client.replace_table(database, visible, &self.plan.table).await?;
         }
-        let columns = self.plan.columns.iter().map(|column| column.name.clone()).collect();
-        Ok(Outcome::Swapped { columns, old: kept_table(client, database, &self.change).await? })
+        let names = self.columns_of(visible).await?.into_iter().map(|column| column.name);
+        let extra = names
+            .filter(|name| !self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(name)))
+            .collect();
+        Ok(Outcome::Swapped { extra, old: kept_table(client, database, &self.change).await? })
     }
 
     async fn reset(&self) -> Result<(), SinkError> {
