@@ -5,6 +5,7 @@
 //! table exact. A failure prints its seed; `TORTURE_SEED=n` makes the same choices again (how they fall together is up to the
 //! machine). `MILLSTREAM_LONG=1` runs many more rounds from a random seed, `TORTURE_SERVER=name` one server alone.
 
+mod chaos;
 pub(crate) mod tables;
 pub(crate) mod writer;
 

@@ -1,0 +1,129 @@
+//! The `millstream run` processes, restarted as the systemd unit does, and commands against them.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::{Duration, Instant};
+
+use millstream_tests::engine::{Engine, Home, Output};
+use millstream_tests::server::Seaweed;
+use serde_json::Value;
+
+use super::trace::Trace;
+use super::{Failure, patience};
+use crate::standby::store::Store;
+
+const RESTART_DELAY: Duration = Duration::from_millis(500);
+/// Exit codes after which a service manager restarts the process: done, a temporary failure, SIGKILL and SIGTERM.
+const RESTARTED: [i32; 4] = [0, 1, 128 + 9, 128 + 15];
+
+/// A host with its own state directory.
+struct Host {
+    home: Home,
+    process: Option<Engine>,
+    not_before: Instant,
+}
+
+pub(super) struct Engines<'r> {
+    hosts: Vec<Host>,
+    store: Option<Store>,
+    trace: &'r Trace,
+}
+
+impl<'r> Engines<'r> {
+    /// With a store there are two hosts. [`supervise`](Self::supervise) starts the processes.
+    pub(super) fn new(config: &str, store: Option<Store>, trace: &'r Trace) -> Self {
+        let host = |_| {
+            let (key, secret) = Seaweed::KEYS;
+            let home = Home::new().unwrap().env("AWS_ACCESS_KEY_ID", key).env("AWS_SECRET_ACCESS_KEY", secret);
+            let file = home.path().join("millstream.toml");
+            fs::write(&file, config).unwrap();
+            fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+            Host { home, process: None, not_before: Instant::now() }
+        };
+        Self { hosts: (0..=usize::from(store.is_some())).map(host).collect(), store, trace }
+    }
+
+    pub(super) const fn store(&self) -> Option<&Store> {
+        self.store.as_ref()
+    }
+
+    /// The host whose process wrote the state last, or else the first one.
+    pub(super) fn active(&self) -> usize {
+        let writer = self.store.as_ref().and_then(|store| {
+            let state = store.inside().objects.get("/states/chaos/state")?.1.clone();
+            let header: Value = serde_json::from_slice(state.split(|byte| *byte == b'\n').next()?).ok()?;
+            Some(header["writer"]["name"].as_str()?.to_owned())
+        });
+        let is_writer =
+            |process: &Engine| writer.as_ref().is_some_and(|name| name.ends_with(&format!("(pid {})", process.pid())));
+        self.hosts.iter().position(|host| host.process.as_ref().is_some_and(is_writer)).unwrap_or(0)
+    }
+
+    /// Starts the processes that are due. Fails if one has crashed, or has stopped for a reason that needs a person.
+    pub(super) fn supervise(&mut self) -> Result<(), Failure> {
+        for (number, host) in self.hosts.iter_mut().enumerate() {
+            if let Some(exit) = host.process.as_mut().and_then(|process| process.try_wait().unwrap()) {
+                let log = host.process.take().unwrap().stderr();
+                self.trace.append(&format!("engine-{number}.log"), &log);
+                self.trace.note(format!("engine {number} exited with {}", exit.code));
+                if !RESTARTED.contains(&exit.code)
+                    || ["panicked", "internal error"].iter().any(|text| log.contains(text))
+                {
+                    let error = log.rsplit_once("error:").map_or("", |(_, error)| error);
+                    return Err(format!("the pipeline stopped with exit code {}:{error}", exit.code));
+                }
+                host.not_before = host.not_before.max(Instant::now() + RESTART_DELAY);
+            }
+            if host.process.is_none() && Instant::now() >= host.not_before {
+                self.trace.note(format!("engine {number} starts"));
+                host.process = Some(host.home.spawn(None, &["run", "-c", "millstream.toml"]).unwrap());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn signal(&mut self, host: usize, signal: &str) {
+        if let Some(process) = &mut self.hosts[host].process {
+            self.trace.note(format!("SIG{signal} to engine {host}"));
+            // It may have just exited.
+            process.signal(signal).ok();
+        }
+    }
+
+    pub(super) fn delay_restart(&mut self, host: usize, delay: Duration) {
+        self.hosts[host].not_before = Instant::now() + delay;
+    }
+
+    /// Starts a command, such as `resync s.t`, on the active host.
+    pub(super) fn spawn(&self, command: &str) -> Engine {
+        let args: Vec<&str> = command.split_whitespace().chain(["-c", "millstream.toml"]).collect();
+        self.hosts[self.active()].home.spawn(None, &args).unwrap()
+    }
+
+    /// Runs a command to its end.
+    pub(super) fn run(&mut self, command: &str) -> Result<Output, Failure> {
+        let (mut process, began) = (self.spawn(command), Instant::now());
+        while process.wait(Duration::from_millis(100)).unwrap().is_none() {
+            self.supervise()?;
+            if began.elapsed() > patience() {
+                return Err(format!("`{command}` does not end: {}", process.stderr()));
+            }
+        }
+        Ok(process.finish(Duration::ZERO))
+    }
+
+    /// `Null` if there is no answer.
+    pub(super) fn status(&mut self) -> Result<Value, Failure> {
+        Ok(serde_json::from_str(&self.run("status --json")?.stdout).unwrap_or_default())
+    }
+}
+
+impl Drop for Engines<'_> {
+    fn drop(&mut self) {
+        for (number, host) in self.hosts.iter().enumerate() {
+            if let Some(process) = &host.process {
+                self.trace.append(&format!("engine-{number}.log"), &process.stderr());
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Commands and faults that happen while the workload runs. None of them blocks.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use millstream_tests::doris::{Fault, Knob, LostAt, Op, Side};
+use millstream_tests::proxy::Direction;
+
+use super::run::Run;
+use super::{Kind, kind};
+
+pub(super) type Event = fn(&mut Run<'_>, &mut Rng);
+
+pub(super) const EVENTS: &[Kind<Event>] = &[
+    kind("resync", 3, resync),
+    kind("follow_advice", 3, |run, _| run.start("status --json")),
+    kind("verify", 4, verify),
+    kind("verify_continuously", 1, |run, _| run.start("verify --continuous --every 2s")),
+    kind("pause", 1, pause),
+    kind("kill", 3, |run, rng| end_engine(run, "KILL", rng)),
+    kind("sigterm", 2, |run, rng| end_engine(run, "TERM", rng)),
+    kind("freeze_engine", 2, freeze_engine),
+    kind("doris_fault", 7, doris_fault),
+    kind("freeze_doris", 1, freeze_doris),
+    kind("store_faults", 1, store_faults),
+    kind("cut_source", 2, cut_source),
+    kind("freeze_source", 1, freeze_source),
+];
+
+fn a_few_seconds(rng: &mut Rng) -> Duration {
+    Duration::from_millis(rng.u64(1000..5000))
+}
+
+fn resync(run: &mut Run<'_>, rng: &mut Rng) {
+    let (table, has_history) = run.victims[rng.usize(..run.victims.len())].clone();
+    let truncate = if rng.bool() || has_history { "--truncate" } else { "" };
+    run.start(&format!("resync {truncate} {table}"));
+}
+
+fn verify(run: &mut Run<'_>, rng: &mut Rng) {
+    let table = &run.victims[rng.usize(..run.victims.len())].0;
+    let options = ["--repair", "--rows-per-second 300", table].into_iter().filter(|_| rng.bool()).collect::<Vec<_>>();
+    run.start(&format!("verify --json --show-values {}", options.join(" ")));
+}
+
+fn pause(run: &mut Run<'_>, rng: &mut Rng) {
+    run.start(if rng.bool() { "pause" } else { "pause snapshots" });
+    run.later(a_few_seconds(rng), |run| run.start("resume"));
+}
+
+fn end_engine(run: &mut Run<'_>, signal: &str, rng: &mut Rng) {
+    let host = run.engines.active();
+    run.engines.signal(host, signal);
+    run.engines.delay_restart(host, Duration::from_secs([0, 0, 1, 4][rng.usize(..4)]));
+}
+
+/// Often for longer than the lease, so that the standby takes over from a process that then continues.
+fn freeze_engine(run: &mut Run<'_>, rng: &mut Rng) {
+    let host = run.engines.active();
+    run.engines.signal(host, "STOP");
+    run.later(a_few_seconds(rng).mul_f32(1.4), move |run| run.engines.signal(host, "CONT"));
+}
+
+fn doris_fault(run: &mut Run<'_>, rng: &mut Rng) {
+    let op = if rng.bool() { Op::Load } else { Op::Commit };
+    let lost_at = match op {
+        Op::Load => [LostAt::Prepare, LostAt::PreCommitted, LostAt::Visible],
+        _ => [LostAt::PreCommitted, LostAt::Committed, LostAt::Visible],
+    };
+    let (table, _) = &run.victims[rng.usize(..run.victims.len())];
+    let scope = ["up_", "log_", "ms_new_", table.split_once('.').unwrap().1][rng.usize(..4)];
+    let (duration, times) = (a_few_seconds(rng).mul_f32(1.5), rng.u32(1..3));
+    let lasting = |fault| Knob::always(fault).table(scope).lasting(duration);
+    let brief = |fault| Knob::once(fault).times(times);
+    let knobs = [
+        lasting(Fault::Proxy { status: 503, at: Side::Be, after: false, op: Op::Load }),
+        lasting(Fault::Cut { at: 0 }),
+        lasting(Fault::NotMaster { op: Op::Commit, text: None }),
+        lasting(Fault::PublishDelay { ms: Some(rng.u64(500..6000)) }),
+        lasting(Fault::Quota { data: false }),
+        Knob::always(Fault::HeavyJob { ms: rng.u64(1000..5000) }).lasting(duration * 3),
+        Knob::always(Fault::SlowSelect { before_ms: 700, after_ms: 700 }).lasting(duration),
+        Knob::once(Fault::TabletError { err: -235, above_rows: 0 }).table(scope),
+        Knob::once(Fault::RestartFrontend { after: if rng.bool() { LostAt::PreCommitted } else { LostAt::Committed } }),
+        Knob::once(Fault::RestartBackend { after: LostAt::PreCommitted }),
+        brief(Fault::Proxy { status: 503, at: Side::Be, after: true, op: Op::Commit }),
+        brief(Fault::ReplyLost { op, state: lost_at[rng.usize(..3)] }),
+        brief(Fault::SlowReply { op, ms: 3500 }),
+        brief(Fault::HoldRunning { ms: 3000, cut: rng.bool() }),
+        brief(Fault::LateBegin { ms: 3000 }),
+        brief(Fault::FalseFail { op }),
+    ];
+    let knob = rng.choice(knobs).unwrap();
+    run.trace.note(format!("{knob:?}"));
+    run.rig.sim().set(knob);
+}
+
+/// The simulator has one thread, so this stops all of it.
+fn freeze_doris(run: &mut Run<'_>, rng: &mut Rng) {
+    let duration = a_few_seconds(rng);
+    run.rig.runtime.spawn(async move { std::thread::sleep(duration) });
+}
+
+/// The object store loses and delays requests and responses.
+fn store_faults(run: &mut Run<'_>, rng: &mut Rng) {
+    let set =
+        |run: &Run<'_>, percent| run.engines.store().into_iter().for_each(|store| store.inside().fault_rate = percent);
+    set(run, if rng.bool() { 20 } else { 100 });
+    run.later(a_few_seconds(rng), move |run| set(run, 0));
+}
+
+fn cut_source(run: &mut Run<'_>, rng: &mut Rng) {
+    if rng.bool() {
+        run.proxy.cut_now();
+    } else {
+        run.proxy.cut_after(Direction::ToClient, rng.u64(..20_000));
+    }
+}
+
+fn freeze_source(run: &mut Run<'_>, rng: &mut Rng) {
+    run.proxy.freeze();
+    run.later(a_few_seconds(rng), |run| run.proxy.thaw());
+}

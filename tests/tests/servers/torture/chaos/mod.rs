@@ -1,0 +1,106 @@
+//! A black-box random test of all features together.
+//!
+//! A run has several rounds. In each, one thread writes to the source and changes its schemas ([`workload`]), while another injects
+//! faults and runs commands against the real binary ([`events`]). Then everything comes to rest, the advice of `status` is followed,
+//! and every target must equal the source ([`rest`]). The [`oracle`] reads both sides itself and shares no code with the engine.
+//!
+//! To add a feature, add a row to one of these tables:
+//!
+//! | Table | For |
+//! |---|---|
+//! | [`settings::CHOICES`] | a setting of the pipeline or of a server |
+//! | [`writes::WRITES`], [`schema_changes::SCHEMA_CHANGES`] | something that happens at the source |
+//! | [`events::EVENTS`] | a command or a fault |
+//!
+//! The seed fixes the settings and the sequence of choices, but not their timing. No check depends on how fast the machine is: each one
+//! polls until it holds, and fails only after [`patience`].
+//!
+//! | Variable | Effect |
+//! |---|---|
+//! | `CHAOS_SEED`, `CHAOS_SEEDS`, `CHAOS_ROUNDS` | the first seed, the number of seeds, and the rounds of each |
+//! | `CHAOS_SET=name=value,…` | settings instead of those that the seed chooses |
+//! | `CHAOS_WITHOUT=name,…` | events, writes and schema changes to omit |
+//! | `CHAOS_PATIENCE` | seconds until a check fails |
+
+mod advice;
+mod engines;
+mod events;
+mod oracle;
+mod rest;
+mod run;
+mod schema_changes;
+mod settings;
+mod source;
+mod table;
+mod trace;
+mod values;
+mod verify;
+mod workload;
+mod writes;
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use millstream_tests::engine;
+
+/// What the engine did wrong.
+type Failure = String;
+
+/// It chooses the default delivery, format and schema policy, and leads to quarantines and rebuilds.
+const CI_SEED: u64 = 11;
+
+fn number(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
+}
+
+fn list(name: &str) -> Vec<String> {
+    std::env::var(name).unwrap_or_default().split(',').filter(|item| !item.is_empty()).map(str::to_owned).collect()
+}
+
+/// How long a condition may take to hold. A healthy run needs a few seconds.
+fn patience() -> Duration {
+    Duration::from_secs(number("CHAOS_PATIENCE").unwrap_or(300))
+}
+
+/// One kind of thing that can happen.
+struct Kind<F> {
+    name: &'static str,
+    weight: u32,
+    run: F,
+}
+
+const fn kind<F>(name: &'static str, weight: u32, run: F) -> Kind<F> {
+    Kind { name, weight, run }
+}
+
+/// The kinds that one round draws from. It omits some at random, which makes rare combinations of the others likely.
+struct Mix<F: 'static>(Vec<&'static Kind<F>>);
+
+impl<F> Mix<F> {
+    fn new(all: &'static [Kind<F>], rng: &mut Rng) -> Self {
+        let without = list("CHAOS_WITHOUT");
+        Self(all.iter().filter(|kind| rng.u8(..4) > 0 && !without.iter().any(|name| name == kind.name)).collect())
+    }
+
+    fn draw(&self, rng: &mut Rng) -> Option<&'static Kind<F>> {
+        let tickets: Vec<_> = self.0.iter().flat_map(|kind| (0..kind.weight).map(|_| *kind)).collect();
+        rng.choice(tickets)
+    }
+}
+
+#[test]
+fn at_rest_every_target_is_equal_or_named() {
+    let long = std::env::var_os("MILLSTREAM_LONG").is_some();
+    let first = number("CHAOS_SEED").unwrap_or_else(|| if long { fastrand::u64(..1 << 32) } else { CI_SEED });
+    let seeds = number("CHAOS_SEEDS").unwrap_or(if long { 20 } else { 1 });
+    let rounds = number("CHAOS_ROUNDS").unwrap_or(if long { 8 } else { 3 });
+    // Build it before any timer runs.
+    engine::binary();
+    let failures: Vec<String> = (first..first + seeds)
+        .filter_map(|seed| {
+            let failure = run::run(seed, rounds).err()?;
+            Some(format!("CHAOS_SEED={seed} CHAOS_SEEDS=1 CHAOS_ROUNDS={rounds}: {failure}"))
+        })
+        .collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}

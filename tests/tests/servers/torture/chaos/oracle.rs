@@ -1,0 +1,136 @@
+//! Compares the targets with the source. It reads the source through the `mysql` program, and Doris from inside the simulator.
+//!
+//! An upsert target is compared value by value. A history is replayed: no change may be missing or repeated, each must follow the
+//! previous one of its row, and the result must be the source. The oracle does not see a lost snapshot row of an earlier generation, or
+//! a wrong value in a history row that is older than its column's last schema change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
+use millstream_tests::doris::DorisSim;
+use millstream_tests::server::Server;
+
+use super::table::{Change, Column, Table, Target};
+
+/// Normalized values by column name.
+type Row = BTreeMap<String, String>;
+
+fn number(row: &Row, column: &str) -> u64 {
+    // A damaged value then matches nothing.
+    row[column].parse().unwrap_or(u64::MAX)
+}
+
+/// One form for a value, however the source and Doris print it.
+fn normalize(ty: &str, text: String) -> String {
+    match ty {
+        "LONGTEXT" if text.len() > 40 => {
+            format!("{} bytes, hash {:x}", text.len(), BuildHasherDefault::<DefaultHasher>::new().hash_one(&text))
+        }
+        "DOUBLE" => text.parse::<f64>().map_or(text, |value| (value + 0.0).to_string()),
+        _ if (ty.starts_with("DECIMAL") || ty.starts_with("DATETIME")) && text.contains('.') => {
+            text.trim_end_matches('0').trim_end_matches('.').to_owned()
+        }
+        _ => text,
+    }
+}
+
+fn named(columns: &[Column], values: impl Iterator<Item = String>) -> Row {
+    columns.iter().zip(values).map(|(column, text)| (column.name.clone(), normalize(column.ty, text))).collect()
+}
+
+fn read_source(server: &Server, table: &Table) -> Vec<Row> {
+    let columns = table.all_columns();
+    let expression =
+        |c: &Column| if c.ty.starts_with("VARBINARY") { format!("LOWER(HEX({}))", c.name) } else { c.name.clone() };
+    let list: Vec<String> = columns.iter().map(expression).collect();
+    let rows = server.sql(&format!("SELECT {} FROM {table}", list.join(", ")));
+    rows.into_iter().map(|values| named(&columns, values.into_iter())).collect()
+}
+
+fn read_target(doris: &DorisSim, table: &Table, target: &Target) -> Result<Vec<Row>, String> {
+    let mut columns = table.all_columns();
+    if target.is_history {
+        columns.extend(["_ms_seq", "_ms_op"].map(|name| Column { name: name.to_owned(), ty: "", since: 0 }));
+    }
+    let list: Vec<String> = columns.iter().map(|column| format!("`{}`", column.name)).collect();
+    let rows = doris.sql(&format!("SELECT {} FROM {}", list.join(", "), target.name))?;
+    // As the `mysql` program prints it. No generated value is this text.
+    let text = |value: Option<String>| value.unwrap_or_else(|| "NULL".to_owned());
+    Ok(rows.into_iter().map(|values| named(&columns, values.into_iter().map(text))).collect())
+}
+
+/// One line for each target of the table that is wrong.
+pub(super) fn differences(server: &Server, doris: &DorisSim, table: &Table) -> Vec<String> {
+    let source = read_source(server, table);
+    let of_target = |target: &Target| {
+        let wrong = match read_target(doris, table, target) {
+            Ok(rows) if target.is_history => replay(table, &source, rows),
+            Ok(rows) => compare(&source, rows, |_, _| true),
+            Err(error) => vec![error],
+        };
+        let first = wrong.iter().take(4).cloned().collect::<Vec<_>>().join("; ");
+        (!wrong.is_empty()).then(|| format!("{} has {} difference(s): {first}", target.name, wrong.len()))
+    };
+    table.targets.iter().filter_map(of_target).collect()
+}
+
+/// `counts`: whether a column of a source row is compared.
+fn compare(source: &[Row], target: Vec<Row>, counts: impl Fn(&str, &Row) -> bool) -> Vec<String> {
+    let mut by_uid: BTreeMap<u64, Vec<Row>> = BTreeMap::new();
+    for row in target {
+        by_uid.entry(number(&row, "uid")).or_default().push(row);
+    }
+    let mut wrong = Vec::new();
+    for row in source {
+        let uid = number(row, "uid");
+        match by_uid.remove(&uid).unwrap_or_default().as_slice() {
+            [found] => {
+                let unequal = row.iter().filter(|(column, value)| found[*column] != **value && counts(column, row));
+                wrong.extend(
+                    unequal.map(|(column, value)| format!("uid {uid}: {column} is {:?}, not {value:?}", found[column])),
+                );
+            }
+            found => wrong.push(format!("uid {uid} is there {} times", found.len())),
+        }
+    }
+    wrong.extend(by_uid.keys().map(|uid| format!("uid {uid} is only in the target")));
+    wrong
+}
+
+fn replay(table: &Table, source: &[Row], mut history: Vec<Row>) -> Vec<String> {
+    history.sort_by_key(|row| row["_ms_seq"].parse::<i64>().unwrap());
+    let (mut wrong, mut seen) = (Vec::new(), BTreeSet::new());
+    for row in history.iter().filter(|row| row["_ms_op"] != "r") {
+        let change = Change { uid: number(row, "uid"), ver: number(row, "ver"), is_delete: row["_ms_op"] == "d" };
+        if !seen.insert(change) {
+            wrong.push(format!("{change:?} is repeated"));
+        }
+    }
+    wrong.extend(
+        table.expected.iter().filter(|change| !seen.contains(change)).map(|change| format!("{change:?} is lost")),
+    );
+
+    let mut state: BTreeMap<u64, Row> = BTreeMap::new();
+    for row in history.into_iter().filter(|row| number(row, "gen") == table.generation) {
+        let (uid, ver, op) = (number(&row, "uid"), number(&row, "ver"), row["_ms_op"].as_str());
+        let before = state.remove(&uid).map(|before| number(&before, "ver"));
+        let follows = match op {
+            "r" | "c" => before.is_none() || table.may_repeat_rows,
+            "u" => before.is_some_and(|before| before + 1 == ver),
+            _ => before == Some(ver),
+        };
+        if !follows {
+            wrong
+                .push(format!("{op:?} of uid {uid} has version {ver} after {before:?}, at _ms_seq {}", row["_ms_seq"]));
+        }
+        if op != "d" {
+            state.insert(uid, row);
+        }
+    }
+    if table.may_repeat_rows {
+        state.retain(|uid, _| table.rows.contains_key(uid));
+    }
+    let since = |name: &str| table.columns.iter().find(|column| column.name == name).map_or(0, |column| column.since);
+    wrong.extend(compare(source, state.into_values().collect(), |column, row| number(row, "wid") > since(column)));
+    wrong
+}

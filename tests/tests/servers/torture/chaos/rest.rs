@@ -1,0 +1,111 @@
+//! What must hold once the workload and the faults are over.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use fastrand::Rng;
+use serde_json::Value;
+
+use super::advice::Advice;
+use super::run::Run;
+use super::table::{Round, Table};
+use super::{Failure, oracle, patience, verify};
+
+const POLL: Duration = Duration::from_millis(400);
+
+/// Repeats `attempt` until it returns `None`. What it returns otherwise is the failure, should it last.
+pub(super) fn eventually(
+    run: &mut Run<'_>,
+    mut attempt: impl FnMut(&mut Run<'_>) -> Result<Option<Failure>, Failure>,
+) -> Result<(), Failure> {
+    let began = Instant::now();
+    loop {
+        // Read before the attempt, so that the last one begins after the deadline.
+        let is_last = began.elapsed() > patience();
+        match attempt(run)? {
+            None => return Ok(()),
+            Some(failure) if is_last => return Err(failure),
+            Some(_) => run.wait(POLL)?,
+        }
+    }
+}
+
+/// The first start may reject a source that is being changed, so the first round waits for it. It does not wait for the snapshot.
+pub(super) fn wait_for_start(run: &mut Run<'_>) -> Result<(), Failure> {
+    run.engines.supervise()?;
+    eventually(run, |run| {
+        let status = run.engines.status()?;
+        Ok((status["state"] != "running").then(|| format!("the pipeline does not start: {status}")))
+    })
+}
+
+pub(super) fn check(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng) -> Result<(), Failure> {
+    settle(run, tables)?;
+    verify::check(run, tables, rng)?;
+    tables.iter_mut().for_each(|table| table.round = Round::default());
+    Ok(())
+}
+
+/// Waits until every target is equal to the source. Each command that `status` advises is run once, and must be enough.
+pub(super) fn settle(run: &mut Run<'_>, tables: &mut [Table]) -> Result<(), Failure> {
+    let mut followed = BTreeSet::new();
+    eventually(run, |run| {
+        if ["resync", "status", "pause", "resume"].iter().any(|name| run.is_running(name)) {
+            return Ok(Some("a command does not end".to_owned()));
+        }
+        let status = run.engines.status()?;
+        if status["paused"].as_object().is_some_and(|paused| paused.values().any(|part| part == true)) {
+            run.engines.run("resume")?;
+        }
+        if !is_caught_up(run, &status) {
+            return Ok(Some(format!("the pipeline is stuck: {status}")));
+        }
+        let named = Advice::all(&status);
+        if !named.is_empty() {
+            return follow(run, &named, &mut followed).map(Some);
+        }
+        for table in tables.iter_mut() {
+            if run.resynced.remove(&table.to_string()) {
+                table.forget_history();
+            }
+            table.expect_round();
+        }
+        let wrong: Vec<String> =
+            tables.iter().flat_map(|table| oracle::differences(run.server, run.rig.sim(), table)).collect();
+        Ok((!wrong.is_empty())
+            .then(|| format!("wrong data, and `status` names no problem:\n{}\n{status}", wrong.join("\n"))))
+    })
+}
+
+fn is_caught_up(run: &Run<'_>, status: &Value) -> bool {
+    let (file, offset) = run.server.position();
+    let is_settled = |table: &Value| matches!(table["state"].as_str(), Some("live" | "quarantined" | "refused"));
+    status["state"] == "running"
+        && status["position"] == format!("{file}:{offset}")
+        && status["lag_seconds"] == 0.0
+        && status["tables"].as_array().is_some_and(|tables| tables.iter().all(is_settled))
+}
+
+/// Runs the advised commands that were not accepted before. Returns the failure in case the targets stay named.
+fn follow(run: &mut Run<'_>, named: &[Advice], followed: &mut BTreeSet<String>) -> Result<Failure, Failure> {
+    let mut failure = String::new();
+    for advice in named {
+        let Some(command) = advice.command() else {
+            failure = format!("{} receives no rows, and `status` names no command: {}", advice.table, advice.text);
+            continue;
+        };
+        if followed.contains(&command) {
+            failure = format!("`{command}` has not recovered {}: {}", advice.table, advice.text);
+            continue;
+        }
+        run.note_resync(&command);
+        let output = run.engines.run(&command)?;
+        run.trace.note(format!("millstream {command}: {}{}", output.stdout.trim(), output.stderr.trim()));
+        failure = format!("the advised `{command}` exits with {}: {}", output.exit.code, output.stderr);
+        if output.exit.success() {
+            run.note_intervention(advice);
+            followed.insert(command);
+        }
+    }
+    Ok(failure)
+}

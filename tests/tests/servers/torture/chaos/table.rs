@@ -1,0 +1,213 @@
+//! What the test knows of a source table.
+//!
+//! Every row has four columns that no schema change touches. With them, the oracle can replay a history without knowing the key:
+//!
+//! - `uid` identifies the row, and is never used twice.
+//! - `ver` increases by one with each update.
+//! - `gen` increases whenever the table is emptied or replaced.
+//! - `wid` is the table's clock at the row's last write.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use fastrand::Rng;
+
+use super::settings::Settings;
+use super::values::{any_type, hex, text_literal};
+
+pub(super) const DATABASE: &str = "s";
+/// A huge row has 1 MB in each of these, which is the most that the simulator stores in one value.
+pub(super) const BIG: [&str; 5] = ["big0", "big1", "big2", "big3", "big4"];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Key {
+    Int,
+    Pair,
+    Text,
+    None,
+}
+
+pub(super) struct Target {
+    /// `database.table` in Doris.
+    pub(super) name: String,
+    pub(super) is_history: bool,
+    /// It has a longer flush interval than the others.
+    pub(super) is_slow: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct Column {
+    pub(super) name: String,
+    pub(super) ty: &'static str,
+    /// The clock at its last schema change. A history has its values only in rows that were written later.
+    pub(super) since: u64,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Row {
+    pub(super) ver: u64,
+    /// Determines its key. Rows reuse the slots of deleted ones.
+    pub(super) slot: u16,
+}
+
+/// A row change, as a history must show it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Change {
+    pub(super) uid: u64,
+    pub(super) ver: u64,
+    pub(super) is_delete: bool,
+}
+
+/// What happened to a table since the last rest.
+#[derive(Default)]
+pub(super) struct Round {
+    pub(super) changes: Vec<Change>,
+    /// A snapshot may have run, so the history need not have every change.
+    pub(super) had_snapshot: bool,
+    pub(super) changed_key: bool,
+    pub(super) had_unlogged_alter: bool,
+}
+
+pub(super) struct Table {
+    pub(super) name: &'static str,
+    pub(super) key: Key,
+    pub(super) targets: Vec<Target>,
+    /// It gets ordinary writes only. What happens to other tables must not affect it.
+    pub(super) is_bystander: bool,
+    pub(super) exists: bool,
+    pub(super) key_columns: Vec<Column>,
+    /// The columns that schema changes work on.
+    pub(super) columns: Vec<Column>,
+    /// By `uid`.
+    pub(super) rows: BTreeMap<u64, Row>,
+    /// The `uid` of the row that has huge values, until its next write.
+    pub(super) huge: Option<u64>,
+    pub(super) generation: u64,
+    clock: u64,
+    pub(super) round: Round,
+    /// The changes that its history must have.
+    pub(super) expected: Vec<Change>,
+    /// Its key changed during a snapshot, which then repeats rows in the history.
+    pub(super) may_repeat_rows: bool,
+}
+
+pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
+    let target = |database: &str, table: &str, is_slow| Target {
+        name: format!("{database}_{DATABASE}.{table}"),
+        is_history: database == "log",
+        is_slow,
+    };
+    let mut tables = vec![
+        Table::new("by_int", Key::Int, vec![target("up", "by_int", false), target("log", "by_int", false)], rng),
+        Table::new("by_pair", Key::Pair, vec![target("up", "by_pair", false), target("up", "pair_copy", true)], rng),
+        Table::new("by_text", Key::Text, vec![target("up", "by_text", false), target("log", "by_text", true)], rng),
+        Table::new("slow", Key::Int, vec![target("up", "slow", true)], rng),
+        Table::new("keyless", Key::None, vec![target("log", "keyless", false)], rng),
+        Table {
+            is_bystander: true,
+            ..Table::new("calm", Key::Int, vec![target("up", "calm", false), target("log", "calm", false)], rng)
+        },
+    ];
+    if settings.get("image") == "MINIMAL" {
+        // A history needs full row images.
+        tables.iter_mut().for_each(|table| table.targets.retain(|target| !target.is_history));
+        tables.retain(|table| !table.targets.is_empty());
+    }
+    tables
+}
+
+fn column(name: &str, ty: &'static str) -> Column {
+    Column { name: name.to_owned(), ty, since: 0 }
+}
+
+impl Table {
+    fn new(name: &'static str, key: Key, targets: Vec<Target>, rng: &mut Rng) -> Self {
+        let key_columns = match key {
+            Key::Int => vec![column("id", "INT")],
+            Key::Pair => vec![column("k1", "SMALLINT"), column("k2", "VARBINARY(8)")],
+            Key::Text => vec![column("name", "VARCHAR(12) COLLATE utf8mb4_general_ci")],
+            Key::None => Vec::new(),
+        };
+        Self {
+            name,
+            key,
+            targets,
+            is_bystander: false,
+            exists: false,
+            key_columns,
+            columns: ["v1", "v2", "v3"].map(|name| column(name, any_type(rng))).to_vec(),
+            rows: BTreeMap::new(),
+            huge: None,
+            generation: 0,
+            clock: 0,
+            round: Round::default(),
+            expected: Vec::new(),
+            may_repeat_rows: false,
+        }
+    }
+
+    pub(super) const fn tick(&mut self) -> u64 {
+        self.clock += 1;
+        self.clock
+    }
+
+    pub(super) fn has_history(&self) -> bool {
+        self.targets.iter().any(|target| target.is_history)
+    }
+
+    pub(super) fn all_columns(&self) -> Vec<Column> {
+        let fixed = ["uid", "ver", "gen", "wid"].map(|name| column(name, "BIGINT"));
+        let others = [column("day", "DATE")].into_iter().chain(BIG.map(|name| column(name, "LONGTEXT")));
+        self.key_columns.iter().cloned().chain(fixed).chain(self.columns.iter().cloned()).chain(others).collect()
+    }
+
+    pub(super) fn create_statement(&self) -> String {
+        let mut parts: Vec<String> = self.all_columns().iter().map(|c| format!("{} {}", c.name, c.ty)).collect();
+        let key: Vec<&str> = self.key_columns.iter().map(|column| column.name.as_str()).collect();
+        parts.extend((!key.is_empty()).then(|| format!("PRIMARY KEY ({})", key.join(", "))));
+        format!("CREATE TABLE {self} ({}) DEFAULT CHARSET utf8mb4", parts.join(", "))
+    }
+
+    pub(super) fn free_slot(&self, rng: &mut Rng) -> u16 {
+        std::iter::repeat_with(|| rng.u16(..1000)).find(|slot| self.rows.values().all(|row| row.slot != *slot)).unwrap()
+    }
+
+    /// The key columns with the literals of a slot. Different slots have different keys in every collation; a text's case is random.
+    pub(super) fn key_values(&self, slot: u16, rng: &mut Rng) -> Vec<(String, String)> {
+        let values = match self.key {
+            Key::Int => vec![(i32::from(slot) - 100).to_string()],
+            Key::Pair => {
+                let bytes = [[0, 1, 2, b'A', 255][usize::from(slot / 20 % 5)], u8::try_from(slot / 100).unwrap()];
+                vec![(slot % 20).to_string(), format!("X'{}'", hex(&bytes))]
+            }
+            Key::Text => {
+                let name = format!("{}{slot}", ["a", "b", "é", "e", "z", "\x01x", "_"][usize::from(slot % 7)]);
+                vec![text_literal(&if rng.bool() { name.to_uppercase() } else { name })]
+            }
+            Key::None => Vec::new(),
+        };
+        self.key_columns.iter().map(|column| column.name.clone()).zip(values).collect()
+    }
+
+    /// A resync may have emptied its history.
+    pub(super) fn forget_history(&mut self) {
+        self.expected.clear();
+        self.round.had_snapshot = true;
+    }
+
+    /// Moves what is certain of the round's changes to what the history must have.
+    pub(super) fn expect_round(&mut self) {
+        let changes = std::mem::take(&mut self.round.changes);
+        if self.round.had_snapshot {
+            self.may_repeat_rows |= self.round.changed_key;
+        } else {
+            self.expected.extend(changes);
+        }
+    }
+}
+
+impl fmt::Display for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{DATABASE}.{}", self.name)
+    }
+}

@@ -1,0 +1,73 @@
+//! The record of one run: what happened when, and how often. Its files are kept if the run fails.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::SystemTime;
+
+pub(super) struct Trace {
+    dir: PathBuf,
+    counts: Mutex<BTreeMap<&'static str, u64>>,
+    /// How often a person had to act, by reason.
+    interventions: Mutex<BTreeMap<String, u64>>,
+}
+
+impl Trace {
+    pub(super) fn new(seed: u64) -> Self {
+        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("chaos-{seed}-{}", std::process::id()));
+        fs::create_dir_all(&dir).unwrap();
+        Self { dir, counts: Mutex::default(), interventions: Mutex::default() }
+    }
+
+    /// Adds a line to `trace.log`, with the time of day as the engine's log has it.
+    pub(super) fn note(&self, text: impl Display) {
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
+        let (hour, minute, second) = (now.as_secs() / 3600 % 24, now.as_secs() / 60 % 60, now.as_secs() % 60);
+        self.append("trace.log", &format!("{hour:02}:{minute:02}:{second:02}.{:03} {text}\n", now.subsec_millis()));
+    }
+
+    pub(super) fn append(&self, file: &str, text: &str) {
+        let mut file = fs::File::options().create(true).append(true).open(self.dir.join(file)).unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+    }
+
+    pub(super) fn count(&self, what: &'static str, n: usize) {
+        *self.counts.lock().unwrap().entry(what).or_default() += n as u64;
+    }
+
+    pub(super) fn counted(&self, what: &str) -> u64 {
+        self.counts.lock().unwrap().get(what).copied().unwrap_or(0)
+    }
+
+    pub(super) fn intervention(&self, reason: String) {
+        *self.interventions.lock().unwrap().entry(reason).or_default() += 1;
+    }
+
+    pub(super) fn summary(&self) -> String {
+        let counts: Vec<_> = self.counts.lock().unwrap().iter().map(|(what, n)| format!("{n} {what}")).collect();
+        let interventions = self.interventions.lock().unwrap();
+        let reasons: Vec<_> = interventions.iter().map(|(reason, n)| format!("\n  {n} x {reason}")).collect();
+        let total: u64 = interventions.values().sum();
+        format!("{}\n  a person was needed {total} time(s){}", counts.join(", "), reasons.concat())
+    }
+
+    /// The end of each file, and where all of it is.
+    pub(super) fn excerpt(&self) -> String {
+        let mut text = format!("the complete logs are in {}", self.dir.display());
+        for path in fs::read_dir(&self.dir).unwrap().map(|entry| entry.unwrap().path()) {
+            let file = fs::read_to_string(&path).unwrap();
+            let lines: Vec<String> = file.lines().map(|line| line.chars().take(300).collect()).collect();
+            text += &format!("\n--- {}\n{}", path.display(), lines[lines.len().saturating_sub(60)..].join("\n"));
+        }
+        text
+    }
+
+    pub(super) fn discard(self) {
+        if std::env::var_os("MILLSTREAM_KEEP").is_none() {
+            fs::remove_dir_all(self.dir).unwrap();
+        }
+    }
+}
