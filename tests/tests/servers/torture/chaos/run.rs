@@ -64,6 +64,10 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
     let result = rest::wait_for_start(&mut run).and_then(|()| {
         (1..=rounds).try_for_each(|round| {
             trace.note(format!("ROUND {round}"));
+            if round % 2 == 0 {
+                // Every table is live now, and at this rate the sweep lasts through the round's schema changes and faults.
+                run.start("verify --json --show-values --rows-per-second 150");
+            }
             run.storm(&mut tables, &mut source, &settings, &mut rng.fork())?;
             trace.note("REST");
             rest::check(&mut run, &mut tables, &mut rng.fork())?;
