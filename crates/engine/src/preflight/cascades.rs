@@ -42,6 +42,8 @@ pub(crate) async fn warnings(
             }
             // Said where the table is tried.
             Err(e) if e.is_access_denied() => {}
+            // It was dropped since the catalog was read.
+            Err(e) if e.server_error().is_some_and(|e| matches!(e.code, 1049 | 1146)) => {}
             Err(e) => return Err(e),
         }
     }
