@@ -7,14 +7,12 @@ use millstream_binlog::Position;
 use super::event::{Barrier, Context, Described, Description, TableAction};
 use super::resumption::Resumption;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
-use super::{KEEPS_ROWS, QuarantinedTarget, Topology, impossible};
-use crate::checkpoint::{NotFollowed, Quarantine, Renewal, Step, TableUpdate, TableWrite};
+use super::{Topology, impossible};
+use crate::checkpoint::{NotFollowed, Renewal, Step, TableUpdate, TableWrite};
 use crate::config::{Drops, Reread};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::key::KeyRange;
-use crate::metrics::Quarantined;
-use crate::reason::StopReason;
 use crate::schema::ident::{QualifiedName, quoted};
 
 impl Topology {
@@ -154,7 +152,7 @@ impl Topology {
         let (renewal, request) = (self.source(name)?.renewal.as_deref(), self.request(name));
         let must_ask = (context.policy)(name).reread == Reread::Ask;
         if let Some(reason) =
-            self.conflict(&description).or_else(|| self.needs_decision(renewal?, &description, request, must_ask))
+            self.conflict(&description).or_else(|| Self::needs_decision(renewal?, &description, request, must_ask))
         {
             return self.refuse(name, reason);
         }
@@ -217,7 +215,7 @@ impl Topology {
             notes.recovered(&table.column_names(), keeps);
             notes.supersede(excluded);
         }
-        let (mut lasts, mut kept_modes, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut lasts, mut kept_modes) = (Vec::new(), Vec::new());
         for (route, mode) in routes {
             let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
             let detached = old.and_then(|renewal| renewal.detached(&route));
@@ -240,17 +238,7 @@ impl Topology {
                     }
                     Resumption::Wait(why) => destination.state = DestinationState::Quarantined(why.clone()),
                     Resumption::KeepsRows => {
-                        let text =
-                            format!("{} does not follow {:?}: {KEEPS_ROWS}", destination.name, renewal.statement);
-                        let why =
-                            Quarantine { at: since, reason: StopReason::Statement.marked(&text), since: context.now };
-                        stopped.push(Quarantined::new(
-                            name.to_string(),
-                            destination.name.to_string(),
-                            &why.at,
-                            why.reason.clone(),
-                        ));
-                        destination.state = DestinationState::Quarantined(why);
+                        return Err(impossible(format_args!("{name} is added, and would lose rows")));
                     }
                 }
                 kept_modes.extend((!destination.is_reset()).then_some(mode));
@@ -269,9 +257,6 @@ impl Topology {
         notes.keeps_rows &= !request.discard || kept_modes.contains(&TableMode::Upsert);
         self.source_mut(name)?.notes = notes;
         let source = self.source(name)?;
-        for target in stopped {
-            QuarantinedTarget { way_out: self.way_out(name, source, &target.reason), target }.log();
-        }
         // What replaces a table is filled first, whatever the mode.
         let is_filled = |d: &Destination| d.rebuild.is_some() || d.is_reset();
         let live = barrier.skips_snapshot && !self.targets_of(source).any(|(_, d)| is_filled(d));

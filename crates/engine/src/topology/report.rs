@@ -46,8 +46,9 @@ impl Topology {
             if let (CaptureState::Refused, Some(reason), Some(renewal)) =
                 (&source.state, &source.refusal, &source.renewal)
             {
+                let flag = if self.must_discard(source) { "--truncate " } else { "" };
                 let way_out =
-                    format!("Do what the reason says. `millstream resync -c FILE {name}` tries the table again.");
+                    format!("Do what the reason says. `millstream resync -c FILE {flag}{name}` tries the table again.");
                 for target in renewal.targets.iter().map(QualifiedName::from) {
                     let at = renewal.detached(&target).map(|detached| detached.at.clone()).unwrap_or_default();
                     add(&target, &at, &StopReason::Statement.marked(reason), way_out.clone());
@@ -73,7 +74,8 @@ impl Topology {
     pub(crate) fn must_discard(&self, source: &SourceTable) -> bool {
         let is_upsert =
             |(_, d): (_, &super::Destination)| d.is_quarantined() && d.mode == crate::delivery::TableMode::Upsert;
-        source.notes.keeps_rows && self.targets_of(source).any(is_upsert)
+        source.renewal.as_ref().is_some_and(|renewal| renewal.notes.keeps_rows)
+            || source.notes.keeps_rows && self.targets_of(source).any(is_upsert)
     }
 
     pub(super) fn way_out(&self, name: &QualifiedName, source: &SourceTable, reason: &str) -> String {

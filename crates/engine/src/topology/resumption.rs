@@ -1,8 +1,8 @@
 //! What becomes of a table's old destinations when a table of its name is captured again.
 
+use super::Topology;
 use super::change::{KEEPS_ROWS, MUST_ASK};
 use super::event::Description;
-use super::{Policy, Topology};
 use crate::checkpoint::{Quarantine, Renewal, Request, Unfinished};
 use crate::delivery::TableMode;
 use crate::schema::ident::QualifiedName;
@@ -16,7 +16,7 @@ pub(super) enum Resumption<'r> {
     Continue,
     /// It stays quarantined: a history with a gap, or a table that a rebuild would take rows from.
     Wait(&'r Quarantine),
-    /// The same for such a table that is not quarantined yet.
+    /// Such a table that is not quarantined. Its source is refused.
     KeepsRows,
 }
 
@@ -39,23 +39,18 @@ impl<'r> Resumption<'r> {
 impl Topology {
     /// Why none of a table's old destinations may get its rows without a request.
     pub(super) fn needs_decision(
-        &self,
         renewal: &Renewal,
         description: &Description,
         request: Request,
         must_ask: bool,
     ) -> Option<String> {
-        let Policy { stops_for_one, atomic, .. } = &self.policy;
         let obstacle =
             |(route, mode): &(QualifiedName, TableMode)| match Resumption::of(renewal, (route, *mode), request) {
                 Resumption::Reset => None,
                 _ if renewal.detached(route).is_some_and(|target| target.mode != *mode) => {
                     Some(("it was filled in another mode before", "--truncate "))
                 }
-                // It may not be quarantined by itself.
-                Resumption::KeepsRows if *stops_for_one || atomic.as_deref() == Some(&*route.database) => {
-                    Some((KEEPS_ROWS, "--truncate "))
-                }
+                Resumption::KeepsRows => Some((KEEPS_ROWS, "--truncate ")),
                 _ => (must_ask && !request.is_any()).then_some((MUST_ASK, "")),
             };
         let old = description.routes.iter().filter(|(route, _)| renewal.owns(route));

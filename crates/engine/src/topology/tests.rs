@@ -298,28 +298,28 @@ fn kept_rows_are_never_rebuilt_away_and_the_advice_spares_the_history() {
 }
 
 #[test]
-fn kept_rows_stop_only_their_own_target_when_the_table_is_replaced() {
-    for history_fails in [false, true] {
-        let mut bench = Bench::in_state("creating");
-        bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
-        bench.apply(Bench::replaced(false));
-        bench.capture("t");
-        let [QuarantinedTarget { target, way_out }] = &bench.topology.quarantined()[..] else {
-            panic!("not one target")
-        };
-        assert!(target.target == "ods.t" && way_out.contains("--truncate --quarantined d.t`"), "{way_out}");
-        bench.apply(TableEvent::StepEnded(HISTORY, Outcome::Done));
-        if history_fails {
-            bench.apply(TableEvent::Failed(HISTORY, failure(Cause::Destination)));
-        }
-        bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::recover(true))]));
-        if history_fails {
-            bench.capture("t");
-        } else {
-            bench.apply(barrier(10));
-        }
-        let [upsert, history] = [UPSERT, HISTORY].map(|no| bench.topology.destination(no).unwrap());
-        assert!(upsert.is_reset() && !history.is_reset() && history.rebuild.is_some() == history_fails);
-        assert!(!bench.topology.source(&t()).unwrap().notes.keeps_rows);
+fn a_replaced_table_with_kept_rows_is_refused_and_counts_as_quarantined() {
+    let mut bench = Bench::in_state("creating");
+    bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
+    bench.apply(Bench::replaced(false));
+    bench.apply(bench.found("t"));
+    bench.apply(barrier(10));
+    let source = bench.topology.source(&t()).unwrap();
+    assert!(matches!(source.state, CaptureState::Refused) && bench.topology.must_discard(source));
+    let quarantined = bench.topology.quarantined();
+    assert!(quarantined.len() == 2 && quarantined[0].way_out.contains("--truncate d.t`"));
+}
+
+#[test]
+fn discarding_kept_rows_rebuilds_a_quarantined_history_instead_of_emptying_it() {
+    let mut bench = Bench::in_state("creating");
+    bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
+    for no in [UPSERT, HISTORY] {
+        bench.apply(TableEvent::Failed(no, failure(Cause::Destination)));
     }
+    bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::recover(true))]));
+    bench.capture("t");
+    let [upsert, history] = [UPSERT, HISTORY].map(|no| bench.topology.destination(no).unwrap());
+    assert!(upsert.is_reset() && history.rebuild.is_some());
+    assert!(!bench.topology.source(&t()).unwrap().notes.keeps_rows);
 }
