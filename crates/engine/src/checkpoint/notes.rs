@@ -31,7 +31,7 @@ pub(crate) struct TableNotes {
     pub(crate) keeps_rows: bool,
     /// Append targets lack rows that came with a partition.
     pub(crate) history_lacks_rows: bool,
-    /// Append targets hold the history of an earlier table of this name, which a full scan that begins anew leaves alone: the first
+    /// Append targets hold the history of an earlier table of this name, which a restarted full scan leaves alone: the first
     /// sequence numbers of this one's rows, and of its changes.
     pub(crate) history_end: Option<(i64, i64)>,
     /// Columns of the tables in Doris that a rebuild may do without: what they hold is read again under another name, or is to be dropped.

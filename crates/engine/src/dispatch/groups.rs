@@ -175,7 +175,7 @@ impl Dispatcher {
         group.targets.iter().all(|index| self.target(*index).is_some_and(|t| self.topology.may_read(t.no)))
     }
 
-    /// The groups that are not live and may be read now: in one piece (`whole`), or in chunks.
+    /// The groups that are not live and may be read now: by a full table scan (`whole`), or in chunks.
     pub(crate) fn to_read(&self, whole: bool) -> impl Iterator<Item = (&Captured, GroupId)> {
         let begun = self.merge.is_start_passed();
         let chunked = begun && !whole && self.merge.not_live().len() > self.full_scans.len();

@@ -55,7 +55,7 @@ pub(crate) struct Background {
 async fn next_of(tasks: &mut JoinSet<Finished>) -> Finished {
     match tasks.join_next().await {
         Some(Ok(finished)) => finished,
-        // A task never panics by itself.
+        // These tasks are never cancelled, and a panic aborts a release build.
         Some(Err(_)) | None => core::future::pending().await,
     }
 }
