@@ -718,10 +718,17 @@ mod tests {
         assert_eq!(push(&[(1, 12), (0, 7)], 5, Op::Update).unwrap(), Pushed::Onto);
         assert_eq!(push(&[(1, 12), (0, 8), (3, 9)], 6, Op::Update).unwrap(), Pushed::Onto);
         assert_eq!(push(&[(1, 13)], 7, Op::Delete).unwrap(), Pushed::Whole);
-        assert!(push(&[(1, 13), (0, 1)], 8, Op::Update).unwrap_err().to_string().contains("after it was deleted"));
+        assert!(
+            push(&[(1, 13), (0, 1)], 8, Op::Update).unwrap_err().to_string().contains("row that was already deleted")
+        );
         assert_eq!(push(&[(1, 14), (0, 1)], 9, Op::Update).unwrap(), Pushed::Alone);
         assert_eq!(push(&[(1, 14)], 10, Op::Delete).unwrap(), Pushed::Whole);
-        assert!(push(&[(0, 1)], 11, Op::Update).unwrap_err().to_string().contains("lacks the column"));
+        assert!(
+            push(&[(0, 1)], 11, Op::Update)
+                .unwrap_err()
+                .to_string()
+                .contains("the column is missing from the row image")
+        );
         assert!(batch.creates());
         assert_eq!((batch.rows(), batch.live_rows()), (9, 5));
         let bodies = batch.bodies();

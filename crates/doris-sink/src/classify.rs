@@ -179,36 +179,41 @@ impl fmt::Display for FatalCause {
     /// Describes the problem and how to fix it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::DataQuality => "Doris refused rows for their data; compare the table's columns with the source",
-            Self::TooManySegments => "the load has too many segments (-238); lower flush.bytes",
-            Self::TooLarge => "the load is larger than the BE takes; lower flush.bytes or raise streaming_load_max_mb",
-            Self::Auth => {
-                "check sink.user and sink.password; the account needs SELECT, LOAD, CREATE, ALTER and DROP on its databases"
+            Self::DataQuality => {
+                "Doris rejected rows with invalid data; compare the table's columns with the source table"
             }
-            Self::UnknownTable => "the database or table is not there; was it dropped?",
-            Self::UnknownColumn => "the table's columns are not what they were; was it altered?",
+            Self::TooManySegments => "the load has too many segments (-238); reduce sink.flush.bytes",
+            Self::TooLarge => {
+                "the load exceeds the BE's size limit; reduce sink.flush.bytes or increase streaming_load_max_mb on \
+                 the BEs"
+            }
+            Self::Auth => "the Doris user or password is wrong, or a privilege is missing",
+            Self::UnknownTable => "the database or table does not exist; check whether it was dropped",
+            Self::UnknownColumn => {
+                "the table's columns do not match the load; check whether the table was altered in Doris"
+            }
             Self::TwoPhaseUnsupported => {
-                "this cluster has no two-phase commit for merge-on-write tables; set delivery = \"label\""
+                "this cluster does not support two-phase commit for merge-on-write tables; set delivery = \"label\""
             }
             Self::TransactionUnsupported => {
-                "a transaction over several tables needs Doris 3.0 or later with storage and compute together; remove atomic = true"
+                "multi-table transactions require Doris 3.0 or later in compute-storage coupled mode; remove atomic \
+                 = true"
             }
             Self::Disobeyed => {
-                "the server did not load as asked (group commit, or one phase for two); is a proxy dropping headers?"
+                "Doris did not use the requested commit mode; check whether a proxy removes HTTP headers"
             }
             Self::Redirect => "the redirect was not followed",
-            Self::BadRequest => "Doris does not understand the request; is it 2.1 or later?",
+            Self::BadRequest => "Doris rejected the request as invalid; check that its version is 2.1 or later",
             Self::LabelFinished => {
-                "the label is already committed; two engines may be running on copies of one state directory"
+                "the label is already committed; two millstream processes may be using copies of the same state \
+                 directory"
             }
-            Self::WrongState => "the transaction is in another state than expected",
-            Self::Unknown => "Doris keeps refusing it",
-            Self::NoComputeGroup => {
-                "name a compute group with sink.compute_group, or give the account one that it uses by default"
-            }
+            Self::WrongState => "the transaction is in an unexpected state",
+            Self::Unknown => "millstream has no specific advice for this Doris error",
+            Self::NoComputeGroup => "set sink.compute_group, or give the Doris user a default compute group",
             Self::WholeRowsOnly => {
-                "the table takes whole rows alone (CLUSTER BY does that): set binlog_row_image = FULL at the source, or make the table \
-                 without it"
+                "the table does not support partial updates (for example, because it uses CLUSTER BY); set \
+                 binlog_row_image = FULL on the source, or recreate the table without CLUSTER BY"
             }
         })
     }
@@ -417,7 +422,7 @@ pub fn classify_load(reply: Result<LoadReply, NoReply>, rows: u64, two_phase: Tw
             return LoadOutcome::Ambiguous { message: http_message(status, &text).to_string() };
         }
         Err(NoReply::Unreadable { text }) => {
-            return LoadOutcome::Ambiguous { message: format!("a reply that is none of Doris': {text}") };
+            return LoadOutcome::Ambiguous { message: format!("the reply is not a valid Doris reply: {text}") };
         }
     };
     let disobeyed = |text: &str| LoadOutcome::Fatal {
@@ -429,13 +434,13 @@ pub fn classify_load(reply: Result<LoadReply, NoReply>, rows: u64, two_phase: Tw
         LoadStatus::LabelExists(existing) => LoadOutcome::Exists { existing, txn_id: related_txn(&reply.message) },
         LoadStatus::Success | LoadStatus::PublishTimeout => {
             if reply.group_commit {
-                return disobeyed("the reply says GroupCommit");
+                return disobeyed("the load used group commit, which was not requested");
             }
             if reply.two_phase.is_some_and(|done| done != (two_phase == TwoPhase::Yes)) {
-                return disobeyed("the reply's TwoPhaseCommit is not what was asked for");
+                return disobeyed("TwoPhaseCommit in the reply does not match the request");
             }
             if two_phase == TwoPhase::Yes && reply.status == LoadStatus::PublishTimeout {
-                return disobeyed("a load in two phases was published");
+                return disobeyed("a two-phase load was published before its commit");
             }
             let LoadReply { total, loaded, filtered, unselected, .. } = reply;
             if (total, loaded, filtered, unselected) != (Some(rows), Some(rows), Some(0), Some(0)) {
@@ -493,14 +498,14 @@ pub fn classify_no_redirect(reply: Result<LoadReply, NoReply>) -> LoadOutcome {
         }
         Err(NoReply::Http { status, text }) => retry(http_message(status, &text)),
         Err(NoReply::Unreadable { text }) => {
-            retry(Message { code: None, text: format!("a reply that is none of an FE's: {text}") })
+            retry(Message { code: None, text: format!("the reply is not a valid FE reply: {text}") })
         }
         // Going on would begin loads without a body.
         Ok(reply) => LoadOutcome::Fatal {
             cause: FatalCause::BadRequest,
             message: Message {
                 code: None,
-                text: format!("the address in sink.fe answers as a BE does ({}); it must be an FE's", reply.message),
+                text: format!("the address in sink.fe is a BE ({}); use the address of an FE", reply.message),
             },
             error_url: None,
         },
@@ -547,7 +552,7 @@ fn txn_failure(reply: Result<TxnReply, NoReply>) -> TxnFailure {
             TxnFailure::Fatal(FatalCause::BadRequest, http_message(status, &text))
         }
         Err(NoReply::Http { status, text }) => TxnFailure::Retry(http_message(status, &text).to_string()),
-        Err(NoReply::Unreadable { text }) => TxnFailure::Retry(format!("a reply that is none of Doris': {text}")),
+        Err(NoReply::Unreadable { text }) => TxnFailure::Retry(format!("the reply is not a valid Doris reply: {text}")),
     }
 }
 

@@ -86,8 +86,8 @@ impl Cluster {
         names.into_iter().filter_map(move |(what, name, reason)| {
             Some(RefusedColumn {
                 column: format!("{database}.{table}"),
-                reason: format!("'{name}' cannot be the name of a {what}: {}", reason?).into(),
-                hint: "name another target with a [[route]]",
+                reason: format!("'{name}' is not a valid Doris {what} name: {}", reason?).into(),
+                hint: "choose another target name with a [[route]]",
             })
         })
     }
@@ -98,24 +98,31 @@ impl Cluster {
         Some(RefusedColumn {
             column: name.to_owned(),
             reason: self.bad_column(name, beyond)?.into(),
-            hint: "rename the column at the source, or exclude it with a [[table]]",
+            hint: "rename the column in the source, or exclude it in a [[table]] section",
         })
     }
 
     fn refused_database(self, name: &str) -> Option<&'static str> {
-        (!is_plain(name) || length(name) > LONGEST.0)
-            .then_some("letters, digits, - and _ may be in it, a letter first, at most 64")
+        (!is_plain(name) || length(name) > LONGEST.0).then_some(
+            "it must start with a letter, contain only letters, digits, - and _, and have at most 64 \
+                 characters",
+        )
     }
 
     fn refused_table(self, name: &str) -> Option<&'static str> {
         if name.is_empty() || length(name) > LONGEST.0 {
-            Some("it has 1 to 64 characters")
+            Some("it must have 1 to 64 characters")
+        } else if name.chars().any(char::is_control) {
+            Some("it contains a control character, such as a tab or a line break")
         } else if self.is_before(4, 0) {
-            (!is_plain(name)).then_some("before Doris 4.0 letters, digits, - and _ may be in it, a letter first")
-        } else if name.contains(['/', '%', '$']) || matches!(name, "." | "..") || name.chars().any(char::is_control) {
-            Some("Doris takes no loads for names with /, % or $")
+            (!is_plain(name))
+                .then_some("before Doris 4.0, it must start with a letter and contain only letters, digits, - and _")
+        } else if matches!(name, "." | "..") {
+            Some("Stream Load does not support the names . and ..")
+        } else if name.contains(['/', '%', '$']) {
+            Some("Stream Load does not support names that contain /, % or $")
         } else if name.ends_with(char::is_whitespace) || name.contains("_#TEMP#_") {
-            Some("Doris does not take it")
+            Some("it must not end with whitespace or contain _#TEMP#_")
         } else {
             None
         }
@@ -124,26 +131,27 @@ impl Cluster {
     fn bad_column(self, name: &str, beyond: bool) -> Option<&'static str> {
         let lower = name.to_ascii_lowercase();
         if lower.starts_with("_ms_") || lower.starts_with("__doris_") {
-            return Some("the names _ms_… and __DORIS_… are reserved for the replication itself");
+            return Some("names that start with _ms_ or __DORIS_ are reserved for millstream and Doris");
         }
         if name.is_empty() || length(name) > LONGEST.1 {
-            return Some("Doris' column names have 1 to 256 characters");
+            return Some("Doris column names must have 1 to 256 characters");
         }
         if name.chars().any(|c| c.is_control() && c != '\t') {
-            return Some("a control character in a name cannot be sent in a load's column list");
+            return Some("the name contains a control character, which cannot be sent in a Stream Load header");
         }
         if !self.is_before(4, 0) {
             let parts = name.split('.').any(str::is_empty);
             return if name.ends_with(char::is_whitespace) {
-                Some("Doris takes no column name that ends with a space")
+                Some("Doris does not allow a column name that ends with whitespace")
             } else {
                 parts.then_some(
-                    "Doris cannot load into a column whose name begins or ends with a dot, or has two in a row",
+                    "Doris cannot load a column whose name starts or ends with a dot, or contains two consecutive \
+                     dots",
                 )
             };
         }
         if name.starts_with("mv_") || name.starts_with("mva_") {
-            return Some("before Doris 4.0 names that begin with mv_ or mva_ are kept for materialized views");
+            return Some("before Doris 4.0, names that start with mv_ or mva_ are reserved for materialized views");
         }
         // Later versions of 3.0 let the setting add names, and take none away.
         let strict = beyond && self.release.is_some_and(|release| release < (3, 0, 6));
@@ -157,7 +165,7 @@ impl Cluster {
                 || angle(c)
         };
         let taken = name.starts_with(first) && name.chars().skip(1).all(rest);
-        (!taken).then_some("before Doris 4.0 a column's name may not have these characters")
+        (!taken).then_some("the name contains characters that Doris does not allow in column names before version 4.0")
     }
 
     /// The `columns` header as this cluster reads it. A column's name with a dot is written in parts from 4.0 on (written whole it
@@ -293,8 +301,14 @@ mod tests {
         let text: Vec<String> = refused.iter().map(ToString::to_string).collect();
         assert_eq!(text.len(), 3, "{text:?}");
         assert!(
-            text[0].contains("'o.ds' cannot be the name of a database") && text[1].contains("[[route]]"),
+            text[0].contains("'o.ds' is not a valid Doris database name") && text[1].contains("[[route]]"),
             "{text:?}"
         );
+    }
+
+    #[test]
+    fn an_invalid_table_name_is_reported_with_its_own_cause() {
+        let cluster = Cluster { release: None, cloud: false };
+        assert!(cluster.refused_table("a\nb").unwrap().contains("control character"));
     }
 }

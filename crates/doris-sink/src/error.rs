@@ -1,3 +1,5 @@
+//! The error type of this crate, and how errors are classified for retries.
+
 use core::fmt;
 
 use crate::classify::FatalCause;
@@ -140,11 +142,11 @@ impl fmt::Display for SinkError {
         match &*self.0 {
             Kind::Config { text } => f.write_str(text),
             Kind::Transport { what, .. } => write!(f, "{what} failed"),
-            Kind::Refused { what, cause, text } => write!(f, "{what} is refused: {text}; {cause}"),
+            Kind::Refused { what, cause, text } => write!(f, "{what} failed: {text}; {cause}"),
             Kind::RowCount { what, text } => write!(f, "{what} did not load every row: {text}"),
-            Kind::GaveUp { what, text } => write!(f, "{what} still fails: {text}"),
-            Kind::LabelWornOut { what } => write!(f, "{what} was aborted too often under one label"),
-            Kind::Sql { what, .. } => write!(f, "{what} over Doris' SQL port failed"),
+            Kind::GaveUp { what, text } => write!(f, "{what} did not succeed: {text}"),
+            Kind::LabelWornOut { what } => write!(f, "{what} was aborted too many times with the same label"),
+            Kind::Sql { what, .. } => write!(f, "{what} failed on the Doris SQL port"),
             Kind::Unexpected { what, text } => write!(f, "{what}: unexpected reply: {text}"),
         }
     }

@@ -33,7 +33,7 @@ impl fmt::Display for LabelOverflow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} {} does not fit into a label: start a new pipeline with an empty state directory",
+            "{} {} is too large for a load label; start a new pipeline with an empty state directory",
             self.field, self.value
         )
     }
@@ -47,7 +47,7 @@ pub struct NotALabel;
 
 impl fmt::Display for NotALabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("not a label of millstream")
+        f.write_str("not a millstream load label")
     }
 }
 

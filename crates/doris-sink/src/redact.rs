@@ -20,14 +20,14 @@ const QUOTES: [&str; 9] = [
 const REASONS: [(&str, &str); 10] = [
     ("no partition", "the table has no partition for it"),
     ("too long", "a value is longer than its column"),
-    ("null", "NULL for a column that takes none"),
+    ("null", "a NOT NULL column received NULL"),
     ("decimal", "a number does not fit its DECIMAL column"),
-    ("partial update", "it is changed in part, and its key is not in the table"),
+    ("partial update", "it is a partial update of a key that is not in the table"),
     ("strict mode", "a value does not fit its column's type"),
-    ("column number", "it has another number of values than the load has columns"),
-    ("utf8", "it is not UTF-8"),
-    ("utf-8", "it is not UTF-8"),
-    ("json", "its JSON cannot be read"),
+    ("column number", "its number of values does not match the columns of the load"),
+    ("utf8", "it is not valid UTF-8"),
+    ("utf-8", "it is not valid UTF-8"),
+    ("json", "its JSON is invalid"),
 ];
 
 /// `message` of a load, and the `page` that its error URL shows, with column and reason in the place of rows.
@@ -45,9 +45,9 @@ pub(crate) fn without_rows(message: &str, page: &str) -> String {
     let lower = own.replace(column.unwrap_or_default(), "").to_ascii_lowercase();
     let reason = REASONS.iter().find(|(words, _)| lower.contains(words)).map(|(_, reason)| format!(": {reason}"));
     format!(
-        "{}; a row is refused{}{} (log_values = true quotes it)",
+        "{}; a row was rejected{}{} (set log_values = true to see the row)",
         head.trim_end_matches([' ', '(', ',', ';']),
-        column.map(|name| format!(" for its column `{name}`")).unwrap_or_default(),
+        column.map(|name| format!(" because of column `{name}`")).unwrap_or_default(),
         reason.unwrap_or_default()
     )
 }
@@ -68,8 +68,8 @@ mod tests {
                 "`nullable`: a value is longer",
             ),
             ("column_name[p], decimal value is not valid for definition, value=SECRET", "`p`: a number"),
-            ("no partition for this tuple. tuple= SECRET column(SECRET)", "refused: the table has no partition"),
-            ("SECRET is something new", "a row is refused ("),
+            ("no partition for this tuple. tuple= SECRET column(SECRET)", "rejected: the table has no partition"),
+            ("SECRET is something new", "a row was rejected ("),
         ] {
             for text in [
                 without_rows("too many filtered rows", reason),

@@ -402,17 +402,20 @@ impl TargetTable {
             Mode::Append => Model::Duplicate,
         };
         if existing.model != wanted {
-            out.push(format!("the table is {}, {} mode needs {wanted}", existing.model, self.mode));
+            out.push(format!("the table is {}, but {} mode requires {wanted}", existing.model, self.mode));
         }
         if self.mode == Mode::Upsert {
             match (&existing.sequence_type, &existing.sequence_col) {
                 (Some(ty), _) if ty.eq_ignore_ascii_case("bigint") => {}
-                (Some(ty), _) => out.push(format!("function_column.sequence_type is {ty}, it must be bigint")),
+                (Some(ty), _) => out.push(format!("function_column.sequence_type is {ty}, but must be bigint")),
                 (None, Some(col)) => out.push(format!(
-                    "the sequence is taken from column `{col}`, it must be the hidden column (function_column.sequence_type = bigint)"
+                    "the sequence column is `{col}`, but must be the hidden column (function_column.sequence_type = \
+                     bigint)"
                 )),
                 (None, None) => {
-                    out.push("there is no sequence column (function_column.sequence_type = bigint)".to_owned());
+                    out.push(
+                        "the table has no sequence column (it needs function_column.sequence_type = bigint)".to_owned(),
+                    );
                 }
             }
             if !existing.merge_on_write {
@@ -423,7 +426,7 @@ impl TargetTable {
         let same_keys = keys.len() == existing.keys.len()
             && keys.iter().zip(&existing.keys).all(|(a, b)| a.eq_ignore_ascii_case(b));
         if !same_keys {
-            out.push(format!("the key is ({}), it must be ({})", existing.keys.join(", "), keys.join(", ")));
+            out.push(format!("the key is ({}), but must be ({})", existing.keys.join(", "), keys.join(", ")));
         }
         for column in &self.columns {
             let Some(found) = existing.columns.iter().find(|found| found.name.eq_ignore_ascii_case(&column.name))
@@ -433,10 +436,10 @@ impl TargetTable {
             };
             if !column.doris_type.fits_described(&found.type_text) {
                 let (name, ty, wanted) = (&column.name, &found.type_text, column.doris_type);
-                out.push(format!("column `{name}` is {ty}, it must be {wanted}"));
+                out.push(format!("column `{name}` is {ty}, but must be {wanted}"));
             }
             if column.nullable && !found.nullable {
-                out.push(format!("column `{}` is NOT NULL, it must allow NULL", column.name));
+                out.push(format!("column `{}` is NOT NULL, but must allow NULL", column.name));
             }
         }
         for found in &existing.columns {
@@ -444,7 +447,7 @@ impl TargetTable {
             let may_lack = found.nullable || filled.contains(&found.name);
             if !hidden && !may_lack && !self.columns.iter().any(|column| column.name.eq_ignore_ascii_case(&found.name))
             {
-                out.push(format!("column `{}` does not exist at the source, and has no default", found.name));
+                out.push(format!("column `{}` does not exist in the source and has no default value", found.name));
             }
         }
         out
@@ -554,18 +557,15 @@ mod tests {
         let target = TargetTable::plan(&schema(), "ods", "t", Mode::Upsert).unwrap();
         type Change = fn(&mut ExistingTable);
         let cases: [(Change, &str); 11] = [
-            (|t| t.model = Model::Duplicate, "the table is DUPLICATE KEY, upsert mode needs UNIQUE KEY"),
-            (|t| t.sequence_type = None, "there is no sequence column"),
+            (|t| t.model = Model::Duplicate, "the table is DUPLICATE KEY, but upsert mode requires UNIQUE KEY"),
+            (|t| t.sequence_type = None, "the table has no sequence column"),
             (|t| t.sequence_type = Some("int".into()), "function_column.sequence_type is int"),
-            (
-                |t| (t.sequence_type, t.sequence_col) = (None, Some("at".into())),
-                "the sequence is taken from column `at`",
-            ),
+            (|t| (t.sequence_type, t.sequence_col) = (None, Some("at".into())), "the sequence column is `at`"),
             (|t| t.merge_on_write = false, "enable_unique_key_merge_on_write is not true"),
             (|t| t.keys.reverse(), "the key is (region, id), it must be (id, region)"),
             (|t| drop(t.columns.remove(2)), "column `note` VARCHAR(40) is missing"),
             (|t| t.columns[2].type_text = "varchar(39)".into(), "column `note` is varchar(39), it must be VARCHAR(40)"),
-            (|t| t.columns[2].nullable = false, "column `note` is NOT NULL, it must allow NULL"),
+            (|t| t.columns[2].nullable = false, "column `note` is NOT NULL, but must allow NULL"),
             (|t| t.columns[0].type_text = "bigint".into(), "column `id` is bigint, it must be LARGEINT"),
             (
                 |t| {
@@ -573,7 +573,7 @@ mod tests {
                     (more.name, more.nullable) = ("more".into(), false);
                     t.columns.push(more);
                 },
-                "column `more` does not exist at the source, and has no default",
+                "column `more` does not exist in the source and has no default value",
             ),
         ];
         for (change, expected) in cases {

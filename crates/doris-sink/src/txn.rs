@@ -221,7 +221,8 @@ impl LoadMachine {
             TwoPhase::No => (NOW, Step::Done { txn_id }),
             // Nobody but the holder of the record commits, and it has not seen this load yet.
             TwoPhase::Yes => {
-                let text = "a transaction of this label is committed, but this load was never handed over".to_owned();
+                let text =
+                    "a transaction with this label is already committed, but this process did not commit it".to_owned();
                 (NOW, Step::Fail(Failure::Fatal { cause: FatalCause::LabelFinished, text, error_url: None }))
             }
         }

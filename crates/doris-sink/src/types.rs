@@ -248,7 +248,7 @@ pub fn doris_type(column: &Column, key: bool) -> Result<DorisType, RefusedColumn
             Ok(DorisType::Decimal { precision: *precision, scale: *scale })
         }
         ColumnType::Decimal { precision, .. } => {
-            no_key(DorisType::String, &format!("DECIMAL of {precision} digits (Doris has 38)"))
+            no_key(DorisType::String, &format!("DECIMAL with {precision} digits (the Doris maximum is 38)"))
         }
         ColumnType::Bit { bits: 0 | 1 } => Ok(DorisType::Boolean),
         ColumnType::Bit { bits: 2..=63 } => Ok(DorisType::BigInt),

@@ -1,3 +1,5 @@
+//! Rows that are encoded outside their batch and appended to it later.
+
 use millstream_binlog::ColumnValue;
 
 use super::{Line, hash};

@@ -1,3 +1,5 @@
+//! The list of a batch's lines, stored in blocks so that it grows without copying.
+
 use super::Line;
 
 /// Lines of a block.

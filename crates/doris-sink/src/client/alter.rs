@@ -263,7 +263,7 @@ impl DorisClient {
         ours: Option<&str>,
         patience: Duration,
     ) -> Result<Altered, SinkError> {
-        let what = format!("changing the column {} of {database}.{table}", change.name());
+        let what = format!("changing column {} of {database}.{table}", change.name());
         let refused = |cause, text: String| SinkError::new(Kind::Refused { what: what.clone(), cause, text });
         let deadline = Instant::now().checked_add(patience);
         let (mut how, mut sent) = (Altered::Before, false);
@@ -280,12 +280,15 @@ impl DorisClient {
             }
             let existing = self.describe_table(database, table).await?;
             let existing =
-                existing.ok_or_else(|| refused(FatalCause::UnknownTable, "there is no such table".into()))?;
+                existing.ok_or_else(|| refused(FatalCause::UnknownTable, "the table does not exist".into()))?;
             if change.is_done(&existing) {
                 return Ok(how);
             }
             if core::mem::replace(&mut sent, true) {
-                return Err(refused(FatalCause::Unknown, "Doris says that it is done, and the table is not so".into()));
+                return Err(refused(
+                    FatalCause::Unknown,
+                    "Doris reported success, but the table does not show the change".into(),
+                ));
             }
             if let Some(ours) = ours.filter(|_| !change.is_light(&existing)) {
                 self.nothing_is_open(&what, database, ours).await?;
@@ -347,12 +350,12 @@ impl DorisClient {
             match now {
                 Some(now) if now.runs() => {
                     if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                        let text = format!("the job {} is {}", now.id, now.state);
+                        let text = format!("schema change job {} is still in state {}", now.id, now.state);
                         return Err(SinkError::new(Kind::GaveUp { what: what.to_owned(), text }));
                     }
                 }
                 Some(now) if now.state.eq_ignore_ascii_case("CANCELLED") => {
-                    let text = format!("the job {} was cancelled: {}", now.id, now.message);
+                    let text = format!("schema change job {} was cancelled: {}", now.id, now.message);
                     let (what, cause) = (what.to_owned(), FatalCause::Unknown);
                     return Err(SinkError::new(Kind::Refused { what, cause, text }));
                 }
@@ -369,8 +372,10 @@ impl DorisClient {
         match listed.iter().find(|txn| open(&txn.status)) {
             None => Ok(()),
             Some(txn) => {
-                let text =
-                    format!("it would wait for transaction {} ({}), which is open: commit it first", txn.id, txn.label);
+                let text = format!(
+                    "the schema change would wait for open transaction {} ({}), which must be committed first",
+                    txn.id, txn.label
+                );
                 Err(SinkError::new(Kind::GaveUp { what: what.to_owned(), text }))
             }
         }

@@ -32,7 +32,7 @@ impl DorisClient {
         if let Some(known) = self.sql.version() {
             return Ok(known);
         }
-        let found = match self.sql.query("saying hello", "SHOW VARIABLES LIKE 'version_comment'").await {
+        let found = match self.sql.query("reading the Doris version", "SHOW VARIABLES LIKE 'version_comment'").await {
             Ok(result) => result.text(0, "Value").map(str::to_owned),
             Err(error) if error.is_retryable() || error.is_auth() || has_no_session(&error) => return Err(error),
             Err(_) => None,
@@ -112,9 +112,12 @@ impl DorisClient {
 
     pub(super) async fn counted(&self, what: &str, sql: &str) -> Result<u64, SinkError> {
         let count = Self::number(what, &self.sql.query(what, sql).await?)?;
-        count
-            .and_then(|count| u64::try_from(count).ok())
-            .ok_or_else(|| SinkError::new(Kind::Unexpected { what: what.to_owned(), text: "no count".to_owned() }))
+        count.and_then(|count| u64::try_from(count).ok()).ok_or_else(|| {
+            SinkError::new(Kind::Unexpected {
+                what: what.to_owned(),
+                text: "the result contains no row count".to_owned(),
+            })
+        })
     }
 
     /// Counts the visible rows of a table.
@@ -131,7 +134,7 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn max_sequence(&self, database: &str, table: &str, mode: Mode) -> Result<Option<i64>, SinkError> {
-        let what = "reading the greatest sequence number";
+        let what = "reading the highest sequence number";
         let max = |column| format!("SELECT MAX({}) FROM {}", quote_name(column), name(database, table));
         let result = match mode {
             // With hidden columns shown, deleted rows are rows too: right here, wrong for every other statement.
@@ -155,7 +158,7 @@ impl DorisClient {
     ) -> Result<bool, SinkError> {
         let (name, seq) = (name(database, table), quote_name(APPEND_SEQ));
         let sql = format!("SELECT COUNT(*) FROM {name} WHERE {seq} >= {low} AND {seq} <= {high}");
-        Ok(self.counted("looking for a load's rows", &sql).await? > 0)
+        Ok(self.counted("checking for the rows of a load", &sql).await? > 0)
     }
 
     /// Whether any row of a table has a value other than NULL in one of these columns.
@@ -168,7 +171,7 @@ impl DorisClient {
         }
         let any: Vec<String> = columns.iter().map(|column| format!("{} IS NOT NULL", quote_name(column))).collect();
         let sql = format!("SELECT COUNT(*) FROM {} WHERE {}", name(database, table), any.join(" OR "));
-        Ok(self.counted(&format!("looking for values in {database}.{table}"), &sql).await? > 0)
+        Ok(self.counted(&format!("checking for non-NULL values in {database}.{table}"), &sql).await? > 0)
     }
 
     /// Reads FE settings by name. Omits settings that the FE does not have or that this account may not read.

@@ -121,7 +121,7 @@ impl Transport {
         match ca_pem {
             None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
             Some(pem) => {
-                let bad = || SinkError::config("sink.tls_ca: the file is no PEM file with certificates");
+                let bad = || SinkError::config("sink.tls_ca: the file does not contain valid PEM certificates");
                 for certificate in CertificateDer::pem_slice_iter(pem) {
                     roots.add(certificate.map_err(|_| bad())?).map_err(|_| bad())?;
                 }
@@ -154,7 +154,11 @@ impl Transport {
         }
         let failed = |source: Source| {
             let stranger = source.to_string().contains("UnknownIssuer");
-            let hint = if stranger { " (sink.tls_ca names the authority of its certificate)" } else { "" };
+            let hint = if stranger {
+                " (set sink.tls_ca to the CA certificate that signed the server's certificate)"
+            } else {
+                ""
+            };
             SendError { reached: false, what: format!("connecting to {endpoint}{hint}"), source }
         };
         let connecting = async {
@@ -169,7 +173,7 @@ impl Transport {
         match tokio::time::timeout(self.connect_timeout, connecting).await {
             Ok(Ok(stream)) => Ok(connected(Link::over(stream).await.map_err(|e| failed(e.into()))?, false)),
             Ok(Err(source)) => Err(failed(source)),
-            Err(_) => Err(failed(format!("no answer within {:?}", self.connect_timeout).into())),
+            Err(_) => Err(failed(format!("no response within {:?}", self.connect_timeout).into())),
         }
     }
 

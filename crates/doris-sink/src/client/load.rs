@@ -97,8 +97,20 @@ fn note(outcome: &LoadOutcome) -> String {
     match outcome {
         LoadOutcome::Retry { message, .. } | LoadOutcome::UnknownFailure { message } => message.to_string(),
         LoadOutcome::Ambiguous { message } => message.clone(),
-        LoadOutcome::Exists { existing, .. } => format!("the label is taken ({existing:?})"),
+        LoadOutcome::Exists { existing, .. } => format!("the label is already in use ({existing:?})"),
         _ => String::new(),
+    }
+}
+
+/// Names a commit or abort in an error message.
+fn request_name(operation: TxnOperation, txn: TxnRef, database: &str) -> String {
+    let operation = match operation {
+        TxnOperation::Commit => "commit",
+        TxnOperation::Abort => "abort",
+    };
+    match txn {
+        TxnRef::Id(id) => format!("{operation} of transaction {id} in {database}"),
+        TxnRef::Label(label) => format!("{operation} of load {label} in {database}"),
     }
 }
 
@@ -160,7 +172,7 @@ impl DorisClient {
                 if started.elapsed().saturating_add(wait) > self.options.give_up {
                     return Err(SinkError::new(Kind::GaveUp { what: what(), text: last }));
                 }
-                tracing::debug!(label = %load.label, ?step, ?wait, reason = %last, "load is tried again");
+                tracing::debug!(label = %load.label, ?step, ?wait, reason = %last, "retrying the load");
                 tell(&last);
                 sleep(wait).await;
             }
@@ -170,7 +182,7 @@ impl DorisClient {
                 Step::Inspect => {
                     let fact = self.transaction(load.database, TxnRef::Label(load.label)).await;
                     if let Err(error) = &fact {
-                        tracing::debug!(label = %load.label, %error, "the label's state cannot be looked up");
+                        tracing::debug!(label = %load.label, %error, "could not look up the label's state");
                     }
                     machine.on_fact(fact.ok())
                 }
@@ -225,8 +237,12 @@ impl DorisClient {
             group_commit: style.group_commit,
             timeout: self.load_timeout(load),
         };
-        let bad_header =
-            |_| SinkError::config(format!("a column name of {}.{} cannot be sent", load.database, load.table));
+        let bad_header = |_| {
+            SinkError::config(format!(
+                "a column name of {}.{} cannot be sent in an HTTP header",
+                load.database, load.table
+            ))
+        };
         let path = request.path();
         let mut route = match self.configured_backend() {
             Some(backend) => Route::To(backend.clone(), path.clone()),
@@ -284,13 +300,13 @@ impl DorisClient {
             }
             route = match self.redirected(&endpoint, &target, &reply) {
                 Ok((next, _)) if self.frontends.contains(&next) => {
-                    Route::refused(format!("{endpoint} redirects a load's body to the FE {next}"))
+                    Route::refused(format!("{endpoint} redirected the load's data to the FE {next} instead of a BE"))
                 }
                 Ok((next, target)) => Route::To(next, target),
                 Err(text) => Route::refused(text),
             };
         }
-        Ok(machine.on_outcome(refused("a load is redirected without end".to_owned())))
+        Ok(machine.on_outcome(refused("too many redirects".to_owned())))
     }
 
     /// Checks that the account may load into a table and that the FE redirects to an allowed BE. It starts no
@@ -348,13 +364,13 @@ impl DorisClient {
                 Err(text) => return Route::refused(text),
             }
         }
-        Route::refused(format!("the FE {frontend} redirects without end"))
+        Route::refused(format!("too many redirects from the FE {frontend}"))
     }
 
     /// Where a redirect leads, or why it may not be followed. Its text is never shown: it carries a password.
     pub(super) fn redirected(&self, from: &Endpoint, path: &str, reply: &Reply) -> Result<(Endpoint, String), String> {
         let (to, target) = reply.redirect().and_then(|location| follow(from, path, &location)).ok_or_else(|| {
-            format!("{from} answers HTTP {} with a Location that cannot be followed", reply.status.as_u16())
+            format!("{from} returned HTTP {} with a missing or invalid Location header", reply.status.as_u16())
         })?;
         self.allows(from, &to)?;
         Ok((to, target))
@@ -407,7 +423,7 @@ impl DorisClient {
         txn: TxnRef,
     ) -> Result<Result<Reply, SendError>, SinkError> {
         let refused = |text: String| {
-            let what = format!("{operation:?} of {txn:?} in {database}");
+            let what = request_name(operation, txn, database);
             SinkError::new(Kind::Refused { what, cause: FatalCause::Redirect, text })
         };
         let headers = self.in_group(txn_headers(&self.credentials, operation, txn));
@@ -425,7 +441,7 @@ impl DorisClient {
             }
             (endpoint, target) = self.redirected(&endpoint, &target, &reply).map_err(refused)?;
         }
-        Err(refused("it is redirected without end".to_owned()))
+        Err(refused("too many redirects".to_owned()))
     }
 
     /// Tries `operation` until `decide` takes its reply or the time is up. `decide` gives back why it does not.
@@ -457,16 +473,16 @@ impl DorisClient {
                 Err(error) => error.to_string(),
             };
             if refusals >= MAX_REFUSALS {
-                let what = format!("{operation:?} of {txn:?} in {database}").to_lowercase();
+                let what = request_name(operation, txn, database);
                 return Err(SinkError::new(Kind::Refused { what, cause: FatalCause::Unknown, text }));
             }
             let wait = backoff.next(&mut rng);
             if started.elapsed().saturating_add(wait) > self.options.give_up {
-                let what = format!("{operation:?} of {txn:?} in {database}").to_lowercase();
+                let what = request_name(operation, txn, database);
                 return Err(SinkError::new(Kind::GaveUp { what, text }));
             }
             self.next_frontend();
-            tracing::debug!(database, ?operation, ?txn, reason = %text, ?wait, "second phase is tried again");
+            tracing::debug!(database, ?operation, ?txn, reason = %text, ?wait, "retrying the commit or abort");
             tell(&text);
             sleep(wait).await;
         }
@@ -544,7 +560,7 @@ impl DorisClient {
             .await?;
         match outcome {
             AbortOutcome::Fatal { cause, message } => {
-                let what = format!("abort of {txn:?} in {database}");
+                let what = request_name(TxnOperation::Abort, txn, database);
                 let text = self.with_grant(cause, message.to_string(), database);
                 Err(SinkError::new(Kind::Refused { what, cause, text }))
             }

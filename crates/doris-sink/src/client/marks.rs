@@ -79,7 +79,7 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn mark(&self, database: &str, table: &str) -> Result<Option<String>, SinkError> {
-        let what = "looking for the mark of a pipeline";
+        let what = "reading the pipeline's ownership mark";
         self.catch_up().await?;
         match self.sql.query_if_there(what, &format!("DESC {}", name(database, table))).await {
             Ok(columns) => {
@@ -97,7 +97,7 @@ impl DorisClient {
     /// Fails if the SQL port is unreachable.
     pub async fn other_marks(&self, database: &str, prefix: &str, table: &str) -> Result<Vec<String>, SinkError> {
         let sql = format!("SHOW TABLES FROM {} LIKE {}", quote_name(database), literal(&format!("{prefix}%")));
-        let tables = match self.sql.query_if_there("looking for the marks of other pipelines", &sql).await {
+        let tables = match self.sql.query_if_there("reading the ownership marks of other pipelines", &sql).await {
             Ok(tables) => tables,
             Err(error) if error.is_retryable() => return Err(error),
             Err(_) => None,
@@ -120,7 +120,7 @@ impl DorisClient {
     pub async fn came_from(&self, range: &Numbers<'_>, servers: &[String]) -> Result<Option<bool>, SinkError> {
         let (name, seq, gtid) = (name(range.database, range.table), quote_name(APPEND_SEQ), quote_name("_ms_gtid"));
         let within = format!("{seq} > {} AND {seq} <= {}", range.above, range.up_to);
-        let what = "looking where rows come from";
+        let what = "checking which source server the rows came from";
         for server in servers {
             let from = literal(&format!("{server}:%"));
             let sql = format!("SELECT COUNT(*) FROM {name} WHERE {within} AND {gtid} LIKE {from}");
@@ -137,7 +137,7 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn catch_up(&self) -> Result<(), SinkError> {
-        match self.sql.query("catching up with the master FE", "SYNC").await {
+        match self.sql.query("synchronizing with the master FE", "SYNC").await {
             Err(error) if error.is_retryable() => Err(error),
             _ => Ok(()),
         }
@@ -166,7 +166,7 @@ impl DorisClient {
     /// read the current mark.
     pub async fn replace_mark(&self, database: &str, table: &str, seen: &str, mark: &str) -> Result<(), SinkError> {
         let (name, seen, mark) = (name(database, table), quote_name(seen), quote_name(mark));
-        let what = format!("marking {database}.{table}");
+        let what = format!("updating the ownership mark in {database}.{table}");
         self.sql.query(&what, &format!("ALTER TABLE {name} RENAME COLUMN {seen} {mark}")).await.map(drop)
     }
 
@@ -180,7 +180,7 @@ impl DorisClient {
         if ranges.is_empty() {
             return Ok(found);
         }
-        let what = "looking for rows that are not known";
+        let what = "checking for rows newer than the checkpoint";
         let mut session = self.sql.session(what, PATIENCE).await?;
         // With hidden columns shown, deleted rows are rows too.
         session.execute("SET show_hidden_columns = true").await.map_err(|error| self.sql.error(what, error))?;
@@ -195,7 +195,7 @@ impl DorisClient {
                         return Err(error);
                     }
                     match some {
-                        [_] => tracing::debug!(reason = %error, "a table is not looked at"),
+                        [_] => tracing::debug!(reason = %error, "skipping a table that cannot be read"),
                         // One of them keeps the others from being read.
                         some => left.extend(some.chunks(1)),
                     }

@@ -67,14 +67,14 @@ impl DorisClient {
         let plain = Endpoint { tls: false, ..server.clone() };
         match self.answer(&plain).await.as_ref().and_then(role) {
             Some(Role::Backend) if wanted == Role::Frontend => {
-                Some(format!("{key}: {server}: this is a BE; name the http_port of an FE (8030 by default)"))
+                Some(format!("{key}: {server}: this is a BE; use the http_port of an FE (8030 by default)"))
             }
             // A proxy may take both on one port.
             Some(_) if server.tls && !self.speaks_tls(server).await => {
-                Some(format!("{key}: {server} speaks plain HTTP, not TLS: write {plain}, or name a port that has TLS"))
+                Some(format!("{key}: {server} uses plain HTTP, not TLS; change it to {plain}, or use a TLS port"))
             }
             None if !server.tls && self.speaks_tls(server).await => {
-                Some(format!("{key}: {server} speaks TLS: write https://{}", server.authority()))
+                Some(format!("{key}: {server} uses TLS; change it to https://{}", server.authority()))
             }
             _ => None,
         }
@@ -94,7 +94,7 @@ impl DorisClient {
             };
             found.push(format!("{} is {what}", server.authority()));
         }
-        Some(format!("sink.sql: {}; name the FE's SQL port (query_port, 9030 by default)", found.join(", ")))
+        Some(format!("sink.sql: {}; use the FE's SQL port (query_port, 9030 by default)", found.join(", ")))
     }
 }
 
@@ -115,16 +115,19 @@ pub(super) fn of_tls(error: SinkError) -> SinkError {
     let Some(tls) = tls_error(&error) else { return error };
     let way_out = match tls {
         rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "set sink.tls_ca to the PEM file of the authority that its certificate comes from"
+            "set sink.tls_ca to the PEM file of the CA that signed the server's certificate"
         }
-        rustls::Error::InvalidCertificate(_) => "use a name that its certificate has, or give it a new certificate",
-        rustls::Error::InvalidMessage(_) => "this port does not speak TLS: check port and scheme",
+        rustls::Error::InvalidCertificate(_) => {
+            "use a host name that is in the server's certificate, or give the server a new certificate"
+        }
+        rustls::Error::InvalidMessage(_) => "this port does not use TLS; check the port and the URL scheme",
         rustls::Error::AlertReceived(AlertDescription::InternalError) => return error,
         rustls::Error::AlertReceived(AlertDescription::ProtocolVersion) | rustls::Error::PeerIncompatible(_) => {
-            "it must offer TLS 1.2 or later"
+            "the server must support TLS 1.2 or later"
         }
         rustls::Error::AlertReceived(_) => {
-            "if it wants a client certificate, set sink.tls_cert and sink.tls_key to one of an authority that it knows"
+            "if the server requires a client certificate, set sink.tls_cert and sink.tls_key to one signed by a CA \
+             that it trusts"
         }
         _ => return error,
     };

@@ -82,7 +82,8 @@ fn endpoints(urls: &[String], default_port: u16, key: &str) -> Result<Vec<Endpoi
             // The text may hold credentials, so it is not repeated.
             let place = i.saturating_add(1);
             SinkError::config(format!(
-                "sink.{key}: entry {place} must be like \"http://host:{default_port}\", without credentials or a path"
+                "sink.{key}: entry {place} must have the form \"http://host:{default_port}\", without credentials or \
+                 a path"
             ))
         })
     };
@@ -97,13 +98,13 @@ impl DorisClient {
     pub fn new(options: ClientOptions) -> Result<Self, SinkError> {
         let frontends = endpoints(&options.fe, FE_PORT, "fe")?;
         if frontends.is_empty() {
-            return Err(SinkError::config("sink.fe: at least one FE is needed"));
+            return Err(SinkError::config("sink.fe: at least one FE is required"));
         }
         let backends = endpoints(&options.be, BE_PORT, "be")?;
         let ca = match &options.ca_file {
             Some(path) => Some(
                 http::read_authorities(path)
-                    .map_err(|e| SinkError::config(format!("sink.tls_ca: {} cannot be read: {e}", path.display())))?,
+                    .map_err(|e| SinkError::config(format!("sink.tls_ca: could not read {}: {e}", path.display())))?,
             ),
             None => None,
         };
@@ -201,15 +202,11 @@ impl DorisClient {
     fn allows(&self, from: &Endpoint, to: &Endpoint) -> Result<(), String> {
         if from.tls && !to.tls && !self.options.allow_plain_be {
             return Err(format!(
-                "{from} redirects to {to} without TLS: set sink.allow_plain_be = true, or name the BEs with sink.be"
+                "{from} redirects to {to} without TLS; set sink.allow_plain_be = true, or list the BEs in sink.be"
             ));
         }
         let known = self.options.allow_hosts.is_empty() || self.options.allow_hosts.contains(&to.host);
-        if known {
-            Ok(())
-        } else {
-            Err(format!("{from} redirects to {to}, which is not an allowed host: sink.allow_hosts does not name it"))
-        }
+        if known { Ok(()) } else { Err(format!("{from} redirects to {to}, which is not in sink.allow_hosts")) }
     }
 }
 

@@ -72,7 +72,7 @@ impl DorisClient {
              FROM information_schema.columns WHERE TABLE_SCHEMA = {} GROUP BY TABLE_NAME",
             literal(database)
         );
-        let answer = self.sql.query("looking at the columns of a database", &sql).await?;
+        let answer = self.sql.query("checking the columns of a database's tables", &sql).await?;
         let shape = |row| {
             Some((answer.text(row, "t")?.to_owned(), format!("{} {}", answer.text(row, "n")?, answer.text(row, "s")?)))
         };
@@ -92,7 +92,7 @@ impl DorisClient {
         if tables.is_empty() {
             return Ok(Vec::new());
         }
-        Ok(sums(&self.sql.query("looking at the columns of tables", &question(tables)).await?, tables))
+        Ok(sums(&self.sql.query("checking the columns of the target tables", &question(tables)).await?, tables))
     }
 }
 

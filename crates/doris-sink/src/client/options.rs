@@ -1,3 +1,5 @@
+//! Connection options of the Doris client.
+
 use core::fmt;
 use core::time::Duration;
 use std::path::PathBuf;

@@ -40,9 +40,9 @@ impl DorisClient {
         let asked = self.transport.request(frontend, Method::GET, BACKENDS_PATH, headers, self.options.reply_timeout);
         let what = || format!("asking the FE {frontend} for its BEs");
         let reply = asked.await.map_err(|error| match error.is_other_protocol() {
-            true => {
-                SinkError::config(format!("{frontend} does not speak HTTP; sink.fe needs the FE's http_port (8030)"))
-            }
+            true => SinkError::config(format!(
+                "{frontend} is not an HTTP port; set sink.fe to the FE's http_port (8030 by default)"
+            )),
             false => error.into_sink_error(),
         })?;
         match parse_frontend(reply.status.as_u16(), &reply.body) {
@@ -61,7 +61,8 @@ impl DorisClient {
                 Err(SinkError::new(Kind::Unexpected { what: what(), text: message.to_string() }))
             }
             Err(_) => Err(SinkError::config(format!(
-                "{frontend} answers HTTP {}, and not as an FE does; sink.fe needs the FE's http_port (8030)",
+                "{frontend} returned HTTP {} and does not appear to be an FE; set sink.fe to the FE's http_port \
+                 (8030 by default)",
                 reply.status.as_u16()
             ))),
         }
@@ -84,7 +85,10 @@ impl DorisClient {
         for (name, value) in kept {
             let least = if name == "label_num_threshold" { 2000 } else { 3600 };
             if value.parse::<i64>().is_ok_and(|value| (0..least).contains(&value)) {
-                warnings.push(format!("the FE's {name} is {value}: finished loads are forgotten soon, so recovery will look at the data itself"));
+                warnings.push(format!(
+                    "the FE setting {name} is only {value}, so Doris forgets finished loads quickly. After a \
+                     restart, millstream may have to query the tables to find out which loads were committed"
+                ));
             }
         }
         Ok(Probe { backends: listed, version, warnings })
@@ -103,7 +107,7 @@ impl DorisClient {
         warnings.extend(errors.iter().map(ToString::to_string));
         // One that may come back is worth waiting for.
         let error = errors.into_iter().max_by_key(SinkError::is_retryable);
-        listed.ok_or_else(|| error.unwrap_or_else(|| SinkError::config("sink.fe: at least one FE is needed")))
+        listed.ok_or_else(|| error.unwrap_or_else(|| SinkError::config("sink.fe: at least one FE is required")))
     }
 
     async fn probe_backends(&self, listed: &[Backend], warnings: &mut Vec<String>) -> Result<(), SinkError> {
@@ -120,7 +124,10 @@ impl DorisClient {
         }
         let told = errors.iter().map(|error| match core::error::Error::source(error) {
             Some(cause) => {
-                format!("the BE: {error}: {cause}; is its address reachable from here? sink.be names others")
+                format!(
+                    "BE: {error}: {cause}; check that the BE is reachable from this host, or set other addresses in \
+                     sink.be"
+                )
             }
             None => error.to_string(),
         });
@@ -129,9 +136,9 @@ impl DorisClient {
             return Ok(());
         }
         let text = told.collect::<Vec<_>>().join("; ");
-        let away = |text| SinkError::new(Kind::GaveUp { what: "reaching any BE".to_owned(), text });
+        let away = |text| SinkError::new(Kind::GaveUp { what: "connecting to a BE".to_owned(), text });
         Err(match errors.iter().map(SinkError::is_retryable).max() {
-            None => away("the FE knows none that is alive".to_owned()),
+            None => away("the FE reports that no BE is alive".to_owned()),
             Some(true) => away(text),
             Some(false) => SinkError::config(text),
         })
@@ -141,11 +148,11 @@ impl DorisClient {
         match self.health(backend).await {
             Ok(reply) if reply.status.as_u16() < 500 => Ok(()),
             Ok(reply) => {
-                let text = format!("it answers HTTP {}", reply.status.as_u16());
-                Err(SinkError::new(Kind::GaveUp { what: format!("the BE {backend}"), text }))
+                let text = format!("it returned HTTP {}", reply.status.as_u16());
+                Err(SinkError::new(Kind::GaveUp { what: format!("checking the BE {backend}"), text }))
             }
             Err(error) if error.is_other_protocol() => Err(SinkError::config(format!(
-                "{backend} does not speak HTTP; sink.be needs the BE's webserver_port (8040)"
+                "{backend} is not an HTTP port; set sink.be to the BE's webserver_port (8040 by default)"
             ))),
             Err(error) => Err(error.into_sink_error()),
         }
@@ -155,8 +162,8 @@ impl DorisClient {
         let plain = self.backends.iter().find(|backend| !backend.tls)?;
         (!self.options.allow_plain_be && self.frontends.iter().any(|frontend| frontend.tls)).then(|| {
             format!(
-                "sink.be names {plain}: user and password cross the network readable, although sink.fe has TLS; write https://, or set \
-                 sink.allow_plain_be = true to say that this is meant"
+                "sink.be contains {plain}, so the user and password are sent unencrypted although sink.fe uses TLS. \
+                 Use https://, or set sink.allow_plain_be = true to accept this"
             )
         })
     }
@@ -165,7 +172,8 @@ impl DorisClient {
     fn unlisted_backend(&self, listed: &[Backend]) -> Option<String> {
         let is_allowed = |backend: &Backend| self.options.allow_hosts.contains(&backend.host);
         let host = &listed.iter().find(|backend| !is_allowed(backend))?.host;
-        (self.backends.is_empty() && listed.iter().any(is_allowed))
-            .then(|| format!("sink.allow_hosts lacks the BE {host}: a load that is redirected there stops the run"))
+        (self.backends.is_empty() && listed.iter().any(is_allowed)).then(|| {
+            format!("the BE {host} is not in sink.allow_hosts; millstream will stop if a load is redirected to it")
+        })
     }
 }

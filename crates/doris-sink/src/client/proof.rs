@@ -63,7 +63,7 @@ impl DorisClient {
         let table = format!("ms_no_such_table_{:016x}", fastrand::u64(..));
         let mut missing = Vec::new();
         for right in rights {
-            let Err(error) = self.sql.query("looking at rights", &right.statement(database, &table)).await else {
+            let Err(error) = self.sql.query("checking privileges", &right.statement(database, &table)).await else {
                 continue;
             };
             match rights::missing(&error.to_string()) {

@@ -125,7 +125,7 @@ impl DorisClient {
     }
 
     async fn replace(&self, database: &str, table: &str, by: &str, scope: Scope) -> Result<(), SinkError> {
-        let what = format!("putting {database}.{by} in the place of {table}");
+        let what = format!("swapping in {database}.{by} to replace {table}");
         if self.describe_table(database, by).await?.is_none() {
             return Ok(());
         }

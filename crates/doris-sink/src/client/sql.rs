@@ -89,7 +89,7 @@ impl SqlPort {
             let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
             Some((address, connect))
         };
-        let bad = || SinkError::config("sink.sql: must be like \"host:9030\" or \"[::1]:9030\"");
+        let bad = || SinkError::config("sink.sql: must have the form \"host:9030\" or \"[::1]:9030\"");
         let mut servers = options.sql.split(',').map(one);
         let first = servers.next().flatten().ok_or_else(bad)?;
         let others = servers.collect::<Option<Vec<_>>>().ok_or_else(bad)?;

@@ -92,7 +92,7 @@ impl DorisClient {
         match self.sql.query_if_there(what, &sql).await {
             Ok(result) => Ok(Some(result.map(|result| txn_rows(&result)).unwrap_or_default())),
             Err(error) if error.is_auth() => {
-                tracing::debug!(database, %error, "the states of labels are asked for one by one");
+                tracing::debug!(database, %error, "looking up labels one at a time");
                 self.unlisted.store(true, Ordering::Relaxed);
                 Ok(None)
             }
@@ -103,8 +103,8 @@ impl DorisClient {
 
     fn may_not_list(what: &str, database: &str) -> SinkError {
         let text = format!(
-            "the account may not look up transactions, for which Doris wants LOAD_PRIV on the whole database {database} (3.1 and \
-             later) or ADMIN_PRIV (before)"
+            "looking up transactions requires LOAD_PRIV on the whole database {database} (Doris 3.1 and later) or \
+             ADMIN_PRIV (earlier versions)"
         );
         SinkError::new(Kind::Refused { what: what.to_owned(), cause: FatalCause::Auth, text })
     }
@@ -186,7 +186,7 @@ impl DorisClient {
             }
             (endpoint, target) = self.redirected(&endpoint, &target, &reply).map_err(SinkError::config)?;
         }
-        Err(SinkError::config(format!("{endpoint} redirects without end")))
+        Err(SinkError::config(format!("too many redirects from {endpoint}")))
     }
 
     /// Lists the transactions in `database` whose labels start with `prefix` (see

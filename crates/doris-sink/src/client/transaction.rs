@@ -192,7 +192,7 @@ impl DorisClient {
     pub async fn shown_epoch(&self, database: &str, pipeline: u64) -> Result<Option<u64>, SinkError> {
         let positions = name(database, POSITIONS);
         let sql = format!("SELECT MAX(`epoch`) FROM {positions} WHERE `pipeline` = '{pipeline:016x}'");
-        let result = self.sql.query_if_there("reading which epoch is shown", &sql).await?;
+        let result = self.sql.query_if_there("reading the last committed epoch", &sql).await?;
         Ok(result.and_then(|result| result.scalar()?.parse().ok()))
     }
 
@@ -289,7 +289,7 @@ impl SqlTransaction {
     /// Rolls the transaction back. If the session was lost, Doris rolls it back automatically.
     pub async fn rollback(mut self) {
         if let Err(error) = self.session.execute("ROLLBACK").await {
-            tracing::debug!(label = %self.label, %error, "the rollback was not answered");
+            tracing::debug!(label = %self.label, %error, "the rollback failed");
         }
         self.session.close().await;
     }

@@ -1,3 +1,5 @@
+//! Errors for values that cannot be encoded for Doris.
+
 use core::fmt;
 
 /// Why one value could not be written.
@@ -32,30 +34,31 @@ pub(crate) enum Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Absent => f.write_str("the row image lacks the column; set binlog_row_image = FULL"),
+            Self::Absent => f.write_str("the column is missing from the row image; set binlog_row_image = FULL"),
             Self::Deleted => {
-                f.write_str("the row is changed in part (binlog_row_image is not FULL) after it was deleted")
+                f.write_str("a partial update (binlog_row_image is not FULL) refers to a row that was already deleted")
             }
             Self::Null => f.write_str("the value is NULL, which the target column does not allow"),
-            Self::BadText => f.write_str("the bytes are no text in the column's character set"),
-            Self::UnknownCharset => f.write_str("the column's character set cannot be decoded"),
+            Self::BadText => f.write_str("the value is not valid text in the column's character set"),
+            Self::UnknownCharset => f.write_str("the column's character set is not supported"),
             Self::TooLong { len, limit } => write!(
                 f,
-                "the value is {len} bytes long, Doris takes {limit}; for STRING columns raise \
-                 string_type_length_soft_limit_bytes on the BEs and the sink's limit with it"
+                "the value is {len} bytes long, but the limit is {limit}; for a STRING column, increase both \
+                 string_type_length_soft_limit_bytes on the BEs and sink.string_limit"
             ),
             Self::InvalidDate => f.write_str(
-                "the date is zero or does not exist, and Doris has no such date; set on_invalid_date = \"null\" \
-                 (not for keys) or \"epoch\", or correct the row",
+                "the date is zero or invalid, and Doris cannot store it; set sink.on_invalid_date to \"null\" (not \
+                 for key columns) or \"epoch\", or correct the row",
             ),
-            Self::UnknownLabel(n) => write!(f, "no label is known for the ENUM or SET value {n}"),
+            Self::UnknownLabel(n) => write!(f, "the ENUM or SET value {n} is not in the column's definition"),
             Self::NotANumber => f.write_str("the value is not a finite number"),
             Self::NotCsv => f.write_str(
-                "the text holds a byte 1 or 2, or is \\N alone, which CSV cannot carry; set sink.format = \"json\" or \"auto\"",
+                "the text contains the byte 0x01 or 0x02, or is exactly \\N, which CSV cannot represent; set \
+                 sink.format to \"json\" or \"auto\"",
             ),
-            Self::Malformed => f.write_str("the packed value is malformed"),
+            Self::Malformed => f.write_str("the value's binary encoding is malformed"),
             Self::Mismatch => {
-                f.write_str("the value is of another type than the column; the table's schema is out of date")
+                f.write_str("the value does not match the column's type; the table's schema is out of date")
             }
         }
     }
@@ -121,7 +124,7 @@ impl EncodeError {
 impl fmt::Display for EncodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Inner { table, column, key, fault } = &*self.0;
-        let key = if key.is_empty() { "a row without a key" } else { key };
+        let key = if key.is_empty() { "no key" } else { key };
         write!(f, "{table}, column `{column}`, row with {key}: {fault}")
     }
 }

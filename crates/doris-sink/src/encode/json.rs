@@ -904,15 +904,15 @@ mod tests {
             (&[row[0], row[1], row[2], zero], "shop.orders, column `day`, row with region=3, id=7: the date is zero"),
             (
                 &[row[0], bad_text, row[2], row[3]],
-                "shop.orders, column `a\"b`, row with region=3, id=7: the bytes are no",
+                "shop.orders, column `a\"b`, row with region=3, id=7: the value is not valid text",
             ),
             (
                 &[row[0], row[1], ColumnValue::Null, row[3]],
                 "shop.orders, column `region`, row with region=Null, id=7: the value is NULL",
             ),
-            (&[row[0], row[1], row[2]], "shop.orders, column `day`, row with region=3, id=7: the row image lacks"),
+            (&[row[0], row[1], row[2]], "shop.orders, column `day`, row with region=3, id=7: the column is missing"),
             (&[row[0], row[1], row[1], row[3]], "shop.orders, column `region`, row with region=Text"),
-            (&[], "shop.orders, column `id`, row with a row without a key: the row image lacks"),
+            (&[], "shop.orders, column `id`, row with no key: the column is missing"),
         ];
         for mode in [Mode::Upsert, Mode::Append] {
             let mut encoder = encoder(&[2, 0], mode, InvalidDate::Fail);

@@ -1,3 +1,5 @@
+//! The precomputed `,"name":` prefix of a JSON field.
+
 use super::push_json_string;
 
 /// Bytes that are copied at once.

@@ -87,10 +87,11 @@ impl Layout {
                 continue;
             }
             let there = found.columns.iter().find(|there| same(&there.name, &column.name));
-            let there = there.ok_or_else(|| because("Doris has no such column".to_owned()))?;
+            let there = there.ok_or_else(|| because("the column does not exist in Doris".to_owned()))?;
             let is_key = source.key.contains(&ordinal);
             let Some(stored) = stored_type(&there.type_text).filter(|ty| dialect.prints(*ty)) else {
-                let unknown = because(format!("this Doris prints {} in an unknown way", there.type_text));
+                let unknown =
+                    because(format!("this Doris version prints {} values in an unrecognized format", there.type_text));
                 if is_key {
                     return Err(unknown);
                 }
@@ -102,7 +103,7 @@ impl Layout {
             columns.push(Compared { name: column.name.clone(), ordinal, nullable: there.nullable, printer });
         }
         let own = found.columns.iter().filter(|there| !source.columns.iter().any(|c| same(&c.name, &there.name)));
-        left_out.extend(own.map(|c| LeftOut { column: c.name.clone(), reason: "only Doris has it".to_owned() }));
+        left_out.extend(own.map(|c| LeftOut { column: c.name.clone(), reason: "it exists only in Doris".to_owned() }));
         let key = source.key.iter().filter_map(|i| columns.iter().find(|c| c.ordinal == *i)).cloned().collect();
         let table = format!("{}.{}", quote_name(&plan.database), quote_name(&plan.table));
         Ok(Self { table, columns, key, left_out, dialect: dialect.clone(), scratch: Vec::new() })

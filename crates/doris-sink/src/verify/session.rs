@@ -66,7 +66,10 @@ fn number<N: core::str::FromStr + Default>(field: Option<&[u8]>) -> Option<N> {
 }
 
 fn unreadable() -> SinkError {
-    SinkError::new(Kind::Unexpected { what: WHAT.to_owned(), text: "not the columns that were asked for".to_owned() })
+    SinkError::new(Kind::Unexpected {
+        what: WHAT.to_owned(),
+        text: "the result does not have the requested columns".to_owned(),
+    })
 }
 
 impl Session {
