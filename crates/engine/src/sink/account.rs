@@ -1,7 +1,7 @@
-//! Row accounting: every row that a target accepts must be found again before a checkpoint passes it.
+//! Row accounting: every row that a target accepts must be accounted for before a checkpoint moves past it.
 //!
-//! The dispatcher counts rows where they enter. The batcher counts them independently where loads are sealed. A difference is a bug
-//! in between, and the run stops instead of writing the checkpoint.
+//! The dispatcher counts rows as they enter. The batcher counts them independently when it turns batches into loads. A
+//! difference means a bug between the two, so the run stops instead of writing the checkpoint.
 
 /// Row counts of one target.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,7 +48,8 @@ impl RowAccount {
     pub(crate) fn describe(&self, waiting: u64) -> String {
         let Self { accepted, sealed, replaced, given_up } = self;
         format!(
-            "{accepted} accepted, but {sealed} sealed, {replaced} replaced, {waiting} waiting and {given_up} given up"
+            "{accepted} accepted, but {sealed} written, {replaced} replaced, {waiting} waiting and {given_up} \
+             discarded"
         )
     }
 }

@@ -1,4 +1,4 @@
-//! Targets: rows become bytes of loads here, and loads are cut here.
+//! Encodes rows into one batch per target, and decides when a batch becomes a load.
 
 pub(crate) mod accounting;
 mod large;
@@ -45,9 +45,9 @@ fn load_size(full: usize, loads: usize) -> usize {
 /// Where a row comes from, for a message.
 fn place(meta: &RowMeta<'_>) -> String {
     if meta.op == Op::Read {
-        "a row of the snapshot".to_owned()
+        "a snapshot row".to_owned()
     } else {
-        format!("a row before {}:{}", meta.file, meta.pos)
+        format!("a row before binlog position {}:{}", meta.file, meta.pos)
     }
 }
 
@@ -433,7 +433,7 @@ impl Batcher {
         if self.logs_values() {
             e.to_string()
         } else {
-            format!("{} ({place}; log_values = true names its key)", e.without_key())
+            format!("{} ({place}; set log_values = true to see its key)", e.without_key())
         }
     }
 
@@ -487,7 +487,7 @@ impl Batcher {
     fn join_encoders(&mut self) -> Result<(), RunError> {
         if self.encoding.is_busy() {
             let written = self.encoding.finish();
-            self.append(written.ok_or_else(|| RunError::away("a thread ended before the rows were encoded"))?);
+            self.append(written.ok_or_else(|| RunError::away("an encoder thread exited before it finished its rows"))?);
         }
         Ok(())
     }
@@ -702,7 +702,7 @@ impl Batcher {
         for (index, body) in bodies.into_iter().enumerate() {
             let id = delivery.next_load(t.no).ok_or_else(|| {
                 StopReason::TooManyLoads.stopped(format!(
-                    "{}.{} needs more than 65,536 loads in one epoch: raise sink.flush.bytes and memory",
+                    "{}.{} needs more than 65,536 loads in one epoch. Increase sink.flush.bytes and memory",
                     t.database, t.table
                 ))
             })?;
@@ -793,8 +793,8 @@ impl Batcher {
         match pushed {
             Ok(Pushed::Whole) => Ok(()),
             Ok(_) => Err(StopReason::PartialRows.stopped(format!(
-                "{}.{}: a row is logged in part (binlog_row_image is not FULL) while its table is read in one piece: set \
-                 binlog_row_image = FULL for every session, then {RESYNC_HINT}",
+                "{}.{}: the binlog contains a partial row (binlog_row_image is not FULL), which cannot be applied \
+                 during a full table scan. Set binlog_row_image = FULL for every session, then {RESYNC_HINT}",
                 t.database, t.table
             ))),
             Err(e) => {

@@ -1,5 +1,5 @@
-//! What waits until every row of a table that is read in one piece is in the output ([`DeferPolicy`](crate::merge::Waits)): as it will be sent, in a file
-//! without a name.
+//! Holds the changes that must wait until a full table scan has output all of its rows (see
+//! [`Waits`](crate::merge::Waits)). They are stored, already encoded, in an unnamed temporary file.
 
 use std::collections::VecDeque;
 

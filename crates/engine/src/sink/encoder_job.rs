@@ -1,7 +1,7 @@
-//! Events whose rows are encoded together, by any thread.
+//! An encoder job: a group of events whose rows are encoded together, on any thread.
 //!
-//! A job shares buffers and encoders, not single events: reference counts that two threads raise and lower for each event cost more
-//! than its rows.
+//! Buffers and encoders are shared per job, not per event. Updating reference counts from two threads for each event
+//! would cost more than encoding its rows.
 
 use core::ops::Range;
 use std::sync::Arc;

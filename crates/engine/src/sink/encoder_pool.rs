@@ -1,8 +1,8 @@
-//! Rows of live tables are encoded beside the judging: a few events at a time, by whichever thread is free, and they come into
-//! the batches in the order of the stream, whoever encoded them.
+//! Encodes the rows of live tables concurrently with the merge. Any free thread encodes a few events at a time, and the
+//! rows always enter the batches in binlog order.
 //!
-//! The judging only counts such rows, and takes what is done as it goes. It never waits for an idle thread: of what nobody has
-//! begun it encodes the rest itself when it needs the batches, and some of it when too much waits.
+//! The merge thread only counts these rows and collects finished jobs. It never waits for an idle thread. It encodes
+//! all unstarted jobs itself when it needs the batches, and some of them when too many are waiting.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

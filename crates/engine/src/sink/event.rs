@@ -1,4 +1,4 @@
-//! What a sink tells the loop.
+//! The events that a sink reports to the main loop.
 
 use millstream_doris_sink::SinkError;
 

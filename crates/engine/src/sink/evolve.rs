@@ -1,5 +1,5 @@
-//! What a target needs when its source table becomes another one: decided by `plan`, `columns` and `fit`, which are pure; kept in order by
-//! `queue`; done by `run`.
+//! Applies a source table's schema changes to its targets. `plan`, `columns` and `fit` choose the steps without I/O,
+//! `queue` keeps them in order, and `run` executes them.
 
 pub(crate) mod columns;
 pub(crate) mod fit;

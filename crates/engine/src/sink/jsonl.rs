@@ -1,4 +1,4 @@
-//! Change events as lines: to a file or to standard output.
+//! Writes change events as JSON lines to a file or to standard output.
 
 use std::io::Write as _;
 
@@ -41,7 +41,7 @@ impl JsonlSink {
         let mut file = std::fs::OpenOptions::new().create(true).truncate(false).read(true).write(true).open(path)?;
         // Held until the file is closed. Where files cannot be locked nobody else is noticed.
         if matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock)) {
-            return Err(std::io::Error::other("another millstream writes to it"));
+            return Err(std::io::Error::other("another millstream process is writing to this file"));
         }
         file.set_len(keep)?;
         file.seek(std::io::SeekFrom::End(0))?;
@@ -82,8 +82,8 @@ impl JsonlSink {
 
 fn unwritten(name: &str, e: std::io::Error) -> RunError {
     if e.kind() == std::io::ErrorKind::BrokenPipe {
-        StopReason::OutputFile.stopped("nobody reads the output any more").with_source(e)
+        StopReason::OutputFile.stopped("could not write the output: the reader closed the pipe").with_source(e)
     } else {
-        StopReason::OutputFile.stopped(format!("the output cannot be written: {name}: {e}")).with_source(e)
+        StopReason::OutputFile.stopped(format!("could not write to {name}: {e}")).with_source(e)
     }
 }

@@ -1,4 +1,5 @@
-//! From a source table's rows to those of its targets. Every row passes through here, whichever way it takes into a load.
+//! Maps the rows of a source table to the rows of its targets. Every row passes through this module, whichever path it
+//! takes into a load.
 
 use std::sync::Arc;
 
@@ -125,7 +126,7 @@ pub(crate) fn shown_schema(schema: &TableSchema, excluded: &[usize]) -> TableSch
 pub(crate) fn excluded_there(schema: &TableSchema, excluded: &[usize], found: &FoundTable) -> Vec<String> {
     let names = excluded.iter().filter_map(|i| schema.columns.get(*i)).map(|column| column.name.as_str());
     let there = names.filter(|name| found.table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
-    there.map(|name| format!("column `{name}` is excluded, and is there")).collect()
+    there.map(|name| format!("column `{name}` is excluded, but exists in the Doris table")).collect()
 }
 
 #[cfg(test)]

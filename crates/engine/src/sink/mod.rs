@@ -1,4 +1,4 @@
-//! The sinks' drivers: loads and commits run beside the loop and tell it how they ended.
+//! The sink drivers. Loads and commits run concurrently with the main loop, and report their results to it.
 
 pub(crate) mod account;
 pub(crate) mod batcher;

@@ -1,4 +1,4 @@
-//! A target table: how its rows are written, and what waits for it.
+//! The state of one target table: how its rows are encoded, and which rows are waiting to be loaded.
 
 use std::sync::Arc;
 
@@ -128,8 +128,8 @@ impl OpenLoad {
     #[cold]
     pub(crate) fn not_whole(&self) -> RunError {
         StopReason::PartialRows.stopped(format!(
-            "{}.{}: a row is logged in part (binlog_row_image is not FULL), and {} is atomic, which needs whole rows: set \
-             binlog_row_image = FULL for every session, then {RESYNC_HINT}",
+            "{}.{}: the binlog contains a partial row (binlog_row_image is not FULL), but the atomic database {} \
+             requires full rows. Set binlog_row_image = FULL for every session, then {RESYNC_HINT}",
             self.database, self.table, self.database
         ))
     }
@@ -140,14 +140,15 @@ impl OpenLoad {
         let name = self.name();
         if self.partial_updates && !self.gathered {
             return StopReason::PartialRows.stopped(format!(
-                "{name}: one transaction inserts rows and changes rows in part (binlog_row_image is not FULL), and is larger than \
-                 a load: raise sink.flush.bytes and memory, or set binlog_row_image = FULL for every session and \
-                 {RESYNC_HINT}"
+                "{name}: a transaction with both inserts and partial rows (binlog_row_image is not FULL) does not \
+                 fit in one load. Increase sink.flush.bytes and memory, or set binlog_row_image = FULL for every \
+                 session and {RESYNC_HINT}"
             ));
         }
         // From the next attempt on its epochs are cut for this.
         RunError::away(format!(
-            "{name}: rows are logged in part (binlog_row_image is not FULL): cutting its loads for that"
+            "{name}: the binlog contains partial rows (binlog_row_image is not FULL); retrying with loads that are \
+             split for partial updates"
         ))
     }
 }

@@ -1,4 +1,5 @@
-//! When epochs close, and how much they may ask of a Doris that shows strain. Pure; time is milliseconds of a clock that only grows.
+//! Decides when epochs close, and limits their loads when Doris is overloaded. Does no I/O; times are milliseconds on a
+//! monotonic clock.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -134,12 +135,12 @@ impl Schedule {
     /// Why tables are loaded less often than configured.
     pub(crate) fn strain(&self) -> Option<&'static str> {
         if !self.unpublished.is_empty() {
-            Some("loading less often, as Doris is slow to publish")
+            Some("loading less often because Doris is slow to publish transactions")
         } else if self.open_loads < OPEN_LOADS.0 {
-            Some("loading fewer tables at a time, as Doris has too many running transactions")
+            Some("loading fewer tables at a time because Doris has too many running transactions")
         } else {
             let limited = self.recent.values().any(|recent| recent.gap(self.loads_per_minute) > self.tick);
-            limited.then_some("loading busy tables less often, to keep to sink.loads_per_minute")
+            limited.then_some("loading busy tables less often to stay within sink.loads_per_minute")
         }
     }
 }

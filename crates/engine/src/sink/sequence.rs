@@ -1,4 +1,4 @@
-//! Sequence numbers of rows.
+//! Assigns sequence numbers to rows.
 
 use crate::error::RunError;
 
@@ -62,7 +62,9 @@ impl Sequence {
 
     fn number(&self, n: i64) -> Result<i64, RunError> {
         if n >= HALF {
-            return Err(RunError::away("the sequence numbers of this era are used up: going on with the next era"));
+            return Err(RunError::away(
+                "the current range of sequence numbers is exhausted; continuing with a new range",
+            ));
         }
         Ok((i64::from(self.era) << SEQUENCE_BITS) | n)
     }

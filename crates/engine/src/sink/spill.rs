@@ -1,5 +1,6 @@
-//! Rows that wait for their load in a file: one transaction may fill more targets than there is room for in memory, and Doris
-//! allows a database so many open transactions, so that none may be spent on a few rows. A load is sent from there as it is.
+//! Spills waiting rows to a file, from which their load is later sent unchanged. One transaction can write more rows to
+//! its targets than fit in memory. Doris limits the open transactions per database, so sending many small loads instead
+//! is not an option.
 
 use std::collections::hash_map::{Entry, RandomState};
 use std::fs::{File, OpenOptions};
@@ -23,7 +24,7 @@ use crate::sink::account::count;
 /// Rows that waited in a file cannot be had.
 pub(crate) fn lost(e: io::Error) -> RunError {
     StopReason::StateDirectory
-        .stopped(format!("rows that wait for their load cannot be kept in the state directory: {e}"))
+        .stopped(format!("could not write or read buffered rows in the state directory: {e}"))
         .with_source(e)
 }
 
@@ -293,7 +294,7 @@ impl SpillFile {
 
     /// Puts the rows of `batch` behind what is `away` already.
     pub(crate) fn put(&mut self, batch: &Batch, mode: Mode, away: &mut Spilled) -> io::Result<()> {
-        let rows = || batch.live().ok_or_else(|| io::Error::other("a row that has some of its columns"));
+        let rows = || batch.live().ok_or_else(|| io::Error::other("a partial row cannot be spilled to disk"));
         let lines = self.write(|out| rows()?.try_for_each(|row| out.write_all(row.line)))?;
         let hashers = self.hashers.clone();
         let keys = self.write(|out| match mode {

@@ -1,4 +1,4 @@
-//! All targets that get rows, and those of them that an epoch has to look at.
+//! The set of targets that receive rows, and the subset that the current epoch must process.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! How often, and in how large loads, a target is loaded: slower where its table has too many versions, smaller where a
-//! load had too many segments. Pure; time is milliseconds of a clock that only grows.
+//! Adjusts the frequency and size of a target's loads: less frequent if its table has too many versions, and smaller if
+//! a load had too many segments. Does no I/O; times are milliseconds on a monotonic clock.
 
 use std::collections::BTreeMap;
 

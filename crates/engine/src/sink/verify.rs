@@ -1,4 +1,4 @@
-//! The loads of the target that is being verified, numbered as they are cut.
+//! Numbers the loads of the target that is being verified, in the order in which they are created.
 
 use std::collections::VecDeque;
 

@@ -6,7 +6,7 @@ use crate::reason::StopReason;
 
 fn unaccounted(what: &str) -> RunError {
     StopReason::Fault.stopped(format!(
-        "internal error: {what}. No checkpoint was written, so no row is lost: the next start reads these rows again"
+        "internal error: {what}. No checkpoint was written, so no rows are lost. The next start reads them again"
     ))
 }
 

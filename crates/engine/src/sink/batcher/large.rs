@@ -1,4 +1,5 @@
-//! Large rows. The line of a huge one may be several times its size, so it goes to a file a piece at a time.
+//! Handles very large rows. An encoded line can be several times larger than its row, so it is written to a file in
+//! pieces.
 
 use millstream_binlog::ColumnValue;
 use millstream_doris_sink::client::{LoadBody, Stored as _};

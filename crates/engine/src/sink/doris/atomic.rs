@@ -1,5 +1,5 @@
-//! Atomic groups: the rows of an epoch for one Doris database, moved from staging tables to their targets in one transaction.
-//! What to do next is `delivery::next_move`; here it is done.
+//! Commits an epoch in an atomic database: one transaction moves the rows from the staging tables to their targets.
+//! `delivery::next_move` chooses each step, and this module executes it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -138,14 +138,14 @@ impl Group {
                 }
             };
             if backoff.tries() >= TRIES {
-                let text = format!("{}: epoch {} cannot be made visible", self.database, self.epoch);
+                let text = format!("{}: could not commit epoch {} in this atomic database", self.database, self.epoch);
                 return Err(match reason {
                     Some(e) => RunError::away(format!("{text}: {e}")).with_source(e),
                     None => RunError::away(text),
                 });
             }
             if let Some(reason) = reason {
-                tracing::debug!(database = self.database, epoch = self.epoch, %reason, "the transaction is tried again");
+                tracing::debug!(database = self.database, epoch = self.epoch, %reason, "retrying the transaction");
             }
             tokio::time::sleep(backoff.next(&mut fastrand::Rng::new())).await;
         }
@@ -207,7 +207,7 @@ impl Group {
                     table = format!("{}.{}", self.database, rows.staging),
                     rows = moved,
                     expected = rows.rows,
-                    "somebody changed a staging table: the epoch begins again from the source"
+                    "a staging table was modified outside this pipeline; reading the epoch from the source again"
                 );
                 return Ok(next_move(None, shown, Waiting::Wrong));
             }
@@ -221,7 +221,7 @@ impl Group {
         match next_move(Some(fact_of(status)), false, Waiting::Unknown) {
             PublishStep::Done => Ok(Some(Moved::Visible(id))),
             PublishStep::Abort => {
-                tracing::info!(label = %self.label, "aborting the transaction of a session that is not over");
+                tracing::info!(label = %self.label, "aborting a transaction that an earlier session left open");
                 client.abort_label(&self.database, self.label).await.map(|_| None)
             }
             _ => Ok(None),

@@ -1,4 +1,5 @@
-//! Targets that a start need not describe one by one: neither they nor their sources have changed since a start found them fit.
+//! Tracks the targets that need no individual check at startup, because neither they nor their source tables have
+//! changed since they last passed it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

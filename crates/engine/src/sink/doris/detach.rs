@@ -1,4 +1,5 @@
-//! Loads of a target that no longer gets rows: none of them may arrive after its table is filled again.
+//! Stops the pending loads of a target that no longer receives rows. None of them may reach Doris after the table is
+//! reloaded.
 
 use crate::delivery::{LoadId, TargetNo};
 use crate::sink::doris::{CommitStrategy, DorisSink, Matter};
@@ -48,7 +49,7 @@ impl DorisSink {
         self.aborts = self.aborts.saturating_add(1);
         self.tasks.spawn(async move {
             if let Err(e) = client.abort(&database, txn).await {
-                tracing::warn!(database, txn, reason = %e, "a transaction could not be aborted");
+                tracing::warn!(database, txn, reason = %e, "could not abort a Doris transaction");
             }
             SinkEvent::Aborted
         });

@@ -1,4 +1,4 @@
-//! Emptying a target so that a statement which Doris carries out late removes no later row.
+//! Empties a target in such a way that a statement which Doris runs late cannot remove newer rows.
 
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::{DorisClient, Right};
@@ -22,7 +22,7 @@ pub(crate) async fn empty_for_snapshot(client: &DorisClient, database: &str, tab
     if has_rollups {
         tracing::warn!(
             table = format!("{database}.{table}"),
-            "emptying drops the table's rollups and synchronous views; create them again"
+            "emptying the table drops its rollups and synchronous materialized views; create them again"
         );
     }
     empty(client, database, table).await

@@ -1,4 +1,4 @@
-//! What a start does about a load of the last record that waits for its commit.
+//! At startup, commits or aborts a load of the last checkpoint that is still waiting for its commit.
 
 use std::time::Duration;
 
@@ -18,5 +18,5 @@ pub(crate) async fn finish(client: &DorisClient, database: &str, table: &str, tx
     }
     let name = format!("{database}.{table}");
     client.abort(database, txn).await.map_err(|e| failed(&name, e))?;
-    Err(RunError::away(format!("{name}: Doris does not commit transaction {txn}, which is given up")))
+    Err(RunError::away(format!("{name}: Doris did not commit transaction {txn}, so it was aborted")))
 }

@@ -1,5 +1,5 @@
-//! What is on its way to Doris: since when, and why it is not taken. So one table's loads neither take the others' turn nor go on
-//! in silence.
+//! Tracks the loads in progress: when each one started, and why Doris has not accepted it. This keeps one table's loads
+//! from blocking other tables, and from failing unnoticed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -87,7 +87,7 @@ impl Flights {
                     None => (
                         flight.began,
                         flight.allowed.saturating_sub(SILENT).saturating_add(OUTAGE),
-                        "a load or its commit gets no answer",
+                        "no response to a load or commit",
                     ),
                 };
                 (since >= last_commit && now.saturating_duration_since(since) >= limit).then_some((since, reason))

@@ -1,4 +1,4 @@
-//! Loads on their way: in two phases, in one, written ahead, or into a staging table.
+//! Sends loads to Doris: with two-phase commit, with one-phase commit, from the load log, or into a staging table.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +85,10 @@ impl DorisSink {
                 let loaded = patient_load(&client, &load, style, &|reason| way.refused(reason)).await?;
                 hooks.at(Point::AfterLoad, here).await?;
                 let txn = loaded.txn_id.ok_or_else(|| {
-                    RunError::away(format!("{database}.{table}: load {} has no transaction", upload.label))
+                    RunError::away(format!(
+                        "{database}.{table}: Doris returned no transaction ID for load {}",
+                        upload.label
+                    ))
                 })?;
                 Ok(Uploaded { txn, too_many_versions: loaded.too_many_versions })
             };
@@ -177,9 +180,7 @@ impl DorisSink {
 
 async fn keep(load_log: LoadLog, label: Label, head: Head, body: LoadBody) -> Result<(), RunError> {
     let failed = |e: std::io::Error| {
-        StopReason::StateDirectory
-            .stopped(format!("a load cannot be written ahead to the state directory: {e}"))
-            .with_source(e)
+        StopReason::StateDirectory.stopped(format!("could not save a load in the state directory: {e}")).with_source(e)
     };
     let kept = tokio::task::spawn_blocking(move || {
         load_log.keep(&label.to_string(), &head, &body).map_err(failed)?;
@@ -205,7 +206,8 @@ impl Ahead {
         load_log: &LoadLog,
         before: Option<&(String, Label)>,
     ) -> Result<Option<u64>, Failed> {
-        let what = format!("{}.{}: a load of the last epoch is not taken; it is sent again", self.database, self.table);
+        let what =
+            format!("{}.{}: Doris has not accepted a load of the last epoch; retrying", self.database, self.table);
         load_log.download(&self.label).map_err(RunError::from)?;
         self.send_telling(client, load_log, before, &spoken(what)).await
     }
@@ -221,10 +223,10 @@ impl Ahead {
         let name = format!("{}.{}", self.database, self.table);
         let (head, body) = load_log.body(&self.label).map_err(|e| {
             StopReason::StateDirectory
-                .stopped(format!("{name}: the bytes of load {} are not in the state directory: {e}", self.label))
+                .stopped(format!("{name}: could not read the saved load {} from the state directory: {e}", self.label))
         })?;
         let label =
-            self.label.parse::<Label>().map_err(|e| StopReason::StateDamaged.stopped(format!("{name}: {e:?}")))?;
+            self.label.parse::<Label>().map_err(|e| StopReason::StateDamaged.stopped(format!("{name}: {e}")))?;
         if let Some((database, before)) = before.filter(|_| head.partial) {
             visible(client, database, *before).await?;
         }
@@ -258,7 +260,7 @@ async fn patient_load(
         match client.load_telling(load, style, tell).await {
             Ok(loaded) => return Ok(loaded),
             Err(e) if may_mend(&e) && backoff.tries().saturating_add(1) < TABLE_TRIES => {
-                tracing::warn!(table = name, label = %load.label, reason = %e, "Doris refuses a load; it is sent again");
+                tracing::warn!(table = name, label = %load.label, reason = %e, "Doris rejected a load; retrying");
                 tell(&e.to_string());
                 tokio::time::sleep(backoff.next(&mut fastrand::Rng::new())).await;
             }

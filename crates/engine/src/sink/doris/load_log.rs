@@ -1,5 +1,5 @@
-//! The bodies of loads that are written ahead: `delivery = "label"` sends a load only once its label and its bytes are
-//! durable, so that a restart sends the same bytes under the same label.
+//! The load log, which stores load bodies before they are sent. With `delivery = "label"`, a load is sent only after
+//! its label and bytes are durable, so that a restart sends the same bytes with the same label.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -83,7 +83,7 @@ impl LoadLog {
     fn path(&self, label: &str) -> io::Result<PathBuf> {
         // A label is letters, digits and underscores; one that was damaged must not lead elsewhere.
         if label.is_empty() || !label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "no label"));
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "invalid load label"));
         }
         Ok(self.folder.join(label))
     }

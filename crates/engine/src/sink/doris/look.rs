@@ -1,5 +1,6 @@
-//! Whether tables still have their columns. Doris loads rows without the values of a column that somebody has dropped or renamed, and
-//! says nothing: so it is asked before an epoch's record is written, once for all of its tables.
+//! Checks that target tables still have their columns. If a column was dropped or renamed in Doris, loads succeed and
+//! its values are silently discarded. All tables of an epoch are therefore checked together, before its checkpoint is
+//! written.
 
 use millstream_doris_sink::client::{DorisClient, NameSum};
 use millstream_doris_sink::table::ExistingTable;
@@ -40,11 +41,11 @@ pub(crate) struct Changed {
 
 /// Asks for the columns of all tables together, and then for each one that differs by itself.
 pub(crate) async fn look(client: &DorisClient, watched: &[Watched]) -> Result<Vec<Changed>, RunError> {
-    tried("catching up with the master FE", || client.catch_up()).await.map_err(|e| failed("Doris", e))?;
+    tried("synchronizing with the master FE", || client.catch_up()).await.map_err(|e| failed("Doris", e))?;
     let tables: Vec<(&str, &str)> = watched.iter().map(|w| (w.database.as_str(), w.table.as_str())).collect();
-    let found = tried("looking at the columns of the epoch's tables", || client.name_sums(&tables)).await;
+    let found = tried("checking the columns of the target tables", || client.name_sums(&tables)).await;
     let found = found.unwrap_or_else(|e| {
-        tracing::debug!(reason = %e, "tables are described one by one");
+        tracing::debug!(reason = %e, "describing the tables one at a time");
         vec![None; watched.len()]
     });
     let mut changed = Vec::new();

@@ -1,4 +1,4 @@
-//! Delivery to Doris: loads, transactions, atomic databases.
+//! Delivers rows to Doris. Manages loads, transactions and atomic databases.
 
 pub(crate) mod atomic;
 pub(crate) mod checked;
@@ -213,7 +213,11 @@ impl DorisSink {
         self.tasks.spawn(async move {
             for (staging, seq) in full {
                 if let Err(e) = client.empty_staging(&database, &staging, seq).await {
-                    tracing::warn!(table = format!("{database}.{staging}"), reason = %e, "it could not be emptied; trying again later");
+                    tracing::warn!(
+                        table = format!("{database}.{staging}"),
+                        reason = %e,
+                        "could not empty the staging table; will retry later"
+                    );
                 }
             }
             SinkEvent::Swept
@@ -237,7 +241,7 @@ impl DorisSink {
         let (client, labels) = (Arc::clone(&self.client), Arc::clone(&self.labels));
         self.tasks.spawn(async move {
             if let Err(e) = sweep(&client, &labels, &[]).await {
-                tracing::warn!(reason = %e, "old transactions could not be looked for; trying again later");
+                tracing::warn!(reason = %e, "could not check for transactions left by earlier runs; will retry later");
             }
             SinkEvent::Swept
         });
@@ -305,7 +309,7 @@ impl DorisSink {
         let statement = self.statement.filter(|since| now.saturating_duration_since(*since) >= flight::OUTAGE);
         let question =
             || self.publishing.trouble().filter(|(since, _)| now.saturating_duration_since(*since) >= flight::REFUSED);
-        let statement = || Some((statement?, "a statement on its SQL port does not get through".to_owned()));
+        let statement = || Some((statement?, "a statement on the SQL port is failing or not responding".to_owned()));
         self.flights.outage(self.last_commit, now).or_else(question).or_else(statement)
     }
 

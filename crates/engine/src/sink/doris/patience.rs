@@ -1,4 +1,4 @@
-//! Waiting for Doris, which the log tells of.
+//! Retries calls to Doris, and logs long waits at increasing intervals.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -52,7 +52,7 @@ pub(crate) async fn tried<T, F: Future<Output = Result<T, SinkError>>>(
     mut call: impl FnMut() -> F,
 ) -> Result<T, SinkError> {
     let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(5));
-    let tell = spoken(format!("{what} does not work; it is tried again"));
+    let tell = spoken(format!("{what} failed; retrying"));
     loop {
         match call().await {
             Err(e) if e.is_retryable() => {

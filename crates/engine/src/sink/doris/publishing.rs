@@ -1,4 +1,5 @@
-//! Loads that are committed and were not seen visible yet, and whether Doris answers while nothing is loaded.
+//! Tracks loads that are committed but not yet known to be visible. Also checks that Doris responds while the pipeline
+//! is idle.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! How many copies new tables get.
+//! Chooses the number of replicas for new tables.
 
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;

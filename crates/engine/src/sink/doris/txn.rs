@@ -1,4 +1,4 @@
-//! What Doris' transactions are asked and told.
+//! Looks up, commits and aborts Doris transactions, and waits for them to become visible.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -104,7 +104,7 @@ pub(crate) fn unanswered(e: SinkError) -> RunError {
     if e.is_auth() {
         StopReason::DorisRefuses.stopped(e.to_string())
     } else {
-        RunError::away(format!("Doris is away: {e}"))
+        RunError::away(format!("Doris is unavailable: {e}"))
     }
     .with_source(e)
 }
@@ -127,13 +127,16 @@ pub(crate) async fn commit(client: &DorisClient, database: &str, table: &str, tx
 }
 
 pub(crate) fn is_committed(table: &str, txn: u64, outcome: CommitOutcome) -> Result<(), RunError> {
-    match outcome {
-        CommitOutcome::Done | CommitOutcome::AlreadyDone => Ok(()),
-        // The record is durable: the recovery finds out what became of it.
-        other => Err(RunError::away(format!(
-            "{table}: transaction {txn} could not be committed ({other:?}): going back to the last durable record"
-        ))),
-    }
+    let reason = match outcome {
+        CommitOutcome::Done | CommitOutcome::AlreadyDone => return Ok(()),
+        CommitOutcome::Aborted { message } => message,
+        CommitOutcome::NotFound => "Doris no longer knows this transaction".to_owned(),
+        other => format!("{other:?}"),
+    };
+    // The checkpoint is durable, so recovery finds out what happened to the transaction.
+    Err(RunError::away(format!(
+        "{table}: could not commit transaction {txn} ({reason}); recovering from the last checkpoint"
+    )))
 }
 
 /// What Doris knows of a load that the record has as this transaction.
@@ -172,7 +175,7 @@ pub(crate) async fn sweep(client: &DorisClient, labels: &Labels, record: &[Label
     for (database, runs) in &labels.before {
         for label in client.open_labels(database, labels.pipeline, runs).await.map_err(unanswered)? {
             if is_leftover(TxnFact::PreCommitted, label.era() < labels.era, record.contains(&label)) {
-                tracing::info!(%label, "aborting a transaction that an earlier run left");
+                tracing::info!(%label, "aborting a transaction that an earlier run left open");
                 client.abort_label(database, label).await.map_err(unanswered)?;
                 aborted = aborted.saturating_add(1);
             }

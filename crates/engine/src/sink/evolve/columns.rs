@@ -1,6 +1,7 @@
-//! The steps by which a target's columns follow those of its source. Pure.
+//! Computes the steps that apply a source table's column changes to a target. Does no I/O.
 //!
-//! They are made from the two schemas alone. What else the table in Doris has, [`fit`](super::fit) sees to.
+//! The steps depend only on the old and new schemas. [`fit`](super::fit) handles any other differences in the Doris
+//! table.
 
 use millstream_binlog::{Column, ColumnValue, TableSchema};
 use millstream_doris_sink::table::{Source, TargetColumn};

@@ -1,5 +1,5 @@
-//! Steps and rebuilds held against the table that Doris has: it may be wider than its source, and have columns that were kept or that
-//! somebody has added. Pure.
+//! Adapts steps and rebuilds to the actual Doris table, which may have wider types than its source, columns that were
+//! kept, or columns that a user added. Does no I/O.
 
 use millstream_doris_sink::table::ExistingColumn;
 use millstream_doris_sink::{DorisType, Mode, TargetTable};

@@ -1,3 +1,11 @@
+//! Model test for schema changes. It runs random histories of statements, rows, chunks, crashes and delayed requests
+//! through the real parser, prediction, plan, merge, topology and state. Its loop replaces the executor, and can break
+//! each of the executor's rules (docs/internals/schema-changes.md).
+//!
+//! The model has one table with one upsert target. It treats an epoch as one atomic step, which
+//! `tests/tests/offline/model` verifies. A restart can begin anywhere before the target's position, as it does when
+//! another table is behind.
+
 //! The model of schema changes: random histories of statements, rows, chunks, crashes and late requests around the real parser, prediction,
 //! plan, merge, topology and state. Its loop stands for the executor, and can break each rule of it (docs/internals/schema-changes.md).
 //!

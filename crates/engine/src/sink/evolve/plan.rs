@@ -1,4 +1,5 @@
-//! What becomes of one target behind a statement: steps in Doris, a refill, a rebuild, or a wait for somebody. Pure.
+//! Decides what a DDL statement requires for one target: steps in Doris, a refill, a rebuild, or an action by the user.
+//! Does no I/O.
 
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::EncodeOptions;
@@ -56,7 +57,8 @@ pub(crate) struct Plan {
 
 impl Plan {
     fn rebuild() -> Self {
-        let done = "is filled anew beside the old one, which shows the last true rows until then";
+        let done = "is being rebuilt in a new table (the old table keeps its last consistent rows until the rebuild \
+             finishes)";
         Self { steps: vec![Step::Create], read: Read::Rebuild, done }
     }
 
@@ -154,24 +156,25 @@ impl Change<'_> {
 
     const fn words(&self, upsert: bool, read: Read, columns: &ColumnChanges, notes: &TableNotes) -> &'static str {
         match (upsert, self.evolution.rows, read) {
-            (true, Rows::Emptied, _) => "is emptied at this place",
-            (true, Rows::Dropped, _) => "keeps the rows that are gone with their partition (schema.drops = \"keep\")",
+            (true, Rows::Emptied, _) => "is emptied at this binlog position",
+            (true, Rows::Dropped, _) => {
+                "keeps the rows of the dropped or truncated partition (schema.drops = \"keep\")"
+            }
             (true, Rows::Exchanged, _) => {
-                "keeps the rows that left (schema.drops = \"keep\"), and every row is read again"
+                "is resynced, and keeps the rows that were exchanged out of the table (schema.drops = \"keep\")"
             }
             (true, _, Read::Refill) if !notes.kept_columns.is_empty() => {
-                "has the new columns, and every row is read again, which resets columns that the source has not"
+                "gets the new columns and is resynced, which resets the columns that the source no longer has"
             }
-            (true, _, Read::Refill) => "has the new columns, and every row is read again",
-            (false, _, Read::Refill) => {
-                "gets its snapshot from the beginning, as the key has changed while it was read"
-            }
+            (true, _, Read::Refill) => "gets the new columns and is resynced",
+            (false, _, Read::Refill) => "restarts its snapshot, because the key changed during the snapshot",
             (false, Rows::Exchanged, _) => {
-                "lacks the rows that came with the partition; `millstream resync --truncate` begins a new history with them"
+                "is missing the rows of the exchanged partition (`millstream resync --truncate` starts a new history \
+                 that includes them)"
             }
             (false, Rows::Emptied | Rows::Dropped, _) => "keeps its history",
-            _ if !columns.kept.is_empty() => "keeps the old columns beside the present ones",
-            _ if !columns.steps.is_empty() => "gets the same columns",
+            _ if !columns.kept.is_empty() => "keeps the old columns in addition to the current ones",
+            _ if !columns.steps.is_empty() => "gets the same column changes",
             _ => "needs no change",
         }
     }

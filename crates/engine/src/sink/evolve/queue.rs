@@ -1,4 +1,5 @@
-//! Steps that are due in Doris: one of each destination at a time, tried again for as long as it takes.
+//! The queue of schema change steps for Doris. Each destination runs one step at a time, and a step is retried without
+//! a time limit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

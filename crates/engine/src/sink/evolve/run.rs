@@ -1,4 +1,4 @@
-//! One step of a destination's change, done in Doris. Each is safe to repeat.
+//! Executes one step of a destination's schema change in Doris. Every step is safe to repeat.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,7 +46,7 @@ impl Work {
         hooks.at(Point::BeforeStep, here).await.map_err(|e| e.to_string())?;
         match self.run().await {
             Ok(Some(outcome)) => hooks.at(Point::AfterStep, here).await.map(|()| outcome).map_err(|e| e.to_string()),
-            Ok(None) => Err("the last rows are committed, and not visible yet".to_owned()),
+            Ok(None) => Err("the last rows are committed but not visible yet".to_owned()),
             Err(e) if passes(&e) => Err(chain(&e)),
             Err(e) => Ok(Outcome::Refused(chain(&e))),
         }
@@ -75,7 +75,7 @@ impl Work {
             (Step::Reset, _) => self.reset().await.map(|()| Outcome::Done)?,
             (Step::Clear, _) => self.clear().await.map(|()| Outcome::Done)?,
             (Step::Adopt, _) => self.adopt().await?,
-            _ => Outcome::Refused(format!("the state has a step that cannot be taken: {step:?}")),
+            _ => Outcome::Refused(format!("the state contains a schema change step that cannot be executed: {step:?}")),
         }))
     }
 
@@ -109,7 +109,8 @@ impl Work {
             tracing::warn!(
                 database = plan.database,
                 table,
-                "a rebuild was given up, and this account may not drop its table; drop it by hand"
+                "a rebuild was cancelled, and the Doris user lacks the privilege to drop its temporary table; drop \
+                 the table manually"
             );
         }
         if visible.model != if plan.mode == Mode::Upsert { Model::Unique } else { Model::Duplicate } {
@@ -185,7 +186,7 @@ impl Work {
         let ExtraColumns { kept, superseded, own } = ExtraColumns::of(&found.table.columns, &self.plan, &self.notes);
         let (mut differences, former) = (self.plan.compare_found(&found), [kept, superseded].concat());
         if !former.is_empty() && client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_none() {
-            differences.push(format!("the source has dropped {}, or they are excluded", former.join(", ")));
+            differences.push(format!("columns dropped in the source or excluded: {}", former.join(", ")));
         }
         if differences.is_empty() {
             return self.clear().await;
@@ -194,7 +195,7 @@ impl Work {
             TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
         self.create_beside(&found.table, &anew, &own).await?;
         client.replace_table(database, table, &anew.table).await?;
-        tracing::info!(table = %self.destination.name, "emptied, and made anew: {}", differences.join("; "));
+        tracing::info!(table = %self.destination.name, "emptied and recreated the table: {}", differences.join("; "));
         Ok(())
     }
 
@@ -208,7 +209,10 @@ impl Work {
         for numbers in ranges {
             client.empty_staging(database, table, *numbers).await?;
         }
-        tracing::info!(table = %self.destination.name, "emptied, but for the history of the table that had this name before");
+        tracing::info!(
+            table = %self.destination.name,
+            "emptied the table, except for the history of the earlier table with the same name"
+        );
         Ok(())
     }
 

@@ -1,3 +1,5 @@
+//! The simulated source and Doris for the [model test of schema changes](super::model_tests).
+
 //! The source and the Doris of the [model of schema changes](super::model_tests).
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 

@@ -1,4 +1,4 @@
-//! What the targets hold, and the state does not know of.
+//! Finds rows in the targets that the state has no checkpoint for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -54,8 +54,9 @@ impl Look<'_> {
             n => format!(" (and {} more)", n.saturating_sub(1)),
         };
         Err(StopReason::OldState.stopped(format!(
-            "{}.{}{others} has changes that this state does not know of, which would come a second time: the state directory is an old \
-             copy, or another millstream runs on a copy of it. Put the latest one back, or {RESYNC_HINT}",
+            "{}.{}{others} contains changes that are newer than the checkpoint, and continuing would duplicate them. \
+             The state directory is an old copy, or another millstream process is using a copy of it. Restore the \
+             latest state directory, or {RESYNC_HINT}",
             first.sink.0, first.sink.1
         )))
     }
@@ -80,8 +81,9 @@ pub(crate) async fn nothing_is_lost(
     let found = client.greatest_numbers(&ranges).await.map_err(unanswered)?;
     let Some((target, _)) = targets.iter().zip(found).find(|(_, found)| found.is_some()) else { return Ok(()) };
     Err(StopReason::OldState.refused(format!(
-        "the state file in {} had no byte, and {}.{} holds rows of a pipeline: the state was lost. Put the latest copy of the directory \
-         back, or remove it to begin as a new pipeline (sink.on_existing says what becomes of the rows)",
+        "the state was lost: the state file in {} was empty, but {}.{} already contains replicated rows. Restore the \
+         latest copy of the directory, or remove it to start a new pipeline (sink.on_existing decides what happens \
+         to the existing rows)",
         state_dir.display(),
         target.sink.0,
         target.sink.1

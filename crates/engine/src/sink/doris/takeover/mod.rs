@@ -1,17 +1,19 @@
-//! Taking a pipeline over. A state directory may be copied, put back when it is old, or used by two engines on two machines: what
-//! it says of its targets is only true if nobody has gone on from another copy.
+//! Takes over a pipeline at startup. A state directory can be copied, restored from an old backup, or used by two
+//! processes on two machines. It describes its targets correctly only if no process has continued from another copy.
 //!
-//! So a start does this, in this order, before it commits or loads anything:
+//! Before it commits or loads anything, a start therefore does the following, in this order:
 //!
-//! 1. Look: the marks of the databases say whether somebody has begun on another copy since, the targets whether they hold rows that
-//!    this state does not know of. An old copy is refused here, and disturbs nobody.
-//! 2. Claim an era above all that were ever used, durably, and put its mark where the old one was. Whoever still runs on another copy
-//!    finds that out before it commits anything more.
-//! 3. Abort what other starts have open, and wait until what they committed is visible.
-//! 4. Look again.
+//! 1. Check. The ownership marks in the databases show whether a process has since started from another copy. The
+//!    targets show whether they contain rows that this state does not know about. An old copy is rejected here, without
+//!    disturbing any other process.
+//! 2. Durably claim an era higher than any used before, and replace the old mark with the new one. A process that still
+//!    runs on another copy detects this before its next commit.
+//! 3. Abort the open transactions of other starts, and wait until their committed ones are visible.
+//! 4. Check again.
 //!
-//! Rows of append targets that are not known would come a second time, so the start is refused, each time. Upsert targets come right
-//! by themselves when the log is read again, as every number is now above theirs; what is not read yet counts as "may hold more".
+//! Unknown rows in an append target would be duplicated, so every such start fails. Upsert targets recover
+//! automatically when the binlog is read again, because all new sequence numbers are higher than theirs. Ranges that
+//! are not read yet are marked as "may hold more".
 
 mod look;
 mod owned;
@@ -74,10 +76,10 @@ pub(crate) struct Marks {
 }
 
 fn superseded(database: &str, mark: Option<&Mark>) -> RunError {
-    let era = mark.map_or_else(String::new, |mark| format!(" (era {})", mark.era));
+    tracing::debug!(database, era = ?mark.map(|mark| mark.era), "found the ownership mark of another process");
     StopReason::TakenOver.stopped(format!(
-        "another millstream has taken this pipeline over{era} from another copy of the state directory, as {database} shows: this \
-         one stops. Run one of them alone"
+        "another millstream process has taken over this pipeline, using another copy of the state directory \
+         (detected in Doris database {database}). This process is stopping. Run only one of them"
     ))
 }
 
@@ -152,8 +154,8 @@ impl Marks {
                 Some(Standing::Behind) => behind = true,
                 Some(Standing::Beyond) => tracing::warn!(
                     database,
-                    "it was put back to an older state: rows that came since are missing until their tables are read again \
-                     (millstream resync)"
+                    "the Doris database was restored to an earlier state. Newer rows are missing until you resync \
+                     its tables with `millstream resync`"
                 ),
             }
         }
@@ -194,10 +196,10 @@ impl Marks {
             self.leave(store, databases).await?;
         }
         if behind {
+            tracing::debug!(era, "starting from an old copy of the state");
             tracing::warn!(
-                era,
-                "the state directory is an old copy, another one was in use since: upsert targets go back to its place in the log, and \
-                 come right from there"
+                "the state directory is an old copy, and another copy was used after it. Upsert targets return to \
+                 this copy's binlog position and catch up from there"
             );
         }
         Ok((era, look.found))
@@ -300,7 +302,7 @@ impl Marks {
                 if error.is_retryable() {
                     return Err(unanswered(error));
                 }
-                tracing::debug!(database, reason = %error, "no mark can be left");
+                tracing::debug!(database, reason = %error, "could not write the ownership mark");
                 return Ok(false);
             }
             // What an earlier start of this state asked for, and was carried out late, is no stranger.

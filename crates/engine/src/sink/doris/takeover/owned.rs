@@ -1,4 +1,4 @@
-//! What an engine makes sure of while it runs.
+//! Checks during a run that this process still owns the pipeline.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
