@@ -562,11 +562,14 @@ mod tests {
             (|t| t.sequence_type = Some("int".into()), "function_column.sequence_type is int"),
             (|t| (t.sequence_type, t.sequence_col) = (None, Some("at".into())), "the sequence column is `at`"),
             (|t| t.merge_on_write = false, "enable_unique_key_merge_on_write is not true"),
-            (|t| t.keys.reverse(), "the key is (region, id), it must be (id, region)"),
+            (|t| t.keys.reverse(), "the key is (region, id), but must be (id, region)"),
             (|t| drop(t.columns.remove(2)), "column `note` VARCHAR(40) is missing"),
-            (|t| t.columns[2].type_text = "varchar(39)".into(), "column `note` is varchar(39), it must be VARCHAR(40)"),
+            (
+                |t| t.columns[2].type_text = "varchar(39)".into(),
+                "column `note` is varchar(39), but must be VARCHAR(40)",
+            ),
             (|t| t.columns[2].nullable = false, "column `note` is NOT NULL, but must allow NULL"),
-            (|t| t.columns[0].type_text = "bigint".into(), "column `id` is bigint, it must be LARGEINT"),
+            (|t| t.columns[0].type_text = "bigint".into(), "column `id` is bigint, but must be LARGEINT"),
             (
                 |t| {
                     let mut more = t.columns[2].clone();
