@@ -1,4 +1,4 @@
-//! What the stream has carried, and when: for those who watch a run.
+//! Counts each table's changes and records their commit times, for status reports.
 
 /// Row changes of one table.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,4 +1,4 @@
-//! Chunks enter, loads are cut, epochs are closed: what belongs between transactions.
+//! The work between transactions: emitting snapshot chunks, turning batches into loads, and closing epochs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Rows of tables that are read in one piece ([`Merge::open_whole`](crate::merge::Merge::open_whole)).
+//! Emits the rows of full table scans ([`Merge::open_whole`](crate::merge::Merge::open_whole)).
 
 use std::sync::Arc;
 

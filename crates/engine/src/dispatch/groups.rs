@@ -1,4 +1,5 @@
-//! The tables and targets that get rows, in their groups. The lifecycle's executor attaches and detaches them.
+//! The tables and targets that receive rows. Targets of one table at the same position form a group. The lifecycle
+//! attaches and detaches them.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +8,9 @@ use crate::dispatch::{Captured, Dispatcher, Group, TableVersion};
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::OpenLoad;
+
+/// With more tables than this, the log has summaries at INFO level instead of a line for each table.
+pub(crate) const LOGGED_TABLES: usize = 20;
 
 /// What is gone with a target.
 pub(crate) struct Detached {
@@ -197,7 +201,11 @@ impl Dispatcher {
         if self.is_live() {
             self.outputs.close_soon();
         }
-        tracing::info!(table = self.name_of(id), "table is live");
+        if self.names.tables.len() <= LOGGED_TABLES {
+            tracing::info!(table = self.name_of(id), "table is live");
+        } else {
+            tracing::debug!(table = self.name_of(id), "table is live");
+        }
     }
 
     /// The name of a group's table.

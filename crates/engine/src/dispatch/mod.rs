@@ -1,4 +1,5 @@
-//! The stream's events, one by one: transactions, verdicts, and what goes to the targets. No sockets, no clock.
+//! Processes binlog events one at a time: tracks transactions, decides whether to emit, hold or drop each change, and
+//! passes rows to the targets. It uses no sockets and no clock.
 
 mod activity;
 mod epoch;
@@ -26,7 +27,7 @@ use rustc_hash::FxHashMap;
 
 use activity::Activity;
 pub(crate) use epoch::selected;
-pub(crate) use groups::Detached;
+pub(crate) use groups::{Detached, LOGGED_TABLES};
 use statements::Statements;
 pub(crate) use statements::{ChangedTable, Held};
 use transaction::{GtidText, Names};
@@ -440,7 +441,7 @@ impl Dispatcher {
     }
 
     fn broken(&self, e: millstream_binlog::Error) -> RunError {
-        let text = format!("the binlog cannot be read after {}: {e}", self.at.position());
+        let text = format!("cannot read the binlog after {}: {e}", self.at.position());
         if e.is_checksum() { RunError::away(text) } else { StopReason::UnreadableLog.stopped(text) }.with_source(e)
     }
 
@@ -465,8 +466,8 @@ impl Dispatcher {
         match self.merge.file_created(&self.at.position().file, created) {
             Ok(()) => Ok(()),
             Err(before) => Err(self.stop_for(StopReason::OtherSource, format_args!(
-                "the file is another one than before (written since {created}, not {before}, in seconds of Unix time): the \
-                 source's log was reset, or this is another server. Point source.url at the right server, or {RESYNC_HINT}"
+                "this binlog file was replaced (created at Unix time {created}, not {before}): the binlog was reset, \
+                 or this is a different server. Point source.url at the right server, or {RESYNC_HINT}"
             ))),
         }
     }
@@ -484,16 +485,17 @@ impl Dispatcher {
             EventBody::Gtid(ref gtid) => {
                 let commit = gtid.immediate_commit_micros;
                 let ts_micros = if commit > 0 { Some(commit) } else { written_at(event) };
-                let id = match (self.merge.judged().kind(), gtid.gtid) {
-                    (SourceKind::Position, _) => TxnId::At(self.begins(event)),
-                    (SourceKind::Gtid, Some(gtid)) => gtid.into(),
-                    (SourceKind::Gtid, None) => {
-                        return Err(self.stop_for(StopReason::GtidsTurnedOff, format_args!(
-                            "a transaction without a GTID, in a pipeline that began with gtid_mode=ON: set it back, or \
-                             {RESYNC_HINT}"
+                let id =
+                    match (self.merge.judged().kind(), gtid.gtid) {
+                        (SourceKind::Position, _) => TxnId::At(self.begins(event)),
+                        (SourceKind::Gtid, Some(gtid)) => gtid.into(),
+                        (SourceKind::Gtid, None) => {
+                            return Err(self.stop_for(StopReason::GtidsTurnedOff, format_args!(
+                            "found a transaction without a GTID, but the pipeline started with gtid_mode=ON. Set \
+                             gtid_mode=ON again, or {RESYNC_HINT}"
                         )));
-                    }
-                };
+                        }
+                    };
                 let text = gtid.gtid.map(|gtid| self.gtid_text.of(gtid));
                 self.begin(id, text, ts_micros)
             }
@@ -563,14 +565,15 @@ impl Dispatcher {
                 Ok(())
             }
             EventBody::Incident { number, message } => Err(self.stop(format_args!(
-                "the source says that its binlog lacks events (incident {number}: {:?}); to go on, {RESYNC_HINT}",
+                "the source reports that events are missing from its binlog (incident {number}: {:?}). To recover, \
+                 {RESYNC_HINT}",
                 String::from_utf8_lossy(message)
             ))),
             EventBody::Ignored { rule } => {
                 self.report.skip(rule);
                 Ok(())
             }
-            _ => Err(self.stop(format_args!("the engine cannot follow a {} event", event.header.event_type))),
+            _ => Err(self.stop(format_args!("a {} event is not supported", event.header.event_type))),
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Row images that lack columns (`binlog_row_image` other than FULL): what is in the other image is taken from there, what an
-//! insert left out is its column's default, and what is left is a change of some columns. Anything else stops by name; an
-//! absent column is never taken for NULL.
+//! Completes row images that lack columns (`binlog_row_image` other than FULL). A missing value comes from the other
+//! image or, for an insert, from the column's default; an update that is still incomplete becomes a partial update. Any
+//! other case is an error that names the table: a missing column is never treated as NULL.
 
 use std::sync::Arc;
 
@@ -140,9 +140,9 @@ impl Dispatcher {
         if let Some(column) = (0..schema.columns.len()).find(unlogged).and_then(|i| schema.columns.get(i)) {
             let (database, name) = (&schema.database, &schema.table);
             let reason = format!(
-                "{database}.{name}: an updated row lacks the generated column {0}, which may have changed with it: this server does not log \
-                 it. Exclude it ([[table]] match = \"{database}.{name}\", exclude = [\"{0}\"]), then read the table again (`millstream \
-                 resync -c FILE --truncate {database}.{name}`)",
+                "{database}.{name}: this server does not write the generated column {0} to the binlog, so its value \
+                 after an UPDATE is unknown. Exclude the column ([[table]] match = \"{database}.{name}\", exclude = \
+                 [\"{0}\"]), then run `millstream resync -c FILE --truncate {database}.{name}`",
                 column.name
             );
             self.fail_table(table, StopReason::PartialRows, &reason);
@@ -189,10 +189,8 @@ impl Dispatcher {
         let lacks = |ordinal: &usize| values.binary_search_by_key(ordinal, |(i, _)| *i).is_err();
         match (0..schema.columns.len()).find(lacks).and_then(|i| schema.columns.get(i)) {
             None => Ok(()),
-            Some(column) => Err(self.lacking(
-                schema,
-                format_args!("{what} lacks the column {}, whose default cannot be told", column.name),
-            )),
+            Some(column) => Err(self
+                .lacking(schema, format_args!("{what} lacks the column {}, and its default is unknown", column.name))),
         }
     }
 

@@ -1,4 +1,5 @@
-//! Tables and their row changes: decoded only where they are captured, judged one by one.
+//! Handles table maps and row events. Only rows of captured tables are decoded; each change is then emitted, held or
+//! dropped.
 
 use std::sync::Arc;
 
@@ -53,7 +54,7 @@ impl Dispatcher {
                 Err(e) => {
                     // What came before a statement that it has followed is in its targets.
                     if !self.has_passed(index) {
-                        let what = format!("{database}.{table} is not what it was known to be ({e})");
+                        let what = format!("the binlog rows of {database}.{table} do not match its known schema ({e})");
                         self.leave_out_changed(index, &what)?;
                     }
                     self.maps.insert(id, Mapped::Asleep);
@@ -100,11 +101,11 @@ impl Dispatcher {
             if self.is_ignored(rows.table_id) {
                 return Ok(());
             }
-            return Err(self.stop("rows of a table that was not named before"));
+            return Err(self.stop("a row event has no preceding TABLE_MAP event"));
         };
         let (table, schema) = (*table, Arc::clone(schema));
         if self.transaction.is_none() {
-            return Err(self.stop("rows outside of a transaction"));
+            return Err(self.stop("a row event is outside any transaction"));
         }
         for group in self.tables.get_mut(table).into_iter().flat_map(|captured| &mut captured.groups) {
             group.plain = self.merge.is_plain(group.id);
@@ -330,8 +331,8 @@ impl Dispatcher {
             };
             if verdict == Verdict::Emit && image.some() == Some(false) {
                 return Err(StopReason::PartialRows.stopped(format!(
-                    "stopped at {at} (transaction {}): {}.{}: a row whose key was changed was logged without its other columns; \
-                     set binlog_row_image = FULL for every session, then {RESYNC_HINT}",
+                    "stopped at {at} (transaction {}): {}.{}: an UPDATE changed a row's key, and the binlog lacks the \
+                     row's other columns; set binlog_row_image = FULL for every session, then {RESYNC_HINT}",
                     open.origin.txn, schema.database, schema.table
                 )));
             }
@@ -360,9 +361,9 @@ impl Dispatcher {
                         if whole.is_some() {
                             if image.some().is_some() {
                                 return Err(StopReason::PartialRows.stopped(format!(
-                                    "stopped at {at} (transaction {}): {}.{}: a row was logged without all of its columns while \
-                                     its table is read in one piece; set binlog_row_image = FULL for every session, then \
-                                     {RESYNC_HINT}",
+                                    "stopped at {at} (transaction {}): {}.{}: the binlog lacks some columns of a row \
+                                     that changed during a full table scan; set binlog_row_image = FULL for every \
+                                     session, then {RESYNC_HINT}",
                                     open.origin.txn, schema.database, schema.table
                                 )));
                             }

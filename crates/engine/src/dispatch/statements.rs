@@ -1,7 +1,8 @@
-//! Statements between rows: what they do to captured tables, and how those are left out that the log does not show any more.
+//! Handles SQL statements in the binlog: finds their effect on captured tables, and quarantines tables whose changes
+//! the row events no longer show.
 //!
-//! A table is left out exactly in front of the statement: that waits until everything before it is committed, and only then is
-//! passed. Where rows of its transaction are judged already, the table is left out where its last epoch ended.
+//! A table is quarantined exactly before the statement, which waits until everything before it is committed. If rows of
+//! the same transaction were already processed, the table is quarantined at the end of its last epoch instead.
 
 mod events;
 mod past;
@@ -209,10 +210,7 @@ impl Dispatcher {
             self.report.skip(effect.rule.name());
         }
         if effect.rule == SkipRule::NotUnderstood && effect.harms.is_empty() {
-            tracing::warn!(
-                statement = text,
-                "a statement that is not understood is passed over: it names no captured table"
-            );
+            tracing::warn!(statement = text, "skipped an unrecognized statement; it names no captured table");
         }
         if let Some(unseen) = &effect.unseen {
             self.warn_of(unseen, text);
@@ -220,8 +218,8 @@ impl Dispatcher {
         if effect.cascades && !self.statements.logs_cascades {
             tracing::warn!(
                 statement = text,
-                "from now on this foreign key changes rows that the server does not log: the target drifts away from them. Make it RESTRICT \
-                 and change the rows by statements, or use MySQL 9.6 or later"
+                "this foreign key changes rows without writing them to the binlog, so the target will differ from the \
+                 source. Use RESTRICT and change the rows explicitly, or use MySQL 9.6 or later"
             );
         }
     }
@@ -287,9 +285,10 @@ impl Dispatcher {
         if self.statements.told.insert((database.clone(), table.clone())) {
             tracing::warn!(
                 statement = text,
-                "a change is logged as a statement, and this account may not see what {database}.{table} triggers: changes that this \
-                 makes to captured tables are not followed (it could reach {}). To have it judged: GRANT TRIGGER, SHOW VIEW ON {}.* TO \
-                 the user of source.url",
+                "a change was logged as a statement, and the source user cannot see the triggers or view definition \
+                 of {database}.{table}. Any changes they make to captured tables are not replicated (possibly \
+                 affected: {}). To let millstream check this: GRANT TRIGGER, SHOW VIEW ON {}.* TO the user of \
+                 source.url",
                 listed(may.iter().map(|(d, t)| format!("{d}.{t}"))),
                 quoted(database)
             );
@@ -307,8 +306,8 @@ impl Dispatcher {
             };
             if !is_change && !self.follows_changes(table) {
                 return Err(self.stop_for(StopReason::Statement, format_args!(
-                    "{}: {text:?}. Schema changes are not followed (schema.changes = \"stop\"): {RESYNC_HINT}, or set \
-                     schema.changes = \"follow\"",
+                    "{}: {text:?}. Schema changes are not applied (schema.changes = \"stop\"). Set schema.changes = \
+                     \"follow\", or {RESYNC_HINT}",
                     harm.what
                 )));
             }
@@ -328,7 +327,10 @@ impl Dispatcher {
             let what = listed(tables.into_iter().map(|table| table.what));
             return Err(self.stop_for(
                 StopReason::Statement,
-                format_args!("{what}: {text:?}. Changes that are logged as statements are not followed: {RESYNC_HINT}"),
+                format_args!(
+                    "{what}: {text:?}. Changes that are logged as statements cannot be replicated. To recover, \
+                     {RESYNC_HINT}"
+                ),
             ));
         }
         Ok(tables)
@@ -423,7 +425,7 @@ impl Dispatcher {
         } else if self.may_go_without(&[table]) {
             self.fail_table(table, StopReason::Statement, what);
         } else {
-            return Err(self.stop_for(StopReason::Statement, format_args!("{what}. To go on, {RESYNC_HINT}")));
+            return Err(self.stop_for(StopReason::Statement, format_args!("{what}. To recover, {RESYNC_HINT}")));
         }
         Ok(())
     }

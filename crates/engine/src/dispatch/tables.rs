@@ -1,4 +1,5 @@
-//! Between the stream and the topology: the events that the stream finds, and the one place where an event is applied.
+//! Connects the stream to the topology: collects the table events found in the binlog. This is the only place where the
+//! dispatcher applies them.
 
 use crate::delivery::{TargetNo, TargetState, TxnId};
 use crate::dispatch::{Dispatcher, Group};

@@ -141,12 +141,12 @@ fn what_the_engine_cannot_follow_stops_it_by_name() {
     let maria_gtid = [&[1, 0, 0, 0, 0, 0, 0, 0][..], &[0; 11]].concat();
     let rows = [5, 0, 0, 0, 0, 0, 1, 0, 1, 1, 0x81, 5];
     for (ty, body, text) in [
-        (162, &maria_gtid[..], "the engine cannot follow a MARIADB_GTID (162) event"),
+        (162, &maria_gtid[..], "a MARIADB_GTID (162) event is not supported"),
         (166, &rows, "WRITE_ROWS_COMPRESSED_V1 (166)"),
         (20, &rows, "PRE_GA_WRITE_ROWS (20) event ending at log position 200: a row event of a 5.1 pre-release"),
         (172, &rows, "a row event in fragments (binlog_row_event_fragment_threshold) is not supported"),
         (60, &rows, "unknown event type without the IGNORABLE flag"),
-        (26, &[1, 0, 1, b'x'], "the source says that its binlog lacks events (incident 1: \"x\")"),
+        (26, &[1, 0, 1, b'x'], "the source reports that events are missing from its binlog (incident 1: \"x\")"),
         (34, &[0; 25], "a transaction without a GTID"),
     ] {
         let mut dispatcher = dispatcher();
@@ -234,7 +234,10 @@ fn a_file_of_the_same_name_and_another_age_stops_the_stream() {
     dispatcher.event(&rotate("binlog.000001")).unwrap();
     dispatcher.event(&format_description(1_700_000_000)).unwrap();
     let error = dispatcher.event(&format_description(1_700_000_001)).unwrap_err().to_string();
-    assert!(error.contains("written since 1700000001, not 1700000000") && error.contains("log was reset"), "{error}");
+    assert!(
+        error.contains("created at Unix time 1700000001, not 1700000000") && error.contains("binlog was reset"),
+        "{error}"
+    );
 }
 
 /// A live append target of table `no`, in a core whose stream stands at the first file.

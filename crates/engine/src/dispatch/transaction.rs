@@ -1,4 +1,4 @@
-//! Where transactions begin and end, and the statements between rows.
+//! Tracks where transactions begin and end, and classifies the statements between row events.
 
 use std::collections::HashMap;
 
@@ -62,7 +62,9 @@ fn xid_of(xid: &ddl::Xid) -> Xid {
 impl Dispatcher {
     pub(crate) fn begin(&mut self, id: TxnId, gtid: Option<Box<str>>, ts_micros: Option<u64>) -> Result<(), RunError> {
         if let Some(open) = &self.transaction {
-            return Err(self.stop(format_args!("transaction {id} begins inside {}", open.origin.txn)));
+            return Err(
+                self.stop(format_args!("transaction {id} begins before transaction {} has ended", open.origin.txn))
+            );
         }
         let known = self.merge.judged().contains(&id);
         if let Some((lost, _)) = &self.again
@@ -70,12 +72,11 @@ impl Dispatcher {
             && !known
         {
             return Err(RunError::away(format!(
-                "the source does not send transaction {lost} again, in which the connection was lost: going back to the \
-                 last durable record"
+                "the connection was lost during transaction {lost}, and the source did not resend it"
             )));
         }
         if self.barrier.as_ref() == Some(&id) {
-            return Err(self.stop(format_args!("transaction {id} cannot be followed")));
+            return Err(self.stop(format_args!("transaction {id} cannot be replicated")));
         }
         // Between transactions every table will be named again before its rows.
         if self.maps.len() >= TABLE_MAPS {
@@ -92,7 +93,7 @@ impl Dispatcher {
 
     pub(crate) fn commit(&mut self) -> Result<(), RunError> {
         let Some(transaction) = self.transaction.take() else {
-            return Err(self.stop("a transaction ends that never began"));
+            return Err(self.stop("found the end of a transaction that never began"));
         };
         if transaction.known {
             self.advance();
@@ -101,9 +102,7 @@ impl Dispatcher {
         if let Some((_, judged)) = self.again.take()
             && judged.iter().zip(&self.ordinals).any(|(before, now)| before > now)
         {
-            return Err(RunError::away(
-                "a transaction came again with fewer rows: going back to the last durable record",
-            ));
+            return Err(RunError::away("the source resent a transaction with fewer rows than before"));
         }
         self.report.transactions = self.report.transactions.saturating_add(1);
         self.activity.commit(&self.ordinals, transaction.origin.ts_micros);

@@ -1,4 +1,5 @@
-//! What the loop may ask of the stream's state, and do to it. Each call leaves that state whole, in any order.
+//! The methods through which the main loop reads and changes the dispatcher. They can be called in any order, and each
+//! leaves the state consistent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The tap: copies of the changes of the one table that is being verified, and the way in for its repairs.
+//! Supports `verify`: copies the changes of the table that is being verified (the tap), and emits its repairs.
 
 use core::ops::Range;
 use std::sync::{Arc, Weak};

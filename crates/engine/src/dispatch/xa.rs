@@ -1,4 +1,5 @@
-//! XA transactions in two phases: their rows are kept from XA PREPARE, as they came, and go the way of any rows at XA COMMIT.
+//! Handles two-phase XA transactions. Their row events are buffered unchanged at XA PREPARE, and processed like any
+//! other rows at XA COMMIT.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -189,7 +190,7 @@ impl Xa {
         let was_spilled = open.rows.is_spilled();
         open.rows.push(event, &mut self.room)?;
         if open.rows.is_spilled() && !was_spilled {
-            tracing::info!("a large XA transaction is being prepared: its rows go to a file in the state directory");
+            tracing::info!("buffering a large XA transaction in a file in the state directory");
         }
         Ok(())
     }
@@ -294,8 +295,8 @@ impl Dispatcher {
                 continue;
             }
             let what = format!(
-                "{}: XA COMMIT {xid} is logged behind a change of the same row that came after it, as MySQL 5.7 does where another \
-                 session commits than the one that prepared: the log does not have the order of the changes",
+                "{}: the binlog has changes of one row in the wrong order: XA COMMIT {xid} comes after a later \
+                 change. MySQL 5.7 can do this when one session prepares a transaction and another commits it",
                 self.table_name(table)
             );
             self.leave_out_changed(table, &what)?;
@@ -310,10 +311,13 @@ impl Dispatcher {
     }
 
     fn not_kept(&self, e: io::Error) -> RunError {
-        self.stop_for(StopReason::PreparedXa, format_args!(
-            "the rows of a prepared XA transaction cannot be kept in a file of the state directory ({e}); make room, or raise \
-             memory"
-        ))
+        self.stop_for(
+            StopReason::PreparedXa,
+            format_args!(
+                "cannot buffer a prepared XA transaction in the state directory ({e}). Free disk space, or raise the \
+                 memory setting"
+            ),
+        )
         .with_source(e)
     }
 
@@ -374,8 +378,9 @@ impl Dispatcher {
                 let of = self.tables.values().find(|t| t.groups.iter().any(|g| g.id == table));
                 let name = of.map_or_else(String::new, |t| format!("{}.{}", t.schema.database, t.schema.table));
                 return Err(self.stop_for(StopReason::PreparedXa, format_args!(
-                    "XA COMMIT {xid}: its XA PREPARE was not seen, so it may bring rows of {name} that nothing shows. To go \
-                     on, {RESYNC_HINT}; so that prepared transactions are seen at the start: GRANT XA_RECOVER_ADMIN ON *.* TO the user of source.url"
+                    "XA COMMIT {xid}: its XA PREPARE was not seen, so changes to {name} may be missing. To recover, \
+                     {RESYNC_HINT}. To let millstream find prepared transactions at startup: GRANT XA_RECOVER_ADMIN \
+                     ON *.* TO the user of source.url"
                 )));
             }
         }
@@ -404,8 +409,8 @@ impl Dispatcher {
     pub(crate) fn replay(&mut self) -> Result<(), RunError> {
         for _ in 0..INNER_EVENTS_PER_TURN {
             let Some(raw) = self.xa.next_event().map_err(|e| {
-                let text = "the kept rows of a prepared XA transaction cannot be read again";
-                RunError::away(format!("{text} ({e}): they come again from the source")).with_source(e)
+                let text = "cannot read the buffered rows of a prepared XA transaction";
+                RunError::away(format!("{text} ({e}); they will be read from the source again")).with_source(e)
             })?
             else {
                 return self.replayed();
@@ -439,7 +444,8 @@ impl Dispatcher {
             tracing::warn!(
                 xid = %xid,
                 minutes = age / 60,
-                "an XA transaction stays prepared: the source's logs must be kept from its PREPARE on; commit it or roll it back"
+                "an XA transaction is still prepared, so the source must keep all binlogs since its XA PREPARE. \
+                 Commit it or roll it back"
             );
         }
     }

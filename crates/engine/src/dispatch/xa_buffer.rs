@@ -1,5 +1,5 @@
-//! The rows of prepared XA transactions, as events: in memory within a share of the budget, beyond it in files of the state
-//! directory, which go when the transaction is decided, and at the next start.
+//! Buffers the row events of prepared XA transactions: in memory up to a share of the budget, and beyond that in files
+//! in the state directory. The files are removed when the transaction commits or rolls back, and at the next start.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};

@@ -1,7 +1,7 @@
-//! Statements as lines of JSON (`schema.events`).
+//! Writes DDL statements as JSON Lines events (`schema.events`).
 //!
-//! Which statement gets a line follows from its text and the configuration, not from what its table has become: a restart in front of it
-//! writes the line again, as it does with rows.
+//! Only the statement's text and the configuration decide whether it gets a line; the table's current state does not. A
+//! restart from before the statement therefore writes the line again, as it does for rows.
 
 use std::collections::BTreeSet;
 

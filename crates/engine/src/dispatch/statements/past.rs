@@ -1,4 +1,5 @@
-//! What earlier statements, also those of earlier runs, mean for the next one: migrations under way, and from where each schema holds.
+//! Remembers what earlier statements, including those of earlier runs, mean for the next one: online schema migrations
+//! in progress, and the position from which each schema is valid.
 
 use std::collections::BTreeMap;
 
@@ -102,7 +103,8 @@ impl Dispatcher {
             past.unsaved = true;
             tracing::info!(
                 table = format!("{database}.{table}"),
-                "left out: by its name a table of gh-ost or pt-online-schema-change; to capture it, name it in full in source.tables"
+                "table skipped: its name marks it as a gh-ost or pt-online-schema-change table. To capture it, list \
+                 its full name in source.tables"
             );
         }
         belongs

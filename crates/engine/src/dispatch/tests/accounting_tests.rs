@@ -1,4 +1,5 @@
-//! Each way of a row into a load: the epoch closes if the row arrives, and no checkpoint is made if it is lost.
+//! Checks every path from a row to a load: the epoch closes if the row arrives, and no checkpoint is written if it is
+//! lost.
 
 use millstream_doris_sink::jsonl::EventEncoder;
 

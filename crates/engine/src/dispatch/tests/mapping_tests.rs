@@ -1,4 +1,4 @@
-//! Every row passes through its target's mapping, whichever way it takes.
+//! Checks that every row passes through its target's column mapping, on every code path.
 
 use millstream_doris_sink::client::LoadBody;
 
