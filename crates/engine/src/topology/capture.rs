@@ -1,4 +1,4 @@
-//! Tables that appear, are described and are added, and those that vanish.
+//! Transitions for source tables that appear, are described, are added, or disappear.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ impl Topology {
     pub(super) fn appeared(&mut self, name: &QualifiedName) {
         let name = self.find(name).unwrap_or(name).clone();
         if !self.sources.contains_key(&name) {
-            tracing::info!(table = %name, "a table that source.tables names has appeared");
+            tracing::info!(table = %name, "found a new table that matches source.tables");
         }
         if !self.sources.get(&name).is_some_and(SourceTable::is_captured) {
             self.describe(&name);
@@ -79,8 +79,8 @@ impl Topology {
         tracing::warn!(
             table = %name,
             reason,
-            "a table that source.tables names cannot be captured: its rows are skipped; it is tried again after a statement \
-             changes it, and at the next start"
+            "table stopped: it matches source.tables but cannot be captured, so its rows are skipped. It is retried \
+             after a DDL statement changes it, and at the next start"
         );
         let source = self.source_mut(name)?;
         source.state = CaptureState::Refused;
@@ -131,8 +131,8 @@ impl Topology {
     pub(super) fn passed(&mut self, here: &Position) -> Result<(), RunError> {
         for name in self.hidden_at(here).cloned().collect::<Vec<_>>() {
             let reason = format!(
-                "the log has rows of it, but this account may not see it: GRANT SELECT ON {}.{} TO the user of source.url, or \
-                 exclude it with \"!{name}\" in source.tables",
+                "the table appears in the binlog, but the source user cannot see it. GRANT SELECT ON {}.{} TO the \
+                 user of source.url, or exclude it with \"!{name}\" in source.tables",
                 quoted(&name.database),
                 quoted(&name.table)
             );
@@ -246,7 +246,7 @@ impl Topology {
                     notes.froze(renewal.notes.frozen_columns.iter().chain(&renewal.columns).cloned());
                 }
                 if detached.is_some_and(|target| target.quarantine.is_some()) && !destination.is_quarantined() {
-                    tracing::info!(table = %destination.name, "taken back from quarantine");
+                    tracing::info!(table = %destination.name, "target released from quarantine");
                 }
             }
             self.add_target(name, no, destination);
@@ -272,9 +272,9 @@ impl Topology {
             self.persist_refusals();
         }
         let done = match &renewal {
-            None => "added",
-            Some(_) if request.is_any() => "reading the table again",
-            Some(_) => "added again, and read anew",
+            None => "table added",
+            Some(_) if request.is_any() => "resync started",
+            Some(_) => "table added again; starting a new snapshot",
         };
         tracing::info!(table = %name, live, "{done}");
         self.attach_targets(name, targets);

@@ -1,4 +1,4 @@
-//! Schema changes of destinations: their steps, rebuilds, and the swap at the end of one.
+//! Transitions for schema changes of destinations: their steps, rebuilds, and the table swap that ends a rebuild.
 
 use std::sync::Arc;
 
@@ -18,8 +18,8 @@ use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
 
 /// Why a target is not read again without being asked.
-pub(crate) const MUST_ASK: &str = "its rows have to be read again, and schema.reread = \"ask\"";
-pub(crate) const KEEPS_ROWS: &str = "it has to be rebuilt, and would lose rows that the source no longer has";
+pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
+pub(crate) const KEEPS_ROWS: &str = "it must be rebuilt, and would lose rows that the source no longer has";
 
 impl Destination {
     pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
@@ -182,7 +182,7 @@ impl Topology {
             Outcome::Swapped { extra, old } if is_swap => return self.swapped(no, &extra, old),
             Outcome::WouldLose(columns) => {
                 let why = format!(
-                    "it has to be rebuilt, and has columns that the source does not have ({})",
+                    "it must be rebuilt, and has columns that the source does not have ({})",
                     columns.join(", ")
                 );
                 self.wait_for_resync(no, (&change.statement, &why), context)?;
@@ -202,7 +202,7 @@ impl Topology {
         let destination = self.destination_mut(no)?;
         (destination.state, destination.rebuild) = (DestinationState::Open, None);
         let (table, mode) = (destination.name.clone(), destination.mode);
-        tracing::info!(%table, "rebuild done: the new table is in place");
+        tracing::info!(%table, "rebuild done: the new table has replaced the old one");
         let is_behind = |d: &Destination| d.mode == mode && (d.is_changing() || d.is_quarantined());
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| is_behind(destination));
         let notes = &mut self.source_mut(&name)?.notes;
@@ -235,10 +235,10 @@ impl Topology {
             && change.steps.iter().all(|step| step.of_columns().is_some()))
         {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
-            self.wait_for_resync(no, (&change.statement, &format!("Doris refuses: {why}")), context)?;
+            self.wait_for_resync(no, (&change.statement, &format!("Doris rejected the change: {why}")), context)?;
             return self.recover_if_unserved(&name, context);
         }
-        tracing::warn!(%table, reason = why, "Doris refuses a schema change; the table is filled anew beside the old one");
+        tracing::warn!(%table, reason = why, "Doris rejected a schema change; rebuilding the target in a new table");
         let leftovers = Vec::from_iter(self.rebuild(no, (false, &change.statement), context)?);
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
         let update = self.update(&name, [(no, Some(state.clone()))])?;

@@ -1,4 +1,4 @@
-//! What the topology is told, and what it asks for.
+//! The events that the topology receives, and the actions that it returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Targets that fail, and tables that lose all of their targets until they are described again.
+//! Transitions for targets that fail, and for tables that lose all of their targets until they are described again.
 
 use super::event::{Cause, Context, Failure, TableAction};
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
@@ -70,7 +70,7 @@ impl Topology {
             let advice = if self.started {
                 String::new()
             } else {
-                format!(": fix it, or run `millstream resync -c FILE --truncate {name}`")
+                format!(". Fix the cause, or run `millstream resync -c FILE --truncate {name}`")
             };
             return Err(failure.why.stopped(format!("{}{advice}", failure.text)));
         }
@@ -100,10 +100,12 @@ impl Topology {
         (statement, why): (&str, &str),
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        let mut text = format!("{} does not follow {statement:?}: {why}", self.destination(no)?.name);
+        let mut text = format!("{} stopped at {statement:?}: {why}", self.destination(no)?.name);
         if !self.may_quarantine(&[no], Cause::Decision) {
             let name = self.source_of(no)?;
-            text = format!("{text}. Copy what you want to keep, then `millstream resync -c FILE --truncate {name}`");
+            text = format!(
+                "{text}. Copy any data that you want to keep, then run `millstream resync -c FILE --truncate {name}`"
+            );
         }
         self.quarantine(no, &Failure { why: StopReason::Statement, text, cause: Cause::Decision }, context)
     }
@@ -142,13 +144,13 @@ impl Topology {
         }
         let histories = self.targets_of(self.source(name)?).filter(|(_, d)| d.mode == TableMode::Append);
         for no in histories.map(|(no, _)| no).collect::<Vec<_>>() {
-            let why = "the changes behind it cannot be decoded, and its history would lack them";
+            let why = "later changes cannot be decoded, so its history would have a gap";
             self.wait_for_resync(no, (what, why), context)?;
         }
         if !self.is_served(self.source(name)?) {
             return self.recover_if_unserved(name, context);
         }
-        tracing::warn!(table = %name, reason = what, "the table is looked at again, and its targets are filled anew");
+        tracing::warn!(table = %name, reason = what, "reloading the table's schema and rebuilding its targets");
         self.release(name, what, context, |renewal| renewal.altered = true)
     }
 

@@ -1,7 +1,8 @@
-//! The state of every source table and every Doris table. Pure: no sockets, no clock, no disk.
+//! The state machine of every source table and every Doris table. It uses no sockets, no clock and no disk.
 //!
-//! [`Topology::apply`] is the only way to change a state. It returns [actions](TableAction), whose order is the order of durability:
-//! nothing happens in Doris or to the stream before the write that records it. `pipeline::driver::lifecycle` carries them out.
+//! [`Topology::apply`] is the only way to change a state. It returns [actions](TableAction), which
+//! `pipeline::driver::lifecycle` carries out in order. Nothing changes in Doris or in the stream before the durable
+//! write that records it.
 //!
 //! A source table:
 //!

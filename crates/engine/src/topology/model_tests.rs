@@ -1,7 +1,9 @@
-//! Random histories of a source, of faults and of a user around the real topology and the real state, with a crash after any action.
+//! Runs the real topology and state through random sequences of source changes, faults and user commands, with a crash
+//! possible after any action.
 //!
-//! An epoch is one step here, and the stream waits for a table that is being altered; `tests/tests/offline/model` covers delivery and
-//! `sink::evolve` the columns. At the end the user runs what `status` recommends, once.
+//! An epoch is one step here, and the stream waits for a table that is being altered. `tests/tests/offline/model`
+//! covers delivery, and `sink::evolve` covers the columns. At the end, the user runs the commands that `status`
+//! recommends, once.
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
 use fastrand::Rng;

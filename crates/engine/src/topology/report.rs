@@ -1,5 +1,5 @@
-//! What `status`, metrics and `verify` are told, with or without a running pipeline: which targets get no rows, and the command that
-//! makes each of them equal to its source.
+//! Reports which targets receive no rows, and the command that makes each one match its source again. `status`, the
+//! metrics and `verify` use it, whether or not the pipeline is running.
 
 use super::Topology;
 use super::state::{CaptureState, SourceTable};
@@ -25,7 +25,7 @@ impl QuarantinedTarget {
             at,
             reason,
             fix = self.way_out,
-            "quarantined: this target gets no rows while the others continue"
+            "quarantined: this target receives no more rows until it is resynced"
         );
     }
 }
@@ -47,8 +47,9 @@ impl Topology {
                 (&source.state, &source.refusal, &source.renewal)
             {
                 let flag = if self.must_discard(source) { "--truncate " } else { "" };
-                let way_out =
-                    format!("Do what the reason says. `millstream resync -c FILE {flag}{name}` tries the table again.");
+                let way_out = format!(
+                    "Fix the reported cause. Then run `millstream resync -c FILE {flag}{name}` to retry the table."
+                );
                 for target in renewal.targets.iter().map(QualifiedName::from) {
                     let at = renewal.detached(&target).map(|detached| detached.at.clone()).unwrap_or_default();
                     add(&target, &at, &StopReason::Statement.marked(reason), way_out.clone());
@@ -89,14 +90,14 @@ impl Topology {
         };
         if !self.must_discard(source) && !source.notes.rebuild_refused {
             return format!(
-                "{first} `millstream resync -c FILE {name}`. It rebuilds the quarantined target from the source, and keeps the old \
-                 table under a dated name if that has values which the new one lacks."
+                "{first} `millstream resync -c FILE {name}`. This rebuilds the quarantined target from the source. If \
+                 the old table has values that the new one lacks, it is kept under a dated name."
             );
         }
         let only = if source.targets.len() > 1 { "--quarantined " } else { "" };
         format!(
-            "{first} `millstream resync -c FILE --truncate {only}{name}`. It empties the quarantined target and reads it again, so \
-             first copy any rows that only Doris has."
+            "{first} `millstream resync -c FILE --truncate {only}{name}`. This empties the quarantined target and \
+             reloads it, so first copy any rows that exist only in Doris."
         )
     }
 
@@ -109,13 +110,13 @@ impl Topology {
         self.targets_of(source).find_map(|(no, destination)| {
             if let Some(change) = destination.altering() {
                 let hindrance = hindrance(no).map_or_else(String::new, |why| format!(" ({why})"));
-                return Some(format!("its table in Doris is being changed, for {:?}{hindrance}", change.statement));
+                return Some(format!("its table in Doris is being changed for {:?}{hindrance}", change.statement));
             }
             let table = &destination.name.table;
             destination
                 .rebuild
                 .as_ref()
-                .map(|_| format!("{table} shows the table as it was, until the new one is filled"))
+                .map(|_| format!("rebuilding: queries on {table} see the old table until the new one is filled"))
         })
     }
 }

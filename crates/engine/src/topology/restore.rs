@@ -1,4 +1,4 @@
-//! The topology of a stored state, and the work that an earlier run has left unfinished.
+//! Restores the topology from the stored state, and resumes the work that an earlier run left unfinished.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What becomes of a table's old destinations when a table of its name is captured again.
+//! Decides what happens to a table's old destinations when a table with the same name is captured again.
 
 use super::Topology;
 use super::change::{KEEPS_ROWS, MUST_ASK};
@@ -48,7 +48,7 @@ impl Topology {
             |(route, mode): &(QualifiedName, TableMode)| match Resumption::of(renewal, (route, *mode), request) {
                 Resumption::Reset => None,
                 _ if renewal.detached(route).is_some_and(|target| target.mode != *mode) => {
-                    Some(("it was filled in another mode before", "--truncate "))
+                    Some(("it was loaded in a different mode before", "--truncate "))
                 }
                 Resumption::KeepsRows => Some((KEEPS_ROWS, "--truncate ")),
                 _ => (must_ask && !request.is_any()).then_some((MUST_ASK, "")),
@@ -57,9 +57,6 @@ impl Topology {
         let (route, (why, flag)) =
             old.filter_map(|route| Some((&route.0, obstacle(route)?))).max_by_key(|(_, (_, flag))| flag.len())?;
         let name = QualifiedName::of(&description.table.schema);
-        Some(format!(
-            "{route} does not follow {:?}: {why}. Run `millstream resync -c FILE {flag}{name}`",
-            renewal.statement
-        ))
+        Some(format!("{route} stopped at {:?}: {why}. Run `millstream resync -c FILE {flag}{name}`", renewal.statement))
     }
 }

@@ -1,12 +1,13 @@
-//! Resync requests, and barriers: the moments at which tables are added and read again.
+//! Handles resync requests and barriers, the pauses at which tables are added and resynced.
 //!
 //! | request | targets that get rows | quarantined targets |
 //! |---|---|---|
-//! | `refill` | upsert targets are read again in place | rebuilt |
+//! | `refill` | upsert targets are reloaded in place | rebuilt |
 //! | `recover` | untouched | rebuilt; with `discard`, emptied |
 //! | `truncate` | emptied | emptied |
 //!
-//! The schema is the stream's while a target of the table gets rows. Otherwise, and for `truncate`, it is read from the catalog.
+//! While any target of the table gets rows, the schema tracked from the binlog is used. Otherwise, and for `truncate`,
+//! it is read from the catalog.
 
 use millstream_binlog::Position;
 
@@ -64,7 +65,10 @@ impl Topology {
     pub(super) fn blocked(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         if self.request(&name).truncate && !self.destination(no)?.is_atomic(&self.policy) {
-            tracing::warn!(table = %name, "the table is to be emptied, so the loads that Doris does not accept are given up");
+            tracing::warn!(
+                table = %name,
+                "discarding the loads that Doris does not accept, because a resync will empty the table"
+            );
             self.release_for_resync(&name, context)?;
         }
         Ok(())
@@ -118,7 +122,7 @@ impl Topology {
                 } else {
                     continue;
                 }
-                tracing::info!(%table, "taken back from quarantine");
+                tracing::info!(%table, "target released from quarantine");
                 recovered.push((no, TargetState { ahead: sibling.clone(), ..TargetState::default() }));
             } else if core::mem::take(&mut destination.interrupted) {
                 destination.alter(vec![Step::Clear], "an interrupted full table scan");
@@ -142,7 +146,7 @@ impl Topology {
             notes.frozen_columns = if is_last { Vec::new() } else { frozen };
             notes.keeps_rows &= !request.discard || others_keep_rows;
         }
-        tracing::info!(table = %name, "reading the table again");
+        tracing::info!(table = %name, "resync started");
         let all = rescanned.iter().chain(&refilled).chain(&recovered);
         let update = self.update(name, all.map(|(no, state)| (*no, Some(state.clone()))))?;
         self.commit(update);
