@@ -1,4 +1,4 @@
-//! A table that the configuration wants and that is not captured yet: what has to be known and made before it is added.
+//! Prepares a table that matches the configuration but is not captured yet: reads its schema and creates its targets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -82,18 +82,21 @@ impl TablePreparer {
         let fence = reader::high_watermark(&mut connection).await?;
         let (table, collations) = self.look(&mut connection, key).await?;
         if before != table {
-            return Err(PrepareError::Later("it changes while it is looked at".to_owned()));
+            return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
         }
         let (database, name) = (&table.schema.database, &table.schema.table);
         if !table.engine.eq_ignore_ascii_case("InnoDB") {
-            return Err(PrepareError::Refused(format!("its engine {} has no consistent reads", table.engine)));
+            return Err(PrepareError::Refused(format!(
+                "its storage engine {} does not support consistent reads; use InnoDB",
+                table.engine
+            )));
         }
         table.key_codec(&collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
         let routes = targets_of(&self.config, database, name, self.case);
         let routes = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
         let notes = renewal.map_or_else(TableNotes::default, |Renewal { notes, columns, statement, .. }| {
             let excluded = (self.config.table_rules.excluded_names(database, name, self.case), &*notes.excluded);
-            let last = Some(format!("schema change {statement:?}: the table is read anew"));
+            let last = Some(format!("schema change {statement:?}: the table gets a new snapshot"));
             TableNotes { excluded: renamed_after_gap(excluded, columns, &table.schema), last, ..notes.clone() }
         });
         let table = ToCapture::new(&self.config, self.case, table.into(), &notes)?;
@@ -138,8 +141,9 @@ impl TablePreparer {
             connection.close().await;
             collations
         };
-        read.await
-            .map_err(|e| RunError::away(format!("the source does not say how a key is ordered: {e}")).source_lost())
+        read.await.map_err(|e| {
+            RunError::away(format!("cannot read the collations of a key from the source: {e}")).source_lost()
+        })
     }
 
     /// A connection to the server that the stream comes from.
@@ -150,7 +154,7 @@ impl TablePreparer {
         if uuid == self.server_uuid {
             return Ok(connection);
         }
-        Err(PrepareError::Later(format!("the source answered as another server ({uuid})")))
+        Err(PrepareError::Later(format!("the source is now a different server ({uuid})")))
     }
 
     /// Creates, compares, empties or keeps the new destinations of a table that is about to be added: not before, as it may change until
@@ -200,6 +204,6 @@ impl TablePreparer {
         let same =
             |t: &CatalogTable| self.case.same(&t.schema.database, &key.0) && self.case.same(&t.schema.table, &key.1);
         let found = tables.into_iter().find(same).map(|table| (table, collations));
-        found.ok_or_else(|| PrepareError::Later("it changes while it is looked at".to_owned()))
+        found.ok_or_else(|| PrepareError::Later("the table changed while its schema was being read".to_owned()))
     }
 }

@@ -1,7 +1,8 @@
-//! Runs a pipeline: starts it, keeps it going over lost connections, and ends it cleanly.
+//! Runs a pipeline: starts it, recovers from lost connections, and stops it cleanly.
 //!
-//! [`run`] repeats attempts. Each attempt begins at the last durable record (`start`), then loops (`driver`) between
-//! the source, the chunk readers, the sink and the state. Events become rows of loads in `dispatch` and `sink`.
+//! [`run`] makes repeated attempts. Each attempt starts from the last checkpoint (`start`), then runs the main loop
+//! (`driver`), which connects the source, the snapshot readers, the sink and the state. `dispatch` and `sink` turn
+//! binlog events into loads.
 
 mod add_table;
 mod driver;
@@ -44,20 +45,20 @@ use crate::merge::Rules;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::WatermarkReader;
 
-/// How `run` was called.
+/// Options for [`run`].
 #[derive(Clone, Debug, Default)]
 pub struct RunOptions {
-    /// Where the run ends; `None`: never.
+    /// The position at which the run stops. With `None`, it has no end position.
     pub until: Option<Until>,
-    /// Where a test looks, waits, or breaks something; by default nowhere.
+    /// Failpoints at which a test can observe, pause or fail the run. None are set by default.
     pub hooks: Hooks,
-    /// Rules of the snapshot that are broken.
+    /// Snapshot rules to break deliberately, for mutation tests.
     #[cfg(feature = "mutants")]
     pub rules: Rules,
-    /// Chunks are read in this way, which the server must be able to, instead of the best one.
+    /// Forces this chunk read mode instead of the best available one. The server must support it.
     #[cfg(feature = "mutants")]
     pub dialect: Option<ChunkReadMode>,
-    /// Chunks are read plainly, without a fence ([`WatermarkReader::broken`]).
+    /// Reads chunks without waiting for the low watermark, for mutation tests ([`WatermarkReader::broken`]).
     #[cfg(feature = "mutants")]
     pub unfenced: bool,
 }
@@ -98,10 +99,11 @@ impl RunOptions {
     }
 }
 
-/// Runs the pipeline until its end, a signal (SIGTERM, SIGINT), or an error that needs a person.
+/// Runs the pipeline until it reaches its end position, receives SIGTERM or SIGINT, or hits an error that needs
+/// manual action.
 ///
 /// # Errors
-/// [`RunErrorKind::Refused`] before anything was changed, [`RunErrorKind::Stopped`] after.
+/// [`RunErrorKind::Refused`] if nothing was changed yet, otherwise [`RunErrorKind::Stopped`].
 pub async fn run(config: &Config, options: &RunOptions) -> Result<Report, RunError> {
     if let Some(remote) = config.remote_state() {
         return Box::pin(shared::run(&mut config.clone(), remote, options, std::io::stderr().is_terminal())).await;
@@ -154,10 +156,11 @@ fn remember_stop<B: Backend>(store: &mut Store<B>, e: &RunError) {
     }
 }
 
-/// The same with the durable state somewhere else than in a file of `state.dir`. Nobody else may use it meanwhile.
+/// Like [`run`], but stores the state in `state` instead of a file in `state.dir`. Nothing else may use that backend
+/// during the run.
 ///
 /// # Errors
-/// As [`run`].
+/// The same as for [`run`].
 pub async fn run_over<B: Backend>(config: &Config, options: &RunOptions, state: B) -> Result<Report, RunError> {
     watched(config, options, &mut Store::new(state), Signals::listen()?, std::io::stderr().is_terminal()).await
 }
@@ -216,7 +219,7 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
     };
     if sides.is_none() || board.phase() != Phase::Starting {
         let retry_in_ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
-        tracing::warn!(reason = %error, retry_in_ms, "beginning again from the last durable record");
+        tracing::warn!(reason = %error, retry_in_ms, "restarting from the last checkpoint");
     }
     match sides {
         // Every attempt speaks to the source first.
@@ -227,7 +230,7 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
     if let Some((side, _)) = sides {
         board.away(side, Duration::ZERO, &chain(error));
     }
-    board.enter(Phase::Waiting, Some(format!("about to begin again from the last durable record ({error})")));
+    board.enter(Phase::Waiting, Some(format!("preparing to restart from the last checkpoint ({error})")));
 }
 
 async fn attempts<B: Backend>(

@@ -1,4 +1,4 @@
-//! Tells what a run does while that takes long: one line on a terminal, lines in the log elsewhere.
+//! Reports the progress of long phases: as one updating line on a terminal, otherwise as periodic log lines.
 
 use core::convert::Infallible;
 use std::time::Duration;
@@ -55,7 +55,7 @@ pub(super) async fn tell(observer: Observer, terminal: bool) -> Infallible {
                 (Phase::Starting | Phase::Stopping, _) => tracing::info!("{}", summary.headline()),
                 (Phase::Running, Some(_)) => {
                     let table = board.snapshots(|all| all.current());
-                    tracing::info!(table, "still reading tables; {}", line(&summary));
+                    tracing::info!(table, "copying tables; {}", line(&summary));
                 }
                 _ => {}
             }

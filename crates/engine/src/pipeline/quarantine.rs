@@ -1,4 +1,5 @@
-//! Targets that a start finds unfit. The topology decides about them as it does in the loop, before the last checkpoint is settled.
+//! Collects the targets that are found unusable at startup. The topology decides about them as it does in the main
+//! loop, before the last checkpoint is recovered.
 
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};

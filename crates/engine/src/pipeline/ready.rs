@@ -1,4 +1,4 @@
-//! The preflight of a run: what is in the way refuses it, a server that cannot be reached is waited for.
+//! Runs the preflight checks. A failed check blocks the start; an unreachable server is retried.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! What outlives the attempts of a run: the board, those who read it, and speeds that were set over the control socket.
+//! The state that all attempts of a run share: the status data, the services that read it, and speed settings from the
+//! control socket.
 
 use std::time::Duration;
 

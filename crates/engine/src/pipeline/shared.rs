@@ -1,4 +1,5 @@
-//! A run whose state is in an object store: it waits for the pipeline, works while it has it, and waits again.
+//! Runs a pipeline whose state is in an object store. The process waits as a standby, runs the pipeline while it holds
+//! the lease, and then waits again.
 
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ pub(super) async fn run(
     let (given, dir) = (config.clone(), seat.dir.clone());
     config.state_dir = dir;
     let session = RunContext::open(config);
-    session.board.starting("trying the state store");
+    session.board.starting("checking the state store");
     let member = Member::new(&given, head, seat, session.board.clone());
     let (observer, (sender, stop)) = (session.control.observer().clone(), watch::channel(false));
     let mut run = Run { config, options, session, member, stop, lease: None };
@@ -68,9 +69,9 @@ impl Run<'_> {
             match (ended, released) {
                 (Some(ended), Ok(())) | (Some(ended @ Ok(_)), _) => return ended,
                 // What an engine has met that may have been superseded says nothing about the pipeline.
-                (_, Err(e @ StoreError::TakenBy { .. })) => tracing::warn!("{e}: waiting"),
+                (_, Err(e @ StoreError::TakenBy { .. })) => tracing::warn!("{e}; waiting as a standby"),
                 (_, Err(e)) if *self.stop.borrow() => {
-                    return Err(StopReason::StoppedInside.stopped(format!("stopped while {e}")));
+                    return Err(StopReason::StoppedInside.stopped(format!("stopped after a state store error: {e}")));
                 }
                 (_, Err(e)) => self.session.board.away(Side::Store, Duration::ZERO, &e.to_string()),
                 (None, Ok(())) => {}
@@ -103,7 +104,7 @@ fn move_in(seat: &Seat, store: &mut Store<Lease>) -> Result<(), RunError> {
     let was_here =
         store.remark::<String>(Remark::Worker).map_or_else(|| FileBackend::exists(&seat.dir), |id| seat.was_of(&id));
     if !was_here {
-        let failed = |e| StopReason::StateDirectory.stopped(format!("{} cannot be cleared: {e}", seat.dir.display()));
+        let failed = |e| StopReason::StateDirectory.stopped(format!("cannot clean up {}: {e}", seat.dir.display()));
         crate::verify::files::forget(&seat.dir).map_err(failed)?;
     }
     Ok(store.set_remark(Remark::Worker, &seat.engine.id)?)

@@ -1,4 +1,4 @@
-//! SIGTERM and SIGINT, and how long a run may take to end after one.
+//! Handles SIGTERM and SIGINT, and limits how long a run may take to stop after one.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ pub(crate) struct Signals {
 
 impl Signals {
     pub(crate) fn listen() -> Result<Self, RunError> {
-        let of = |kind| signal(kind).map_err(|e| StopReason::Fault.refused(format!("signals cannot be handled: {e}")));
+        let of =
+            |kind| signal(kind).map_err(|e| StopReason::Fault.refused(format!("cannot install signal handlers: {e}")));
         Ok(Self { term: of(SignalKind::terminate())?, int: of(SignalKind::interrupt())? })
     }
 
@@ -41,8 +42,8 @@ impl Signals {
         if matches!(board.phase(), Phase::Running | Phase::Stopping) {
             sleep(timeout.saturating_sub(START_PATIENCE)).await;
         }
-        let doing = board.summary().doing.unwrap_or_else(|| "the source or the sink did not answer".to_owned());
+        let doing = board.summary().doing.unwrap_or_else(|| "waiting for the source or the sink".to_owned());
         StopReason::StoppedInside
-            .stopped(format!("stopped while {doing}; the next start goes on from the last durable record"))
+            .stopped(format!("stopped while {doing}; the next start resumes from the last checkpoint"))
     }
 }

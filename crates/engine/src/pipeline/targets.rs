@@ -1,4 +1,5 @@
-//! Captured tables and their targets: numbers, tables in Doris, groups, encoders.
+//! Resolves captured tables and their targets: assigns target numbers, prepares the Doris tables, and builds the
+//! encoders.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -328,7 +329,7 @@ fn lacks_index(catalog: &Catalog, stored: &StoredTable, index: &str) -> Option<S
     let is_there = now.unique.iter().any(|u| fits(u) && names(&now.schema, &u.columns) == wanted);
     (!is_there).then(|| {
         format!(
-            "{}.{}: rows are matched by the unique index {index} ({}), which is not there any more or is another",
+            "{}.{}: the unique index {index} ({}), which identifies its rows, was dropped or changed",
             schema.database,
             schema.table,
             wanted.join(", ")
@@ -380,7 +381,7 @@ pub(crate) fn targets(
             if let Some(&known) = known.get(&(source.clone(), sink.clone())) {
                 if known.mode != mode && past == StartMode::Kept {
                     return Err(StopReason::TargetChanged.refused(format!(
-                        "{}.{} was filled in another mode before: route to another table, or {RESYNC_HINT}",
+                        "{}.{} was loaded in a different mode before. Route to a different table, or {RESYNC_HINT}",
                         sink.0, sink.1
                     )));
                 }
@@ -397,7 +398,8 @@ pub(crate) fn targets(
     for known in state.targets.iter().filter(|t| captured.contains_key(&(t.source.0.as_str(), t.source.1.as_str()))) {
         if past == StartMode::Kept && !routed.contains(&known.target.0) {
             return Err(StopReason::TargetChanged.refused(format!(
-                "{}.{} is in the state but no route leads to it any more: put the route back, or {RESYNC_HINT}",
+                "{}.{} is a target of this pipeline, but no route leads to it any more. Restore the route, or \
+                 {RESYNC_HINT}",
                 known.sink.0, known.sink.1
             )));
         }
@@ -429,6 +431,7 @@ pub(crate) async fn prepare_targets(
     let (mut floor, mut unfit) = (0, Vec::new());
     let by_name = by_name(tables);
     let mut databases = HashSet::new();
+    let (logs_each, mut created) = (targets.len() <= crate::dispatch::LOGGED_TABLES, 0usize);
     for (done, target) in targets.iter().enumerate() {
         if done > 0 && done % 1000 == 0 {
             tracing::info!(done, of = targets.len(), "preparing the targets");
@@ -447,11 +450,16 @@ pub(crate) async fn prepare_targets(
         }
         let Some(existing) = client.find_table(database, table).await.map_err(unavailable)? else {
             if known {
-                unfit.push((target.target, format!("{database}.{table} is gone from Doris")));
+                unfit.push((target.target, format!("{database}.{table} no longer exists in Doris")));
                 continue;
             }
             client.create_table(&plan, Some(replicas), doris.buckets.map(u32::from)).await.map_err(unavailable)?;
-            tracing::info!(table = format!("{database}.{table}"), "created");
+            created = created.saturating_add(1);
+            if logs_each {
+                tracing::info!(table = format!("{database}.{table}"), "created target table");
+            } else {
+                tracing::debug!(table = format!("{database}.{table}"), "created target table");
+            }
             continue;
         };
         let mut differences = plan.compare_found(&existing);
@@ -464,12 +472,13 @@ pub(crate) async fn prepare_targets(
             differences.extend(crate::sink::mapping::excluded_there(&source.schema, &excluded, &existing));
         }
         if known && !differences.is_empty() {
-            unfit.push((target.target, format!("{database}.{table} is not what it was: {}", differences.join("; "))));
+            unfit.push((target.target, format!("{database}.{table} was changed in Doris: {}", differences.join("; "))));
             continue;
         }
         if !differences.is_empty() {
             return Err(StopReason::TargetChanged.refused(format!(
-                "{database}.{table} exists and is not what it must be: {}. Drop it, or route to another table",
+                "{database}.{table} already exists in Doris with an incompatible definition: {}. Drop it, or route to \
+                 a different table",
                 differences.join("; ")
             )));
         }
@@ -479,15 +488,16 @@ pub(crate) async fn prepare_targets(
         match doris.on_existing {
             config::OnExisting::Fail => {
                 return Err(StopReason::TargetHasRows.refused(format!(
-                    "{database}.{table} has rows and this pipeline has no state: set sink.on_existing = \"truncate\" to empty \
-                     it or \"keep\" to write on top of it"
+                    "{database}.{table} already has rows, and this pipeline has no state for it. Set sink.on_existing \
+                     = \"truncate\" to empty it, or \"keep\" to keep its rows"
                 )));
             }
             config::OnExisting::Truncate => empty_for_snapshot(client, database, table).await.map_err(unavailable)?,
             config::OnExisting::Keep if tables.iter().any(|t| t.is_whole() && t.is_source_of(target)) => {
                 return Err(StopReason::TargetHasRows.refused(format!(
-                    "{database}.{table} has rows, and its source {}.{} is read in one piece, as no key leads through it: if that is \
-                     interrupted the target is emptied. Set sink.on_existing = \"truncate\", or route to another table",
+                    "{database}.{table} already has rows, and they cannot be kept: its source {}.{} has no usable \
+                     key, and an interrupted full table scan empties the target. Set sink.on_existing = \"truncate\", \
+                     or route to a different table",
                     target.source.0, target.source.1
                 )));
             }
@@ -498,10 +508,13 @@ pub(crate) async fn prepare_targets(
                 floor = floor.max(greatest.map_or(0, era_above));
                 tracing::warn!(
                     table = format!("{database}.{table}"),
-                    "keeping what is there: rows that the source no longer has stay"
+                    "keeping the existing rows of this target; rows already deleted in the source stay in Doris"
                 );
             }
         }
+    }
+    if !logs_each && created > 0 {
+        tracing::info!(tables = created, "created target tables");
     }
     Ok((floor, unfit))
 }

@@ -1,6 +1,8 @@
-//! Pauses of the stream at which everything is committed: schema changes are applied there, and tables are added and resynced.
+//! Barriers: pauses of the stream during which everything is committed. Schema changes are applied there, and tables
+//! are added and resynced.
 //!
-//! A pause lasts as long as one epoch takes. The change is made durable by a write of its own, and only then is anything of it done.
+//! A pause lasts as long as one epoch takes. The change is first saved in a separate durable write, and only then
+//! carried out.
 
 use tokio::time::Instant;
 

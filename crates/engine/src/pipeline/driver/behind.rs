@@ -1,4 +1,5 @@
-//! Targets whose loads Doris does not take: epochs go on without them, the log says so, and they are not tried for ever.
+//! Handles targets whose loads Doris does not accept. They are logged, epochs close without them, and their retries are
+//! limited.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +25,7 @@ const STATEMENT_PATIENCE: Duration = Duration::from_secs(10);
 const NAMED: usize = 8;
 
 /// Why, where Doris says nothing.
-const SILENT: &str = "there is no answer";
+const SILENT: &str = "no response";
 
 impl CommitState {
     /// Why a target's rows do not arrive.
@@ -75,14 +76,13 @@ impl<B: Backend> Driver<'_, B> {
                 table = name(stuck.load.target),
                 seconds = stuck.told,
                 reason = stuck.reason.as_deref().unwrap_or(SILENT),
-                "Doris does not take a load; it is sent again{}",
-                if self.others_are_well(stuck.load.target) { ", and the other tables go on" } else { "" }
+                "Doris does not take loads of this table; retrying"
             );
         }
         for table in
             before.keys().take(NAMED).filter(|no| !self.commits.stuck.contains_key(no)).filter_map(|no| name(*no))
         {
-            tracing::info!(table, "Doris takes loads of the table again");
+            tracing::info!(table, "Doris accepts loads of this table again");
         }
     }
 
@@ -100,7 +100,7 @@ impl<B: Backend> Driver<'_, B> {
         let late = |t: &&OpenLoad| self.dispatcher.delivery().is_late(t.no) && self.commits.stuck.contains_key(&t.no);
         let Some(target) = self.dispatcher.targets().find(late) else { return Ok(()) };
         let reason = self.commits.why_stuck(target).unwrap_or_else(|| SILENT.to_owned());
-        let text = format!("{reason}; and a statement in the source's log can only be passed when they are there");
+        let text = format!("{reason}. A statement in the binlog cannot be processed until these loads are committed");
         self.fail(target.no, StopReason::LoadRefused, text)
     }
 
@@ -121,7 +121,7 @@ impl<B: Backend> Driver<'_, B> {
             Failed::TooLarge(text) => match self.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes))
             {
                 Some(bytes) => {
-                    return Err(RunError::away(format!("{text}: sending loads of at most {bytes} bytes")));
+                    return Err(RunError::away(format!("{text}; retrying with loads of at most {bytes} bytes")));
                 }
                 None => text,
             },
@@ -140,7 +140,7 @@ impl<B: Backend> Driver<'_, B> {
         let Some((target, overflow)) = self.dispatcher.outputs_mut().spilling(index) else { return Ok(()) };
         tracing::info!(
             table = target.name(),
-            "the epoch goes on without this table, whose rows come when Doris takes them"
+            "closing the epoch without this table; its rows are delayed until Doris accepts them"
         );
         let freed = self.sink.move_out(target, |body| overflow.spill(body).map_err(lost))?;
         self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(freed);

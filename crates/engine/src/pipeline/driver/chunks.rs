@@ -1,4 +1,4 @@
-//! Chunks: who reads what next, what came of it, and when one is given up.
+//! Schedules snapshot chunks: assigns ranges to readers, handles their results, and abandons chunks when necessary.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -199,7 +199,11 @@ impl<B: Backend> Driver<'_, B> {
         let waited = now.duration_since(*since);
         let name = self.dispatcher.table_name(table);
         if waited.is_zero() {
-            tracing::info!(table = name, reason = %error, "the table is not what it was: waiting for what the log says of that");
+            tracing::info!(
+                table = name,
+                reason = %error,
+                "the table was altered or dropped during its snapshot; waiting for the statement in the binlog"
+            );
         } else if waited > PATIENCE {
             self.dispatcher.leave_out_changed(table, &format!("{name} cannot be read: {error}"))?;
             self.lifecycle().apply_found()?;
@@ -228,7 +232,8 @@ impl<B: Backend> Driver<'_, B> {
                 tracing::warn!(
                     reason = %error,
                     wanted = fewer.wanted,
-                    "the source allows no more connections: snapshots are read by as many readers as it lets in (snapshot.workers)"
+                    "the source allows no more connections; the snapshot continues with fewer readers than \
+                     snapshot.workers"
                 );
             }
         }
@@ -252,42 +257,40 @@ impl<B: Backend> Driver<'_, B> {
         }
         let text = match error {
             Failure::Locked(_) | Failure::Busy => error.to_string(),
-            Failure::OtherServer(uuid) => format!("the source answered as another server ({uuid})"),
+            Failure::OtherServer(uuid) => format!("the source is now a different server ({uuid})"),
             Failure::Data(text) => {
-                return Err(StopReason::SnapshotRow.stopped(format!("a snapshot row cannot be read: {text}")));
+                return Err(StopReason::SnapshotRow.stopped(format!("cannot read a snapshot row: {text}")));
             }
             Failure::Read(e) if e.connection().is_none() => {
-                return Err(StopReason::SnapshotRow
-                    .stopped(format!("a snapshot row cannot be read: {e}"))
-                    .with_source(e));
+                return Err(StopReason::SnapshotRow.stopped(format!("cannot read a snapshot row: {e}")).with_source(e));
             }
             Failure::Read(e) if e.is_retryable() => e.to_string(),
             Failure::Read(e) => {
                 let (cause, mut way) = e.connection().map_or_else(Default::default, |e| (format!(": {e}"), way_on(e)));
                 if self.workers.locks() {
                     way.push_str(
-                        "; with XA_RECOVER_ADMIN (without GTIDs BACKUP_ADMIN too) tables are read without locks",
+                        "; to read tables without locks, grant XA_RECOVER_ADMIN (and BACKUP_ADMIN if GTIDs are off)",
                     );
                 }
                 return Err(StopReason::SourceRefuses
-                    .stopped(format!("the source refuses the snapshot {e}{cause}{way}"))
+                    .stopped(format!("the source rejected a snapshot query {e}{cause}{way}"))
                     .with_source(e));
             }
             Failure::Wire(e) if e.is_auth() || e.is_access_denied() => {
                 return Err(StopReason::SourceRefuses
-                    .stopped(format!("the source refuses the snapshot: {e}{}", way_on(&e)))
+                    .stopped(format!("the source rejected a snapshot query: {e}{}", way_on(&e)))
                     .with_source(e));
             }
             Failure::Wire(e) if e.server_error().is_some() && !e.is_retryable() => {
                 return Err(StopReason::SourceRefuses
-                    .stopped(format!("the source refuses the snapshot: {e}"))
+                    .stopped(format!("the source rejected a snapshot query: {e}"))
                     .with_source(e));
             }
             Failure::Wire(e) => e.to_string(),
             Failure::Hook(broken) => broken.to_string(),
         };
         let pause = self.chunks.backoff.next(&mut fastrand::Rng::new());
-        tracing::warn!(reason = text, "a chunk is read again later");
+        tracing::warn!(reason = text, "cannot read a snapshot chunk; retrying");
         self.chunks.pause_until = now.checked_add(pause);
         Ok(())
     }

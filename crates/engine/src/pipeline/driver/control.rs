@@ -1,4 +1,4 @@
-//! Requests of the control socket.
+//! Handles requests from the control socket, such as `status`, `set` and `resync`.
 
 use tokio::time::Instant;
 
@@ -59,18 +59,21 @@ impl<B: Backend> Driver<'_, B> {
             self.workers.resize(workers);
             self.limits.chunk_bytes = chunk_bytes(self.limits.chunks, workers);
         }
+        let readers = if self.session.workers == 1 { "reader" } else { "readers" };
         let text = match self.session.rate.rows_per_second() {
-            0 => format!("{} reader(s), as fast as they can", self.session.workers),
-            rows => format!("{} reader(s), {rows} rows in a second at most", self.session.workers),
+            0 => format!("{} {readers}, no rate limit", self.session.workers),
+            rows => format!("{} {readers}, at most {rows} rows/s", self.session.workers),
         };
-        tracing::info!("snapshots are read by {text}");
-        Reply::Done(format!("{text}, until the engine ends; for longer change [snapshot] in the configuration"))
+        tracing::info!("snapshot speed changed: {text}");
+        Reply::Done(format!(
+            "{text}. This lasts until millstream exits; to keep it, change [snapshot] in the configuration"
+        ))
     }
 
     /// Stores the request; it is carried out at the next barrier.
     fn request_resync(&mut self, resync: &Resync, only_quarantined: bool) -> Result<Result<String, String>, RunError> {
         if self.ending {
-            return Ok(Err("the engine is ending; ask again".to_owned()));
+            return Ok(Err("millstream is stopping; try again after it has stopped".to_owned()));
         }
         let asked = Asking { resync, only_quarantined, running: true };
         let known = resync::known(self.dispatcher.topology(), &[]);
@@ -79,7 +82,7 @@ impl<B: Backend> Driver<'_, B> {
             Err(problem) => return Ok(Err(problem)),
         };
         for (table, request) in &requests {
-            tracing::info!(%table, truncate = request.truncate || request.discard, "asked to read a table again");
+            tracing::info!(%table, truncate = request.truncate || request.discard, "resync requested");
         }
         self.lifecycle().apply(TableEvent::ResyncRequested(requests))?;
         Ok(Ok(answer))

@@ -1,4 +1,5 @@
-//! From a batch to what is visible: loads on their way, and an epoch's record, commits and mark.
+//! Delivers batches: uploads the loads, writes each epoch's checkpoint, commits the loads, and marks the epoch as
+//! committed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -161,7 +162,7 @@ impl<B: Backend> Driver<'_, B> {
         self.commits.schedule.observe(clock, self.sink.unpublished());
         let strain = self.commits.schedule.strain();
         if core::mem::replace(&mut self.commits.strain, strain) != strain && !self.ending {
-            tracing::info!("{}", strain.unwrap_or("loading as often as configured again"));
+            tracing::info!("{}", strain.unwrap_or("loading at the configured interval again"));
             self.session.board.enter(Phase::Running, strain.map(str::to_owned));
         }
     }
@@ -212,7 +213,7 @@ impl<B: Backend> Driver<'_, B> {
                 }
                 Moved::Lost => {
                     return Err(RunError::away(format!(
-                        "{}: staged rows are not what they were: going back to the last durable record",
+                        "{}: the staging tables do not contain the expected rows",
                         group.database
                     )));
                 }
@@ -314,7 +315,7 @@ impl<B: Backend> Driver<'_, B> {
         }
         let stopped = self.stop_seen.is_some_and(|seen| seen.elapsed() > patience);
         if !idle && stopped && self.is_only_late() {
-            tracing::warn!("stopped while Doris does not take all rows: those that are left come at the next start");
+            tracing::warn!("stopped before Doris accepted all rows; the next start sends the rest");
             return Ok(true);
         }
         Ok(idle)

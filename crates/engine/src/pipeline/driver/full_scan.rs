@@ -1,4 +1,5 @@
-//! Tables that are read in one piece: when, how much at a time, and what becomes of one that is interrupted.
+//! Schedules full table scans: when they start, how many rows are read at a time, and what happens when one is
+//! interrupted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -138,7 +139,11 @@ impl<B: Backend> Driver<'_, B> {
                 }
                 // No event is judged between the note and this.
                 if self.dispatcher.open_full_scan(id, hw.clone(), seen) {
-                    tracing::info!(table = reading.name, at = %hw, "reading the table in one piece, as no key leads through it");
+                    tracing::info!(
+                        table = reading.name,
+                        at = %hw,
+                        "starting a full table scan, because the table has no usable key"
+                    );
                     reading.hw = Some(hw);
                     state.paused.remove(&id);
                 } else {
@@ -172,8 +177,9 @@ impl<B: Backend> Driver<'_, B> {
         };
         if let (Some(denied), Some((table, ..))) = (denied, self.dispatcher.group(id)) {
             let way = way_on(denied);
-            let text =
-                format!("{name} is read in one piece, under a short lock, and the source refuses that: {failure}{way}");
+            let text = format!(
+                "the full table scan of {name} needs a short lock, and the source denied access: {failure}{way}"
+            );
             self.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
             return self.lifecycle().apply_found();
         }
@@ -200,12 +206,12 @@ impl<B: Backend> Driver<'_, B> {
             tracing::warn!(
                 table = name,
                 retry_in_ms,
-                "a transaction that stays open (or prepared) has changed the table: it is read once LOCK TABLES ... READ is given \
-                 within {} s",
+                "an open or prepared transaction has changed the table and blocks its full table scan; retrying until \
+                 LOCK TABLES ... READ succeeds within {} s",
                 crate::snapshot::table_lock::LOCK_PATIENCE
             );
         } else {
-            tracing::warn!(table = name, retry_in_ms, reason = %failure, "the table is read later");
+            tracing::warn!(table = name, retry_in_ms, reason = %failure, "cannot start the full table scan; retrying");
         }
         Ok(())
     }

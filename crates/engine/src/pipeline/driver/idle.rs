@@ -1,4 +1,4 @@
-//! The loop's ticks, of which an idle pipeline has none: it waits for the source, a request or a signal.
+//! The main loop's timer. An idle pipeline has no regular ticks: it waits for the source, a request or a signal.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Between the last load of an epoch and its record: whether its tables still have the columns that its loads name.
+//! Checks that the target tables still have the columns that an epoch's loads name. The check runs after the last load
+//! and before the checkpoint.
 
 use millstream_doris_sink::client::NameSum;
 use millstream_doris_sink::table::ExistingTable;
@@ -47,7 +48,7 @@ impl<B: Backend> Driver<'_, B> {
 /// What keeps rows from a target's table as it is `now`; `late`: some are there already.
 fn wrong(target: &OpenLoad, now: Option<&ExistingTable>, late: bool) -> Option<String> {
     let name = format!("{}.{}", target.database, target.table);
-    let Some(now) = now else { return Some(format!("{name} is gone from Doris")) };
+    let Some(now) = now else { return Some(format!("{name} no longer exists in Doris")) };
     let Writer::Doris { plan, .. } = &target.writer else { return None };
     let there = |name: &str| now.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
     let missing: Vec<String> =
@@ -55,7 +56,10 @@ fn wrong(target: &OpenLoad, now: Option<&ExistingTable>, late: bool) -> Option<S
     if missing.is_empty() {
         return None;
     }
-    let rows =
-        if late { "rows of the last epoch are there without its values" } else { "no row is shown without its values" };
-    Some(format!("{name} has lost the column {} (dropped or renamed in Doris), and {rows}", missing.join(", ")))
+    let rows = if late {
+        "rows of the last epoch were loaded without these values"
+    } else {
+        "no incomplete rows were committed"
+    };
+    Some(format!("{name} is missing the column {} (dropped or renamed in Doris); {rows}", missing.join(", ")))
 }

@@ -1,4 +1,4 @@
-//! One attempt of a run: the loop between the source, the chunk readers, the sink and the state.
+//! The main loop of one attempt of a run. It connects the source, the snapshot readers, the sink and the state.
 
 mod barrier;
 mod behind;
@@ -229,12 +229,11 @@ impl<'r, B: Backend> Driver<'r, B> {
 
     /// Runs to its end, however that comes.
     pub(crate) async fn run(mut self) -> Ended {
+        tracing::debug!(era = self.era, chunks = self.preparer.dialect.describe(), "attempt started");
         tracing::info!(
-            era = self.era,
             tables = self.dispatcher.tables().count(),
             live = self.dispatcher.live_tables(),
             begins_at = %self.dispatcher.merge().judged(),
-            chunks = self.preparer.dialect.describe(),
             "running"
         );
         self.session.began_to_run(&self.plan.connect);
@@ -427,7 +426,7 @@ impl<B: Backend> Driver<'_, B> {
             }
             Err(failure) => {
                 return Err(StopReason::KeyOrder
-                    .stopped(format!("the weights of keys, by which text is ordered, cannot be had: {failure}")));
+                    .stopped(format!("cannot read the collation weights of text keys from the source: {failure}")));
             }
         }
         Ok(())
@@ -445,7 +444,7 @@ impl<B: Backend> Driver<'_, B> {
         if let (Some(since), Some(limit)) = (self.stream.lost_at, self.limits.failover_after)
             && now.duration_since(since) > limit
         {
-            return Err(RunError::away("the source is away: trying its next host").source_lost());
+            return Err(RunError::away("the source is unreachable; trying the next host").source_lost());
         }
         self.heed_stop(now)?;
         self.look_after(now)?;
@@ -457,16 +456,16 @@ impl<B: Backend> Driver<'_, B> {
                 self.commits.precommit_warned = true;
                 tracing::warn!(
                     minutes = ms / 60_000,
-                    "loads have waited for their commit for long: Doris drops them after an hour"
+                    "pre-committed loads have waited a long time for their commit; Doris discards them after an hour"
                 );
             }
             PrecommitAge::Old { .. } => {}
             PrecommitAge::TooOld => {
-                let text = "an epoch has been pre-committed for too long: uploading it again";
+                let text = "an epoch stayed pre-committed for too long, so its loads will be sent again";
                 return Err(RunError::away(if self.dispatcher.is_inside() {
                     format!(
-                        "{text}. It has a transaction that Doris does not take within half an hour; if that stays so, set delivery = \
-                         \"label\", which has no such limit"
+                        "{text}. One source transaction takes more than 30 minutes to load. If this repeats, set \
+                         sink.delivery = \"label\", which has no such limit"
                     )
                 } else {
                     text.to_owned()
@@ -514,6 +513,7 @@ impl<B: Backend> Driver<'_, B> {
                 }
                 let seconds = self.chunks.snapshot_began.take().map_or(0.0, |at| now.duration_since(at).as_secs_f64());
                 self.dispatcher.report_mut().snapshot_seconds += seconds;
+                let seconds = (seconds * 10.0).round() / 10.0;
                 tracing::info!(rows = self.dispatcher.report().snapshot_rows, seconds, "every table is live");
             }
             self.at(Point::AfterEntry).await?;

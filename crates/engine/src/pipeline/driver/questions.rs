@@ -1,4 +1,4 @@
-//! Questions to the catalog that a statement in the stream raises.
+//! Runs the catalog queries that are needed to interpret a statement in the binlog.
 
 use std::sync::Arc;
 
@@ -41,9 +41,8 @@ impl<B: Backend> Driver<'_, B> {
         match answer {
             Ok(facts) => self.dispatcher.learn(facts),
             Err(PrepareError::Later(reason) | PrepareError::Refused(reason)) => {
-                return Err(
-                    RunError::away(format!("the source does not say what a statement led to: {reason}")).source_lost()
-                );
+                return Err(RunError::away(format!("cannot query the source for the effect of a statement: {reason}"))
+                    .source_lost());
             }
             Err(PrepareError::Gone(_) | PrepareError::NoTable) => {}
         }

@@ -1,4 +1,4 @@
-//! What the loop writes on the board: how far it is, who is away, how its tables stand.
+//! Updates the shared status data (the board): progress, outages, and the state of each table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -177,7 +177,7 @@ impl<B: Backend> Driver<'_, B> {
         let reporter = &mut self.reporter;
         let silent = now.saturating_duration_since(reporter.heard.max(reporter.busy));
         if silent >= SILENCE && self.stream.lost_at.is_none() {
-            self.session.board.away(Side::Source, silent, "neither events nor heartbeats come");
+            self.session.board.away(Side::Source, silent, "no binlog events or heartbeats received");
         }
         let at_end =
             self.dispatcher.activity().is_at_end() && now.saturating_duration_since(reporter.heard) < HEARTBEAT;

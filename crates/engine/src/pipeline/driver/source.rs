@@ -1,4 +1,4 @@
-//! The stream of the source: what comes of it, and what follows when it is lost.
+//! Receives the binlog stream, and handles its errors and reconnections.
 
 use std::time::Duration;
 
@@ -60,12 +60,12 @@ impl<B: Backend> Driver<'_, B> {
                 Ok(())
             }
             Some(Err(StreamEnd::OtherServer(uuid))) => Err(RunError::away(format!(
-                "the source is another server now ({uuid} instead of {}): going back to the last durable record",
+                "the source is now a different server ({uuid} instead of {})",
                 self.plan.server_uuid
             ))),
             Some(Err(StreamEnd::Read(e))) => self.source_lost(&e.to_string(), Duration::ZERO),
             Some(Err(StreamEnd::Wire(e))) => self.lost(e).await,
-            None => self.source_lost("the source ended the stream", Duration::ZERO),
+            None => self.source_lost("the source closed the binlog stream", Duration::ZERO),
         }
     }
 
@@ -73,36 +73,45 @@ impl<B: Backend> Driver<'_, B> {
         if e.server_error().is_some_and(|e| e.message.contains("more GTIDs than")) {
             // A transaction can be sent before the source lists it as executed. The next start waits for that, and
             // stops by name if the source really lacks it.
-            return Err(RunError::away(format!("the source does not list what it sent: {e}")).with_source(e));
+            return Err(RunError::away(format!(
+                "the source has not yet listed as executed all transactions that it sent: {e}"
+            ))
+            .with_source(e));
         }
         if e.is_position_lost() {
             if self.limits.failover_after.is_some() {
-                return Err(RunError::away(format!("the source has purged binlogs that are needed: {e}")).source_lost());
+                return Err(RunError::away(format!(
+                    "the source has purged binlogs that this pipeline still needs: {e}"
+                ))
+                .source_lost());
             }
             let from = self.dispatcher.xa_book().read_from(self.dispatcher.merge().judged());
             let missing = crate::source::identity::missing_set(&self.plan, &from).await;
             return Err(StopReason::LogPurged
                 .stopped(format!(
-                    "the source has purged binlogs that this pipeline still needs (missing {}): {RESYNC_HINT}, and {KEEP_LONGER}",
+                    "the source has purged binlogs that this pipeline still needs (missing {}). To recover, \
+                     {RESYNC_HINT}, and {KEEP_LONGER}",
                     missing.as_deref().unwrap_or("transactions: unknown")
                 ))
                 .with_source(e));
         }
         if e.is_auth() || e.is_access_denied() {
             return Err(StopReason::SourceRefuses
-                .stopped(format!("the source refuses the stream: {e}{}", way_on(&e)))
+                .stopped(format!("the source denied access to the binlog: {e}{}", way_on(&e)))
                 .with_source(e));
         }
         if e.is_duplicate_replica() {
             tracing::warn!(
                 server_id = self.plan.server_id,
                 replica_uuid = self.plan.replica_uuid,
-                "another replica uses the same server_id or uuid: is this pipeline running twice? set source.server_id, or \
-                 stop the other one; trying again later"
+                "another replica uses the same server_id or UUID; retrying. If this pipeline was started twice, stop \
+                 one process. Otherwise set source.server_id"
             );
         }
         if !(e.is_retryable() || e.is_transport() || e.is_duplicate_replica() || e.is_connect()) {
-            return Err(StopReason::SourceRefuses.stopped(format!("the source ended the stream: {e}")).with_source(e));
+            return Err(StopReason::SourceRefuses
+                .stopped(format!("the source closed the binlog stream: {e}"))
+                .with_source(e));
         }
         // Two that end each other's stream must not do it many times a second.
         let least = if e.is_duplicate_replica() { Duration::from_secs(5) } else { Duration::ZERO };

@@ -1,4 +1,4 @@
-//! The end of a run, and what the loop waits for when it does not get on.
+//! Stops a run, and reports what the main loop is waiting for when it makes no progress.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ impl<B: Backend> Driver<'_, B> {
     pub(super) fn heed_stop(&mut self, now: Instant) -> Result<(), RunError> {
         let timeout = self.preparer.config.operation().shutdown_timeout;
         if *self.stop.borrow() && self.stop_seen.is_none() {
-            tracing::info!(within = %humantime::format_duration(timeout), "stopping: finishing the epoch");
+            tracing::info!(within = %humantime::format_duration(timeout), "stopping: committing the last epoch");
             self.stop_seen = Some(now);
             self.ending = true;
         }
@@ -29,22 +29,22 @@ impl<B: Backend> Driver<'_, B> {
             Some((_, reason)) => format!("Doris ({reason})"),
             None if self.dispatcher.is_inside() => "the end of the source's open transaction".to_owned(),
             None if !self.commits.committing.is_empty() => {
-                format!("Doris to commit {} load(s)", self.commits.committing.len())
+                let loads = self.commits.committing.len();
+                format!("Doris to commit {loads} {}", if loads == 1 { "load" } else { "loads" })
             }
-            None if !self.dispatcher.delivery().is_at_rest() => "Doris to take the last loads".to_owned(),
+            None if !self.dispatcher.delivery().is_at_rest() => "Doris to accept the last loads".to_owned(),
             None if self.dispatcher.topology().is_altering() => "a schema change in Doris".to_owned(),
             None => "the last rows to become visible".to_owned(),
         };
         self.session.board.enter(Phase::Stopping, Some(format!("waiting for {awaited}")));
         // The error is the news. Rows in front of it that are not committed by now come again at the next start.
         if let Some((error, _)) = self.stopped.take_if(|(_, since)| now.duration_since(*since) > timeout) {
-            tracing::warn!("stopping after an error, without waiting any longer for {awaited}");
+            tracing::warn!("stopping after an error; no longer waiting for {awaited}");
             return Err(error);
         }
         if self.sink.is_refused() && self.stop_seen.is_some_and(|seen| now.duration_since(seen) > REFUSED_PATIENCE) {
-            return Err(StopReason::StoppedInside.stopped(format!(
-                "stopped while waiting for {awaited}: what it has not committed is sent again at the next start"
-            )));
+            return Err(StopReason::StoppedInside
+                .stopped(format!("stopped while waiting for {awaited}; the next start resends all uncommitted rows")));
         }
         Ok(())
     }

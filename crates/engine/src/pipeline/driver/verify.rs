@@ -1,4 +1,4 @@
-//! What the loop does for verifications.
+//! Serves `verify` requests from the main loop.
 
 use serde_json::Value;
 
@@ -40,7 +40,7 @@ impl<B: Backend> Driver<'_, B> {
     pub(super) fn on_verify_request(&mut self, request: Value) -> Value {
         let reply = match serde_json::from_value(request) {
             Ok(request) => self.verifier.answer(request, &self.dispatcher),
-            Err(e) => Reply::Refused(format!("the engine does not know this request: {e}")),
+            Err(e) => Reply::Refused(format!("the running millstream process does not support this request: {e}")),
         };
         serde_json::to_value(reply).unwrap_or_default()
     }

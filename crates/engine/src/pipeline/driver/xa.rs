@@ -1,4 +1,5 @@
-//! What the loop does about XA transactions beside their events.
+//! XA handling outside the binlog events: lists prepared transactions, delays the snapshot chunks that depend on them,
+//! and warns about old ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -78,7 +79,9 @@ impl<B: Backend> Driver<'_, B> {
         let of_table = &scheduler.tables;
         let Unlogged { chunks, tables } = &mut xa.unlogged;
         chunks.retain(|chunk, waiting| {
-            let Some(table) = of_table.get(chunk).copied().filter(|_| dispatcher.merge().is_open(*chunk)) else { return false };
+            let Some(table) = of_table.get(chunk).copied().filter(|_| dispatcher.merge().is_open(*chunk)) else {
+                return false;
+            };
             if dispatcher.merge().position().is_none_or(|at| *at < waiting.hw) {
                 return true;
             }
@@ -93,8 +96,8 @@ impl<B: Backend> Driver<'_, B> {
                 tracing::warn!(
                     xid = %xid,
                     table = dispatcher.name_of(table),
-                    "an XA transaction that has changed the table stays prepared: this server shows its rows before its log has them, \
-                     so the table is read on once it is committed or rolled back"
+                    "the snapshot of this table waits for a prepared XA transaction that changed it, because this \
+                     server can show XA rows before they are in the binlog. Commit the transaction or roll it back"
                 );
             }
             given_up.push((*chunk, table, core::mem::take(&mut waiting.seen)));
@@ -128,8 +131,8 @@ impl<B: Backend> Driver<'_, B> {
                     self.xa.told = true;
                     tracing::warn!(
                         prepared,
-                        "XA transactions were prepared before this pipeline began: nothing is read before they are committed or \
-                         rolled back (XA RECOVER lists them)"
+                        "the snapshot waits for XA transactions that were prepared before this pipeline started. List \
+                         them with XA RECOVER, then commit them or roll them back"
                     );
                 }
             }
@@ -140,12 +143,10 @@ impl<B: Backend> Driver<'_, B> {
             }
             Answer::Failed(failure @ Failure::OtherServer(_)) => return Err(RunError::away(failure.to_string())),
             Answer::Failed(failure) if failure.is_transient() => {
-                tracing::warn!(reason = %failure, "prepared XA transactions are listed again later");
+                tracing::warn!(reason = %failure, "cannot list prepared XA transactions; retrying");
             }
             Answer::Failed(failure) => {
-                return Err(
-                    StopReason::PreparedXa.stopped(format!("prepared XA transactions cannot be listed: {failure}"))
-                );
+                return Err(StopReason::PreparedXa.stopped(format!("cannot list prepared XA transactions: {failure}")));
             }
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! Bounds of text keys in the state, weighed again: the order that they were stored in must be the source's of today.
+//! Checks that the source still sorts text keys in the order in which the saved snapshot ranges were read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +40,7 @@ pub(crate) async fn check_bounds(
         for bound in bounds {
             let values = codec.decode(bound).map_err(|e| {
                 StopReason::StateDamaged.stopped(format!(
-                    "the state's ranges of {}.{} cannot be read ({e}): {}",
+                    "cannot read the saved snapshot ranges of {}.{} ({e}). {}",
                     table.database,
                     table.table,
                     read_again(table)
@@ -57,7 +57,7 @@ pub(crate) async fn check_bounds(
         let mut weights: Vec<Box<[u8]>> = Vec::with_capacity(texts.len());
         while let Some(rest) = texts.get(weights.len()..).filter(|rest| !rest.is_empty()) {
             let some = fetch_weights(control, collations, batch(rest)).await.map_err(|e| {
-                let text = format!("the weights of keys, by which text is ordered, cannot be had: {e}");
+                let text = format!("cannot read the collation weights of text keys from the source: {e}");
                 if e.is_transient() { RunError::away(text) } else { StopReason::KeyOrder.stopped(text) }
             })?;
             weights.extend(some);
@@ -69,8 +69,8 @@ pub(crate) async fn check_bounds(
             let encoded = codec.encode(value, |_, _| weights.next().map(|weight| &**weight), &mut order);
             if encoded.is_err() || order != bound.order() {
                 return Err(StopReason::KeyOrder.stopped(format!(
-                    "the source orders the key of {}.{} otherwise than when its snapshot began, so what was read cannot be \
-                     told from the rest (another version of a collation, after an upgrade or on another server?): {}",
+                    "the source sorts the key of {}.{} differently than when its snapshot started, so the snapshot \
+                     cannot resume. The collation may have changed with an upgrade or a different server. {}",
                     table.database,
                     table.table,
                     read_again(table)
@@ -84,7 +84,7 @@ pub(crate) async fn check_bounds(
 /// The way on where one table's ranges mean nothing any more.
 fn read_again(table: &TableSchema) -> String {
     format!(
-        "read it again (`millstream resync -c FILE --truncate {}.{}`; lines of JSON begin anew as a whole: `--all --truncate`)",
+        "Run `millstream resync -c FILE --truncate {}.{}` (with the jsonl sink, resync all tables: `--all --truncate`)",
         table.database, table.table
     )
 }

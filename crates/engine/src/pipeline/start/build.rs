@@ -1,4 +1,4 @@
-//! The loop and everything that it turns over.
+//! Builds the main loop and its components.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -61,7 +61,7 @@ pub(crate) async fn build<'r, B: Backend>(
     let goal = goal_of(config, options, &mut carried.goal, &facts)?;
     if matches!(goal, StopCondition::Position(_)) && !hosts.is_first_server(&facts.server_uuid) {
         return Err(StopReason::StartPosition.stopped(format!(
-            "the source is {hosts} now, where the position given by --until means nothing: name a GTID set"
+            "the source is now {hosts}, where the file and offset in --until are not valid. Use a GTID set instead"
         )));
     }
     let collations = Collations::read(&mut control, tables.iter().map(|t| &*t.schema)).await.map_err(unavailable)?;
@@ -230,7 +230,7 @@ fn goal_of(
         (Some(Until::Gtids(set)), SourceKind::Gtid) => StopCondition::Reached(set.clone().into()),
         (Some(Until::Gtids(_)), SourceKind::Position) => {
             return Err(StopReason::StartPosition.refused(
-                "--until: this source is followed by positions, as it is no MySQL with gtid_mode=ON: name a file and an offset",
+                "--until: a GTID set needs MySQL with gtid_mode=ON. For this source, use a binlog file and offset",
             ));
         }
         (Some(Until::Position(at)), _) => StopCondition::Position(at.clone()),
@@ -256,7 +256,7 @@ async fn sink(
                 let length = std::fs::metadata(path).map_or(0, |m| m.len());
                 if length < keep {
                     return Err(StopReason::OutputFile.stopped(format!(
-                        "{} has {length} bytes, {keep} were written: bring it back, or {RESYNC_HINT}",
+                        "{} has {length} bytes, but millstream wrote {keep}. Restore the file, or {RESYNC_HINT}",
                         path.display()
                     )));
                 }
@@ -265,8 +265,8 @@ async fn sink(
                     .map_err(|e| StopReason::OutputFile.refused(format!("{} cannot be read: {e}", path.display())))?
                 {
                     return Err(StopReason::OldState.stopped(format!(
-                        "{} has begun anew since this state was written: the state directory is an old copy. Put the latest one back, \
-                         or {RESYNC_HINT}",
+                        "{} was rewritten after this state was saved, so the state directory is an old copy. Restore \
+                         the latest state directory, or {RESYNC_HINT}",
                         path.display()
                     )));
                 }

@@ -1,4 +1,4 @@
-//! `millstream check`: the preflight, then those steps of a start that change nothing.
+//! Implements `millstream check`: the preflight checks, then the startup steps that change nothing.
 
 use crate::checkpoint::{MemoryBackend, Store, StoredState};
 use crate::config::{Config, SnapshotMode};
@@ -9,10 +9,11 @@ use crate::preflight::{self, Checked, Refused};
 use crate::source::failover::Hosts;
 use crate::source::identity::{self, Unfit};
 
-/// What a run will do. Beyond [`preflight::check`], the state is held against the routes and the source's log.
+/// Reports what a run would do. In addition to [`preflight::check`], it checks the state against the routes and the
+/// source's binlog.
 ///
 /// # Errors
-/// Why it would not begin.
+/// The problems that would prevent a run from starting.
 pub async fn check(config: &Config) -> Result<Checked, Refused> {
     let (checked, store) = Box::pin(preflight::check_with_state(config)).await?;
     if let Some(store) = store {

@@ -1,4 +1,4 @@
-//! Who takes part in a start: the source, the state, and Doris.
+//! The first step of a start: connects to the source and Doris, and reads or creates the state.
 
 use std::sync::Arc;
 
@@ -67,15 +67,15 @@ pub(crate) async fn identify<B: Backend>(
     };
     if state.name != config.name {
         return Err(StopReason::OtherPipeline.refused(format!(
-            "the state in {} belongs to pipeline \"{}\", the configuration names \"{}\": use another state.dir, or the old \
-             name",
+            "the state in {} belongs to pipeline \"{}\", but the configuration has name = \"{}\". Use a different \
+             state.dir, or restore the old name",
             config.state_dir.display(),
             state.name,
             config.name
         )));
     }
     if state.source.as_ref().is_some_and(|s| s.server_uuid != facts.server_uuid) {
-        tracing::warn!(host = %hosts, server_uuid = facts.server_uuid, "the source is another server now");
+        tracing::warn!(host = %hosts, server_uuid = facts.server_uuid, "the source is now a different server");
         // A setting or a right that it lacks must not lose what the server before it would have sent.
         if let Err(problems) = preflight::another_server(config, &mut control).await.map_err(unavailable)? {
             return Err(hosts.refuse(StopReason::Preflight.stopped(problems.to_string())));
@@ -149,7 +149,7 @@ fn output_is_new(config: &Config) -> Result<(), RunError> {
     let config::Sink::Jsonl(config::Jsonl { path: Some(path), .. }) = &config.sink else { return Ok(()) };
     if std::fs::metadata(path).is_ok_and(|m| m.len() > 0) {
         return Err(StopReason::OutputFile
-            .refused(format!("{} is not empty: name another file in sink.path, or remove it", path.display())));
+            .refused(format!("{} is not empty. Remove it, or set sink.path to a different file", path.display())));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The tables and targets of a run: whose they are, and where each stands.
+//! Determines the tables and targets of a run, takes ownership of them, and finds each target's position.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,8 +60,7 @@ pub(crate) async fn lay_out<B: Backend>(
     if doris.is_some() && databases.len() > 1 {
         tracing::info!(
             databases = databases.len(),
-            "the targets lie in several Doris databases: commits are issued together, but Doris cannot make them atomic \
-             across databases"
+            "the targets are in several Doris databases; commits are sent together, but are not atomic across databases"
         );
     }
 
@@ -139,8 +138,9 @@ pub(crate) async fn lay_out<B: Backend>(
         if !unmarked.is_empty() && !core::mem::replace(told, true) {
             tracing::warn!(
                 databases = unmarked.iter().cloned().collect::<Vec<_>>().join(", "),
-                "this account may not create or alter tables there, so no mark says who owns the pipeline: another engine on a copy of \
-                 the state directory is found by its rows, at the next start, and not while both run"
+                "the Doris user cannot create or alter tables in these databases, so millstream cannot record which \
+                 process owns the pipeline. A second process that uses a copy of the state directory is detected only \
+                 at the next start, not while both run"
             );
         }
     }
@@ -180,7 +180,7 @@ pub(super) fn restore(
 pub(super) fn has_enough_targets(config: &Config, topology: &Topology, has_news: bool) -> Result<(), RunError> {
     let Some(Destination { name, .. }) = topology.indispensable(has_news) else { return Ok(()) };
     let why = if config.sink.is_atomic(&name.database) {
-        format!("{name} is quarantined, and {} is atomic, which needs all of its tables", name.database)
+        format!("{name} is quarantined, and the atomic database {} needs all of its tables", name.database)
     } else {
         "every target is quarantined".to_owned()
     };

@@ -1,4 +1,4 @@
-//! A file of JSON lines beside a state that may be an old copy.
+//! Detects a JSON Lines file that is newer than the state, which means that the state is an old copy.
 
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom};

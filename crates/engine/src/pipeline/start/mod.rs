@@ -1,4 +1,5 @@
-//! The start of an attempt: identity, recovery, tables, targets, and where the stream begins.
+//! Starts an attempt: identifies the source, recovers the last epoch, prepares tables and targets, and finds the binlog
+//! position to start from.
 
 mod bounds;
 mod build;
@@ -79,7 +80,7 @@ pub(crate) async fn run_once<B: Backend>(
     let mut known = identify(config, store, &mut carried.hosts).await?;
     session.board.starting("finishing the last epoch and preparing the targets");
     let mut layout = lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told)).await?;
-    session.board.starting("finding the place in the source's log");
+    session.board.starting("finding the binlog position");
     let offset = find_offset(&mut known, &mut layout, store, &mut carried.hosts).await?;
     session.board.starting("writing the state");
     let new = persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;

@@ -1,4 +1,4 @@
-//! Where the stream goes on.
+//! Finds the binlog position from which the stream starts or resumes.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,5 @@
-//! Whose pipeline it is: the era of a start, and what its targets hold that the state does not know of.
+//! Takes ownership of the pipeline: chooses the era of this start, and finds rows in the targets that the state does
+//! not record.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What is durable before the first event: new tables and targets, and where the stream begins.
+//! Saves what must be durable before the first event: new tables and targets, and the start position.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -79,13 +79,14 @@ pub(crate) async fn persist<B: Backend>(
     // Whatever was written ahead is in the tables, or of an epoch that never was.
     LoadLog::new(&config.state_dir).shared(store.lease()).clear().map_err(|e| {
         StopReason::StateDirectory
-            .stopped(format!("{} cannot be cleared: {e}", config.state_dir.display()))
+            .stopped(format!("cannot clean up {}: {e}", config.state_dir.display()))
             .with_source(e)
     })?;
     store.set_source(era, &offset.source, &stream)?;
     if store.begins_to_follow(era)? && past == StartMode::Kept {
         tracing::info!(
-            "from now on targets follow schema changes of the source; schema.changes = \"stop\" ends the run there, as before"
+            "schema changes are now applied to the targets. To stop at a schema change as before, set schema.changes \
+             = \"stop\""
         );
     }
     if past == StartMode::Dropped {
@@ -97,7 +98,7 @@ pub(crate) async fn persist<B: Backend>(
             era,
             &pending.requests.keys().filter(|name| !appeared.contains(name)).cloned().collect::<Vec<_>>(),
         )?;
-        tracing::warn!("every table is read again into emptied targets: going on from the source's position of now");
+        tracing::warn!("resyncing all tables into emptied targets, starting from the current binlog position");
     }
     for (database, table) in forgotten.iter() {
         tracing::info!(

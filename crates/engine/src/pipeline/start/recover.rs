@@ -1,4 +1,4 @@
-//! The last record's loads: what became of them, and what is done about it.
+//! Recovers the last epoch: finds the outcome of each load in the last checkpoint, then commits, aborts or resends it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +40,7 @@ pub(crate) async fn recover(
             failed_targets.add(
                 target.target,
                 StopReason::TargetChanged,
-                &format!("{database}.{table} is gone from Doris"),
+                &format!("{database}.{table} no longer exists in Doris"),
             )?;
         }
     }
@@ -66,7 +66,7 @@ pub(crate) async fn recover(
         Some(group) => {
             make_positions(client, &group.database, replication_num).await?;
             let moved = group.publish(client, hooks, owned).await?;
-            tracing::info!(database = group.database, epoch = group.epoch, ?moved, "staged rows of the last epoch");
+            tracing::debug!(database = group.database, epoch = group.epoch, ?moved, "staged rows of the last epoch");
             if moved == Moved::Lost { LoadFate::Lost { maybe: false } } else { LoadFate::Done }
         }
         None => LoadFate::Done,
@@ -76,8 +76,8 @@ pub(crate) async fn recover(
         let fates = fates(record, state, client, staged).await?;
         let plan = plan(record, &fates).map_err(|e| {
             StopReason::TransactionsChanged.stopped(format!(
-                "load {} is visible in Doris although the earlier load {} of the same table is not: someone changed Doris' \
-                 transactions by hand. To go on, {RESYNC_HINT}",
+                "load {} is visible in Doris, but the earlier load {} of the same table is not: Doris transactions \
+                 were changed manually. To recover, {RESYNC_HINT}",
                 e.visible, e.lost
             ))
         })?;
@@ -139,7 +139,7 @@ async fn finish_ahead(
     let range = client.any_row_in_seq_range(database, table, load.seq.0, load.seq.1);
     let seen = matches!(status, TxnStatus::Visible | TxnStatus::Committed)
         || load.mode == TableMode::Append && range.await.map_err(sink::unanswered)?;
-    tracing::info!(label = load.label, ?status, seen, "load of the last epoch, written ahead");
+    tracing::debug!(label = load.label, ?status, seen, "load of the last epoch, written ahead");
     if !seen {
         let ahead = Ahead { database: database.clone(), table: table.clone(), label: load.label.clone() };
         ahead.send(client, load_log, before).await?;
@@ -173,7 +173,7 @@ pub(crate) async fn fates(
                 client.any_row_in_seq_range(database, table, load.seq.0, load.seq.1).await.map_err(sink::unanswered)?;
             found = fate(load.mode, fact, Some(seen));
         }
-        tracing::info!(label = load.label, txn = load.txn, ?fact, fate = ?found, "load of the last epoch");
+        tracing::debug!(label = load.label, txn = load.txn, ?fact, fate = ?found, "load of the last epoch");
         fates.insert(load.txn, found);
     }
     Ok(fates)

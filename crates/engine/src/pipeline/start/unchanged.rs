@@ -1,4 +1,5 @@
-//! Of thousands of targets a start looks at those alone that may have changed.
+//! Finds the targets that are unchanged since the last start, so that a start with thousands of targets checks only the
+//! others.
 
 use std::collections::BTreeMap;
 

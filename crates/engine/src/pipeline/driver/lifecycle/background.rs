@@ -1,4 +1,4 @@
-//! The lifecycle's work beside the loop: catalog queries, steps in Doris, and dropping leftover tables.
+//! The lifecycle's background tasks: catalog queries, schema change steps in Doris, and dropping leftover tables.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -89,7 +89,11 @@ impl Background {
                 && let Err(e) = client.drop_table(&table.database, &table.table).await
             {
                 if !passes(&e) {
-                    tracing::warn!(%table, reason = chain(&e), "a rebuild was given up, and its table cannot be dropped; drop it by hand");
+                    tracing::warn!(
+                        %table,
+                        reason = chain(&e),
+                        "cannot drop the table of an abandoned rebuild; drop it manually"
+                    );
                     break;
                 }
                 tokio::time::sleep(PAUSE).await;

@@ -1,4 +1,5 @@
-//! Carries out what the [`Topology`](crate::topology::Topology) decides, for the start and for the loop. It decides nothing itself.
+//! Carries out the actions that the [`Topology`](crate::topology::Topology) returns, at startup and in the main loop.
+//! It makes no decisions itself.
 
 mod background;
 mod statements;
@@ -133,7 +134,8 @@ impl<B: Backend> Lifecycle<'_, B> {
                 let result = match self.preparer.make_targets(*description, destinations).await {
                     Ok((floor, _)) if floor > self.era => {
                         return Err(RunError::away(format!(
-                            "{table} is added to a target whose rows have greater sequence numbers: going on with a later era"
+                            "a target of {table} already has rows with higher sequence numbers; a restart is needed \
+                             to continue above them"
                         )));
                     }
                     Ok((_, keeps_rows)) => Ok(keeps_rows),

@@ -1,8 +1,9 @@
-//! Turns a statement about captured tables into events, with a [plan](crate::sink::evolve::plan) for each target.
+//! Turns a statement about captured tables into topology events, with a [plan](crate::sink::evolve::plan) for each
+//! target.
 //!
-//! Everything before the statement is committed. One durable write says what the table is from there on, where its targets stand (after
-//! the statement, so that it is skipped if it comes again) and what is left to do for them. Then the stream continues; only a target whose
-//! table Doris still has to change waits with its rows.
+//! Everything before the statement is already committed. One durable write saves the table's new schema, the remaining
+//! steps, and the targets' positions (after the statement, so that it is skipped if it is read again). Then the stream
+//! continues. Only a target whose Doris table still has to be altered holds back its rows.
 
 use super::Lifecycle;
 use crate::checkpoint::{Backend, LogPlace, StoredTable, TableNotes};
@@ -68,12 +69,14 @@ impl<B: Backend> Lifecycle<'_, B> {
         let ChangedTable { name, gone, statement, follow, .. } = changed.clone();
         let emptied = gone && follow == Follow::Drop && self.policy(&name).drops == Drops::Follow;
         let done = if !gone {
-            "another table has this name: upsert targets are filled anew, append targets go on with its rows"
+            "another table now has this name: upsert targets are rebuilt, and append targets continue with its rows"
         } else if emptied {
             self.empty_dropped(&name).await?;
-            "the source has this table no more: its upsert targets are emptied (schema.drops = \"follow\")"
+            "table dropped in the source: replication stopped, and its upsert targets are emptied (schema.drops = \
+             \"follow\")"
         } else {
-            "the source has this table no more: its targets stay as they are, and are filled anew if it comes back"
+            "table dropped or renamed in the source: replication stopped. Its targets are kept, and get a new \
+             snapshot if the table returns"
         };
         tracing::warn!(table = %name, statement, "{done}");
         self.dispatcher.report_mut().followed();
@@ -89,7 +92,13 @@ impl<B: Backend> Lifecycle<'_, B> {
             match empty(&client, &table.database, &table.table).await {
                 Ok(()) => {}
                 Err(e) if passes(&e) => return Err(RunError::away(chain(&e))),
-                Err(e) => tracing::warn!(%table, reason = chain(&e), "not emptied; its rows stay"),
+                Err(e) => {
+                    tracing::warn!(
+                        %table,
+                        reason = chain(&e),
+                        "cannot empty the target of a dropped table; its rows stay in Doris"
+                    )
+                }
             }
         }
         Ok(())
@@ -112,7 +121,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             Ok(evolved) => evolved,
             Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),
         };
-        self.interrupt_scans(&self.full_scans_of(index), "its table was altered")?;
+        self.interrupt_scans(&self.full_scans_of(index), "the table was altered")?;
         let is_placed = self.rules.hold(Broken::SchemaPlace);
         notes.since = is_placed.then(|| behind.passed.clone());
         notes.last = Some(self.summary(&plans, &changed.statement));
@@ -273,7 +282,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let targets =
             plans.iter().filter_map(|(no, plan)| Some((self.dispatcher.numbered(*no)?, plan.as_ref().ok()?.done)));
         let done: Vec<String> = targets.map(|(target, done)| format!("{} {done}", target.name())).collect();
-        let done = if done.is_empty() { "no target follows".to_owned() } else { done.join(", and ") };
+        let done = if done.is_empty() { "not applied to any target".to_owned() } else { done.join(", and ") };
         format!("schema change {statement:?}: {done}")
     }
 
@@ -297,7 +306,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             tracing::warn!(
                 table = self.dispatcher.name_of(group),
                 reason = why,
-                "reading the table in one piece was interrupted: its targets are emptied, and it is read from its beginning"
+                "full table scan interrupted; its targets will be emptied and the scan will start again"
             );
             self.chunks.in_one_piece.forget(group);
             let targets = self

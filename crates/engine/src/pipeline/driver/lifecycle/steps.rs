@@ -1,4 +1,4 @@
-//! When a destination's next step begins, and when its rebuild is ready for the swap.
+//! Decides when a destination's next schema change step starts, and when its rebuilt table is ready to be swapped in.
 
 use tokio::time::Instant;
 
@@ -127,7 +127,11 @@ impl<B: Backend> Lifecycle<'_, B> {
             Ok(outcome) => self.apply(TableEvent::StepEnded(no, outcome))?,
             Err(reason) if self.background.steps.retry(no, &reason, Instant::now()) => {
                 let table = &self.dispatcher.topology().destination(no)?.name;
-                tracing::warn!(%table, reason, "schema change in Doris not done yet; the table's rows wait");
+                tracing::warn!(
+                    %table,
+                    reason,
+                    "the schema change in Doris has not finished; the table's rows are delayed until it does"
+                );
             }
             Err(_) => {}
         }
