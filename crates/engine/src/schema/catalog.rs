@@ -1,4 +1,4 @@
-//! The captured tables as the server's catalog describes them.
+//! Reads the definitions of the captured tables from the source's catalog (`information_schema`).
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,37 +15,37 @@ use crate::schema::hidden::Denied;
 use crate::schema::ident::{quoted, text_literal};
 use crate::schema::versioned::Period;
 
-/// What is captured now.
+/// The tables that are currently captured.
 #[derive(Clone, Debug)]
 pub struct Catalog {
-    /// How the server compares names.
+    /// Whether the server's table names are case-sensitive.
     pub case: NameCase,
-    /// The tables, by database and name.
+    /// The tables, sorted by database and name.
     pub tables: Vec<CatalogTable>,
-    /// The collations of their keys, as far as only the server knows their order.
+    /// The collations of key columns whose sort order only the server can compute.
     pub collations: Collations,
-    /// What is odd but no reason to stop: patterns that match nothing, views that were left out.
+    /// Problems that do not prevent a run, such as patterns that match nothing and views that were skipped.
     pub warnings: Vec<String>,
-    /// Tables that cannot be captured, and why, where [`read_known`] passed over them.
+    /// The tables that [`read_known`] skipped because they cannot be captured, each with the reasons.
     pub left_out: Vec<(String, String, Vec<String>)>,
 }
 
 /// One captured table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogTable {
-    /// Its columns, invisible and generated ones included, and its primary key.
+    /// The columns, including invisible and generated ones, and the key.
     pub schema: TableSchema,
-    /// What each column is where the image of an inserted row lacks it.
+    /// The value of each column when the row image of an INSERT omits it.
     pub defaults: Vec<ColumnDefault>,
-    /// Its storage engine.
+    /// The storage engine.
     pub engine: String,
-    /// A column of which the key holds only the beginning.
+    /// A key column of which only a prefix is indexed, if there is one.
     pub prefix_column: Option<String>,
-    /// The name of the unique index over NOT NULL columns that serves as the key, where that is not the primary key.
+    /// The name of the unique index on NOT NULL columns that is used as the key, if the key is not the primary key.
     pub index: Option<String>,
-    /// Unique indexes over NOT NULL columns, by name.
+    /// The unique indexes on NOT NULL columns, sorted by name.
     pub unique: Vec<UniqueIndex>,
-    /// It is read in one piece, as no key leads through it ([`Catalog::read_whole`]).
+    /// Whether the snapshot uses a full table scan because the table has no usable key ([`Catalog::read_whole`]).
     pub whole: bool,
 }
 
@@ -62,8 +62,8 @@ impl Catalog {
         names().filter(helps).map(|(database, table)| (database.to_owned(), table.to_owned())).collect()
     }
 
-    /// Tables that no key leads through are read in one piece: those whose key tells rows apart all the same, and others where
-    /// `may_lack_key` allows it, as every change is kept there.
+    /// Selects a full table scan for tables that cannot be read in key ranges. This applies if the key still identifies
+    /// each row, or if `may_lack_key` returns true because the table's targets keep every change.
     pub fn read_whole(&mut self, may_lack_key: impl Fn(&str, &str) -> bool) {
         for table in &mut self.tables {
             if table.key_codec(&self.collations).is_ok() {
@@ -81,22 +81,22 @@ impl Catalog {
     }
 }
 
-/// A unique index over columns that are NOT NULL.
+/// A unique index on NOT NULL columns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UniqueIndex {
-    /// Its name.
+    /// The index name.
     pub name: String,
-    /// Ordinals of its columns in index order.
+    /// The ordinals of its columns, in index order.
     pub columns: Vec<usize>,
-    /// A column of which it holds only the beginning.
+    /// A column of which only a prefix is indexed, if there is one.
     pub prefix_column: Option<String>,
 }
 
 impl CatalogTable {
-    /// The codec of its key.
+    /// Returns the codec for the table's key.
     ///
     /// # Errors
-    /// No key, or one whose order is not known to be reproduced by bytes.
+    /// Fails if the table has no key, or if the key has no byte encoding that is known to preserve its sort order.
     pub fn key_codec(&self, collations: &Collations) -> Result<KeyCodec, UnsupportedKey> {
         match &self.prefix_column {
             _ if self.whole => Ok(KeyCodec::none()),
@@ -117,7 +117,7 @@ const fn is_identity(column: &Column) -> bool {
     !matches!(column.ty, ColumnType::Float | ColumnType::Double)
 }
 
-/// The catalog could not be read, or does not hold what the configuration asks for.
+/// The catalog could not be read, or does not contain the tables that the configuration requires.
 #[derive(Debug)]
 pub struct CatalogError(Box<Kind>);
 
@@ -129,7 +129,7 @@ enum Kind {
 }
 
 impl CatalogError {
-    /// Problems with the configured tables, each with the way out; empty when the connection was the reason.
+    /// Returns the problems with the configured tables, each with its fix. Empty if the catalog could not be read.
     #[must_use]
     pub fn problems(&self) -> &[String] {
         match &*self.0 {
@@ -138,7 +138,7 @@ impl CatalogError {
         }
     }
 
-    /// The connection's error, when that was the reason.
+    /// Returns the connection error, if that was the cause.
     #[must_use]
     pub fn connection(&self) -> Option<&millstream_wire::Error> {
         match &*self.0 {
@@ -147,7 +147,7 @@ impl CatalogError {
         }
     }
 
-    /// Whether the connection failed in a way that may pass.
+    /// Returns whether the cause is a connection error that may be temporary.
     #[must_use]
     pub fn is_away(&self) -> bool {
         self.connection().is_some_and(millstream_wire::Error::is_retryable)
@@ -162,7 +162,7 @@ impl fmt::Display for CatalogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
             Kind::Wire(_) => f.write_str("the source's catalog could not be read"),
-            Kind::Answer(what) => write!(f, "the source's catalog does not make sense: {what}"),
+            Kind::Answer(what) => write!(f, "unexpected data in the source's catalog: {what}"),
             Kind::Tables(problems) => f.write_str(&problems.join("\n")),
         }
     }
@@ -193,18 +193,19 @@ fn setup(version: ServerVersion) -> &'static str {
     }
 }
 
-/// Reads the captured tables. The connection's results must be in utf8mb4, as they are after connecting.
+/// Reads the definitions of the captured tables. The connection must return results in utf8mb4, as a new connection
+/// does.
 ///
 /// # Errors
-/// The connection breaks, or tables cannot be captured: all of them at once.
+/// Fails if the connection breaks, or if tables cannot be captured. The error lists all such tables.
 pub async fn read(connection: &mut Connection, patterns: &TablePatterns) -> Result<Catalog, CatalogError> {
     read_with(connection, patterns, &TableRules::default()).await
 }
 
-/// The same with the keys that `rules` choose.
+/// Like [`read`], but uses the keys that `rules` select.
 ///
 /// # Errors
-/// As [`read`]; a key that is no unique index over NOT NULL columns is one more reason.
+/// Fails in the same cases as [`read`], and if a selected key is not a unique index on NOT NULL columns.
 pub async fn read_with(
     connection: &mut Connection,
     patterns: &TablePatterns,
@@ -218,10 +219,10 @@ const VERSIONED: &str = "SYSTEM VERSIONED";
 /// What has rows of its own.
 const BASE: [&str; 2] = ["BASE TABLE", VERSIONED];
 
-/// Whether a base table of this name is there, for this user.
+/// Returns whether a base table with this name exists and is visible to the user.
 ///
 /// # Errors
-/// The connection breaks.
+/// Fails if the connection breaks.
 pub async fn exists(
     connection: &mut Connection,
     database: &str,
@@ -255,10 +256,10 @@ pub(crate) async fn is_table(
     Ok((0..rows.len()).find(same).map(|row| rows.text(row, "k").is_some_and(|kind| BASE.contains(&kind))))
 }
 
-/// The same, but a table that is not `known` and cannot be captured is left out and is no reason to stop.
+/// Like [`read_with`], but skips a table that cannot be captured, unless `known` returns true for it.
 ///
 /// # Errors
-/// As [`read_with`].
+/// Fails in the same cases as [`read_with`].
 pub async fn read_known(
     connection: &mut Connection,
     patterns: &TablePatterns,
@@ -268,7 +269,7 @@ pub async fn read_known(
     connection.execute(setup(connection.version())).await?;
     let case = connection.query_all("SELECT @@GLOBAL.lower_case_table_names").await?;
     let case = case.scalar().and_then(|n| n.parse().ok()).map(NameCase::from_lower_case_table_names);
-    let case = case.ok_or_else(|| CatalogError::answer("lower_case_table_names is no number"))?;
+    let case = case.ok_or_else(|| CatalogError::answer("lower_case_table_names is not a number"))?;
     let listed = list_named(connection, patterns, case).await?;
     // Of a pipeline that has run before, a table that is gone since says so in the stream; and the others go on.
     let begins = known("", "");
@@ -397,13 +398,14 @@ fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], be
                 let found = if begins { &mut problems } else { &mut warnings };
                 let other_case = listed.iter().find(|l| pattern.matches(&l.database, &l.table, NameCase::Insensitive));
                 found.push(match (pattern.doubt(), other_case) {
-                    (Some(doubt), _) => format!("source.tables: there is no table {pattern}: {doubt}"),
+                    (Some(doubt), _) => format!("source.tables: table {pattern} does not exist: {doubt}"),
                     (None, Some(Listed { database, table, .. })) => format!(
-                        "source.tables: there is no table {pattern}, but {database}.{table}: this server's names are case-sensitive"
+                        "source.tables: table {pattern} does not exist, but {database}.{table} does; table names are \
+                         case-sensitive on this server"
                     ),
                     (None, None) => format!(
-                        "source.tables: the table {pattern} does not exist, or this user may not see it; create it, correct the \
-                         name, or GRANT SELECT ON {}.{} TO the user",
+                        "source.tables: table {pattern} does not exist, or the user has no privileges on it. Create \
+                         the table, correct the name, or GRANT SELECT ON {}.{} TO the user",
                         quoted(pattern.database()),
                         quoted(pattern.table())
                     ),
@@ -414,10 +416,13 @@ fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], be
                 let views: Vec<&Listed> = matching.filter(|l| !l.base).collect();
                 match views.first() {
                     Some(_) if exact => {
-                        problems.push(format!("source.tables: {pattern} is no base table but a view or a sequence"));
+                        problems.push(format!(
+                            "source.tables: {pattern} is a view or a sequence; only base tables can be replicated"
+                        ));
                     }
                     Some(_) => {
-                        warnings.push(format!("\"{pattern}\": {} view(s) or sequence(s) are left out", views.len()));
+                        let kind = if views.len() == 1 { "view or sequence" } else { "views or sequences" };
+                        warnings.push(format!("\"{pattern}\": skipped {} {kind}", views.len()));
                     }
                     None => {}
                 }
@@ -432,7 +437,8 @@ fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], be
     if chosen.is_empty() && problems.is_empty() {
         let doubts: BTreeSet<String> = patterns.include().iter().map(doubt).collect();
         problems.push(format!(
-            "source.tables: no table to capture: no pattern matches a table that this user may see, or exclusions take them all{}",
+            "source.tables: no table to capture: no pattern matches a table that this user may see, or \
+             exclusions remove all matches{}",
             doubts.into_iter().collect::<String>()
         ));
     }
@@ -491,7 +497,7 @@ async fn table(
     }
     if schema.columns.is_empty() && problems.is_empty() {
         problems.push(format!(
-            "{database}.{table}: its columns are not visible; GRANT SELECT ON {}.{} TO the user",
+            "{database}.{table}: the user has no privileges on its columns; GRANT SELECT ON {}.{} TO the user",
             quoted(database),
             quoted(table)
         ));
@@ -499,8 +505,8 @@ async fn table(
     let period = if listed.versioned { Some(Period::read(connection, database, table).await?) } else { None };
     if let Some(Err(why)) = period.as_ref().map(|period| period.complete(&mut schema, &mut defaults)) {
         problems.push(format!(
-            "{database}.{table} is SYSTEM VERSIONED, and {why}: exclude the table with \"!{database}.{table}\" in source.tables, or keep \
-             its history by time (TIMESTAMP(6))"
+            "{database}.{table} is SYSTEM VERSIONED and cannot be replicated: {why}. Exclude the table with \
+             \"!{database}.{table}\" in source.tables, or use time-based versioning (TIMESTAMP(6))"
         ));
     }
     if let Some(Err(problem)) = denied.map(|denied| denied.behind(&schema, &mut defaults)) {
@@ -598,7 +604,8 @@ fn choose_key(table: &mut CatalogTable, columns: &[String]) -> Result<(), String
         unique.iter().map(|u| format!("{} ({})", u.name, column_names(schema, u.columns.iter().copied()))).collect();
     let there = if there.is_empty() { "none".to_owned() } else { there.join(", ") };
     Err(format!(
-        "table: {}.{}: key ({}) is neither the primary key nor a unique index over these columns, NOT NULL and visible; such indexes there: {there}. Create one, or take \"key\" out of [[table]]",
+        "table: {}.{}: key ({}) is neither the primary key nor a visible unique index on NOT NULL columns (usable \
+         unique indexes: {there}). Create such an index, or remove \"key\" from [[table]]",
         schema.database,
         schema.table,
         columns.join(", ")

@@ -1,4 +1,4 @@
-//! A column's type from `information_schema.COLUMNS`.
+//! Parses a column's type from a row of `information_schema.COLUMNS`.
 
 use std::sync::Arc;
 
@@ -27,17 +27,17 @@ pub struct ColumnRow<'a> {
     pub fsp: Option<u64>,
     /// CHARACTER_SET_NAME.
     pub charset: Option<&'a str>,
-    /// Id of the COLLATION_NAME.
+    /// The id of the collation in COLLATION_NAME.
     pub collation: Option<u16>,
 }
 
 /// MySQL's collation id of bytes.
 const BINARY: u16 = 63;
 
-/// The column that the row describes.
+/// Returns the column that `row` describes.
 ///
 /// # Errors
-/// What is not understood, without the table's name.
+/// Fails if the type or character set is not supported. The message does not include the table name.
 pub fn column(row: &ColumnRow<'_>) -> Result<Column, String> {
     let ty = column_type(row).ok_or_else(|| {
         format!("column {} has the type {}, which is not supported", row.name, row.column_type.escape_debug())

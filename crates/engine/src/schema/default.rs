@@ -1,61 +1,65 @@
-//! What a column of an inserted row is where the row's image lacks it: `binlog_row_image` MINIMAL logs only what the statement
-//! gave or the server computed, NOBLOB leaves out texts and blobs that nobody gave. Everything else is the column's default.
+//! Determines the value of a column that is missing from the row image of an INSERT. With `binlog_row_image = MINIMAL`,
+//! the binlog contains only values that the statement supplied or the server computed; with `NOBLOB`, it omits TEXT and
+//! BLOB values that were not supplied. An omitted column has its default value.
 
 use millstream_binlog::value::{Date, DateTime, Time, Timestamp};
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue};
 use serde::{Deserialize, Serialize};
 
-/// A column's default, as the catalog showed it when the table was added, or as a statement has changed it since.
+/// A column's default. It is read from the catalog when the table is added, and updated by later DDL statements.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ColumnDefault {
-    /// Not known, or computed: such a value is always logged, and where it is not nobody can tell it.
+    /// The default is unknown or computed. Such a value is always in the binlog; if it is missing, it cannot be
+    /// determined.
     #[default]
     Unknown,
     /// NULL.
     Null,
     /// A constant, as text.
     Text(String),
-    /// None, and NULL is not allowed: the type's zero value, where the server is not strict.
+    /// The column is NOT NULL and has no default. Outside strict mode, the server stores the type's zero value.
     Zero,
-    /// Computed from other columns. `logged`: an UPDATE that changes it logs it (MySQL does, MariaDB does not).
+    /// The column is computed from other columns.
     Generated {
-        /// See above.
+        /// Whether an UPDATE that changes the value writes it to the binlog. MySQL does this; MariaDB does not.
         logged: bool,
     },
-    /// Since when a row of a SYSTEM VERSIONED table is what it is. `hidden`: the table does not show the column.
+    /// The ROW START column of a SYSTEM VERSIONED table: the time at which a row version became current.
     RowStart {
-        /// See above.
+        /// Whether the column is implicit, so that the table definition does not show it.
         hidden: bool,
     },
-    /// And until when.
+    /// The ROW END column of a SYSTEM VERSIONED table: the time until which a row version is current.
     RowEnd {
-        /// See above.
+        /// Whether the column is implicit, so that the table definition does not show it.
         hidden: bool,
     },
-    /// The account may not see the column, and its type is the log's. Behind the last column: there may be others like that.
+    /// The user has no privileges on the column, so its type comes from the binlog. As an entry after the last column,
+    /// it means that more such columns may follow.
     Unseen,
-    /// Behind the last column: hashes by which MariaDB keeps unique keys over long values, and which it shows nowhere.
+    /// An entry after the last column. It represents the hidden hash columns that MariaDB uses for unique keys on long
+    /// values.
     Hashes,
-    /// No target has the column: whatever it is will do. Never stored.
+    /// No target has this column, so any value is acceptable. This variant is never stored.
     #[serde(skip)]
     Excluded,
 }
 
-/// What the catalog says of a column's default.
+/// The fields of `information_schema.COLUMNS` that describe a column's default.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DefaultRow<'a> {
     /// COLUMN_DEFAULT.
     pub text: Option<&'a str>,
     /// EXTRA.
     pub extra: &'a str,
-    /// MariaDB writes expressions, with quotes around texts.
+    /// Whether the server is MariaDB, which shows defaults as expressions with quoted strings.
     pub mariadb: bool,
 }
 
 impl ColumnDefault {
-    /// The default of `column`.
+    /// Parses the default of `column` from its catalog row.
     #[must_use]
     pub fn new(column: &Column, row: DefaultRow<'_>) -> Self {
         let extra = row.extra.to_ascii_uppercase();
@@ -83,7 +87,7 @@ impl ColumnDefault {
         }
     }
 
-    /// The default as a value of `column`; `None` if it cannot be told.
+    /// Returns the default as a value of `column`, or `None` if it cannot be determined.
     #[must_use]
     pub fn value<'a>(&'a self, column: &Column) -> Option<ColumnValue<'a>> {
         match self {

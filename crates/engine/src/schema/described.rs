@@ -1,4 +1,4 @@
-//! What `information_schema` says of the columns and unique indexes of many tables, by two statements for each thousand.
+//! Reads the columns and unique indexes of many tables from `information_schema`, with two queries per 1,000 tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! Columns of a captured table that no target gets: those that the configuration excludes, those that the table itself hides, and those
-//! that the account may not see. With rights on single columns a catalog shows these alone; the log has them all.
+//! Tracks the columns of a captured table that are not replicated: excluded columns, implicit columns, and columns on
+//! which the user has no privileges. With column-level privileges, the catalog shows only the permitted columns, but
+//! the binlog contains all of them.
 
 use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
 use millstream_wire::{Connection, ResultSet};
@@ -27,7 +28,8 @@ pub(crate) fn excluded(
     let is_renamed = |c: &Column| holds && is_among(&c.name, renamed);
     if let Some(key) = schema.key.iter().filter_map(|i| schema.columns.get(*i)).find(|c| is_renamed(c)) {
         return Err(vec![format!(
-            "table: {}.{}: the key column \"{}\" is excluded under an earlier name, and rows are matched by it; remove that name from \"exclude\"",
+            "table: {}.{}: key column \"{}\" is excluded under its previous name, but it is needed to identify rows; \
+             remove that name from \"exclude\"",
             schema.database, schema.table, key.name
         )]);
     }
@@ -144,8 +146,8 @@ impl Denied {
         if self.found > self.names.len() {
             let (database, table) = (&schema.database, &schema.table);
             return Err(format!(
-                "{database}.{table}: the account may read some of its columns only: GRANT SELECT ON {}.{} TO the user, or name the others \
-                 in \"exclude\" of a [[table]] section",
+                "{database}.{table}: the user has the SELECT privilege on only some columns; GRANT SELECT ON {}.{} TO \
+                 the user, or list the other columns in \"exclude\" of a [[table]] section",
                 quoted(database),
                 quoted(table)
             ));

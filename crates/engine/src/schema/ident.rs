@@ -1,4 +1,4 @@
-//! Names of tables, and names and texts in statements.
+//! Qualified table names, and the quoting of identifiers and strings in SQL.
 
 use core::fmt;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ impl fmt::Display for QualifiedName {
     }
 }
 
-/// A name in backticks.
+/// Quotes an identifier with backticks.
 #[must_use]
 pub fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))

@@ -1,4 +1,5 @@
-//! The tables of gh-ost and pt-online-schema-change: a copy of a table is altered and filled beside it, and takes its place by one RENAME.
+//! Tracks migrations by gh-ost and pt-online-schema-change. These tools create a copy of a table, alter and fill the
+//! copy, and then swap it with the original in one RENAME TABLE.
 
 use std::collections::BTreeSet;
 

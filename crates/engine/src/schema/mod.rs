@@ -1,4 +1,4 @@
-//! What the server says about tables: its catalog, and the statements in its log.
+//! Schemas of source tables, read from the server's catalog and from DDL statements in the binlog.
 
 pub mod catalog;
 pub mod column_type;

@@ -1,4 +1,5 @@
-//! What only the catalog tells of a statement: collations, and where a change leads through triggers, views and routines.
+//! Queries the catalog for what a statement's text does not show: collations, and the tables that it writes to through
+//! triggers, views and routines.
 
 use std::collections::BTreeMap;
 

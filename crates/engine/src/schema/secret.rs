@@ -1,4 +1,4 @@
-//! Passwords and their hashes in statements about accounts and servers are not printed.
+//! Removes passwords and password hashes from account and server statements before they are printed.
 
 use std::borrow::Cow;
 

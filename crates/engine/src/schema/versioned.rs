@@ -1,6 +1,6 @@
-//! MariaDB's SYSTEM VERSIONED tables. The server keeps the history of each row in the table itself: two columns say from when to
-//! when a row was what it is, and its log has the rows of the history among the others. Targets get the rows that are current,
-//! as a SELECT shows them.
+//! Supports MariaDB's SYSTEM VERSIONED tables. The server stores old row versions in the table itself, with two columns
+//! for their period of validity, and the binlog contains these history rows too. Targets receive only the current rows,
+//! which are the ones that a SELECT returns.
 
 use millstream_binlog::value::Timestamp;
 use millstream_binlog::{Column, ColumnValue, Row, RowChange, TableSchema};
@@ -55,7 +55,8 @@ impl Period {
             let Some((column, default)) = found else { continue };
             if !is_time(column) {
                 return Err(format!(
-                    "its history is kept by transactions ({name} is {}), and the server logs changes of such a table as statements",
+                    "it uses transaction-based versioning ({name} is {}), so the server logs its changes as \
+                     statements",
                     column.ty
                 ));
             }
@@ -172,6 +173,6 @@ mod tests {
         let number = || ColumnType::BigInt { unsigned: true };
         let mut precise = schema(&[("id", int()), ("s", number()), ("e", number())]);
         let why = shown.complete(&mut precise, &mut vec![ColumnDefault::Zero, generated(), generated()]).unwrap_err();
-        assert!(why.contains("kept by transactions (s is"), "{why}");
+        assert!(why.contains("transaction-based versioning (s is"), "{why}");
     }
 }

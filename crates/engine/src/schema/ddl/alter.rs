@@ -1,4 +1,4 @@
-//! The clauses of ALTER TABLE. `None` anywhere means that the statement cannot be read.
+//! Parses the clauses of ALTER TABLE. A result of `None` means that the statement cannot be parsed.
 
 use crate::schema::ddl::TableName;
 use crate::schema::ddl::column::{Definition, constant, definition};

@@ -1,4 +1,5 @@
-//! Where a change leads through triggers, views, routines and foreign keys, as far as the account may see them.
+//! Finds the tables that a statement writes to through triggers, views, routines and foreign keys. It can inspect only
+//! objects on which the user has privileges.
 
 use millstream_binlog::TableSchema;
 

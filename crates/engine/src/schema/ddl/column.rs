@@ -1,4 +1,4 @@
-//! A column as a statement defines it, and whether that is what it was before.
+//! Parses a column definition in a DDL statement and compares it with the existing column.
 
 use millstream_binlog::{Charset, Column, ColumnType};
 

@@ -1,4 +1,4 @@
-//! A place in a statement. Copies are cheap: whoever has to look further reads on in one.
+//! A cursor over the tokens of a statement. It is cheap to clone, so parsers look ahead with a clone.
 
 use crate::schema::ddl::TableName;
 use crate::schema::ddl::token::{Token, Tokens};

@@ -1,5 +1,5 @@
-//! What a change that is logged as a statement writes to: the tables that it names as such, and stored functions, which may write to
-//! others. The same is asked of the bodies of triggers and routines.
+//! Finds the tables that a DML statement writes to directly, and the stored routines that it calls, which may write to
+//! other tables. It is used for changes that are logged as statements, and for the bodies of triggers and routines.
 
 use crate::schema::ddl::TableName;
 use crate::schema::ddl::cursor::Cursor;

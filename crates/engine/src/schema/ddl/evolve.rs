@@ -1,4 +1,5 @@
-//! What a table is behind an ALTER TABLE. The log does not say so: it is predicted from the clauses, and the next rows must fit.
+//! Predicts a table's schema after an ALTER TABLE from the statement's clauses, because the binlog does not contain the
+//! result. Later row events must match the prediction.
 
 use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
 

@@ -1,4 +1,4 @@
-//! What only the catalog can tell of what a statement concerns: the question, and the answer.
+//! The requests for catalog information that are needed to interpret a statement, and their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 

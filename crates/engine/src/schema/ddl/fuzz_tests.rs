@@ -1,6 +1,7 @@
-//! A seeded fuzzer over the parser, the judge and the prediction: statements are put together from clauses, then damaged.
+//! A seeded fuzzer for the parser, `judge` and the schema prediction. It builds statements from clauses and then
+//! corrupts them.
 //!
-//! `MILLSTREAM_LONG` tries twenty times as many, `SEED` others.
+//! Set `MILLSTREAM_LONG` to run 20 times as many cases, and `SEED` to run different ones.
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
 use std::collections::BTreeSet;

@@ -1,4 +1,5 @@
-//! What a statement means for the captured tables. Pure: what only the catalog can tell is asked for, and known at the next call.
+//! Decides how a statement affects the captured tables. It does no I/O: if it needs catalog information, it returns a
+//! request, and the caller calls it again with the result.
 
 use millstream_binlog::Column;
 
@@ -239,7 +240,7 @@ impl<'a> Judge<'a> {
                 let tables = self.tables;
                 let (c, case) = (self.c, tables.case());
                 for known in tables.all().filter(|k| is_named(c, case, *k)) {
-                    let what = of_captured("a statement that cannot be classified, which may be", known);
+                    let what = of_captured("an unrecognized statement that may be a change", known);
                     let follow = self.seen(known, &[], Rows::Other);
                     self.harm(known, what, follow);
                 }
@@ -337,7 +338,7 @@ impl<'a> Judge<'a> {
             None => Some(self.seen(known, &[], Rows::Other)),
         };
         if let Some(follow) = follow {
-            self.harm(known, of_captured("a migration", known), follow);
+            self.harm(known, of_captured("an online migration", known), follow);
         }
         Some(of)
     }
@@ -432,14 +433,14 @@ impl<'a> Judge<'a> {
         let what = |does: &str, known: Known<'_>| {
             let (database, table) = known.name();
             format!(
-                "{verb} logged as a statement, not as rows, {does} the captured table {database}.{table} (a session with \
-                 binlog_format other than ROW)"
+                "{verb} was logged as a statement (the session's binlog_format was not ROW) and {does} the captured \
+                 table {database}.{table}"
             )
         };
         let tables = self.tables;
         for name in &found.written {
             if let Some(known) = tables.find(&name.0, &name.1) {
-                self.harm(known, what("changes", known), Follow::LeaveOut);
+                self.harm(known, what("changed", known), Follow::LeaveOut);
             }
         }
         if found.ask != Question::default() {
@@ -463,7 +464,7 @@ impl<'a> Judge<'a> {
             })
             .collect();
         for known in hidden {
-            let what = what("may have changed, through a trigger, a view or a function,", known);
+            let what = what("may have changed, through a trigger, view or function,", known);
             self.harm(known, what, Follow::LeaveOut);
         }
         if let (Some(of), true) = (found.unseen, self.effect.harms.is_empty()) {
@@ -478,7 +479,8 @@ fn lost_key(known: Known<'_>, lost: &str) -> Option<String> {
     let index = known.index.filter(|index| index.eq_ignore_ascii_case(lost))?;
     let (database, table) = known.name();
     Some(format!(
-        "rows of {database}.{table} are matched by its unique index {index}, which this drops, renames or hides"
+        "rows of {database}.{table} are identified by the unique index {index}, which this statement drops, renames \
+         or makes invisible"
     ))
 }
 

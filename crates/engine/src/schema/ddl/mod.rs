@@ -1,8 +1,9 @@
-//! What a QUERY event means for a stream of row changes.
+//! Interprets the statements in the binlog's QUERY events.
 //!
-//! `read` says what a statement does, `judge` what that means for the captured tables: nothing, so that it is skipped by a rule
-//! with a name, or that rows or columns of some are not what the log shows any more. What cannot be understood concerns the tables
-//! that it names. ([`classify`] and [`concerns`] answer by names alone.)
+//! `read` parses a statement, and `judge` decides how it affects the captured tables. Either it has no effect and is
+//! skipped under a named rule, or it changes rows or columns in a way that row events do not show. A statement that
+//! cannot be parsed is assumed to affect every table that it names. [`classify`] and [`concerns`] use only table names,
+//! not schemas.
 
 mod alter;
 mod bodies;
@@ -28,12 +29,12 @@ pub(crate) use facts::{Definition, Facts, Known, Name, Object, Question, Routine
 pub(crate) use judge::{Certainty, Context, Effect, Follow, NewDefault, Tables, Unseen, judge};
 pub(crate) use parse::Statement;
 
-/// A table as a statement names it.
+/// A table name as written in a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableName {
     /// The database, if the statement names one.
     pub database: Option<String>,
-    /// The table.
+    /// The table name.
     pub table: String,
 }
 
@@ -47,51 +48,52 @@ impl TableName {
 /// The id of an XA transaction.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Xid {
-    /// Format; 1 when the statement gives none.
+    /// The format id; 1 if the statement does not specify one.
     pub format_id: i32,
-    /// Global part.
+    /// The global transaction id.
     pub gtrid: Vec<u8>,
-    /// Branch part.
+    /// The branch qualifier.
     pub bqual: Vec<u8>,
 }
 
-/// Why a statement cannot concern captured rows. The names are those of the counters.
+/// The reason why a statement cannot affect captured rows. Each rule has a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum SkipRule {
-    /// BEGIN, COMMIT, SAVEPOINT and the like.
+    /// BEGIN, COMMIT, SAVEPOINT and similar statements.
     TransactionControl,
-    /// XA statements: they are the transaction's business.
+    /// XA statements, which are handled as part of their transaction.
     Xa,
     /// Users, roles, grants.
     Account,
-    /// FLUSH, ANALYZE, OPTIMIZE, INSTALL and the like.
+    /// FLUSH, ANALYZE, OPTIMIZE, INSTALL and similar statements.
     Administration,
-    /// Changes of a table that leave its columns, its key and its rows as they are: indexes, foreign keys, checks, partitions,
-    /// storage, comments.
+    /// DDL that does not change a table's columns, key or rows: indexes, foreign keys, checks, partitioning, storage
+    /// options and comments.
     IndexOnly,
     /// Views.
     View,
     /// Procedures, functions, triggers, events.
     Routine,
-    /// Tablespaces, servers, resource groups and other things that are no tables.
+    /// Tablespaces, servers, resource groups and other objects that are not tables.
     OtherObject,
     /// CREATE DATABASE and ALTER DATABASE.
     Database,
     /// A temporary table.
     TemporaryTable,
-    /// A DDL that names no captured table.
+    /// DDL that names no captured table.
     OtherTable,
     /// DML logged as a statement in a database that is not captured.
     OtherDml,
-    /// A captured table was created: its changes are not captured until a restart adds it.
+    /// A CREATE TABLE for a name that is captured. Its changes are not replicated until the table is added to the
+    /// pipeline.
     NewTable,
-    /// Cannot be understood, and names no captured table.
+    /// A statement that cannot be parsed and names no captured table.
     NotUnderstood,
 }
 
 impl SkipRule {
-    /// The counter's name.
+    /// Returns the name of the rule's counter.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -119,7 +121,7 @@ impl fmt::Display for SkipRule {
     }
 }
 
-/// What a statement is.
+/// The kind of a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Classified {
@@ -138,20 +140,20 @@ pub enum Classified {
     XaEnd(Xid),
     /// XA COMMIT.
     XaCommit {
-        /// Which one.
+        /// The transaction id.
         xid: Xid,
-        /// ONE PHASE: the rows are in this group.
+        /// Whether ONE PHASE was specified. If so, the rows are in the same event group.
         one_phase: bool,
     },
     /// XA ROLLBACK.
     XaRollback(Xid),
-    /// Concerns no rows of any table.
+    /// A statement that affects no table rows.
     Skip(SkipRule),
     /// CREATE TABLE without OR REPLACE.
     Create(TableName),
-    /// A DDL that changes the shape or the rows of what it names.
+    /// DDL that changes the schema or the rows of the tables that it names.
     Ddl {
-        /// Its first words, upper case (`ALTER TABLE`).
+        /// The leading keywords in upper case, such as `ALTER TABLE`.
         verb: &'static str,
         /// Every table it names.
         tables: Vec<TableName>,
@@ -160,20 +162,20 @@ pub enum Classified {
     DropDatabase(String),
     /// DML logged as a statement.
     Dml {
-        /// Its first word, upper case.
+        /// The first keyword in upper case.
         verb: &'static str,
-        /// Every database it names, the default database apart.
+        /// Every database that it names explicitly.
         databases: Vec<String>,
     },
-    /// Cannot be told.
+    /// A statement that cannot be classified.
     Unclassifiable,
 }
 
-/// What is captured, by name.
+/// Reports which tables and databases are captured.
 pub trait Captured {
-    /// Whether changes of this table are captured.
+    /// Returns whether changes to this table are captured.
     fn table(&self, database: &str, table: &str) -> bool;
-    /// Whether changes of some table of this database are or may be captured.
+    /// Returns whether any table in this database is or may be captured.
     fn database(&self, database: &str) -> bool;
 }
 
@@ -191,13 +193,13 @@ impl Captured for (&TablePatterns, NameCase) {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the stream must handle both answers")]
 pub enum Verdict {
-    /// Pass on, counting under the rule.
+    /// Skip the statement and count it under this rule.
     Skip(SkipRule),
-    /// Stop here: what it would do, and to what.
+    /// Stop at the statement. The text describes the statement and what it affects.
     Stop(String),
 }
 
-/// Classifies a statement. `sql` is in UTF-8 or ASCII as far as names go; `sql_mode` is the session's, 0 if not known.
+/// Classifies a statement. Names in `sql` must be UTF-8. `sql_mode` is the session's SQL mode, or 0 if it is unknown.
 #[must_use]
 pub fn classify(sql: &[u8], sql_mode: u64) -> Classified {
     // Whose log it is, is not known: rather one change too many.
@@ -229,7 +231,7 @@ pub(crate) fn excerpt(statement: &Statement, c: &Context<'_>, values: bool) -> S
     String::from_utf8_lossy(&text).chars().take(SHOWN).collect()
 }
 
-/// Classifies the statement of a QUERY event in its own character set and SQL mode.
+/// Classifies the statement of a QUERY event, using the event's character set and SQL mode.
 #[must_use]
 pub fn classify_query(query: &Query<'_>) -> Classified {
     // As the server begins nearly every transaction.
@@ -239,7 +241,7 @@ pub fn classify_query(query: &Query<'_>) -> Classified {
     classify(&statement_text(query), query.status.sql_mode().unwrap_or(0))
 }
 
-/// The statement of a QUERY event in UTF-8, as far as its character set is known.
+/// Returns the statement of a QUERY event, converted to UTF-8 if its character set is known.
 #[must_use]
 pub fn statement_text<'a>(query: &Query<'a>) -> Cow<'a, [u8]> {
     utf8(query.sql, query.status.client_charset().and_then(Charset::from_collation))
@@ -258,7 +260,7 @@ fn utf8(sql: &[u8], charset: Option<Charset>) -> Cow<'_, [u8]> {
     Cow::Borrowed(sql)
 }
 
-/// Decides what a classified statement means for what is captured.
+/// Decides whether a classified statement affects a captured table.
 #[must_use]
 pub fn concerns(classified: &Classified, default_database: &str, captured: &dyn Captured) -> Verdict {
     let full = |name: &TableName| {
@@ -292,14 +294,14 @@ pub fn concerns(classified: &Classified, default_database: &str, captured: &dyn 
             let databases = databases.iter().map(String::as_str).chain([default_database]);
             match databases.into_iter().find(|database| captured.database(database)) {
                 Some(database) => Verdict::Stop(format!(
-                    "{verb} logged as a statement, not as rows, in the captured database {database} (a session with \
-                     binlog_format other than ROW)"
+                    "{verb} was logged as a statement (the session's binlog_format was not ROW) in the captured \
+                     database {database}"
                 )),
                 None => Verdict::Skip(SkipRule::OtherDml),
             }
         }
         Classified::Unclassifiable => {
-            Verdict::Stop("a statement that cannot be classified: it may concern a captured table".to_owned())
+            Verdict::Stop("an unrecognized statement that may affect a captured table".to_owned())
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Statements by their first words. `None` anywhere means that the statement cannot be classified.
+//! Parses a statement according to its first keywords. A result of `None` means that the statement cannot be
+//! classified.
 
 use crate::schema::ddl::alter::{AlterTable, Clause, alter_table};
 use crate::schema::ddl::cursor::{Cursor, is_primary};

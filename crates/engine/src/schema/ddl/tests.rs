@@ -236,14 +236,14 @@ fn only_captured_tables_stop() {
         ("CREATE OR REPLACE TABLE shop.t (a INT)", "", Err("CREATE OR REPLACE TABLE of the captured table shop.t")),
         ("DROP DATABASE shop", "", Err("DROP DATABASE of the captured database shop")),
         ("DROP DATABASE other", "shop", Ok(SkipRule::OtherTable)),
-        ("INSERT INTO t VALUES (1)", "shop", Err("INSERT logged as a statement")),
+        ("INSERT INTO t VALUES (1)", "shop", Err("INSERT was logged as a statement")),
         ("INSERT INTO crm.t VALUES (1)", "other", Err("in the captured database crm")),
         ("INSERT INTO t VALUES (1)", "other", Ok(SkipRule::OtherDml)),
         ("CREATE INDEX i ON shop.orders (a)", "shop", Ok(SkipRule::IndexOnly)),
         ("GRANT ALL ON shop.* TO u", "shop", Ok(SkipRule::Account)),
         ("BEGIN", "shop", Ok(SkipRule::TransactionControl)),
         ("XA END 'a'", "shop", Ok(SkipRule::Xa)),
-        ("FROBNICATE", "other", Err("cannot be classified")),
+        ("FROBNICATE", "other", Err("an unrecognized statement")),
     ] {
         match (concerns(&classify(sql.as_bytes(), 0), database, &captured), want) {
             (Verdict::Skip(got), Ok(want)) => assert_eq!(got, want, "{sql}"),

@@ -1,5 +1,6 @@
-//! SQL as tokens. Comments are skipped, but what stands in `/*! … */` counts: a server writes into its log only what it has
-//! executed of that, and turns the rest into plain comments. Never fails: what is not closed becomes [`Token::Bad`].
+//! Splits SQL into tokens. Comments are skipped, but the content of `/*! … */` is read as SQL: the server keeps that
+//! form in the binlog only for parts that it executed, and turns the others into plain comments. Tokenizing never
+//! fails; an unclosed quote or comment becomes [`Token::Bad`].
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! What an ALTER TABLE makes of values: of those that a column holds, and of the constant behind DEFAULT.
+//! Determines how an ALTER TABLE changes a column's existing values, and how the server stores a DEFAULT constant.
 
 use millstream_binlog::{Charset, Column, ColumnType};
 
