@@ -1,4 +1,4 @@
-//! What the sweeps of all targets share: connections, and the pace.
+//! The connections and the rate limit that are shared by all targets of a sweep.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +48,7 @@ impl Context {
             .call(move |stream, _| Ok(stream.at_boundary.then(|| Subject::find(stream, &setup, &source, &target))));
         let subject = Arc::new(found.await?);
         let found = self.link.setup.client.describe_table(&subject.plan.database, &subject.plan.table).await?;
-        let found = found.ok_or_else(|| Halt::Failed("the table is gone from Doris".to_owned()))?;
+        let found = found.ok_or_else(|| Halt::Failed("the table no longer exists in Doris".to_owned()))?;
         let form = fingerprint(&(subject.no, &subject.table.schema, &subject.plan, &found.columns));
         if self.progress.with(|_, cursor| cursor.form) != Some(form) {
             self.progress.reset();

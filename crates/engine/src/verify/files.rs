@@ -1,4 +1,4 @@
-//! The files of verifications in the state directory. They hold keys and rows, so only their owner reads them.
+//! The verification files in the state directory. They contain keys and rows, so only their owner can read them.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -30,7 +30,7 @@ pub(crate) fn forget(dir: &Path) -> io::Result<()> {
 }
 
 fn named(path: &Path, e: &io::Error) -> io::Error {
-    io::Error::new(e.kind(), format!("{} cannot be written: {e}", path.display()))
+    io::Error::new(e.kind(), format!("cannot write {}: {e}", path.display()))
 }
 
 /// Makes `text` the file's content, durably and in one step.

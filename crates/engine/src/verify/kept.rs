@@ -1,5 +1,6 @@
-//! Rows that only Doris has, by a setting: those from before the pipeline (`on_existing`), and those of dropped partitions (`drops`).
-//! They are known by their sequence numbers, which are below those of all later changes.
+//! Tracks rows that exist only in Doris because of a setting: rows that are older than the pipeline (`on_existing`),
+//! and rows of dropped partitions (`drops`). They are recognized by their sequence numbers, which are lower than those
+//! of all later changes.
 
 use millstream_doris_sink::DorisClient;
 

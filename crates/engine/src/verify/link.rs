@@ -1,4 +1,5 @@
-//! How the task that verifies reaches the loop: by calls that the loop tries at each turn until they have their answer.
+//! Lets the verification task call into the pipeline's main loop. The loop retries a call in each iteration until it
+//! returns a result.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -108,16 +109,20 @@ impl Halt {
 
 impl From<SinkError> for Halt {
     fn from(e: SinkError) -> Self {
-        if e.is_retryable() { Self::Away(format!("Doris is away: {e}")) } else { Self::Failed(format!("Doris: {e}")) }
+        if e.is_retryable() {
+            Self::Away(format!("Doris is unavailable: {e}"))
+        } else {
+            Self::Failed(format!("Doris: {e}"))
+        }
     }
 }
 
 impl From<Failure> for Halt {
     fn from(e: Failure) -> Self {
         if e.is_transient() || matches!(e, Failure::OtherServer(_)) {
-            Self::Away(format!("the source cannot be read now: {e}"))
+            Self::Away(format!("the source is temporarily unavailable: {e}"))
         } else {
-            Self::Failed(format!("the source: {e}"))
+            Self::Failed(format!("cannot read the source: {e}"))
         }
     }
 }
@@ -132,9 +137,9 @@ impl From<TapBroken> for Halt {
     fn from(broken: TapBroken) -> Self {
         match broken {
             TapBroken::Overflow => {
-                Self::Away("the table changes faster than it can be followed (raise memory)".to_owned())
+                Self::Away("the table changes too fast to verify; increase `memory` in the configuration".to_owned())
             }
-            TapBroken::TableChanged => Self::Changed("the table was altered, or is read again".to_owned()),
+            TapBroken::TableChanged => Self::Changed("the table was altered or is being resynced".to_owned()),
         }
     }
 }

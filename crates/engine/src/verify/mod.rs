@@ -1,7 +1,8 @@
-//! `millstream verify`: proves that targets equal their source while the pipeline runs (docs/verify.md).
+//! Implements `millstream verify`, which compares targets with their source while the pipeline runs (docs/verify.md).
 //!
-//! The work is done by a task of its own, which the stream never waits for. [`proof`] decides, and is pure; `upsert` gives it the real
-//! servers; `append` compares the sums of loads. The loop holds a `Verifier`, which answers that task's calls between its turns.
+//! Verification runs in a separate task, and replication never waits for it. [`proof`] contains the comparison logic
+//! and does no I/O; `upsert` connects it to the real servers; `append` compares load checksums. The main loop owns a
+//! `Verifier`, which answers the task's calls between iterations.
 
 mod append;
 mod context;
@@ -39,7 +40,7 @@ use link::{Call, Link, Loads, Setup, Stream};
 use report::Summary;
 use state::Shared;
 
-pub(crate) const NEEDS_DORIS: &str = "only tables in Doris can be verified, and this pipeline writes lines of JSON";
+pub(crate) const NEEDS_DORIS: &str = "only Doris tables can be verified, but this pipeline uses the jsonl sink";
 /// Committed loads whose labels are remembered: Doris may publish those of a table with partitions out of order.
 const RECENT_LOADS: usize = 1024;
 

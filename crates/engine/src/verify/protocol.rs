@@ -1,4 +1,5 @@
-//! What `millstream verify` and the engine say to each other. Results may be large, and are read from the state directory.
+//! The messages between `millstream verify` and the running pipeline. Results can be large, so the command reads them
+//! from the state directory instead.
 
 use serde::{Deserialize, Serialize};
 

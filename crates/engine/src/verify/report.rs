@@ -1,4 +1,4 @@
-//! What a verification is asked for, and what it has found.
+//! The options and the results of a verification.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,4 @@
-//! Sweeps are begun, asked about and stopped.
+//! Handles requests to start a sweep, report its progress and stop it.
 
 use crate::dispatch::Dispatcher;
 use crate::verify::protocol::{Reply, Request, Running};
@@ -22,7 +22,11 @@ impl Verifier {
         if !unknown.is_empty() {
             let some: Vec<String> =
                 dispatcher.topology().sources().map(|(name, _)| name.to_string()).take(20).collect();
-            return Err(format!("not captured: {}; captured are: {}", unknown.join(", "), some.join(", ")));
+            return Err(format!(
+                "not captured by this pipeline: {}; the captured tables include: {}",
+                unknown.join(", "),
+                some.join(", ")
+            ));
         }
         let refusal = |report: &TargetReport| match &report.outcome.stage {
             Stage::Refused(reason) => Some(format!("{} cannot be verified: {reason}", report.name())),
@@ -32,7 +36,7 @@ impl Verifier {
         match refused.len() {
             // Sweeps that go on for ever come to these later.
             _ if options.every.is_some() => Ok(targets),
-            _ if targets.is_empty() => Err("no table is captured".to_owned()),
+            _ if targets.is_empty() => Err("this pipeline has no captured tables".to_owned()),
             some if some == 0 || options.tables.is_empty() && some < targets.len() => Ok(targets),
             _ => Err(refused.into_iter().take(20).collect::<Vec<_>>().join("\n")),
         }
@@ -48,10 +52,9 @@ impl Verifier {
                 (sweep.id, true, core::mem::replace(&mut sweep.options, options) != sweep.options)
             }
             Some(_) if slot == Slot::Once => {
-                return Err(
-                    "another verification is running: the same command follows it, `millstream verify --stop` ends it"
-                        .to_owned(),
-                );
+                return Err("another verification is running; repeat its command to attach to it, or run `millstream \
+                            verify --stop` to cancel it"
+                    .to_owned());
             }
             _ => (state.slot(slot).insert(Sweep::new(options, targets)).id, false, true),
         };

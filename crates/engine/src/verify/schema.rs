@@ -1,7 +1,7 @@
 //! Compares a table's stored schema with the source's catalog.
 //!
-//! A sweep reads the source by the stored schema, as the stream does. If that schema is out of date (an ALTER with `sql_log_bin = 0`, for
-//! example), both sides are wrong in the same way and the rows alone look equal.
+//! A sweep reads the source with the stored schema, as the stream does. If that schema is out of date (for example,
+//! after an ALTER with `sql_log_bin = 0`), both sides are wrong in the same way and the rows look equal.
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ fn difference(stored: Table<'_>, catalog: Table<'_>, excluded: &[String]) -> Opt
     // An excluded column may have been renamed, so the stored schema knows more of them than the configuration.
     let is_known = |now: &Column| is_among(&now.name, excluded) || stored.0.columns.iter().any(|was| same(was, now));
     if let Some((_, new)) = replicated(catalog).find(|(_, now)| !is_known(now)) {
-        return Some(format!("the source has a column `{}` that millstream does not know", new.name));
+        return Some(format!("the source has a column `{}` that is not in millstream's stored schema", new.name));
     }
     let mut pairs = Vec::new();
     for (at, was) in replicated(stored) {
@@ -76,7 +76,7 @@ fn difference(stored: Table<'_>, catalog: Table<'_>, excluded: &[String]) -> Opt
         } else {
             return None;
         };
-        Some(format!("column `{}` is {there} at the source, but {here} in millstream's state", was.name))
+        Some(format!("column `{}` is {there} at the source, but {here} in millstream's stored schema", was.name))
     })
 }
 

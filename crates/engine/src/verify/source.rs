@@ -1,4 +1,4 @@
-//! The connection over which a verification reads the source, each time between the watermarks of a snapshot.
+//! The source connection for verification. Each read happens between a low and a high watermark, as in a snapshot.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -80,7 +80,9 @@ impl Source {
         self.connection = Some(connection);
         Ok(match found {
             Some(found) => found.map_err(|problems| problems.join("; ")),
-            None => Err("the source has no such table, or the user lacks the SELECT privilege on it".to_owned()),
+            None => {
+                Err("the table does not exist in the source, or the user lacks the SELECT privilege on it".to_owned())
+            }
         })
     }
 

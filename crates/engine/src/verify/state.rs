@@ -1,4 +1,4 @@
-//! What is durable of verifications: a file of its own, so that no commit ever waits for it.
+//! The saved state of verifications. It has its own file, so that commits never wait for it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -236,7 +236,11 @@ impl Shared {
     pub(crate) fn open(dir: &Path) -> Self {
         let state = State::read(dir).unwrap_or_else(|e| {
             let file = files::path(dir, files::SWEEPS);
-            tracing::warn!(file = %file.display(), reason = %e.kind(), "earlier verifications cannot be read; run `millstream verify` again");
+            tracing::warn!(
+                file = %file.display(),
+                reason = %e.kind(),
+                "cannot read the saved verification results; run `millstream verify` again"
+            );
             State::default()
         });
         Self { dir: dir.to_owned(), state: Mutex::new(state), saving: Mutex::new(Some(Instant::now())) }

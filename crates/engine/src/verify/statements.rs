@@ -1,4 +1,4 @@
-//! What later sweeps must know of a statement that changes a table. It is noted before the statement is followed.
+//! Saves the information that later sweeps need about a DDL statement. This happens before the statement is applied.
 
 use millstream_binlog::TableSchema;
 

@@ -1,4 +1,4 @@
-//! Which targets a sweep is about, and what it has to know of each.
+//! Selects the targets of a sweep and collects the information needed to verify each one.
 
 use std::sync::Arc;
 
@@ -15,9 +15,9 @@ use crate::topology::CaptureState;
 use crate::verify::link::{Halt, Setup, Stream};
 use crate::verify::report::{Outcome, Stage, TargetReport};
 
-const BEING_READ: &str = "it is still being read; verify it when `millstream status` shows it live";
-const NOT_FOLLOWED: &str = "it is not replicated; `millstream status` says why";
-const QUARANTINED: &str = "it is quarantined; `millstream status` says why, and how it goes on";
+const BEING_READ: &str = "its snapshot is not complete; verify it when `millstream status` shows it as live";
+const NOT_FOLLOWED: &str = "it is not replicated; run `millstream status` for the reason";
+const QUARANTINED: &str = "it is quarantined; run `millstream status` for the reason and the fix";
 
 fn is_being_read(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
     !dispatcher.merge().is_live(target.group) || target.table != target.visible
@@ -27,11 +27,12 @@ fn is_being_read(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
 fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &OpenLoad) -> Option<&'static str> {
     match &setup.config.sink {
         Sink::Doris(doris) if doris.group_commit == GroupCommit::Async => {
-            Some("with asynchronous group commit nobody knows when a load is visible; change sink.group_commit")
+            Some("asynchronous group commit does not report when a load is visible; change sink.group_commit")
         }
-        Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && target.mode == TableMode::Append => {
-            Some("with delivery = \"at-least-once\" an append target may hold changes twice; name the upsert targets")
-        }
+        Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && target.mode == TableMode::Append => Some(
+            "with delivery = \"at-least-once\", an append target can contain duplicates; verify only the upsert \
+             targets",
+        ),
         _ => is_being_read(dispatcher, target).then_some(BEING_READ),
     }
 }
@@ -92,12 +93,12 @@ impl Subject {
             return Err(match known.map(|(_, source)| &source.state) {
                 Some(CaptureState::Captured { .. }) => Halt::Failed(QUARANTINED.to_owned()),
                 Some(CaptureState::Refused) => Halt::Failed(NOT_FOLLOWED.to_owned()),
-                Some(_) => Halt::Changed("its table was replaced, and is being added again".to_owned()),
-                None => Halt::Failed("its table was dropped".to_owned()),
+                Some(_) => Halt::Changed("the source table was replaced and is being added again".to_owned()),
+                None => Halt::Failed("the source table was dropped".to_owned()),
             });
         };
         if is_being_read(dispatcher, target) {
-            return Err(Halt::Changed("it is being read again".to_owned()));
+            return Err(Halt::Changed("the table is being resynced".to_owned()));
         }
         match (dispatcher.table(target.source), &target.writer) {
             (Some(table), Writer::Doris { plan, .. }) if dispatcher.is_steady(target) => Ok(Self {
@@ -109,7 +110,7 @@ impl Subject {
                 plan: (**plan).clone(),
                 collations: stream.collations.clone(),
             }),
-            _ => Err(Halt::Away("it is being altered, or the stream has not reached it yet".to_owned())),
+            _ => Err(Halt::Away("the table is being altered, or replication has not reached it yet".to_owned())),
         }
     }
 

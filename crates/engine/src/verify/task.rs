@@ -1,4 +1,4 @@
-//! The task that verifies: sweeps, one target after the other, and what follows when one cannot go on.
+//! The verification task. It verifies one target at a time, and decides after an error whether to retry or give up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,14 +85,17 @@ fn log(progress: &Progress, table: &str, stage: &Stage) {
     let (rows, differ) = progress.with(|outcome, _| (outcome.rows(), outcome.findings.len()));
     match stage {
         _ if progress.with(|outcome, _| outcome.schema_differs) => {
-            tracing::warn!(table, "the source's schema differs from the stored one; `millstream verify` shows how")
+            tracing::warn!(
+                table,
+                "the source's schema differs from the stored schema; run `millstream verify` for details"
+            )
         }
         _ if differ > 0 => {
-            tracing::warn!(table, rows, differ, "verification found differences; `millstream verify` names them")
+            tracing::warn!(table, rows, differ, "verification found differences; run `millstream verify` to list them")
         }
         Stage::Done if progress.slot == Slot::Once => tracing::info!(table, rows, "verified: equal"),
         Stage::Done => tracing::debug!(table, rows, "verified: equal"),
-        _ => tracing::warn!(table, rows, "verification not finished; `millstream verify` says why"),
+        _ => tracing::warn!(table, rows, "verification did not finish; run `millstream verify` for the reason"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! One target's part of the stream, as the task that verifies sees it: its changes, its loads, and which of them are visible.
+//! Gives the verification task a view of one target's stream: its changes, its loads, and which loads are visible.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::verify::subject::Subject;
 /// Of the loads that were committed before a watch began, so many are asked about.
 const EARLIER_LOADS: usize = 32;
 const PUBLISH_PATIENCE: Duration = Duration::from_secs(600);
-pub(crate) const BEHIND: &str = "the stream is behind the source, or paused";
+pub(crate) const BEHIND: &str = "replication is lagging or paused";
 const POLL: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 
 /// All that a read of the source can have seen.
@@ -143,7 +143,7 @@ impl Watch {
     pub(crate) async fn next(&mut self, hw: Option<HighWatermark>) -> Result<(Tapped, Option<Mark>), Halt> {
         let subject = Arc::clone(&self.subject);
         let hurries = self.idle.is_some() && self.progress.slot == Slot::Once;
-        let reason = if hw.is_some() { BEHIND } else { "a load is not visible yet" };
+        let reason = if hw.is_some() { BEHIND } else { "a load is not yet visible in Doris" };
         self.progress.waits(Some(reason));
         let taken = self.link.call(move |stream, loads| {
             loads.awaited = hurries.then_some(subject.index);
@@ -186,7 +186,9 @@ impl Watch {
                 let status = self.link.setup.client.label_status(&self.subject.plan.database, *label).await?;
                 if !matches!(status, TxnStatus::Visible | TxnStatus::Unknown) {
                     if self.unpublished.get_or_insert_with(Instant::now).elapsed() > PUBLISH_PATIENCE {
-                        return Err(Halt::Final(format!("Doris has not made load {label} visible within ten minutes")));
+                        return Err(Halt::Final(format!(
+                            "load {label} did not become visible in Doris within 10 minutes"
+                        )));
                     }
                     return Ok(self.visible);
                 }

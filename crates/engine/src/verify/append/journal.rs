@@ -1,4 +1,5 @@
-//! The journal of what was loaded into append targets: a file of JSON lines, and what they come to.
+//! The journal of loads into append targets. It is a JSON Lines file, from which the load history of each target is
+//! rebuilt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

@@ -1,4 +1,4 @@
-//! The sweep of an append target: Doris must hold each load as it was sent, and nothing between them.
+//! Verifies an append target. Doris must contain each load as it was sent, and no other rows between the loads.
 
 mod journal;
 mod sum;
@@ -82,14 +82,15 @@ impl AppendSweep<'_> {
         self.context.progress.with(|outcome, cursor| {
             cursor.form = Some(self.described.form);
             cursor.expected = cells.iter().fold(cursor.read, |rows, cell| rows.saturating_add(cell.all.rows));
-            outcome.columns_left_out =
-                unhashed.map(|c| (c.name.clone(), format!("the sums of loads leave {} out", c.doris_type))).collect();
+            outcome.columns_left_out = unhashed
+                .map(|c| (c.name.clone(), format!("load checksums do not include {} columns", c.doris_type)))
+                .collect();
         });
     }
 
     fn history(&mut self) -> Result<History, Halt> {
         let read = self.reader.catch_up(&self.context.progress.shared.dir);
-        read.map_err(|e| Halt::Final(format!("the sums of loads cannot be read: {e}")))?;
+        read.map_err(|e| Halt::Final(format!("cannot read the load checksums: {e}")))?;
         Ok(self.reader.journal.targets.get(&self.described.subject.name).cloned().unwrap_or_default())
     }
 

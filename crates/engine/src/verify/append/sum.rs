@@ -1,4 +1,5 @@
-//! The sums of one load, from its bytes. A row is hashed as its line of CSV, which Doris can put together again.
+//! Computes the checksum of one load from its body. Each row is hashed as a CSV line, which a Doris query can
+//! reconstruct.
 
 use core::fmt;
 use std::borrow::Cow;
@@ -126,7 +127,7 @@ impl<'de> Visitor<'de> for Object<'_> {
             // Nearly always the next one.
             let mut places = (at..self.columns.len()).chain(0..at);
             at = places.find(|at| self.columns.get(*at).is_some_and(|column| column.0 == name)).unwrap_or(usize::MAX);
-            let field = self.fields.get_mut(at).ok_or_else(|| serde::de::Error::custom("an unknown column"))?;
+            let field = self.fields.get_mut(at).ok_or_else(|| serde::de::Error::custom("unknown column"))?;
             field.clear();
             map.next_value_seed(Field(field))?;
             at = at.saturating_add(1);

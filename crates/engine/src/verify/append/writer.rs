@@ -1,4 +1,5 @@
-//! Writes the journal as loads go by. It is the one part of verifying that runs always: a load's bytes are gone after its commit.
+//! Writes the journal as loads are sent. This is the only part of verification that always runs, because a load's data
+//! is discarded after its commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -188,6 +189,11 @@ impl JournalWriter {
     pub(crate) fn give_up(self, reason: &io::Error) {
         let file = files::path(&self.dir, files::LOAD_SUMS);
         std::fs::remove_file(&file).ok();
-        tracing::warn!(file = %file.display(), %reason, "sums of loads cannot be kept; rows that append targets get before the next start cannot be verified");
+        tracing::warn!(
+            file = %file.display(),
+            %reason,
+            "cannot save load checksums; replication continues, but rows loaded into append targets before the next \
+             start cannot be verified"
+        );
     }
 }

@@ -1,12 +1,13 @@
-//! The proof that an upsert target equals its source while both change. Pure: all that it knows comes through [`Sides`].
+//! Verifies that an upsert target equals its source while both change. All I/O goes through [`Sides`].
 //!
-//! A *ledger* is what was read from the source, with every later change of the stream under the number of the load that carries it.
-//! So it says what Doris must show while any one load is the last visible one. An answer of Doris is right if it fits a load that can
-//! have been that one while the statement ran.
+//! A *ledger* holds the rows read from the source and every later change from the stream, tagged with the number of the
+//! load that contains it. It therefore gives the expected content of Doris after any load. A query result from Doris is
+//! correct if it matches a load that could have been the last visible one while the query ran.
 //!
-//! Three steps narrow a difference down, each with a read of its own: [sums](compare) of cells, hashes of the rows of cells whose sums
-//! differ, and [values](confirm) of the keys whose hashes differ. Only the last one reports. The rules and why each is needed:
-//! `docs/internals/verify.md`.
+//! Three steps locate a difference, and each reads the source again. The first compares the [checksums](compare) of
+//! cells (key ranges). The second compares row hashes in the cells that differ. The third compares the
+//! [values](confirm) of the rows whose hashes differ, and only this step reports differences.
+//! `docs/internals/verify.md` explains the rules and why each is needed.
 
 mod ranges;
 mod repair;
@@ -23,67 +24,67 @@ pub use ranges::{cut, find, subtract};
 pub use repair::{Repair, repair};
 pub use steps::{compare, confirm};
 
-/// Loads of one target are numbered as they are cut.
+/// The number of a load. The loads of one target are numbered in the order in which their batches are closed.
 pub type LoadNo = u64;
 
 /// The loads that can have been the last visible one while a statement ran.
 type Window = RangeInclusive<LoadNo>;
 
-/// A transaction boundary of the stream.
+/// A transaction boundary in the stream.
 #[derive(Clone, Copy, Debug)]
 pub struct Mark {
-    /// The last load that was cut.
+    /// The last load whose batch was closed.
     pub cut: LoadNo,
-    /// The first load that has, with those before it, every change up to here.
+    /// The first load that, together with earlier loads, contains every change up to this boundary.
     pub complete: LoadNo,
 }
 
-/// A change of one key.
+/// A change to the row with one key.
 #[derive(Clone, Debug)]
 pub struct Change<'c> {
-    /// The load that carries it.
+    /// The load that contains the change.
     pub load: LoadNo,
     /// The key.
     pub key: &'c SinkKey,
-    /// The key in the order in which the source is read; `None` where it is read in no order.
+    /// The key, encoded in the source's sort order. `None` if the source is read in no particular order.
     pub order: Option<&'c [u8]>,
-    /// The row before, if there was one.
+    /// The row before the change, if it existed.
     pub before: Option<RowText>,
-    /// The row after, if there is one.
+    /// The row after the change, if it exists.
     pub after: Option<RowText>,
 }
 
-/// What follows the stream.
+/// Tracks the expected content of a target by applying changes from the stream.
 pub trait Ledger {
-    /// Whether it looks at [`Change::order`], which may have to be asked of the source.
+    /// Whether the ledger uses [`Change::order`], which may require a query to the source.
     const NEEDS_ORDER: bool;
-    /// Whether changes of this key matter to it.
+    /// Returns whether the ledger needs the changes to this key.
     fn wants(&self, key: &SinkKey, order: Option<&[u8]>) -> bool;
-    /// The next change that it wants.
+    /// Applies the next change that the ledger needs.
     fn apply(&mut self, change: Change<'_>);
 }
 
 /// A row that was read from the source.
 #[derive(Clone, Debug)]
 pub struct SourceRow<V> {
-    /// Its key.
+    /// The row's key.
     pub key: SinkKey,
-    /// Its text, or the hash of that.
+    /// The row's text, or the hash of that text.
     pub value: V,
-    /// A setting leaves it out of the snapshot: Doris need not have it.
+    /// Whether a setting excludes the row from the snapshot, so that it may be missing in Doris.
     pub optional: bool,
 }
 
-/// How far a table is read, in the source's order.
+/// How far a table has been read, in the source's key order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "a ledger must handle each")]
 pub enum Reach {
-    /// No key is known to be behind it.
+    /// No key is known to have been read.
     #[default]
     Start,
     /// Up to and including this key.
     UpTo(Vec<u8>),
-    /// All of it.
+    /// The whole table.
     End,
 }
 
@@ -102,38 +103,38 @@ impl Reach {
 pub struct Chunk {
     /// The rows.
     pub rows: Vec<SourceRow<RowHash>>,
-    /// How far the table is read with them.
+    /// How far the table has been read, including these rows.
     pub reach: Reach,
-    /// The scan ends with them.
+    /// Whether this is the last chunk of the scan.
     pub last: bool,
 }
 
-/// A key whose row in Doris is not that of the source at any load that Doris can have shown.
+/// A key whose row in Doris does not match the source at any load that could have been the last visible one.
 #[derive(Clone, Debug)]
 pub struct Difference {
     /// The key.
     pub key: SinkKey,
-    /// The source's row at the first of these loads.
+    /// The source's row as of the first of these loads.
     pub source: Option<RowText>,
-    /// Every row that Doris has of the key.
+    /// All rows with this key in Doris.
     pub stored: Vec<StoredRow<RowText>>,
 }
 
-/// Rows that are no difference.
+/// Counts of the rows that are not reported as differences.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
-    /// Equal on both sides.
+    /// Rows that are equal on both sides.
     pub equal: u64,
-    /// Missing in Doris by a setting.
+    /// Rows that are missing in Doris because of a setting.
     pub omitted: u64,
-    /// Kept in Doris by a setting.
+    /// Rows that exist only in Doris because of a setting.
     pub kept: u64,
-    /// Cells whose rows were compared one by one, without a difference.
+    /// Cells that were compared row by row and found equal.
     pub recounted: u64,
 }
 
 impl Tally {
-    /// Adds other rows.
+    /// Adds the counts of `more`.
     pub const fn add(&mut self, more: Self) {
         self.equal = self.equal.saturating_add(more.equal);
         self.omitted = self.omitted.saturating_add(more.omitted);
@@ -142,73 +143,76 @@ impl Tally {
     }
 }
 
-/// What a proof has to know of its table.
+/// The table properties and memory limits for a comparison.
 #[derive(Clone, Copy, Debug)]
 pub struct Terms {
-    /// Both sides order keys alike, so a range of Doris can be read from the source. Otherwise each scan reads the whole table.
+    /// Whether both sides sort keys in the same way, so that a key range in Doris can be read from the source. If not,
+    /// each scan reads the whole table.
     pub ordered: bool,
-    /// Rows that only Doris has are kept by a setting, up to this sequence number.
+    /// Rows that exist only in Doris are expected, because of a setting, if their sequence number is at most this.
     pub kept_up_to: Option<i64>,
-    /// Hashes of rows that fit in memory; at least 2.
+    /// The number of row hashes that fit in memory; at least 2.
     pub most_hashes: usize,
-    /// Whole rows that are looked up at once; at least 1.
+    /// The maximum number of full rows per lookup; at least 1.
     pub most_rows: usize,
 }
 
-/// Rules of the steps that the model test breaks.
+/// The rules of the algorithm that the model test can disable, to show that each is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rule {
-    /// What is visible is asked before the SELECT.
+    /// The last visible load is determined before the SELECT in Doris.
     VisibleBeforeSelect,
-    /// What is cut is taken after the answer.
+    /// The last closed load is determined after Doris has answered.
     CutAfterAnswer,
-    /// A key differs only if it fits no load of the window.
+    /// A key differs only if it matches none of the loads that could have been the last visible one.
     WholeWindow,
-    /// Doris is asked only once it shows all that came before the source was read.
+    /// Doris is queried only after all changes that preceded the source read are visible.
     WaitForLoad,
-    /// Sums and hashes that differ are no report.
+    /// Only different values are reported, never different checksums or hashes alone.
     OnlyValuesReport,
 }
 
-/// The source, the stream and Doris.
+/// Access to the source, the stream and Doris.
 #[allow(async_fn_in_trait, reason = "used by their own types alone")]
 pub trait Sides {
-    /// Why the proof cannot go on.
+    /// An error that interrupts the comparison.
     type Error;
 
-    /// What holds for the table now.
+    /// Returns the table's current properties and limits.
     fn terms(&self) -> Terms;
 
-    /// Gives `ledger` the changes since the last mark, up to a new one: at or beyond all that the last read can have seen (HW).
+    /// Passes the changes since the last mark to `ledger`, and returns a new mark. The new mark is at or after
+    /// everything that the last source read could have seen (its high watermark).
     async fn follow<L: Ledger>(&mut self, ledger: &mut L) -> Result<Mark, Self::Error>;
-    /// The last load that is visible with all before it.
+    /// Returns the last load that is visible together with all earlier loads.
     async fn visible(&mut self) -> Result<LoadNo, Self::Error>;
-    /// Nothing can be done before another load is visible.
+    /// Pauses while the comparison waits for another load to become visible.
     async fn idle(&mut self);
 
-    /// Begins to read a range of the source; `again`: it was read for its sums already.
+    /// Starts to read a range of the source. `again` is true if the range was already read for its checksums.
     fn begin_scan(&mut self, range: &SinkRange, again: bool);
-    /// The next rows. Like every read it sees all that came before the last mark (LW covers D).
+    /// Returns the next rows of the scan. Like every source read, it must see all changes before the last mark.
     async fn scan(&mut self) -> Result<Chunk, Self::Error>;
-    /// The source's rows of these keys.
+    /// Returns the source's rows with these keys.
     async fn look_up(&mut self, keys: &[SinkKey]) -> Result<Vec<SourceRow<RowText>>, Self::Error>;
-    /// Reads these keys and sends them through the stream as a [`Repair`].
+    /// Reads these keys from the source and sends the rows through the stream as a [`Repair`].
     async fn rewrite(&mut self, differences: &[Difference]) -> Result<(), Self::Error>;
 
-    /// Doris' sums of a range. Like every answer it has all loads that were found [visible](Self::visible).
+    /// Returns the checksums of a range in Doris. Like every Doris query, it must see all loads that were reported as
+    /// [visible](Self::visible).
     async fn sums(&mut self, range: &SinkRange) -> Result<Sums, Self::Error>;
-    /// Doris' first rows of a range, by key.
+    /// Returns the hashes of the first `limit` rows of a range in Doris, in key order.
     async fn hashes(&mut self, range: &SinkRange, limit: usize) -> Result<Vec<StoredRow<RowHash>>, Self::Error>;
-    /// Doris' rows of these keys.
+    /// Returns the rows with these keys in Doris.
     async fn rows(&mut self, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, Self::Error>;
 
-    /// Keys of a range that is not settled yet differ.
+    /// Reports differences in a range that has not yet been passed to [`settle`](Self::settle).
     fn report(&mut self, differences: Vec<Difference>) -> Result<(), Self::Error>;
-    /// Every key of these ranges is equal, set apart or reported.
+    /// Marks these ranges as finished: every key in them is equal, is an expected difference, or has been reported.
     fn settle(&mut self, ranges: &[SinkRange], tally: Tally);
 
-    /// Whether a rule holds: always, but in the model test.
+    /// Returns whether a rule is enabled. Only the model test disables rules.
     fn holds(&self, _: Rule) -> bool {
         true
     }

@@ -1,15 +1,15 @@
-//! Lists of ranges that ascend and do not overlap.
+//! Operations on sorted lists of non-overlapping key ranges.
 
 use millstream_doris_sink::verify::{SinkKey, SinkRange};
 
-/// The place of the range that has the key.
+/// Returns the index of the range that contains `key`.
 #[must_use]
 pub fn find(ranges: &[SinkRange], key: &SinkKey) -> Option<usize> {
     let at = ranges.partition_point(|range| range.is_below(key));
     ranges.get(at)?.contains(key).then_some(at)
 }
 
-/// The same keys in ranges that also end at each of `bounds`, which ascend.
+/// Splits `ranges` at each of `bounds`, which must be sorted.
 #[must_use]
 pub fn cut(ranges: &[SinkRange], bounds: &[SinkKey]) -> Vec<SinkRange> {
     let mut cells = Vec::new();
@@ -24,7 +24,7 @@ pub fn cut(ranges: &[SinkRange], bounds: &[SinkKey]) -> Vec<SinkRange> {
     cells
 }
 
-/// Takes `part` out of the range that has all of it.
+/// Removes `part` from the range that fully contains it.
 pub fn subtract(ranges: &mut Vec<SinkRange>, part: &SinkRange) {
     let reaches = |range: &SinkRange| range.hi.is_none() || part.hi.is_some() && part.hi <= range.hi;
     let Some(at) = ranges.iter().position(|range| range.lo <= part.lo && reaches(range)) else { return };

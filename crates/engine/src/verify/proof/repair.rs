@@ -1,4 +1,4 @@
-//! Keys that differ are written again, in the stream's own order.
+//! Repairs keys that differ by writing them again, in order with the changes of the stream.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use super::{Difference, Sides};
 /// A load replaces one copy of a doubled key.
 const ROUNDS: usize = 5;
 
-/// Writes keys again until they are found equal. Gives those that still differ.
+/// Writes the keys again until they are equal, up to five times. Returns those that still differ.
 ///
 /// # Errors
-/// Those of `sides`.
+/// Returns any error from `sides`.
 pub async fn repair<S: Sides>(sides: &mut S, keys: &[SinkKey]) -> Result<Vec<Difference>, S::Error> {
     let mut differences = confirm(sides, keys).await?.1;
     for _ in 0..ROUNDS {
@@ -27,30 +27,31 @@ pub async fn repair<S: Sides>(sides: &mut S, keys: &[SinkKey]) -> Result<Vec<Dif
     Ok(differences)
 }
 
-/// Rows that were read after the last mark. They enter the output at a transaction boundary at or after their high watermark, once
-/// they were told of every change since that mark.
+/// Rows that were read after the last mark. They are written at a transaction boundary at or after their high
+/// watermark, and only after every change since that mark has been applied to them.
 #[derive(Debug)]
 pub struct Repair<R>(BTreeMap<SinkKey, Option<R>>);
 
 impl<R> Repair<R> {
-    /// `rows` are what the source has of `keys`; others among them are passed over.
+    /// Creates a repair for `keys` from the source's `rows`. Rows with other keys are ignored.
     pub fn new(keys: &[SinkKey], rows: impl IntoIterator<Item = (SinkKey, R)>) -> Self {
         let mut rows: BTreeMap<SinkKey, R> = rows.into_iter().collect();
         Self(keys.iter().map(|key| (key.clone(), rows.remove(key))).collect())
     }
 
-    /// Whether the key is to be written.
+    /// Returns whether this key is still to be written.
     #[must_use]
     pub fn has(&self, key: &SinkKey) -> bool {
         self.0.contains_key(key)
     }
 
-    /// The stream has brought the whole row, or deleted it: that may be newer, and repairs it as well.
+    /// Removes a key because the stream delivered its full row or deleted it. That change may be newer, and it also
+    /// repairs the row.
     pub fn replaced(&mut self, key: &SinkKey) {
         self.0.remove(key);
     }
 
-    /// The stream has changed some of its columns.
+    /// Applies a change from the stream that contains only some of the row's columns.
     pub fn patched(&mut self, key: &SinkKey, patch: impl FnOnce(R) -> R) {
         // Without a row the read has seen a delete that is still to come.
         if let Some((key, Some(row))) = self.0.remove_entry(key) {
@@ -58,7 +59,7 @@ impl<R> Repair<R> {
         }
     }
 
-    /// What is to be written; a key without a row is to be deleted.
+    /// Returns the rows to write. A key without a row must be deleted.
     pub fn into_rows(self) -> impl Iterator<Item = (SinkKey, Option<R>)> {
         self.0.into_iter()
     }

@@ -1,7 +1,8 @@
-//! The ledger of the second and the third step: a hash, or the values, of each row.
+//! The ledger for the second and third steps. It holds the hash or the values of each row.
 //!
-//! Every change since before the first read is put over what was read. The read may have seen some of them, but the last change of a
-//! key decides either way, so no order of the source is needed.
+//! Every change since before the first read is applied on top of the rows that were read. The read may already include
+//! some of these changes, but the last change to a key determines its value either way. The source's key order is
+//! therefore not needed.
 
 use std::collections::BTreeMap;
 

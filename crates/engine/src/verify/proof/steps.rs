@@ -1,4 +1,4 @@
-//! The order in which both sides are asked.
+//! Runs the three comparison steps, and defines the order of the queries to the source and to Doris.
 
 use millstream_doris_sink::verify::{RowHash, RowText, SinkKey, SinkRange};
 
@@ -10,10 +10,10 @@ use super::{Difference, Ledger, LoadNo, Rule, Sides, Tally, Window};
 /// Cells of an ordered key whose sums are compared before rows are.
 const BATCH: usize = 128;
 
-/// Settles every key of `cells`, which ascend.
+/// Compares every key in `cells`, which must be sorted.
 ///
 /// # Errors
-/// Those of `sides`. What is settled by then stays so.
+/// Returns any error from `sides`. Ranges that were finished before the error stay finished.
 pub async fn compare<S: Sides>(sides: &mut S, cells: &[SinkRange]) -> Result<(), S::Error> {
     for cells in cells.chunks(if sides.terms().ordered { BATCH } else { usize::MAX }) {
         let mut suspects = compare_sums(sides, cells).await?;
@@ -173,10 +173,10 @@ async fn compare_hashes<S: Sides>(sides: &mut S, ranges: &[SinkRange]) -> Result
     Ok(settled)
 }
 
-/// Compares the values of one or more keys. Gives those that differ, and counts the others.
+/// Compares the row values of one or more keys. Returns the counts of the keys that do not differ, and the differences.
 ///
 /// # Errors
-/// Those of `sides`.
+/// Returns any error from `sides`.
 pub async fn confirm<S: Sides>(sides: &mut S, keys: &[SinkKey]) -> Result<(Tally, Vec<Difference>), S::Error> {
     let mut ledger = RowLedger::<RowText>::new(&[], keys);
     ledger.read(sides.look_up(keys).await?);

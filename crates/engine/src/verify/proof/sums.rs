@@ -1,4 +1,4 @@
-//! The ledger of the first step: three numbers for each cell.
+//! The ledger for the first step. It holds a checksum of three numbers for each cell (key range).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Differences as they are reported, and as they are kept before a repair.
+//! Formats differences for the report, and for the repair log that is written before each repair.
 
 use millstream_doris_sink::verify::Layout;
 use serde_json::{Value, json};

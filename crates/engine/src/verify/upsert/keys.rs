@@ -1,4 +1,4 @@
-//! Keys of Doris as keys of the source.
+//! Converts between keys in Doris and key values in the source.
 
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Date, Time};
 use millstream_doris_sink::verify::{Layout, SinkKey};

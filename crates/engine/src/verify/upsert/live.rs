@@ -1,4 +1,4 @@
-//! The real source, stream and Doris, as a proof asks them.
+//! Implements the comparison's `Sides` trait with the real source, stream and Doris.
 
 use std::sync::Arc;
 

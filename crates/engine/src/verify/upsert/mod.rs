@@ -1,4 +1,4 @@
-//! The sweep of an upsert target: its cells, their proof, and repairs.
+//! Verifies an upsert target: splits it into cells (key ranges), compares them, and repairs differences on request.
 
 mod findings;
 mod keys;
@@ -85,7 +85,7 @@ async fn bounds(context: &mut Context, rows: &mut Rows, total: u64, ordered: boo
 async fn repair(live: &mut Live<'_>, progress: &Progress, target: &str, total: u64) -> Result<(), Halt> {
     let keys: Vec<SinkKey> = progress.with(|outcome, _| {
         if count(outcome.findings.len()) > (outcome.rows().max(total) / 100).max(FEW_KEYS) {
-            outcome.not_repaired = Some("more than 1 % of the rows differ".to_owned());
+            outcome.not_repaired = Some("more than 1% of the rows differ".to_owned());
             return Vec::new();
         }
         let open = outcome.findings.iter().filter(|found| !found.repaired && !found.foreign);
@@ -104,7 +104,7 @@ async fn repair(live: &mut Live<'_>, progress: &Progress, target: &str, total: u
             table = target,
             repaired = healed.len(),
             not_repaired = left.len(),
-            "differing keys written again"
+            "verification rewrote rows that differed from the source"
         );
     }
     Ok(())

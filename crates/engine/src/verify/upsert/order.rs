@@ -1,4 +1,4 @@
-//! Where the key of a change stands in the source's order, if Doris has another one.
+//! Computes where the key of a change sorts in the source, for tables whose keys sort differently in Doris.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A repair on its way into the stream: the part that runs in the loop.
+//! Inserts repaired rows into the stream. This part of a repair runs in the main loop.
 
 use std::sync::Arc;
 

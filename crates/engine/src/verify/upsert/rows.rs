@@ -1,4 +1,4 @@
-//! Rows of the source, from a SELECT or from the stream, as a ledger takes them.
+//! Converts source rows, from a SELECT or from the stream, into the form that a ledger uses.
 
 use std::sync::Arc;
 

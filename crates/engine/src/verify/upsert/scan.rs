@@ -1,4 +1,4 @@
-//! A range of the source, chunk by chunk.
+//! Reads a key range of the source in chunks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,7 +59,7 @@ impl Scan {
         let (read, reach, hw) = if rows.table.is_whole() {
             let begin = || context.source.full_scan(Arc::clone(&rows.table), most, judged.clone());
             let piece = self.pieces.get_or_insert_with(begin).recv().await;
-            let (read, hw) = piece.ok_or_else(|| Halt::Away("the read of the table has ended".to_owned()))??;
+            let (read, hw) = piece.ok_or_else(|| Halt::Away("the full table scan ended unexpectedly".to_owned()))??;
             (read, hw.is_none().then_some(Reach::Start), hw)
         } else {
             self.chunk(context, rows, most, judged).await?
