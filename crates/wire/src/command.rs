@@ -190,7 +190,10 @@ pub fn register_replica(server_id: u32) -> Vec<u8> {
 /// skip events.
 pub fn binlog_dump(file: &str, position: u64, flags: u16, server_id: u32) -> Result<Vec<u8>, Error> {
     let position = u32::try_from(position).map_err(|_| {
-        Error::usage("a dump by file cannot start beyond 4 GiB: start at the file's beginning, or by GTID")
+        Error::usage(
+            "a binlog dump cannot start at a file offset beyond 4 GiB: start at the beginning of the file, or use \
+             GTIDs",
+        )
     })?;
     let mut w = Writer::new();
     w.u8(COM_BINLOG_DUMP).u32_le(position).u16_le(flags).u32_le(server_id).bytes(file.as_bytes());

@@ -57,7 +57,7 @@ impl Connect {
         }
         let attributes = login.attributes.iter().map(|(k, v)| k.len().saturating_add(v.len()).saturating_add(18));
         if attributes.fold(0, usize::saturating_add) > 32 * 1024 {
-            return Err(Error::usage("connection attributes take more than 32 KiB"));
+            return Err(Error::usage("connection attributes exceed 32 KiB"));
         }
         Ok(Self { login, state: State::Greeting, certificate: None, capabilities: CapabilityFlags::empty() })
     }
@@ -88,7 +88,7 @@ impl Connect {
             State::Greeting => self.greeting(packet),
             State::Auth { greeting, exchange, rounds } => self.answer(packet, greeting, exchange, rounds),
             State::Tls(_) => Err(Error::unexpected(DURING, "a packet between the TLS request and the TLS handshake")),
-            State::Finished => Err(Error::usage("the login is over")),
+            State::Finished => Err(Error::usage("the login has already finished")),
         }
     }
 
@@ -128,9 +128,13 @@ impl Connect {
             Compression::Zstd { .. } if offered.contains(CapabilityFlags::ZSTD_COMPRESSION) => {
                 CapabilityFlags::ZSTD_COMPRESSION
             }
-            Compression::Zlib => return Err(Error::usage("the server offers no zlib compression: ask for none")),
+            Compression::Zlib => {
+                return Err(Error::usage("the server does not support zlib compression: disable compression"));
+            }
             Compression::Zstd { .. } => {
-                return Err(Error::usage("the server offers no zstd compression: ask for zlib or none"));
+                return Err(Error::usage(
+                    "the server does not support zstd compression: use zlib or disable compression",
+                ));
             }
         };
         let use_tls = match self.login.tls {
@@ -139,7 +143,7 @@ impl Connect {
             TlsUse::Always if offered.contains(CapabilityFlags::SSL) => true,
             TlsUse::Always => {
                 return Err(Error::new(Kind::Tls {
-                    what: "the server offers none and ssl_mode asks for it",
+                    what: "the server does not support TLS, but ssl_mode requires it",
                     source: None,
                 }));
             }
@@ -160,16 +164,16 @@ impl Connect {
     /// password and that is impossible: the server is not MariaDB 11.4 or later, or the account has no password.
     pub fn tls_ready(&mut self, certificate: Certificate) -> Result<Action, Error> {
         let State::Tls(greeting) = core::mem::replace(&mut self.state, State::Finished) else {
-            return Err(Error::usage("TLS was not asked for"));
+            return Err(Error::usage("TLS was not requested"));
         };
         if matches!(certificate, Certificate::ToBeProven { .. }) {
             let version = ServerVersion::from_greeting(&greeting.server_version, greeting.capabilities);
             let what = if !version.is_at_least(Flavor::MariaDb, (11, 4, 0)) {
-                "the certificate cannot be verified without ssl_ca, the file with the CA's certificate: only MariaDB 11.4 \
-                 and later prove by the password that a certificate is their own"
+                "the server certificate cannot be verified: set ssl_ca to the CA certificate file. Only MariaDB 11.4 \
+                 and later support password-based certificate verification"
             } else if self.login.password.is_empty() {
-                "an account without a password cannot prove that the server's certificate is its own: give ssl_ca, the \
-                 file with the CA's certificate"
+                "the server certificate cannot be verified for an account without a password: set ssl_ca to the CA \
+                 certificate file"
             } else {
                 ""
             };
@@ -191,7 +195,7 @@ impl Connect {
         };
         let mut exchange = Exchange::opening(plugin, greeting.nonce);
         let Step::Send(auth) = exchange.start(&self.context())? else {
-            return Err(Error::usage("a plugin that cannot open a login"));
+            return Err(Error::usage("this authentication plugin cannot start a login"));
         };
         let has = |flag| self.capabilities.contains(flag);
         let attributes = if has(CapabilityFlags::CONNECT_ATTRS) { &self.login.attributes[..] } else { &[] };
@@ -224,7 +228,7 @@ impl Connect {
         let malformed = |e| Error::malformed(DURING, e);
         let rounds = rounds.saturating_add(1);
         if rounds > MAX_ROUNDS {
-            return Err(Error::auth("the server goes on asking without end", None));
+            return Err(Error::auth("the server sent too many authentication requests", None));
         }
         let action = match classify(packet, self.capabilities, Phase::Login).map_err(malformed)? {
             Reply::Ok => {
@@ -252,12 +256,12 @@ impl Connect {
                 // 02, plugin NUL, data (`page_protocol_connection_phase_packets_protocol_auth_next_factor_request`).
                 let plugin = Reader::new(packet.get(1..).unwrap_or_default()).nul_bytes("plugin").map_err(malformed)?;
                 return Err(Error::auth(
-                    "the account needs a second authentication factor, and multi-factor logins are not supported: give \
-                     it one factor",
+                    "the account requires a second authentication factor, but multi-factor authentication is not \
+                     supported: use an account with one factor",
                     Some(plugin),
                 ));
             }
-            _ => return Err(Error::unexpected(DURING, "a packet that has no place there")),
+            _ => return Err(Error::unexpected(DURING, "an unexpected packet")),
         };
         self.state = State::Auth { greeting, exchange, rounds };
         Ok(action)
@@ -277,11 +281,12 @@ impl Connect {
         let what = match (claimed_proof(info), expected) {
             (Some(claimed), Some(expected)) if claimed == expected => return Ok(Identity::Password),
             (Some(_), Some(_)) => {
-                "the server's proof is for another certificate than the one that came: somebody stands in between"
+                "password-based verification shows that the certificate is not the server's own: the connection may \
+                 be intercepted (man-in-the-middle)"
             }
             _ if needed => {
-                "the server did not prove by the password that the certificate is its own: give ssl_ca, the file with the \
-                 CA's certificate"
+                "the server did not complete password-based certificate verification: set ssl_ca to the CA \
+                 certificate file"
             }
             _ => return Ok(Identity::Unknown),
         };
@@ -295,7 +300,7 @@ impl Connect {
     pub fn encrypted(&mut self, ciphertext: Vec<u8>) -> Result<Action, Error> {
         match &self.state {
             State::Auth { .. } => Ok(Action::Send(Zeroizing::new(ciphertext))),
-            _ => Err(Error::usage("nothing was to be encrypted")),
+            _ => Err(Error::usage("password encryption was not requested")),
         }
     }
 

@@ -297,18 +297,18 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
             Kind::Server { during, error } if self.is_duplicate_replica() => {
-                write!(f, "{during}: {error}; give every replica a server id and a UUID of its own")
+                write!(f, "{during}: {error}; give each replica a unique server id and UUID")
             }
             Kind::Server { during, error } => write!(f, "{during}: {error}"),
             Kind::Malformed { during, source } => write!(f, "{during}: the server sent a malformed packet: {source}"),
             Kind::Unexpected { during, what } => write!(f, "{during}: the server sent {what}"),
             Kind::LocalFile { name } => {
-                write!(f, "the server asked for the local file \"{name}\" and was given nothing")
+                write!(f, "the server requested the local file \"{name}\"; no data was sent")
             }
             Kind::OutOfOrder { expected, got } => {
-                write!(f, "packets out of order: sequence id {got} where {expected} was due")
+                write!(f, "packets out of order: expected sequence id {expected}, got {got}")
             }
-            Kind::Limit { what, limit } => write!(f, "{what} is over its limit of {limit} bytes"),
+            Kind::Limit { what, limit } => write!(f, "{what} exceeds the limit of {limit} bytes"),
             Kind::Auth { what, plugin: Some(plugin) } => write!(f, "logging in with {plugin}: {what}"),
             Kind::Auth { what, plugin: None } => write!(f, "logging in: {what}"),
             Kind::Tls { what, source: Some(source) } => write!(f, "TLS: {what}: {source}"),
@@ -316,10 +316,12 @@ impl fmt::Display for Error {
             Kind::Transport { during, target: Some(target), source } => write!(f, "{during} {target}: {source}"),
             Kind::Transport { during, target: None, source } => write!(f, "{during}: {source}"),
             Kind::Timeout { during, after } => {
-                write!(f, "{during}: nothing came for {}.{:03} s", after.as_secs(), after.subsec_millis())
+                write!(f, "{during}: timed out after {}.{:03} s", after.as_secs(), after.subsec_millis())
             }
             Kind::Usage(what) => f.write_str(what),
-            Kind::Broken => f.write_str("the connection broke earlier or a command was cancelled: open a new one"),
+            Kind::Broken => f.write_str(
+                "the connection is unusable after an earlier error or a cancelled command: open a new connection",
+            ),
         }
     }
 }
@@ -421,7 +423,7 @@ mod tests {
                 assert_eq!(e.is_position_lost(), is("purged") || is("position") || is("diverged"), "{text}");
                 assert_eq!(e.is_retryable(), is("duplicate"), "{text}");
                 assert!(!e.is_connection_usable());
-                assert_eq!(e.to_string().contains("of its own"), is("duplicate"), "{e}");
+                assert_eq!(e.to_string().contains("a unique server id and UUID"), is("duplicate"), "{e}");
             }
         }
         assert!(!server(1064, "purged").is_position_lost());

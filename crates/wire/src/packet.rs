@@ -151,7 +151,7 @@ impl PacketCodec {
             let len = usize::from(a) | usize::from(b) << 8 | usize::from(c) << 16;
             let before = self.joining.as_ref().map_or(0, |j| j.body.len());
             if before.saturating_add(len) > self.limit {
-                return Err(Error::new(Kind::Limit { what: "a packet of the server", limit: self.limit }));
+                return Err(Error::new(Kind::Limit { what: "a packet from the server", limit: self.limit }));
             }
             if sequence != self.sequence && !self.any_order && !self.unordered {
                 // A server that gives up an idle session says why with an ERR of its own numbering.
@@ -307,7 +307,7 @@ mod tests {
     fn limits_hold_before_any_byte_is_stored() {
         let mut buf = BytesMut::from(&[0xff, 0xff, 0x7f, 0][..]);
         let e = PacketCodec::new(LOGIN_LIMIT).decode(&mut buf).unwrap_err();
-        assert_eq!(e.to_string(), "a packet of the server is over its limit of 65536 bytes");
+        assert_eq!(e.to_string(), "a packet from the server exceeds the limit of 65536 bytes");
         // Joined packets count as a whole.
         let mut codec = PacketCodec::new(MAX_FRAME + 2);
         let mut bytes = frames(&vec![1; MAX_FRAME]);

@@ -58,7 +58,7 @@ impl PrepareReader {
                 let eof_due = !self.capabilities.contains(CapabilityFlags::DEPRECATE_EOF)
                     && (self.left.0 == 1 || (self.left.0 == 0 && self.left.1 == 1));
                 if (reply == Reply::Eof) != eof_due {
-                    return Err(Error::unexpected(DURING, "a packet that has no place there"));
+                    return Err(Error::unexpected(DURING, "an unexpected packet"));
                 }
                 if self.left.0 > 0 {
                     self.left.0 = self.left.0.saturating_sub(1);

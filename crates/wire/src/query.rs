@@ -132,7 +132,7 @@ impl ResultReader {
             (State::Rows, RowFormat::Text) => Phase::TextRow,
             (State::Rows, RowFormat::Binary) => Phase::BinaryRow,
             (State::Refusing, _) => Phase::Simple,
-            (State::Finished, _) => return Err(Error::usage("the answer is over")),
+            (State::Finished, _) => return Err(Error::usage("the response has already ended")),
         };
         let reply = classify(packet, self.capabilities, phase).map_err(malformed)?;
         match (self.state, reply) {
@@ -183,7 +183,7 @@ impl ResultReader {
                 self.state = State::Refusing;
                 Ok(QueryEvent::FileRequested)
             }
-            _ => Err(Error::unexpected(DURING, "a packet that has no place there")),
+            _ => Err(Error::unexpected(DURING, "an unexpected packet")),
         }
     }
 

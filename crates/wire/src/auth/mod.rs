@@ -175,7 +175,7 @@ impl Exchange {
                 self.stored = Some(ed25519::public_key(password).to_vec());
                 ed25519::sign(password, &challenge).to_vec()
             }
-            _ => return Err(self.fail("no nonce came with it")),
+            _ => return Err(self.fail("the server did not send a valid nonce")),
         };
         Ok(Step::Send(Zeroizing::new(answer)))
     }
@@ -183,7 +183,7 @@ impl Exchange {
     /// An AuthMoreData packet, without its first byte.
     pub(crate) fn more(&mut self, data: &[u8], context: &Context<'_>) -> Result<Step, Error> {
         match (self.stage, self.plugin, data) {
-            (Stage::Finished, ..) => Err(self.fail("the server went on after the last answer")),
+            (Stage::Finished, ..) => Err(self.fail("the server sent more data after authentication was complete")),
             (Stage::KeyRequested, ..) => self.encrypt(data, context),
             (Stage::SaltRequested, ..) => self.sign(data, context),
             // Fast authentication worked: an OK packet follows.
@@ -193,7 +193,7 @@ impl Exchange {
             }
             (_, Plugin::CachingSha2, [4]) if context.secure => Ok(self.clear(context)),
             (_, Plugin::CachingSha2, [4]) => self.by_key(context, 2),
-            _ => Err(self.fail("an answer of the server that has no place in the exchange")),
+            _ => Err(self.fail("the server sent an unexpected authentication packet")),
         }
     }
 
@@ -210,14 +210,15 @@ impl Exchange {
     fn clear_if_allowed(&mut self, context: &Context<'_>) -> Result<Step, Error> {
         if !context.allow_cleartext {
             return Err(self.fail(
-                "the server asks for the password as it is (for PAM or LDAP), which is not allowed: set allow_cleartext_password, \
-                 with TLS that verifies the server, or give the account another plugin, such as caching_sha2_password",
+                "the server requires a cleartext password (for PAM or LDAP), which is disabled: set \
+                 allow_cleartext_password and use TLS with certificate verification, or switch the account to another \
+                 plugin, such as caching_sha2_password",
             ));
         }
         if !context.secure {
             return Err(self.fail(
-                "the server asks for the password as it is, and somebody could listen or stand in between: use TLS \
-                 (ssl_mode, with ssl_ca to know the server) or a unix socket",
+                "the server requires a cleartext password, but the connection is not secure: use TLS with certificate \
+                 verification (ssl_mode and ssl_ca), or a Unix socket",
             ));
         }
         Ok(self.clear(context))
@@ -230,9 +231,9 @@ impl Exchange {
         }
         if !context.allow_public_key_retrieval {
             return Err(self.fail(
-                "the server wants the whole password and the connection is not encrypted: use TLS (ssl_mode), \
-                 a unix socket, give the server's key (server_public_key), or set allow_public_key_retrieval if nobody \
-                 can stand in between",
+                "the server requires the full password, but the connection is not encrypted: use TLS (ssl_mode) or a \
+                 Unix socket, set server_public_key to the server's RSA key, or set allow_public_key_retrieval if you \
+                 trust the network",
             ));
         }
         self.stage = Stage::KeyRequested;
@@ -242,7 +243,7 @@ impl Exchange {
     fn encrypt(&mut self, public_key_pem: &[u8], context: &Context<'_>) -> Result<Step, Error> {
         self.stage = Stage::Finished;
         let Nonce::Short(nonce) = &self.nonce else {
-            return Err(self.fail("no nonce came with it"));
+            return Err(self.fail("the server did not send a valid nonce"));
         };
         let plaintext = obfuscate(context.password.expose(), nonce);
         Ok(Step::Encrypt { public_key_pem: public_key_pem.to_vec(), plaintext })
@@ -251,7 +252,7 @@ impl Exchange {
     fn sign(&mut self, data: &[u8], context: &Context<'_>) -> Result<Step, Error> {
         self.stage = Stage::Finished;
         let (Nonce::Long(challenge), Some(client_nonce)) = (&self.nonce, context.client_nonce) else {
-            return Err(self.fail("the plugin needs random bytes of the client (Login::client_nonce)"));
+            return Err(self.fail("the plugin requires a client nonce (Login::client_nonce)"));
         };
         let parameters = ParsecParameters::parse(data).map_err(|e| Error::malformed(DURING, e))?;
         let (answer, stored) = parsec::answer(context.password.expose(), &parameters, challenge, client_nonce);

@@ -4,20 +4,24 @@ use crate::error::Error;
 const KNOWN: [(&str, &str); 9] = [
     (
         "mysql_old_password",
-        "the password is stored as before MySQL 4.1, which is broken: give the account a new one (ALTER USER, or SET \
-         PASSWORD with old_passwords = 0)",
+        "the password uses the insecure hash from before MySQL 4.1: set a new password (ALTER USER, or SET PASSWORD \
+         with old_passwords = 0)",
     ),
     (
         "dialog",
-        "PAM by dialog is not supported: set pam_use_cleartext_plugin on the server, and allow_cleartext_password here",
+        "PAM with the dialog plugin is not supported: set pam_use_cleartext_plugin on the server and \
+         allow_cleartext_password on the client",
     ),
-    ("auth_gssapi_client", "Kerberos is not supported: give the account a password (client_ed25519, parsec)"),
-    ("authentication_kerberos_client", "Kerberos is not supported: give the account a password"),
-    ("authentication_ldap_sasl_client", "LDAP by SASL is not supported: use LDAP by cleartext, or a password"),
-    ("authentication_webauthn_client", "WebAuthn needs a person: give the account a password only"),
-    ("authentication_openid_connect_client", "OpenID Connect is not supported: give the account a password"),
-    ("authentication_oci_client", "OCI tokens are not supported: give the account a password"),
-    ("authentication_windows_client", "Windows logins are not supported: give the account a password"),
+    ("auth_gssapi_client", "Kerberos is not supported: use password authentication (client_ed25519, parsec)"),
+    ("authentication_kerberos_client", "Kerberos is not supported: use password authentication"),
+    (
+        "authentication_ldap_sasl_client",
+        "LDAP with SASL is not supported: use simple (cleartext) LDAP or password authentication",
+    ),
+    ("authentication_webauthn_client", "WebAuthn requires user interaction: use only password authentication"),
+    ("authentication_openid_connect_client", "OpenID Connect is not supported: use password authentication"),
+    ("authentication_oci_client", "OCI tokens are not supported: use password authentication"),
+    ("authentication_windows_client", "Windows authentication is not supported: use password authentication"),
 ];
 
 /// The refusal of a plugin by its name.
@@ -25,7 +29,7 @@ pub(crate) fn refusal(plugin: &[u8]) -> Error {
     let known = KNOWN.iter().find(|(name, _)| name.as_bytes() == plugin);
     let what = known.map_or(
         "the account's authentication plugin is not supported: use caching_sha2_password, sha256_password or \
-         mysql_native_password, on MariaDB ed25519, parsec or mysql_native_password",
+         mysql_native_password; on MariaDB, use ed25519, parsec or mysql_native_password",
         |(_, what)| what,
     );
     Error::auth(what, Some(plugin))

@@ -59,13 +59,13 @@ impl fmt::Display for ParseError {
         let Self { field, kind, left } = self;
         match kind {
             ParseErrorKind::Short { need } => write!(f, "{field}: needs {need} bytes, {left} left"),
-            ParseErrorKind::Trailing => write!(f, "{field}: {left} bytes after its end"),
-            ParseErrorKind::BadLength => write!(f, "{field}: length contradicts the bytes around it ({left} left)"),
+            ParseErrorKind::Trailing => write!(f, "{field}: unexpected trailing data ({left} left)"),
+            ParseErrorKind::BadLength => write!(f, "{field}: invalid length ({left} left)"),
             ParseErrorKind::BadTag(tag) => write!(f, "{field}: unexpected value 0x{tag:02x} ({left} left)"),
             ParseErrorKind::BadUtf8 => write!(f, "{field}: not valid UTF-8 ({left} left)"),
-            ParseErrorKind::BadText => write!(f, "{field}: not a value of its type ({left} left)"),
+            ParseErrorKind::BadText => write!(f, "{field}: invalid value for its type ({left} left)"),
             ParseErrorKind::Unsupported => write!(f, "{field}: not supported ({left} left)"),
-            ParseErrorKind::Limit => write!(f, "{field}: over its limit ({left} left)"),
+            ParseErrorKind::Limit => write!(f, "{field}: limit exceeded ({left} left)"),
         }
     }
 }

@@ -55,7 +55,7 @@ impl Algorithm {
                     inflate.set_parameter(zstd::stream::raw::DParameter::WindowLogMax(ZSTD_WINDOW_LOG))?;
                     Ok(Kind::Zstd { inflate, deflate: zstd::bulk::Compressor::new(level.into())? })
                 };
-                codec().map_err(|_: std::io::Error| Error::usage("zstd could not be set up: out of memory"))?
+                codec().map_err(|_: std::io::Error| Error::usage("cannot initialize zstd: out of memory"))?
             }
             _ => Kind::None,
         };

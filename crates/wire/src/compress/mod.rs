@@ -46,9 +46,13 @@ impl Compression {
     /// Whether it can be used: that the feature is there and the level exists.
     pub(crate) fn check(self) -> Result<(), Error> {
         match self {
-            Self::Zlib if !cfg!(feature = "zlib") => Err(Error::usage("zlib is not part of this build")),
-            Self::Zstd { .. } if !cfg!(feature = "zstd") => Err(Error::usage("zstd is not part of this build")),
-            Self::Zstd { level } if !matches!(level, 1..=22) => Err(Error::usage("a zstd level is one of 1 to 22")),
+            Self::Zlib if !cfg!(feature = "zlib") => Err(Error::usage("this build does not include zlib support")),
+            Self::Zstd { .. } if !cfg!(feature = "zstd") => {
+                Err(Error::usage("this build does not include zstd support"))
+            }
+            Self::Zstd { level } if !matches!(level, 1..=22) => {
+                Err(Error::usage("the zstd level must be between 1 and 22"))
+            }
             _ => Ok(()),
         }
     }

@@ -206,10 +206,10 @@ fn a_server_proves_its_certificate_by_the_password() {
     // The proof of the server behind somebody who shows a certificate of his own; none; one of another password.
     let other = crate::auth::stored_native_password(b"secreT");
     for (remark, text) in [
-        (proof(&stored, [8; 32]), "in between"),
+        (proof(&stored, [8; 32]), "man-in-the-middle"),
         (Vec::new(), "ssl_ca"),
         (b"welcome".to_vec(), "ssl_ca"),
-        (proof(&other, [9; 32]), "in between"),
+        (proof(&other, [9; 32]), "man-in-the-middle"),
     ] {
         let (mut c, action) = unproven("11.8.9-MariaDB", "secret");
         sent(action.unwrap());

@@ -106,7 +106,7 @@ impl BinlogDump {
     /// Fails if the UUID is invalid, or if the MariaDB GTID list contains invalid characters.
     pub fn statement(&self, version: ServerVersion) -> Result<String, Error> {
         if !is_uuid(&self.replica_uuid) {
-            return Err(Error::usage("a replica uuid must be a UUID with dashes"));
+            return Err(Error::usage("the replica UUID must be a valid UUID with dashes"));
         }
         let mut set: Vec<(&str, String)> = Vec::new();
         let mut both = |old, new, value: String| {
@@ -132,7 +132,7 @@ impl BinlogDump {
         }
         if let DumpStart::MariaGtid(gtids) = &self.start {
             if !gtids.bytes().all(|b| b.is_ascii_digit() || matches!(b, b'-' | b',')) {
-                return Err(Error::usage("a start by MariaDB's GTIDs is domain-server-sequence, …"));
+                return Err(Error::usage("a MariaDB GTID position must have the form domain-server-sequence[,...]"));
             }
             set.push(("@slave_connect_state", format!("'{gtids}'")));
             set.push(("@slave_gtid_strict_mode", u8::from(self.gtid_strict).to_string()));
@@ -150,10 +150,12 @@ impl BinlogDump {
     /// server version does not support the kind of start position.
     pub fn request(&self, version: ServerVersion) -> Result<Vec<u8>, Error> {
         if self.server_id == 0 {
-            return Err(Error::usage("server_id 0 cannot replicate: choose one between 1 and 4294967295"));
+            return Err(Error::usage(
+                "server_id 0 is not valid for a replica: choose a value between 1 and 4294967295",
+            ));
         }
         if self.semi_sync && self.non_blocking {
-            return Err(Error::usage("a dump that ends at the end of the log cannot be semi-synchronous"));
+            return Err(Error::usage("a dump that stops at the end of the binlog cannot be semi-synchronous"));
         }
         let mut flags = 0;
         if self.non_blocking {
@@ -165,16 +167,16 @@ impl BinlogDump {
             flags |= DUMP_ANNOTATE_ROWS;
         }
         match &self.start {
-            DumpStart::Gtid(_) if version.is_mariadb() => {
-                Err(Error::usage("MariaDB has no sets of MySQL's GTIDs: start by its own GTIDs, or by a position"))
-            }
+            DumpStart::Gtid(_) if version.is_mariadb() => Err(Error::usage(
+                "MariaDB does not support MySQL GTID sets: start from a MariaDB GTID or a binlog file position",
+            )),
             DumpStart::Gtid(set) if set.get(7) == Some(&1) && !version.is_at_least(Flavor::MySql, (8, 3, 0)) => {
-                Err(Error::usage("GTIDs with tags are not known to servers before 8.3"))
+                Err(Error::usage("tagged GTIDs require MySQL 8.3 or later"))
             }
             DumpStart::Gtid(set) => Ok(command::binlog_dump_gtid(set, flags, self.server_id)),
-            DumpStart::MariaGtid(_) if !version.is_mariadb() => {
-                Err(Error::usage("MySQL has none of MariaDB's GTIDs: start by a set of its own, or by a position"))
-            }
+            DumpStart::MariaGtid(_) if !version.is_mariadb() => Err(Error::usage(
+                "MySQL does not support MariaDB GTIDs: start from a MySQL GTID set or a binlog file position",
+            )),
             DumpStart::MariaGtid(_) => command::binlog_dump("", 4, flags, self.server_id),
             DumpStart::Position { file, position } => command::binlog_dump(file, *position, flags, self.server_id),
         }
@@ -296,9 +298,9 @@ mod tests {
             (BinlogDump { start: at(1 << 32), ..dump() }, NEW, "beyond 4 GiB"),
             (BinlogDump { start: at(1 << 32), ..dump() }, MARIA, "beyond 4 GiB"),
             (BinlogDump { semi_sync: true, ..maria() }, MARIA, "cannot be semi-synchronous"),
-            (dump(), MARIA, "MariaDB has no sets"),
-            (maria(), NEW, "MySQL has none"),
-            (BinlogDump { start: tagged.clone(), ..dump() }, "8.0.44", "before 8.3"),
+            (dump(), MARIA, "MariaDB does not support MySQL GTID sets"),
+            (maria(), NEW, "MySQL does not support MariaDB GTIDs"),
+            (BinlogDump { start: tagged.clone(), ..dump() }, "8.0.44", "require MySQL 8.3 or later"),
         ] {
             let e = request(dump, server).unwrap_err();
             assert!(e.contains(why), "{server}: {e}");

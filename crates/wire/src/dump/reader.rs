@@ -64,7 +64,7 @@ impl DumpReader {
             }
             Reply::Eof => Err(Error::new(Kind::Transport { during: DURING, target: None, source: ended_by_server() })),
             Reply::Err => Err(Error::server(DURING, parse_err(&packet).map_err(malformed)?)),
-            _ => Err(Error::unexpected(DURING, "a packet that has no place there")),
+            _ => Err(Error::unexpected(DURING, "an unexpected packet")),
         }
     }
 }
@@ -86,7 +86,7 @@ fn mark(packet: &[u8]) -> Option<bool> {
 fn ended_by_server() -> std::io::Error {
     std::io::Error::new(
         std::io::ErrorKind::UnexpectedEof,
-        "the server ended the dump: it is going down, or another replica has the same uuid or server id",
+        "the server ended the dump: it is shutting down, or another replica has the same UUID or server id",
     )
 }
 

@@ -45,17 +45,20 @@ impl ClientCertificate {
         let read = |path| read_pem(path).map(Zeroizing::new).map_err(|e| unusable(path, &e.to_string()));
         let chain = CertificateDer::pem_slice_iter(&read(&self.chain)?).collect::<Result<Vec<_>, _>>();
         let chain = chain.ok().filter(|chain| !chain.is_empty());
-        let chain = chain.ok_or_else(|| unusable(&self.chain, "it holds no certificate in PEM form"))?;
+        let chain = chain.ok_or_else(|| unusable(&self.chain, "the file contains no PEM certificate"))?;
         // The parser's errors may quote the key.
         let key = PrivateKeyDer::from_pem_slice(&read(&self.key)?).map_err(|_| {
-            unusable(&self.key, "it holds no key in PEM form without a passphrase (`openssl pkey` takes one off)")
+            unusable(&self.key, "the file contains no unencrypted PEM key (remove a passphrase with `openssl pkey`)")
         })?;
         let key = any_supported_type(&key)
-            .map_err(|_| unusable(&self.key, "the key must be RSA of at least 2048 bits, ECDSA or Ed25519"))?;
+            .map_err(|_| unusable(&self.key, "the key must be RSA (at least 2048 bits), ECDSA or Ed25519"))?;
         let pair = CertifiedKey::new(chain, key);
         // Certificates of X.509 version 1 cannot be compared, and servers take them.
         if pair.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
-            return Err(unusable(&self.key, &format!("it is not the key of {}", self.chain.display())));
+            return Err(unusable(
+                &self.key,
+                &format!("the key does not match the certificate {}", self.chain.display()),
+            ));
         }
         Ok(pair)
     }

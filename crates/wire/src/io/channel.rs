@@ -73,7 +73,7 @@ impl Channel {
             && self.place.is_none()
             && large.is_large(bytes)
         {
-            match within(large.patience, "waiting for room for a large packet", large.place()).await {
+            match within(large.patience, "waiting for memory for a large packet", large.place()).await {
                 Ok(place) => self.place = place,
                 Err(timeout) => {
                     self.broken = true;
@@ -99,7 +99,7 @@ impl Channel {
         Error: From<E>,
     {
         if !self.input.is_empty() {
-            return Err(Error::unexpected("changing to TLS", "bytes ahead of the TLS handshake"));
+            return Err(Error::unexpected("switching to TLS", "unexpected data before the TLS handshake"));
         }
         self.stream = wrap(self.stream).await?;
         Ok(self)
@@ -454,7 +454,7 @@ mod tests {
         });
         let _place = large.place().await;
         let error = channel.receive("test").await.unwrap_err();
-        assert!(error.is_transport() && error.to_string().contains("room for a large packet"), "{error}");
+        assert!(error.is_transport() && error.to_string().contains("memory for a large packet"), "{error}");
         assert!(channel.receive("test").await.is_err());
     }
 

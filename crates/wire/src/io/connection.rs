@@ -129,14 +129,14 @@ impl Connection {
                 Action::StartTls(payload) => {
                     channel.send(&payload).await?;
                     let Some(tls) = tls.take() else {
-                        return Err(Error::usage("TLS was not asked for"));
+                        return Err(Error::usage("TLS was not requested"));
                     };
                     let mut certificate = None;
                     let found = &mut certificate;
                     channel = channel.wrap(|stream| tls.handshake(stream, found)).await?;
                     match certificate {
                         Some(certificate) => connect.tls_ready(certificate)?,
-                        None => return Err(Error::usage("TLS without a certificate")),
+                        None => return Err(Error::usage("the server did not present a TLS certificate")),
                     }
                 }
                 Action::Encrypt { public_key_pem, plaintext } => {
@@ -244,10 +244,7 @@ impl Connection {
         while let Some(row) = rows.next().await? {
             size = size.saturating_add(row.packet().len());
             if size > QUERY_ALL_LIMIT {
-                return Err(Error::new(Kind::Limit {
-                    what: "a result that is read as a whole",
-                    limit: QUERY_ALL_LIMIT,
-                }));
+                return Err(Error::new(Kind::Limit { what: "a buffered result set", limit: QUERY_ALL_LIMIT }));
             }
             result.push(&row)?;
         }
@@ -313,7 +310,7 @@ impl Connection {
 
     /// Reads one packet of the answer and gives it too. Safe to cancel.
     pub(super) async fn step_with_packet(&mut self) -> Result<(QueryEvent, Bytes), Error> {
-        let packet = self.channel.receive("waiting for the server's answer").await?;
+        let packet = self.channel.receive("waiting for the server's response").await?;
         let Some(Answer::Results(reader)) = &mut self.answer else {
             return Err(Error::usage("no statement is running"));
         };

@@ -99,7 +99,7 @@ impl<'c> Cursor<'c> {
     async fn fetch(&mut self) -> Result<(), Error> {
         if !core::mem::take(&mut self.moved) {
             self.place = Place::After;
-            return Err(Error::unexpected("fetching from a cursor", "neither rows nor their end"));
+            return Err(Error::unexpected("fetching from a cursor", "neither rows nor an end-of-rows packet"));
         }
         self.connection.channel.send_command(&command::fetch(self.statement_id, self.batch)).await?;
         self.connection.answer = Some(Answer::Results(ResultReader::fetched(self.connection.session.capabilities)));

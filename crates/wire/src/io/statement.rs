@@ -61,7 +61,7 @@ impl Connection {
         // MySQL 9.7.4 sends no rows then, puts an OK in place of their end, and adds the rows to the next cursor.
         if statement.cursor.load(Ordering::Relaxed) {
             return Err(Error::usage(
-                "a statement that had a cursor cannot be executed without one: prepare it once more for that",
+                "a statement that was used with a cursor cannot be executed without one: prepare it again",
             ));
         }
         self.start(&command::execute(statement.prepared.id, params), RowFormat::Binary).await?;
@@ -117,7 +117,7 @@ impl Connection {
         if params.len() == usize::from(statement.prepared.params) {
             Ok(())
         } else {
-            Err(Error::usage("a statement was given another number of parameters than it has placeholders"))
+            Err(Error::usage("the number of parameters does not match the statement's placeholders"))
         }
     }
 
@@ -125,7 +125,7 @@ impl Connection {
         if statement.connection_id == self.session.connection_id {
             Ok(())
         } else {
-            Err(Error::usage("a statement was prepared by another connection"))
+            Err(Error::usage("the statement was prepared on another connection"))
         }
     }
 

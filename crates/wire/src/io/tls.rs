@@ -45,14 +45,14 @@ impl Tls {
         };
         if compare_name && name.is_none() {
             return Err(Error::new(Kind::Tls {
-                what: "ssl_mode verify-identity needs a host that is a DNS name or an address",
+                what: "ssl_mode verify-identity requires the host to be a DNS name or an IP address",
                 source: None,
             }));
         }
         let verifier = Arc::new(ChainVerifier { roots, compare_name, provider: Arc::clone(&provider) });
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map_err(|e| failed("no protocol version", e))?
+            .map_err(|e| failed("no supported protocol version", e))?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
         let config = match &options.client_certificate {
@@ -93,8 +93,8 @@ impl Tls {
     }
 }
 
-const CERTIFICATE_REFUSED: &str =
-    "the server wants a client certificate that has not expired and comes from an authority that it knows";
+const CERTIFICATE_REFUSED: &str = "the server requires a client certificate that has not expired and is signed by a \
+                                   CA that it trusts";
 
 const fn is_about_certificate(alert: rustls::AlertDescription) -> bool {
     use rustls::AlertDescription as A;
@@ -128,26 +128,28 @@ fn why(error: &rustls::Error) -> &'static str {
     use rustls::{AlertDescription as A, CertificateError as C, PeerIncompatible as P};
     match error {
         rustls::Error::InvalidCertificate(C::NotValidForName | C::NotValidForNameContext { .. }) => {
-            "the certificate is for another host, or names none, as the ones that MySQL makes for itself: verify-ca does not \
-             compare the name"
+            "the certificate does not match the host name (MySQL's auto-generated certificates contain none): use \
+             ssl_mode verify-ca to skip the host name check"
         }
-        rustls::Error::InvalidCertificate(C::UnknownIssuer) => "the certificate does not come from a CA of ssl_ca",
+        rustls::Error::InvalidCertificate(C::UnknownIssuer) => "the certificate is not signed by a CA in ssl_ca",
         rustls::Error::InvalidCertificate(C::Expired | C::ExpiredContext { .. }) => "the certificate has expired",
         rustls::Error::InvalidCertificate(C::Other(other)) if other.to_string().contains("UnsupportedCertVersion") => {
-            "the certificate is of X.509 version 1 (MariaDB 11.4.0 and 11.4.1 make such): give the server another one"
+            "X.509 version 1 certificates are not supported (MariaDB 11.4.0 and 11.4.1 generate them): install \
+             another certificate on the server"
         }
         rustls::Error::AlertReceived(A::HandshakeFailure | A::InsufficientSecurity)
         | rustls::Error::PeerIncompatible(
             P::NoCipherSuitesInCommon | P::NoKxGroupsInCommon | P::NoSignatureSchemesInCommon,
         ) => {
-            "the server and this client have no cipher in common: let the server take one with ECDHE and AES-GCM or ChaCha20, such as \
-             ECDHE-RSA-AES128-GCM-SHA256 (its ssl_cipher, on a managed server in its list of TLS parameters)"
+            "the server and this client have no cipher in common: enable a cipher with ECDHE and AES-GCM or ChaCha20, \
+             such as ECDHE-RSA-AES128-GCM-SHA256, in the server's ssl_cipher (on a managed server, in its TLS \
+             parameters)"
         }
         rustls::Error::AlertReceived(A::ProtocolVersion)
         | rustls::Error::PeerIncompatible(_)
         | rustls::Error::InvalidMessage(_) => {
-            "the server and this client have no TLS version in common: it needs 1.2 or later, and MySQL 5.6 and some 5.7 \
-             end at 1.1; use ssl_mode disabled over a network that is safe by other means"
+            "the server and this client have no TLS version in common: the client requires 1.2 or later, but MySQL \
+             5.6 and some 5.7 builds support only up to 1.1; use ssl_mode disabled if the network is otherwise secure"
         }
         rustls::Error::AlertReceived(alert) if is_about_certificate(*alert) => CERTIFICATE_REFUSED,
         _ => "the handshake failed",
@@ -177,10 +179,10 @@ fn roots(path: &std::path::Path) -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&pem) {
         let certificate = certificate.map_err(|e| failed("ssl_ca is not a PEM file", e))?;
-        roots.add(certificate).map_err(|e| failed("ssl_ca holds a certificate that cannot be used", e))?;
+        roots.add(certificate).map_err(|e| failed("ssl_ca contains an unusable certificate", e))?;
     }
     if roots.is_empty() {
-        return Err(Error::new(Kind::Tls { what: "ssl_ca holds no certificate", source: None }));
+        return Err(Error::new(Kind::Tls { what: "ssl_ca contains no certificate", source: None }));
     }
     Ok(roots)
 }

@@ -184,7 +184,7 @@ mod tests {
         // A byte too many is noticed after the last value.
         let long = [&packet[..], &[0]].concat();
         let mut values = Values::new(&long, &columns, RowFormat::Text).skip(3);
-        assert_eq!(values.next().unwrap().unwrap_err().to_string(), "row: 1 bytes after its end");
+        assert_eq!(values.next().unwrap().unwrap_err().to_string(), "row: unexpected trailing data (1 left)");
         assert!(values.next().is_none());
     }
 
