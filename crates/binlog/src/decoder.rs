@@ -227,16 +227,16 @@ impl EventDecoder {
             EventType::TRANSACTION_CONTEXT | EventType::VIEW_CHANGE => "group-replication",
             EventType::AURORA_99 | EventType::AURORA_PADDING => "aurora",
             EventType::PARTIAL_ROW_DATA => {
-                return Err(place.unsupported("a row event in fragments (binlog_row_event_fragment_threshold)"));
+                return Err(place.unsupported("a fragmented row event (binlog_row_event_fragment_threshold)"));
             }
             EventType::START_V3
             | EventType::SLAVE
             | EventType::LOAD
             | EventType::CREATE_FILE
             | EventType::EXEC_LOAD
-            | EventType::NEW_LOAD => return Err(place.unsupported("a log of MySQL 4")),
+            | EventType::NEW_LOAD => return Err(place.unsupported("the MySQL 4 binlog format")),
             EventType::PRE_GA_WRITE_ROWS | EventType::PRE_GA_UPDATE_ROWS | EventType::PRE_GA_DELETE_ROWS => {
-                return Err(place.unsupported("a row event of a 5.1 pre-release"));
+                return Err(place.unsupported("a row event from a MySQL 5.1 pre-release"));
             }
             _ if header.flags & EventHeader::IGNORABLE != 0 => "unknown-ignorable",
             _ => return Err(place.unknown()),

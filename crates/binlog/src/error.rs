@@ -143,7 +143,7 @@ impl From<SchemaMismatch> for Error {
 
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} event ending at log position {}", self.event, self.log_pos)
+        write!(f, "{} event ending at binlog position {}", self.event, self.log_pos)
     }
 }
 
@@ -154,21 +154,23 @@ impl fmt::Display for Error {
                 write!(f, "{place}: {} is not supported", source.field)
             }
             Kind::Malformed { place, source } => {
-                write!(f, "malformed {place}, at its byte {}", place.end.saturating_sub(source.left))
+                write!(f, "malformed {place}, at byte {} of the event", place.end.saturating_sub(source.left))
             }
             Kind::Checksum { place, stated, computed } => {
-                write!(f, "{place}: its CRC32 is 0x{computed:08x}, the log says 0x{stated:08x}")
+                write!(f, "{place}: CRC32 mismatch: computed 0x{computed:08x}, but the binlog has 0x{stated:08x}")
             }
             Kind::Unsupported { place, what } => write!(f, "{place}: {what} is not supported"),
             Kind::Unknown { place } => write!(f, "{place}: unknown event type without the IGNORABLE flag"),
-            Kind::Collation { place, id } => write!(f, "{place}: collation id {id} is of no known character set"),
-            Kind::Limit { what, limit } => write!(f, "{what} is over the limit of {limit} bytes"),
+            Kind::Collation { place, id } => {
+                write!(f, "{place}: collation id {id} does not belong to a known character set")
+            }
+            Kind::Limit { what, limit } => write!(f, "{what} exceeds the limit of {limit} bytes"),
             Kind::Mismatch(m) => m.fmt(f),
-            Kind::Compressed { place, .. } => write!(f, "{place}: its payload does not decompress"),
+            Kind::Compressed { place, .. } => write!(f, "{place}: cannot decompress the payload"),
             Kind::File { offset, what } => write!(f, "offset {offset}: {what}"),
             Kind::Cut { offset, event, length, there } => write!(
                 f,
-                "offset {offset}: the file ends inside an event of type {event}: {there} of its {length} bytes are there"
+                "offset {offset}: the file ends inside an event of type {event}, after {there} of {length} bytes"
             ),
             Kind::Io { offset, .. } => write!(f, "offset {offset}: the file cannot be read"),
         }

@@ -1,4 +1,4 @@
-//! Binlog files.
+//! Reads events from binlog files.
 
 use std::io::Read;
 
@@ -43,7 +43,10 @@ impl<R: Read> BinlogFile<R> {
         match file.waiting().first_chunk() {
             Some(&MAGIC) => {}
             Some(&ENCRYPTED) => {
-                return Err(Error::file(0, "an encrypted binlog (binlog_encryption=ON); read it from the server"));
+                return Err(Error::file(
+                    0,
+                    "the binlog file is encrypted (binlog_encryption=ON); read it from the server",
+                ));
             }
             _ => return Err(Error::file(0, "not a binlog file")),
         }
@@ -87,7 +90,7 @@ impl<R: Read> BinlogFile<R> {
         if self.encrypted {
             return Err(Error::file(
                 self.offset,
-                "encrypted from here on (encrypt_binlog=ON); read it from the server",
+                "the rest of the file is encrypted (encrypt_binlog=ON); read it from the server",
             ));
         }
         let cut = "the file ends inside an event";
@@ -100,7 +103,7 @@ impl<R: Read> BinlogFile<R> {
         let event = EventType(*ty);
         let length = usize::try_from(u32::from_le_bytes([*l0, *l1, *l2, *l3])).unwrap_or(usize::MAX);
         if length < EventHeader::LEN {
-            return Err(Error::file(self.offset, "the event's length is less than its header"));
+            return Err(Error::file(self.offset, "the event length is smaller than the event header"));
         }
         if length > self.max_event {
             return Err(Error::limit("an event", self.max_event as u64));
@@ -196,7 +199,7 @@ mod tests {
         for _ in 0..2 {
             assert_eq!(
                 file.next().unwrap_err().to_string(),
-                "offset 40: encrypted from here on (encrypt_binlog=ON); read it from the server"
+                "offset 40: the rest of the file is encrypted (encrypt_binlog=ON); read it from the server"
             );
         }
         // Without anything behind it there is nothing to refuse.
@@ -211,15 +214,15 @@ mod tests {
             (&b""[..], "offset 0: not a binlog file"),
             (b"\xfebi", "offset 0: not a binlog file"),
             (b"PK\x03\x04", "offset 0: not a binlog file"),
-            (b"\xfdbin", "offset 0: an encrypted binlog (binlog_encryption=ON); read it from the server"),
+            (b"\xfdbin", "offset 0: the binlog file is encrypted (binlog_encryption=ON); read it from the server"),
         ] {
             assert_eq!(BinlogFile::new(log, 100).unwrap_err().to_string(), text);
         }
         for (tail, text) in [
-            (event(18, 0), "offset 4: the event's length is less than its header"),
-            (event(101, 0), "an event is over the limit of 100 bytes"),
-            (event(u32::MAX, 0), "an event is over the limit of 100 bytes"),
-            (event(50, 0), "offset 4: the file ends inside an event of type UNKNOWN (0): 19 of its 50 bytes are there"),
+            (event(18, 0), "offset 4: the event length is smaller than the event header"),
+            (event(101, 0), "an event exceeds the limit of 100 bytes"),
+            (event(u32::MAX, 0), "an event exceeds the limit of 100 bytes"),
+            (event(50, 0), "offset 4: the file ends inside an event of type UNKNOWN (0), after 19 of 50 bytes"),
             (vec![0; 5], "offset 4: the file ends inside an event"),
         ] {
             let log = [&MAGIC[..], &tail].concat();

@@ -88,10 +88,10 @@ macro_rules! event_types {
 }
 
 event_types! {
-    START_V3 = 1, "Start of a log before MySQL 5.0.";
+    START_V3 = 1, "Start of a binlog file before MySQL 5.0.";
     QUERY = 2, "A statement.";
     STOP = 3, "Server shutdown.";
-    ROTATE = 4, "The next file.";
+    ROTATE = 4, "Names the next binlog file.";
     INTVAR = 5, "Insert id of the next statement.";
     LOAD = 6, "LOAD DATA before 5.0.";
     SLAVE = 7, "Never written.";
@@ -106,17 +106,17 @@ event_types! {
     XID = 16, "Commit.";
     BEGIN_LOAD_QUERY = 17, "Data of LOAD DATA.";
     EXECUTE_LOAD_QUERY = 18, "LOAD DATA as a statement.";
-    TABLE_MAP = 19, "A table that row events name by id.";
+    TABLE_MAP = 19, "Describes a table that row events refer to by id.";
     PRE_GA_WRITE_ROWS = 20, "Rows of 5.1 pre-releases.";
     PRE_GA_UPDATE_ROWS = 21, "Rows of 5.1 pre-releases.";
     PRE_GA_DELETE_ROWS = 22, "Rows of 5.1 pre-releases.";
     WRITE_ROWS_V1 = 23, "Inserted rows.";
     UPDATE_ROWS_V1 = 24, "Updated rows.";
     DELETE_ROWS_V1 = 25, "Deleted rows.";
-    INCIDENT = 26, "The log may lack events.";
-    HEARTBEAT = 27, "Sign of life with the low 32 bits of the position.";
-    IGNORABLE = 28, "To be skipped.";
-    ROWS_QUERY = 29, "The statement that made the rows.";
+    INCIDENT = 26, "Events may be missing from the binlog.";
+    HEARTBEAT = 27, "A heartbeat with the low 32 bits of the position.";
+    IGNORABLE = 28, "An event that can be skipped.";
+    ROWS_QUERY = 29, "The statement that produced the row events.";
     WRITE_ROWS = 30, "Inserted rows.";
     UPDATE_ROWS = 31, "Updated rows.";
     DELETE_ROWS = 32, "Deleted rows.";
@@ -126,13 +126,13 @@ event_types! {
     TRANSACTION_CONTEXT = 36, "Group replication.";
     VIEW_CHANGE = 37, "Group replication.";
     XA_PREPARE = 38, "End of a prepared XA transaction.";
-    PARTIAL_UPDATE_ROWS = 39, "Updated rows with JSON differences.";
+    PARTIAL_UPDATE_ROWS = 39, "Updated rows with partial JSON updates.";
     TRANSACTION_PAYLOAD = 40, "A compressed transaction.";
-    HEARTBEAT_V2 = 41, "Sign of life with the whole position.";
+    HEARTBEAT_V2 = 41, "A heartbeat with the full position.";
     GTID_TAGGED = 42, "Start of a transaction, with a tag.";
-    AURORA_99 = 99, "Amazon Aurora's own.";
+    AURORA_99 = 99, "Specific to Amazon Aurora.";
     AURORA_PADDING = 100, "Amazon Aurora: padding.";
-    ANNOTATE_ROWS = 160, "MariaDB: the statement that made the rows.";
+    ANNOTATE_ROWS = 160, "MariaDB: the statement that produced the row events.";
     BINLOG_CHECKPOINT = 161, "MariaDB: oldest file needed for recovery.";
     MARIADB_GTID = 162, "MariaDB: start of a transaction.";
     GTID_LIST = 163, "MariaDB: GTIDs of all earlier files.";

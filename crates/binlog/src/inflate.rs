@@ -43,7 +43,7 @@ impl Inflater {
         let mut r = Reader::new(packed);
         let size = size(&mut r).map_err(|e| place.malformed(e))?;
         let size = usize::try_from(size).ok().filter(|n| *n <= self.max);
-        let size = size.ok_or_else(|| Error::limit("a compressed event when opened", self.max as u64))?;
+        let size = size.ok_or_else(|| Error::limit("a decompressed event", self.max as u64))?;
         self.buffer.clear();
         self.buffer.shrink_to(KEEP);
         self.zlib.reset(true);
@@ -100,5 +100,5 @@ fn size(r: &mut Reader<'_>) -> Result<u64, ParseError> {
     if head & 0x70 != 0 {
         return Err(r.error("compression algorithm", ParseErrorKind::Unsupported));
     }
-    r.uint_be(n, "size when opened")
+    r.uint_be(n, "uncompressed size")
 }

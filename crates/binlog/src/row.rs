@@ -142,7 +142,7 @@ impl<'a, 't> Rows<'a, 't> {
     #[inline]
     fn change(&mut self) -> Result<RowChange<'a, 't>, ParseError> {
         if self.columns != self.schema.columns.len() {
-            return Err(self.rest.error("column count against the schema", ParseErrorKind::BadLength));
+            return Err(self.rest.error("column count compared with the schema", ParseErrorKind::BadLength));
         }
         let left = self.rest.left();
         let before = self.row(self.before)?;

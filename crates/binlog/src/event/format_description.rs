@@ -71,7 +71,9 @@ impl<'a> FormatDescription<'a> {
         let server_version =
             core::str::from_utf8(name).map_err(|_| r.error("server version", ParseErrorKind::BadUtf8))?;
         if server_version.contains("-a_drop") {
-            return Err(r.error("a log of a pre-release with other event numbers", ParseErrorKind::Unsupported));
+            return Err(
+                r.error("a binlog from a pre-release with different event type codes", ParseErrorKind::Unsupported)
+            );
         }
         let created = r.u32_le("created")?;
         let header_length = r.u8("header length")?;

@@ -128,7 +128,9 @@ impl PayloadReader {
         let (mut input, mut opened) = (payload.payload, 0);
         if payload.compression == Compression::Zstd {
             if cfg!(not(feature = "zstd")) {
-                return Err(payload.place.unsupported("zstd without the feature `zstd` of millstream-binlog"));
+                return Err(payload
+                    .place
+                    .unsupported("zstd compression without the feature `zstd` of millstream-binlog"));
             }
             let failed = |e| payload.place.compressed(e);
             if self.zstd.is_none() {

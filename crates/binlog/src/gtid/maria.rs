@@ -39,7 +39,7 @@ impl FromStr for MariaGtid {
 fn gtid(r: &mut Reader<'_>) -> Result<MariaGtid, ParseError> {
     let domain = r.parse("a domain and a dash", run(terminated(digits32, symbol("-"))))?;
     let server = r.parse("a server id and a dash", run(terminated(digits32, symbol("-"))))?;
-    let sequence = r.parse("a number from 1", run(verify(digits64, |n| *n > 0)))?;
+    let sequence = r.parse("a positive number", run(verify(digits64, |n| *n > 0)))?;
     Ok(MariaGtid { domain, server, sequence })
 }
 

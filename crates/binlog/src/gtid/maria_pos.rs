@@ -150,7 +150,7 @@ mod tests {
             assert!(bad.parse::<MariaGtidPos>().is_err(), "{bad}");
         }
         let e = "1-1-1,0-1-1,1-2-2".parse::<MariaGtidPos>().unwrap_err();
-        assert_eq!(e.to_string(), "not a GTID text at byte 12: expected one GTID for each domain");
+        assert_eq!(e.to_string(), "invalid GTID syntax at byte 12: expected one GTID for each domain");
     }
 
     fn some() -> impl Strategy<Value = MariaGtidPos> {

@@ -19,7 +19,7 @@ pub struct GtidTextError {
 
 impl fmt::Display for GtidTextError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "not a GTID text at byte {}: expected {}", self.at, self.what)
+        write!(f, "invalid GTID syntax at byte {}: expected {}", self.at, self.what)
     }
 }
 
@@ -86,7 +86,7 @@ fn interval(input: &[u8]) -> IResult<&[u8], (u64, u64), ParseError> {
 }
 
 const UUID: &str = "a UUID";
-const INTERVAL: &str = "a number from 1, or first-last";
+const INTERVAL: &str = "a positive number, or a range first-last";
 
 /// One UUID with its tags and intervals.
 fn uuid_group<'a>(r: &mut Reader<'a>, out: &mut GtidSet) -> Result<(), ParseError> {
@@ -152,7 +152,7 @@ impl FromStr for Gtid {
         whole(text, |r| {
             let uuid = r.parse(UUID, run(terminated(uuid, symbol(":"))))?;
             let tag = r.parse("a tag or a number", run(opt(terminated(tag_text_not_number, symbol(":")))))?;
-            let gno = r.parse("a number from 1", number)?;
+            let gno = r.parse("a positive number", number)?;
             Ok(Self { tsid: Tsid { uuid, tag: tag.unwrap_or_default() }, gno })
         })
     }

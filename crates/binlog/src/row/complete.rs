@@ -32,11 +32,11 @@ pub enum CompleteError {
 impl fmt::Display for CompleteError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self::Absent { column } | Self::Null { column } | Self::Json { column, .. }) = self;
-        write!(f, "the JSON document of column {} is logged as a difference", column.saturating_add(1))?;
+        write!(f, "column {} is logged as a partial JSON update", column.saturating_add(1))?;
         f.write_str(match self {
-            Self::Absent { .. } => " and the before image does not have it (binlog_row_image is not FULL)",
-            Self::Null { .. } => " and is NULL in the before image",
-            Self::Json { .. } => " that does not lead to a document",
+            Self::Absent { .. } => ", but the before image does not contain the column (binlog_row_image is not FULL)",
+            Self::Null { .. } => ", but its value in the before image is NULL",
+            Self::Json { .. } => " that cannot be applied",
         })
     }
 }

@@ -47,7 +47,7 @@ impl<'a> Definition<'a> {
         }
         let types = r.bytes(count, "column types")?;
         if r.is_empty() {
-            return Err(r.error("a table map of a 5.1 pre-release", ParseErrorKind::Unsupported));
+            return Err(r.error("a table map from a MySQL 5.1 pre-release", ParseErrorKind::Unsupported));
         }
         let meta_len = r.lenenc_len("metadata length")?;
         let mut meta = r.sub(meta_len, "column metadata")?;

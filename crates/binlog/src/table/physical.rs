@@ -98,7 +98,7 @@ pub(super) fn read_physical(ty: u8, meta: &mut Reader<'_>) -> Result<Physical, P
         }
         _ => {
             let what = match ty {
-                0 => "DECIMAL column of before MySQL 5.0",
+                0 => "a DECIMAL column in the format from before MySQL 5.0",
                 20 => "TYPED_ARRAY column",
                 _ => "column type",
             };
@@ -173,8 +173,8 @@ pub(super) fn old_temporal(p: Physical, hint: Option<&Column>, mariadb: bool) ->
         | (Some(Timestamp { fsp } | OldTimestamp { fsp }), code::OLD_TIMESTAMP) => *fsp,
         _ if !mariadb => 0,
         _ => {
-            let what = "TIME, DATETIME or TIMESTAMP column of MariaDB's old format without the catalog's word on its \
-                        fraction (ALTER TABLE ... FORCE with mysql56_temporal_format=ON converts it)";
+            let what = "a TIME, DATETIME or TIMESTAMP column in MariaDB's old format whose precision is not known \
+                        from the catalog (convert it with ALTER TABLE ... FORCE and mysql56_temporal_format=ON)";
             return Err(Reader::new(&[]).error(what, ParseErrorKind::Unsupported));
         }
     };

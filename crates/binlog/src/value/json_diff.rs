@@ -63,9 +63,13 @@ impl From<ParseError> for JsonDiffError {
 impl fmt::Display for JsonDiffError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Malformed(_) => f.write_str("a changed JSON document cannot be read"),
+            Self::Malformed(_) => f.write_str("cannot parse a JSON document in a partial update"),
             Self::Rejected { diff } => {
-                write!(f, "difference {} does not fit the JSON document", diff.saturating_add(1))
+                write!(
+                    f,
+                    "operation {} of the partial update does not apply to the JSON document",
+                    diff.saturating_add(1)
+                )
             }
         }
     }

@@ -24,7 +24,7 @@ const TIME_ZERO: u64 = 3_020_400;
 
 #[cold]
 fn bad(r: &Reader<'_>) -> ParseError {
-    r.error("temporal value of an old format", ParseErrorKind::BadLength)
+    r.error("old-format temporal value", ParseErrorKind::BadLength)
 }
 
 fn by_fsp<T: Copy>(table: [T; 7], fsp: u8, r: &Reader<'_>) -> Result<T, ParseError> {
@@ -33,7 +33,7 @@ fn by_fsp<T: Copy>(table: [T; 7], fsp: u8, r: &Reader<'_>) -> Result<T, ParseErr
 
 /// A whole number of units of the last digit, big endian, as microseconds.
 fn read_micros(bytes: usize, unit: u64, r: &mut Reader<'_>) -> Result<u64, ParseError> {
-    let units = r.uint_be(bytes, "temporal value of an old format")?;
+    let units = r.uint_be(bytes, "old-format temporal value")?;
     units.checked_mul(unit).ok_or_else(|| bad(r))
 }
 
@@ -41,7 +41,7 @@ fn read_micros(bytes: usize, unit: u64, r: &mut Reader<'_>) -> Result<u64, Parse
 /// -839:00:00.
 pub(super) fn read_old_time(fsp: u8, r: &mut Reader<'_>) -> Result<Time, ParseError> {
     let (negative, seconds, micros) = if fsp == 0 {
-        let value = (r.u24_le("TIME of the old format")? << 8).cast_signed() >> 8;
+        let value = (r.u24_le("old-format TIME")? << 8).cast_signed() >> 8;
         let size = value.unsigned_abs();
         let (hours, minutes, seconds) = (size / 10_000, size / 100 % 100, size % 100);
         if minutes > 59 || seconds > 59 {
@@ -71,7 +71,7 @@ pub(super) fn read_old_time(fsp: u8, r: &mut Reader<'_>) -> Result<Time, ParseEr
 /// month, day of 32, hour, minute and second as one number of units.
 pub(super) fn read_old_datetime(fsp: u8, r: &mut Reader<'_>) -> Result<DateTime, ParseError> {
     let (year, month, day, clock, micros) = if fsp == 0 {
-        let v = r.u64_le("DATETIME of the old format")?;
+        let v = r.u64_le("old-format DATETIME")?;
         let (date, clock) = (v / 1_000_000, v % 1_000_000);
         let clock = [clock / 10_000, clock / 100 % 100, clock % 100];
         (date / 10_000, date / 100 % 100, date % 100, clock, 0)
@@ -98,9 +98,9 @@ pub(super) fn read_old_datetime(fsp: u8, r: &mut Reader<'_>) -> Result<DateTime,
 /// Seconds, little endian without a fraction and big endian before one.
 pub(super) fn read_old_timestamp(fsp: u8, r: &mut Reader<'_>) -> Result<Timestamp, ParseError> {
     if fsp == 0 {
-        return Ok(Timestamp { seconds: u64::from(r.u32_le("TIMESTAMP of the old format")?), micros: 0 });
+        return Ok(Timestamp { seconds: u64::from(r.u32_le("old-format TIMESTAMP")?), micros: 0 });
     }
-    let seconds = r.uint_be(4, "TIMESTAMP of the old format")?;
+    let seconds = r.uint_be(4, "old-format TIMESTAMP")?;
     let micros = read_micros(by_fsp(FRACTION_BYTES, fsp, r)?, by_fsp(UNIT, fsp, r)?, r)?;
     if micros > 999_999 {
         return Err(bad(r));
