@@ -1,4 +1,4 @@
-//! Addresses: `mysql://…`, `http://…`, `host:port`.
+//! Parses server addresses: `mysql://…`, `http://…` and `host:port`.
 
 use core::fmt;
 
@@ -9,7 +9,7 @@ use crate::config::Password;
 /// A host and a port.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HostPort {
-    /// Name or address; IPv6 without its brackets.
+    /// The host name or IP address. An IPv6 address has no brackets here.
     pub host: String,
     /// TCP port.
     pub port: u16,
@@ -28,9 +28,9 @@ impl fmt::Display for HostPort {
 /// `http://host:port` or `https://host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HttpEndpoint {
-    /// https.
+    /// Whether the scheme is `https`.
     pub tls: bool,
-    /// Where.
+    /// The host and port.
     pub at: HostPort,
 }
 
@@ -97,8 +97,8 @@ pub(crate) fn mysql_url(text: &str) -> Result<MysqlUrl, String> {
     };
     if !matches!(tail, "" | "/") {
         return Err(format!(
-            "has something after the port; it is {MYSQL_FORM} alone (ssl_mode and the like are keys of their own, \
-             and a / ? # or @ in a user name or password is written %2F %3F %23 %40)"
+            "has extra text after the port; use the form {MYSQL_FORM}. Options such as ssl_mode are separate keys. \
+             In a user name or password, write / ? # @ as %2F %3F %23 %40"
         ));
     }
     let (user, password) = match login.map(|l| l.split_once(':').map_or((l, None), |(u, p)| (u, Some(p)))) {
@@ -110,10 +110,14 @@ pub(crate) fn mysql_url(text: &str) -> Result<MysqlUrl, String> {
     for host in authority.split(',') {
         let host = host_port(host, Some(3306))?;
         if host.host.contains(',') {
-            return Err("has a comma inside a host: the commas between hosts stand in the URL itself".to_owned());
+            return Err(
+                "has a comma inside a host name; write the commas between hosts directly in the URL, not in a \
+                 variable"
+                    .to_owned(),
+            );
         }
         if hosts.contains(&host) {
-            return Err(format!("names the host {host} twice"));
+            return Err(format!("lists the host {host} twice"));
         }
         hosts.push(host);
     }
@@ -131,7 +135,7 @@ pub(crate) fn http_endpoint(text: &str, default_port: u16) -> Result<HttpEndpoin
         _ => return Err(form),
     };
     if rest.contains('@') {
-        return Err("must not hold a user or password; they are keys of their own".to_owned());
+        return Err("must not contain a user or password; use sink.user and sink.password".to_owned());
     }
     let authority = rest.strip_suffix('/').unwrap_or(rest);
     if authority.contains(['/', '?', '#']) {
@@ -149,13 +153,13 @@ pub(crate) fn host_port(text: &str, default_port: Option<u16>) -> Result<HostPor
         let port = match tail.strip_prefix(':') {
             Some(port) => Some(port),
             None if tail.is_empty() => None,
-            None => return Err("has something between \"]\" and the port".to_owned()),
+            None => return Err("has extra text between \"]\" and the port".to_owned()),
         };
         (decoded(host, "host")?, port)
     } else {
         match text.rsplit_once(':') {
             Some((host, _)) if host.contains(':') => {
-                return Err("an IPv6 address is written in brackets: [::1]:3306".to_owned());
+                return Err("has an IPv6 address without brackets; write it like [::1]:3306".to_owned());
             }
             Some((host, port)) => (decoded(host, "host")?, Some(port)),
             None => (decoded(text, "host")?, None),
@@ -168,7 +172,9 @@ pub(crate) fn host_port(text: &str, default_port: Option<u16>) -> Result<HostPor
     if host.starts_with('[') || host.matches(':').count() == 1 {
         return match port {
             None => host_port(&host, default_port),
-            Some(_) => Err("has one port inside its host (in a variable ${…}?) and another one behind it".to_owned()),
+            Some(_) => {
+                Err("has two ports: one in the host (possibly from a ${…} variable) and one after it".to_owned())
+            }
         };
     }
     if host.is_empty() {
@@ -177,7 +183,7 @@ pub(crate) fn host_port(text: &str, default_port: Option<u16>) -> Result<HostPor
     let port = match (port, default_port) {
         (Some(port), _) => match decoded(port, "port")?.parse() {
             Ok(port) if port > 0 => port,
-            _ => return Err("its port is not a number from 1 to 65535".to_owned()),
+            _ => return Err("has a port that is not a number from 1 to 65535".to_owned()),
         },
         (None, Some(port)) => port,
         (None, None) => return Err("must be of the form host:port".to_owned()),
@@ -188,7 +194,7 @@ pub(crate) fn host_port(text: &str, default_port: Option<u16>) -> Result<HostPor
 fn decoded(text: &str, what: &str) -> Result<String, String> {
     match percent_decode_str(text).decode_utf8() {
         Ok(text) => Ok(text.into_owned()),
-        Err(_) => Err(format!("its {what} is not UTF-8 after percent-decoding")),
+        Err(_) => Err(format!("has a {what} that is not valid UTF-8 after percent-decoding")),
     }
 }
 

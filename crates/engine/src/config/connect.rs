@@ -1,4 +1,4 @@
-//! The configuration as the options of the two clients.
+//! Converts the configuration into connection options for the MySQL and Doris clients.
 
 use millstream_doris_sink::{ClientOptions, DorisClient, SinkError};
 use millstream_wire::ConnectOptions;
@@ -16,18 +16,18 @@ const fn ssl_mode(mode: SslMode) -> millstream_wire::SslMode {
 }
 
 impl Source {
-    /// Where the source may be, in the order in which hosts are tried.
+    /// The addresses of the source, in the order in which they are tried.
     pub fn addresses(&self) -> impl Iterator<Item = Address> {
         [self.address.clone()].into_iter().chain(self.others.iter().cloned().map(Address::Tcp))
     }
 
-    /// How to connect to the first host.
+    /// The connection options for the first host.
     #[must_use]
     pub fn connect_options(&self) -> ConnectOptions {
         self.connect_options_to(&self.address)
     }
 
-    /// How to connect to one of [`Self::addresses`].
+    /// The connection options for one of [`Self::addresses`].
     #[must_use]
     pub fn connect_options_to(&self, address: &Address) -> ConnectOptions {
         let options = match address {
@@ -56,10 +56,10 @@ impl Source {
 }
 
 impl Config {
-    /// A client of the sink's cluster; `None` for another sink.
+    /// Creates a client for the Doris cluster. Returns `None` if the sink is not Doris.
     ///
     /// # Errors
-    /// When a setting cannot be used.
+    /// A connection setting is invalid.
     pub fn doris_client(&self) -> Result<Option<DorisClient>, SinkError> {
         let Sink::Doris(doris) = &self.sink else { return Ok(None) };
         let login = doris.password.login();
@@ -76,7 +76,7 @@ impl Config {
 }
 
 impl Doris {
-    /// How to reach the cluster.
+    /// The connection options for the Doris cluster.
     #[must_use]
     pub fn client_options(&self) -> ClientOptions {
         let texts = |list: &[crate::config::HttpEndpoint]| list.iter().map(ToString::to_string).collect();

@@ -1,8 +1,10 @@
+//! Collects and reports configuration errors.
+
 use core::fmt;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-/// What is wrong with a configuration: every problem at once, each with its file, its key and the way out.
+/// All problems found in a configuration. Each one is shown with its file, its key and how to fix it.
 #[derive(Debug)]
 pub struct ConfigError(Box<Inner>);
 
@@ -13,12 +15,12 @@ struct Inner {
     source: Option<std::io::Error>,
 }
 
-/// One problem of a configuration file.
+/// One problem in a configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// The key it is about, dotted (`source.url`); empty when it is about the file as a whole.
+    /// The dotted key, such as `source.url`. Empty if the problem concerns the whole file.
     pub key: String,
-    /// What is wrong and what is allowed. Never a value that may hold a secret.
+    /// What is wrong and what is allowed. Never includes a value that may contain a secret.
     pub message: String,
 }
 

@@ -1,4 +1,4 @@
-//! `${NAME}` and `${file:PATH}` in string values.
+//! Expands `${NAME}` and `${file:PATH}` in string values.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -48,8 +48,8 @@ fn value_of(name: &str, env: &dyn Fn(&str) -> Option<String>) -> Result<String, 
         Some(path) => text_file::secret(path),
         None if is_name(name) => env(name).ok_or_else(|| format!("the environment variable {name} is not set")),
         // It may be a part of a password, so it is not quoted.
-        None => Err("what stands in \"${…}\" is not a variable's name (letters, digits, _), nor file:PATH; write \"$${\" for a \
-                     literal \"${\""
+        None => Err("\"${…}\" must contain a variable name (ASCII letters, digits, _) or file:PATH; write \"$${\" \
+                     for a literal \"${\""
             .to_owned()),
     }
 }
@@ -91,7 +91,7 @@ mod tests {
             ("x${EMPTY}y", Context::Plain, Ok("xy")),
             ("${NOPE}", Context::Plain, Err("the environment variable NOPE is not set")),
             ("${PW", Context::Plain, Err("\"${\" without \"}\"")),
-            ("${a b}", Context::Plain, Err("is not a variable's name")),
+            ("${a b}", Context::Plain, Err("must contain a variable name")),
         ] {
             match (expand(text, context, &env), want) {
                 (Ok(got), Ok(want)) => assert_eq!(got, want, "{text}"),

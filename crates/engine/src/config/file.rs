@@ -1,4 +1,5 @@
-//! The first layer: what was typed, checked key by key; defaults and what the keys mean together come in `resolve`.
+//! Reads the configuration file and validates each key separately. `resolve` then applies defaults and checks
+//! combinations of keys.
 
 use core::time::Duration;
 
@@ -203,7 +204,7 @@ fn policy(r: &mut Reading<'_>, s: &mut Section) -> SomePolicy {
 fn database(r: &mut Reading<'_>, mut s: Section) -> Database {
     let name = s.string(r, "name").filter(|name| !name.is_empty());
     if name.is_none() && !r.problems.mentions(&s.key("name")) {
-        r.problems.push(s.key("name"), "is missing: a database of Doris that targets lie in (\"ods\")");
+        r.problems.push(s.key("name"), "is missing: set it to a Doris database that contains targets, such as \"ods\"");
     }
     let atomic = s.boolean(r, "atomic");
     s.finish(r);
@@ -282,11 +283,11 @@ fn sink(mut s: Section, r: &mut Reading<'_>) -> Sink {
     let kind = s.string(r, "type");
     let sink = match kind.as_deref() {
         Some("doris") => {
-            s.elsewhere(r, &["path"], "belongs to sink.type = \"jsonl\"");
+            s.elsewhere(r, &["path"], "is only valid with sink.type = \"jsonl\"");
             Sink::Doris(Box::new(doris(r, &mut s)))
         }
         Some("jsonl") => {
-            s.elsewhere(r, &DORIS_KEYS, "belongs to sink.type = \"doris\"");
+            s.elsewhere(r, &DORIS_KEYS, "is only valid with sink.type = \"doris\"");
             Sink::Jsonl(Jsonl { path: s.string(r, "path"), flush: flush(r, &mut s) })
         }
         other => {
@@ -322,7 +323,10 @@ fn doris(r: &mut Reading<'_>, s: &mut Section) -> Doris {
     if let Some(zone) = s.string(r, "time_zone")
         && zone != "UTC"
     {
-        r.problems.push(s.key("time_zone"), format!("\"{zone}\" is not built yet; TIMESTAMP is written in \"UTC\""));
+        r.problems.push(
+            s.key("time_zone"),
+            format!("\"{zone}\" is not supported; TIMESTAMP values are always written in \"UTC\""),
+        );
     }
     Doris {
         fe,
@@ -386,8 +390,8 @@ fn route(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<Rou
     let to = s.string(r, "to");
     let mode = s.choice(r, "mode", &MODES);
     for (key, missing, form) in [
-        ("match", pattern.is_none(), "the source tables it is about (\"shop.orders\", \"shop.*\")"),
-        ("to", to.is_none(), "the target table (\"ods.{table}_log\")"),
+        ("match", pattern.is_none(), "set it to a pattern for source tables, such as \"shop.orders\" or \"shop.*\""),
+        ("to", to.is_none(), "set it to the target table, such as \"ods.{table}_log\""),
     ] {
         if missing {
             r.problems.push(s.key(key), format!("is missing: {form}"));
@@ -406,15 +410,18 @@ fn route(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<Rou
 fn table_rule(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<(TableRule, SomePolicy)> {
     let pattern = s.string(r, "match");
     if pattern.is_none() {
-        r.problems.push(s.key("match"), "is missing: the source tables it is about (\"shop.orders\", \"shop.*\")");
+        r.problems.push(
+            s.key("match"),
+            "is missing: set it to a pattern for source tables, such as \"shop.orders\" or \"shop.*\"",
+        );
     }
     let pattern = pattern.and_then(|text| noted(r, s.key("match"), Pattern::parse(&text)));
     let filter = s.string(r, "where");
     if filter.as_deref().is_some_and(|text| text.trim().is_empty() || text.contains(['\0', ';'])) {
         r.problems.push(
             s.key("where"),
-            "must be one condition in SQL without \";\", such as \"created >= '2024-01-01'\"; leave the key out to read every \
-             row",
+            "must be one SQL condition without \";\", such as \"created >= '2024-01-01'\"; remove the key to read \
+             all rows",
         );
     }
     let exclude = columns(r, &mut s, "exclude");
@@ -431,9 +438,9 @@ fn columns(r: &mut Reading<'_>, s: &mut Section, key: &'static str) -> Option<Ve
     let names = s.strings(r, key, Context::Plain)?;
     let twice = |i: usize, name: &String| names.iter().take(i).any(|n| n.to_lowercase() == name.to_lowercase());
     if names.is_empty() || names.iter().any(String::is_empty) {
-        r.problems.push(s.key(key), "must name columns, such as [\"id\"]; leave the key out to name none");
+        r.problems.push(s.key(key), "must list column names, such as [\"id\"]; remove the key if you do not need it");
     } else if let Some((_, name)) = names.iter().enumerate().find(|(i, name)| twice(*i, name)) {
-        r.problems.push(s.key(key), format!("names \"{name}\" twice"));
+        r.problems.push(s.key(key), format!("lists \"{name}\" twice"));
     }
     Some(names)
 }

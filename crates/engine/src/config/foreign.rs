@@ -1,4 +1,5 @@
-//! Keys of other tools, and what to write instead. The tables of the manual's page are the only list of them.
+//! Recognizes configuration keys of Flink CDC and Debezium, and suggests what to use instead. The keys are read from
+//! the tables in `migrating.md`, so there is only one list.
 
 use std::sync::LazyLock;
 
@@ -40,7 +41,7 @@ pub(super) fn advice(section: &str, key: &str) -> Option<String> {
     };
     // Sources and sinks have some keys in common.
     let entry = ENTRIES.iter().filter(fits).min_by_key(|entry| entry.tool.ends_with("sink") != (section == "sink"))?;
-    Some(format!("it is one of {}. In millstream: {}", entry.tool, entry.instead))
+    Some(format!("it is a key of {}. In millstream: {}", entry.tool, entry.instead))
 }
 
 /// For another tool's file in YAML, JSON or Java's properties: the end of a message.
@@ -48,7 +49,11 @@ pub(super) fn in_other_format(text: &str) -> Option<String> {
     let keys = text.lines().take(200).filter_map(|line| Some(line.split_once([':', '='])?.0.trim_matches([' ', '"'])));
     let mut telling =
         keys.filter(|key| ["hostname", "fenodes", "connector.class"].iter().any(|end| key.ends_with(end)));
-    telling.next().map(|_| "; this looks like a file of Debezium or Flink CDC: migrating.md of the manual has each of their keys beside millstream's".to_owned())
+    telling.next().map(|_| {
+        "; this looks like a Debezium or Flink CDC file. See migrating.md in the manual for the equivalent \
+         millstream keys"
+            .to_owned()
+    })
 }
 
 #[cfg(test)]

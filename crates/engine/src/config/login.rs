@@ -1,4 +1,4 @@
-//! How an account proves who it is: by a password, which may come from a file, and by a certificate.
+//! Reads and validates login settings: passwords, password files and client certificates.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -16,7 +16,7 @@ pub(super) fn password(r: &mut Reading<'_>, s: &mut Section) -> Option<Password>
     let text = match (s.string(r, "password"), s.string(r, "password_file")) {
         (text, None) => return text.map(Password::new),
         (None, Some(path)) => text_file::secret(&path),
-        (Some(_), Some(_)) => Err(format!("cannot stand beside {}: give one of them", s.key("password"))),
+        (Some(_), Some(_)) => Err(format!("cannot be used together with {}: set only one of them", s.key("password"))),
     };
     text.map_err(|message| r.problems.push(s.key("password_file"), message)).ok().map(Password::new)
 }
@@ -28,7 +28,8 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section, [cert, key]: [&'static 
         (None, None) => None,
         (chain, _) => {
             let (given, missing) = if chain.is_some() { (cert, key) } else { (key, cert) };
-            r.problems.push(s.key(missing), format!("is missing: the PEM file that belongs to {}", s.key(given)));
+            r.problems
+                .push(s.key(missing), format!("is missing: this PEM file is required when {} is set", s.key(given)));
             None
         }
     };
@@ -41,14 +42,15 @@ const fn verifies(mode: SslMode) -> bool {
 
 fn needs_verifying(mode: &str) -> String {
     format!(
-        "needs {mode} = \"verify-identity\" or \"verify-ca\": whoever poses as the server would be given the password"
+        "requires {mode} = \"verify-identity\" or \"verify-ca\"; otherwise the password could be sent to a fake \
+         server"
     )
 }
 
 pub(super) fn check_source(p: &mut Problems, source: &Source) {
     let login = source.password.login();
     if login.certificate.is_some() && source.ssl_mode == SslMode::Disabled {
-        p.push("source.ssl_cert", "needs TLS: set another source.ssl_mode, or remove ssl_cert and ssl_key");
+        p.push("source.ssl_cert", "requires TLS: change source.ssl_mode, or remove ssl_cert and ssl_key");
     }
     if login.allow_cleartext && !verifies(source.ssl_mode) && matches!(source.address, Address::Tcp(_)) {
         p.push("source.allow_cleartext_password", needs_verifying("source.ssl_mode"));
@@ -60,14 +62,14 @@ pub(super) fn check_doris(p: &mut Problems, doris: &Doris) -> Option<String> {
     let login = doris.password.login();
     let https = doris.fe.iter().chain(&doris.be).any(|server| server.tls);
     if login.certificate.is_some() && !https && doris.sql_ssl_mode == SslMode::Disabled {
-        p.push("sink.tls_cert", "needs TLS: write https:// in sink.fe, or set another sink.sql_ssl_mode");
+        p.push("sink.tls_cert", "requires TLS: use https:// in sink.fe, or change sink.sql_ssl_mode");
     }
     if login.allow_cleartext && !verifies(doris.sql_ssl_mode) {
         p.push("sink.allow_cleartext_password", needs_verifying("sink.sql_ssl_mode"));
     }
     (doris.tls_ca.is_some() && !https && !verifies(doris.sql_ssl_mode)).then(|| {
-        "sink.tls_ca is not used, and loads cross the network readable: write https:// in sink.fe and set sink.sql_ssl_mode = \
-         \"verify-identity\", or remove tls_ca"
+        "sink.tls_ca is not used, and loads are sent unencrypted. Use https:// in sink.fe and set sink.sql_ssl_mode \
+         = \"verify-identity\", or remove tls_ca"
             .to_owned()
     })
 }
@@ -84,6 +86,9 @@ pub(super) fn exposed(file: &Path, table: &toml::Table) -> Option<String> {
         .find(holds)?;
     std::fs::metadata(file).is_ok_and(|m| m.is_file() && m.mode() & 0o004 != 0).then(|| {
         let (file, instead) = (file.display(), if key == "url" { "password" } else { key });
-        format!("{file} holds a password ({section}.{key}) and is readable by all users: chmod o-r {file}, or use {section}.{instead}_file")
+        format!(
+            "{file} contains a password ({section}.{key}) and is readable by all users. Run `chmod o-r {file}`, or \
+             use {section}.{instead}_file"
+        )
     })
 }

@@ -1,5 +1,5 @@
-//! The configuration file, in two layers: what was typed (`file`), and what it means with every default filled in
-//! ([`Config`]). All problems of a file are reported at once, each with its key and what is allowed.
+//! Loads the configuration file. `file` reads the values as written, and [`Config`] is the validated result with all
+//! defaults applied. All problems in a file are reported at once, each with its key and the allowed values.
 
 mod address;
 mod connect;
@@ -43,26 +43,26 @@ pub use source_url::SourceUrl;
 pub use table::{TableRule, TableRules};
 pub(crate) use table::{column_names, is_key};
 
-/// A whole configuration: checked, and nothing left to default.
+/// A validated configuration, with all defaults applied.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where it was read from.
+    /// The path of the configuration file.
     pub file: PathBuf,
     /// The pipeline's name.
     pub name: String,
-    /// Budget in bytes for packets, held changes, buffers and bodies kept for retry.
+    /// The memory budget in bytes for network packets, held changes, buffers and loads that are kept for a retry.
     pub memory: u64,
     /// The MySQL server.
     pub source: Source,
     /// How existing rows are read.
     pub snapshot: Snapshot,
-    /// Where changes go.
+    /// Where changes are written.
     pub sink: Sink,
-    /// Which targets a table has.
+    /// The mapping from source tables to targets.
     pub routes: Routes,
-    /// What holds for single tables.
+    /// The per-table settings (`[[table]]`).
     pub table_rules: TableRules,
-    /// The state directory: `state.dir`, or the engine's own folder in it where that is open to others.
+    /// The state directory: `state.dir`, or a private subdirectory of it if `state.dir` is shared with other users.
     pub state_dir: PathBuf,
 }
 
@@ -79,38 +79,38 @@ pub(crate) struct Added {
     pub(crate) warnings: Vec<String>,
 }
 
-/// `[source]`.
+/// The `[source]` section.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// Where the server listens.
+    /// The address of the server.
     pub address: Address,
-    /// Further servers of the same GTID history, one of which is used when the first one is away.
+    /// Other servers with the same GTID history. One of them is used when the first server is unreachable.
     pub others: Vec<HostPort>,
-    /// Login name.
+    /// The user name.
     pub user: String,
-    /// Its password; empty for none.
+    /// The user's password; empty if there is none.
     pub password: Password,
     /// Whether and how TLS is used.
     pub ssl_mode: SslMode,
-    /// A PEM file of certificate authorities; only with `verify-ca` and `verify-identity`.
+    /// A PEM file with CA certificates. Only used with `verify-ca` and `verify-identity`.
     pub ssl_ca: Option<PathBuf>,
-    /// Our id among the server's replicas.
+    /// The server ID that millstream uses as a replica.
     pub server_id: u32,
     /// A PEM file with the server's RSA key, for connections without TLS.
     pub server_public_key: Option<PathBuf>,
-    /// Whether the server's RSA key may be asked for over a connection without TLS.
+    /// Whether the server's RSA key may be requested over a connection without TLS.
     pub allow_public_key_retrieval: bool,
-    /// What connections to the server are compressed with.
+    /// The compression used on connections to the server.
     pub compression: Compression,
     /// Which tables are captured.
     pub tables: TablePatterns,
-    /// Where the stream begins; anything but [`Start::Current`] only without a snapshot.
+    /// The binlog position to start from. Values other than [`Start::Current`] require `snapshot.mode = "never"`.
     pub start: Start,
-    /// How connections are opened. No key sets it: it is for programs that embed the engine.
+    /// How connections are opened. It has no configuration key; it is for programs that embed millstream.
     pub dialer: Dialer,
 }
 
-/// How the server is reached.
+/// The address of a MySQL server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must be able to connect to each")]
 pub enum Address {
@@ -129,62 +129,62 @@ impl core::fmt::Display for Address {
     }
 }
 
-/// `source.ssl_mode`.
+/// The TLS mode (`source.ssl_mode` and `sink.sql_ssl_mode`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must map each")]
 pub enum SslMode {
-    /// Never TLS.
+    /// Never use TLS.
     Disabled,
-    /// TLS when the server offers it.
+    /// Use TLS if the server supports it.
     Preferred,
-    /// TLS or no connection; the certificate is not checked.
+    /// Require TLS, but do not verify the certificate.
     Required,
-    /// TLS, and the certificate must come from `ssl_ca`.
+    /// Require TLS and a certificate signed by a CA in `ssl_ca`.
     VerifyCa,
-    /// The same, and the certificate must be for the host of the URL.
+    /// Like `VerifyCa`, and the certificate must also match the host name.
     VerifyIdentity,
 }
 
-/// `[snapshot]`.
+/// The `[snapshot]` section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Snapshot {
-    /// Whether existing rows are read, and whether changes follow.
+    /// Whether to copy existing rows, replicate changes, or both.
     pub mode: SnapshotMode,
-    /// Chunk readers beside each other.
+    /// The number of concurrent chunk readers.
     pub workers: usize,
-    /// Rows of a chunk at most.
+    /// The maximum number of rows in a chunk.
     pub chunk_rows: u64,
-    /// Rows that all readers together read in a second at most; 0: as fast as they can.
+    /// The maximum number of rows per second for all readers together; 0 means no limit.
     pub rows_per_second: u64,
     /// How chunks are made consistent.
     pub backfill: Backfill,
-    /// With [`Backfill::Skip`]: append targets may hold a change twice.
+    /// With [`Backfill::Skip`], whether append targets may contain a change twice.
     pub allow_duplicates: bool,
 }
 
-/// `snapshot.mode`.
+/// What a run replicates (`snapshot.mode`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every mode")]
 pub enum SnapshotMode {
-    /// Existing rows, then changes.
+    /// Copy existing rows and replicate changes.
     Initial,
-    /// Changes alone.
+    /// Replicate changes only.
     Never,
-    /// Existing rows alone; the run ends when every table is done.
+    /// Copy existing rows only. The run ends when every table is copied.
     Only,
 }
 
-/// `snapshot.backfill`.
+/// How changes made while a chunk is read are handled (`snapshot.backfill`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every mode")]
 pub enum Backfill {
-    /// Changes between a chunk's watermarks are applied to it: exactly once.
+    /// Changes between a chunk's watermarks are applied to the chunk. Delivery is exactly once.
     Exact,
-    /// They follow it: at least once.
+    /// These changes are sent after the chunk. Delivery is at least once.
     Skip,
 }
 
-/// `[sink]`.
+/// The `[sink]` section.
 #[derive(Clone, Debug)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every sink")]
 #[allow(clippy::large_enum_variant, reason = "there is one in a process")]
@@ -196,7 +196,7 @@ pub enum Sink {
 }
 
 impl Sink {
-    /// What becomes of a target that cannot be written to. The jsonl sink has but one output.
+    /// What to do when a target cannot be written. The `jsonl` sink has only one output, so it always stops.
     #[must_use]
     pub const fn on_poison(&self) -> OnPoison {
         match self {
@@ -205,13 +205,13 @@ impl Sink {
         }
     }
 
-    /// Whether the tables of this database of Doris show each epoch at one moment.
+    /// Whether this Doris database is atomic: all its tables show an epoch at the same moment.
     #[must_use]
     pub fn is_atomic(&self, database: &str) -> bool {
         matches!(self, Self::Doris(doris) if doris.is_atomic(database))
     }
 
-    /// When an epoch is cut.
+    /// The limits at which an epoch closes.
     #[must_use]
     pub const fn flush(&self) -> Flush {
         match self {
@@ -221,122 +221,122 @@ impl Sink {
     }
 }
 
-/// `[sink] type = "jsonl"`.
+/// The settings of the JSON Lines sink (`[sink] type = "jsonl"`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Jsonl {
-    /// The file; None is stdout.
+    /// The output file; `None` means standard output.
     pub path: Option<PathBuf>,
-    /// When an epoch is cut.
+    /// The limits at which an epoch closes.
     pub flush: Flush,
 }
 
-/// `[sink] type = "doris"`.
+/// The settings of the Doris sink (`[sink] type = "doris"`).
 #[derive(Clone, Debug)]
 pub struct Doris {
-    /// Frontends, at least one.
+    /// The HTTP addresses of the FEs; at least one.
     pub fe: Vec<HttpEndpoint>,
-    /// Backends to send to instead of those that redirects name; empty to follow redirects.
+    /// The BEs to send loads to, instead of the BEs that the FE redirects to. If empty, redirects are followed.
     pub be: Vec<HttpEndpoint>,
-    /// SQL ports of frontends, at least one: where one cannot be reached the next is asked.
+    /// The SQL addresses of the FEs; at least one. If one is unreachable, the next one is tried.
     pub sql: Vec<HostPort>,
     /// Whether and how TLS is used on the SQL port.
     pub sql_ssl_mode: SslMode,
-    /// A PEM file of certificate authorities, for https and for the SQL port; None is the public ones.
+    /// A PEM file with CA certificates for HTTPS and the SQL port; `None` means the public CAs.
     pub tls_ca: Option<PathBuf>,
-    /// Whether an https frontend may send loads, which carry user and password, to a backend over http.
+    /// Whether an HTTPS FE may redirect loads, which include the user name and password, to a BE over plain HTTP.
     pub allow_plain_be: bool,
-    /// Hosts that redirects may name; empty for any.
+    /// The hosts that redirects may point to. If empty, all hosts are allowed.
     pub allow_hosts: Vec<String>,
-    /// How connections are opened. No key sets it: it is for programs that embed the engine.
+    /// How connections are opened. It has no configuration key; it is for programs that embed millstream.
     pub dialer: Dialer,
-    /// Login name.
+    /// The user name.
     pub user: String,
-    /// Its password; empty for none.
+    /// The user's password; empty if there is none.
     pub password: Password,
-    /// What is promised.
+    /// The delivery guarantee.
     pub delivery: Delivery,
-    /// Whether Doris gathers loads; only with [`Delivery::AtLeastOnce`].
+    /// The Doris group commit mode. Only allowed with [`Delivery::AtLeastOnce`].
     pub group_commit: GroupCommit,
     /// What to do with a target that is not empty at the first start.
     pub on_existing: OnExisting,
     /// What to do with zero and invalid dates.
     pub on_invalid_date: OnInvalidDate,
-    /// How rows are written.
+    /// The data format of loads.
     pub format: Format,
-    /// How bytes that are no text are written.
+    /// The encoding of binary values.
     pub binary: Binary,
-    /// Longest value of a STRING column in bytes, as the BEs are configured.
+    /// The maximum size of a STRING value in bytes, as configured on the BEs.
     pub string_limit: u32,
-    /// What to do with a target whose rows Doris refuses.
+    /// What to do with a target whose rows Doris rejects.
     pub on_poison: OnPoison,
-    /// Replicas of created tables; None is the smaller of 3 and the live backends.
+    /// The number of replicas for new tables; `None` means the number of live BEs, up to 3.
     pub replication_num: Option<u16>,
-    /// Buckets of created tables; None is AUTO.
+    /// The number of buckets for new tables; `None` means AUTO.
     pub buckets: Option<u16>,
-    /// When an epoch is cut.
+    /// The limits at which an epoch closes.
     pub flush: Flush,
-    /// `[[database]] atomic`: the database whose tables show each epoch at one moment.
+    /// The atomic database (`[[database]] atomic`), whose tables all show an epoch at the same moment.
     pub atomic: Option<String>,
 }
 
 impl Doris {
-    /// Whether the tables of this database show each epoch at one moment.
+    /// Whether this database is atomic: all its tables show an epoch at the same moment.
     #[must_use]
     pub fn is_atomic(&self, database: &str) -> bool {
         self.atomic.as_deref() == Some(database)
     }
 }
 
-/// `sink.flush`, in force.
+/// The effective `sink.flush` settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flush {
-    /// Greatest age of an epoch.
+    /// The maximum age of an epoch.
     pub interval: Duration,
-    /// Greatest size of an epoch's buffers in bytes: the smaller of what was asked for and an eighth of `memory`.
+    /// The maximum size of an epoch's buffers in bytes: the configured value, but at most an eighth of `memory`.
     pub bytes: u64,
 }
 
-/// `sink.delivery`.
+/// The delivery guarantee (`sink.delivery`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every promise")]
 pub enum Delivery {
     /// Two-phase commit.
     ExactlyOnce,
-    /// One-phase loads whose labels and bytes are durable before they are sent.
+    /// One-phase loads. Their labels and data are saved durably before they are sent.
     Label,
     /// One-phase loads that are repeated after a failure.
     AtLeastOnce,
 }
 
 impl Delivery {
-    /// What it promises, in words: nothing calls itself exactly once that is not.
+    /// Describes the guarantee for users. Only two-phase commit is described as "exactly once".
     #[must_use]
     pub const fn describe(self) -> &'static str {
         match self {
-            Self::ExactlyOnce => "exactly once, by two-phase commits",
-            Self::Label => "every load once, by its label; the loads of one epoch become visible one after the other",
+            Self::ExactlyOnce => "exactly once, with two-phase commit",
+            Self::Label => "each load once, deduplicated by label; the loads of an epoch become visible one at a time",
             Self::AtLeastOnce => "at least once: loads are repeated after a failure",
         }
     }
 }
 
-/// `sink.on_existing`.
+/// What to do with a target that is not empty at the first start (`sink.on_existing`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every answer")]
 pub enum OnExisting {
-    /// Refuse, naming the table.
+    /// Fail with an error that names the table.
     Fail,
     /// Empty the table first.
     Truncate,
-    /// Write on top of what is there.
+    /// Keep the existing rows and write to the table.
     Keep,
 }
 
-/// `sink.on_invalid_date`.
+/// What to do with zero and invalid dates (`sink.on_invalid_date`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every answer")]
 pub enum OnInvalidDate {
-    /// Stop, naming the row's key.
+    /// Fail with an error that identifies the row.
     Fail,
     /// Write NULL.
     Null,
@@ -344,18 +344,18 @@ pub enum OnInvalidDate {
     Epoch,
 }
 
-/// `sink.on_poison`.
+/// What to do when a target cannot be written (`sink.on_poison`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every answer")]
 pub enum OnPoison {
-    /// Leave it out while the others go on.
+    /// Quarantine the target. The other targets continue.
     Quarantine,
     /// Stop the run.
     Stop,
 }
 
 impl Config {
-    /// How a run is operated.
+    /// The timeout, logging and HTTP settings.
     #[must_use]
     pub const fn operation(&self) -> &Operation {
         &self.routes.added.operation
@@ -388,10 +388,16 @@ impl Config {
         self
     }
 
-    /// What the targets can rely on: `exactly-once`, or `at-least-once`.
+    /// The delivery guarantee of the pipeline: `exactly-once` or `at-least-once`.
+    ///
+    /// It is `at-least-once` with `sink.delivery = "at-least-once"`, for a snapshot with `snapshot.backfill = "skip"`,
+    /// and for JSON Lines on standard output, where events after the last checkpoint are written again after a crash.
     #[must_use]
     pub fn guarantee(&self) -> &'static str {
-        let repeats = matches!(&self.sink, Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce);
+        let repeats = match &self.sink {
+            Sink::Doris(doris) => doris.delivery == Delivery::AtLeastOnce,
+            Sink::Jsonl(jsonl) => jsonl.path.is_none(),
+        };
         if repeats || self.skips_backfill() { "at-least-once" } else { "exactly-once" }
     }
 
@@ -412,19 +418,19 @@ impl Config {
         kept && self.table_rules.key(database, table, case).is_none()
     }
 
-    /// Reads and checks `file`, with variables from the process environment.
+    /// Reads and validates `file`. Variables come from the process environment.
     ///
     /// # Errors
-    /// The file cannot be read, or every problem found in it.
+    /// The file cannot be read or is invalid. The error lists every problem found.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
         let text = text_file::read(file, text_file::CONFIG_LIMIT).map_err(|e| ConfigError::unreadable(file, e))?;
         Self::parse(file, &text, &|name| std::env::var(name).ok())
     }
 
-    /// Checks the text of a configuration; `env` gives variables.
+    /// Parses and validates the text of a configuration. `env` looks up variables.
     ///
     /// # Errors
-    /// Every problem found in it.
+    /// The text is invalid. The error lists every problem found.
     pub fn parse(path: &Path, text: &str, env: &dyn Fn(&str) -> Option<String>) -> Result<Self, ConfigError> {
         let table = match text.parse::<toml::Table>() {
             Ok(table) => table,
@@ -444,5 +450,25 @@ fn syntax_problem(text: &str, e: &toml::de::Error) -> Problem {
     let line = before.matches('\n').count().saturating_add(1);
     let column = before.rsplit('\n').next().unwrap_or("").chars().count().saturating_add(1);
     let hint = foreign::in_other_format(text).unwrap_or_default();
-    Problem { key: String::new(), message: format!("line {line}, column {column}: not TOML: {}{hint}", e.message()) }
+    Problem {
+        key: String::new(),
+        message: format!("line {line}, column {column}: not valid TOML: {}{hint}", e.message()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_lines_are_exactly_once_only_in_a_file() {
+        for (path, want) in [("changes.jsonl", "exactly-once"), ("-", "at-least-once")] {
+            let text = format!(
+                "name = 'shop'\nsource.url = 'mysql://u@db'\nsource.tables = ['shop.*']\nstate.dir = 'state'\n\
+                 sink.type = 'jsonl'\nsink.path = '{path}'"
+            );
+            let config = Config::parse(Path::new("millstream.toml"), &text, &|_| None).unwrap();
+            assert_eq!(config.guarantee(), want, "{path}");
+        }
+    }
 }

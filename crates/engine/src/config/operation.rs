@@ -1,21 +1,21 @@
-//! How a run is operated: how long it waits, what it logs, where it can be watched.
+//! Reads the settings for timeouts, logging and the HTTP server.
 
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::config::section::{Reading, Section};
 
-/// `shutdown_timeout`, `connect_timeout`, `log_values` and `[http]`.
+/// The settings `shutdown_timeout`, `connect_timeout`, `log_values` and `[http]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Operation {
-    /// The longest time from a signal to the end of the run.
+    /// The maximum time from a stop signal to the end of the run.
     pub shutdown_timeout: Duration,
-    /// How long a run that has an end waits for a server that cannot be reached at its start.
+    /// How long a run with a defined end waits at startup for an unreachable server.
     pub connect_timeout: Duration,
-    /// Whether messages may quote rows and keys.
+    /// Whether messages may include row values and keys.
     pub log_values: bool,
-    /// Where metrics, health and the status page are served; `None`: nowhere.
+    /// The address that serves metrics, health checks and the status page; `None` disables the HTTP server.
     pub listen: Option<SocketAddr>,
     /// `run --verify`: the id of the sweep that the run ends with.
     pub(crate) last_sweep: Option<u64>,
@@ -43,7 +43,8 @@ pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
     let listen = http.string(r, "listen").and_then(|text| {
         let address = text.replacen("localhost:", "127.0.0.1:", 1).parse().ok();
         if address.is_none() {
-            let form = "an IP address and a port, such as \"127.0.0.1:9870\", or \"0.0.0.0:9870\" for every interface";
+            let form =
+                "use an IP address and a port, such as \"127.0.0.1:9870\", or \"0.0.0.0:9870\" for all interfaces";
             r.problems.push(http.key("listen"), format!("{text:?} is not allowed: {form}"));
         }
         address

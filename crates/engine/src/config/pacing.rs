@@ -1,4 +1,5 @@
-//! How often tables are loaded: `interval` of `[[table]]` and `[[route]]`, and `sink.loads_per_minute`.
+//! Reads the settings for how often tables are flushed: `interval` in `[[table]]` and `[[route]]`, and
+//! `sink.loads_per_minute`.
 
 use core::time::Duration;
 

@@ -1,9 +1,11 @@
+//! Stores passwords so that they are never printed.
+
 use core::fmt;
 
 use millstream_wire::ClientCertificate;
 use zeroize::Zeroizing;
 
-/// A secret: wiped when dropped, never printed. Only [`Password::reveal`] gives the text.
+/// A password. It is erased from memory when dropped, and never printed. Only [`Password::reveal`] returns the text.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Password {
     text: Zeroizing<String>,
@@ -22,7 +24,7 @@ pub(crate) struct Login {
 }
 
 impl Password {
-    /// Takes the secret over.
+    /// Wraps the text of a password.
     #[must_use]
     pub fn new(text: impl Into<String>) -> Self {
         Self { text: Zeroizing::new(text.into()), ..Self::default() }
@@ -46,26 +48,26 @@ impl Password {
         let mut doubts = String::new();
         if self.text.trim() != self.text.as_str() {
             doubts.push_str(
-                "; the password begins or ends with white space, such as the line break that many commands add to a file: take it \
-                 off if it does not belong to it",
+                "; the password begins or ends with white space, such as the line break that many commands add to a \
+                 file: remove it if it is not part of the password",
             );
         }
         if self.escaped {
             doubts.push_str(
-                "; in a URL %25 stands for a percent sign, and %41 for A: if the password itself has them, write each of its % as %25, \
-                 or give it by a variable (${NAME})",
+                "; a password in a URL is percent-decoded (%25 becomes %, %41 becomes A): if your password contains \
+                 %, write each % as %25, or use a variable (${NAME})",
             );
         }
         doubts
     }
 
-    /// The secret itself, for the handshake alone.
+    /// Returns the password. Use it only to log in.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.text
     }
 
-    /// Whether there is none.
+    /// Whether the password is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.text.is_empty()
@@ -91,10 +93,9 @@ mod tests {
     #[test]
     fn what_may_be_wrong_is_told_without_it() {
         assert_eq!(Password::new("hunter2").doubts(), "");
-        for (password, words) in [
-            (Password::new("hunter2\n"), "line break"),
-            (Password::new("hunter2%").escaped(), "write each of its % as %25"),
-        ] {
+        for (password, words) in
+            [(Password::new("hunter2\n"), "line break"), (Password::new("hunter2%").escaped(), "write each % as %25")]
+        {
             let doubts = password.doubts();
             assert!(doubts.contains(words) && !doubts.contains("hunter2"), "{doubts}");
         }

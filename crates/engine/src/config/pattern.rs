@@ -1,4 +1,4 @@
-//! Which tables are meant.
+//! Matches table names against patterns such as `shop.*`.
 
 use core::fmt;
 
@@ -10,18 +10,18 @@ use crate::config::regex;
 pub enum NameCase {
     /// 0: `Shop` and `shop` are two databases.
     Sensitive,
-    /// 1 and 2: they are one.
+    /// 1 and 2: `Shop` and `shop` are the same database.
     Insensitive,
 }
 
 impl NameCase {
-    /// From the value of `@@lower_case_table_names`.
+    /// Converts the value of `@@lower_case_table_names`.
     #[must_use]
     pub const fn from_lower_case_table_names(value: u64) -> Self {
         if value == 0 { Self::Sensitive } else { Self::Insensitive }
     }
 
-    /// Whether two names are one.
+    /// Whether two names are equal under this rule.
     #[must_use]
     pub fn same(self, a: &str, b: &str) -> bool {
         match self {
@@ -31,7 +31,7 @@ impl NameCase {
     }
 }
 
-/// `db.table` with `*` (any run of characters) and `?` (any one).
+/// A `db.table` pattern. `*` matches any number of characters, and `?` matches one.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Pattern {
     database: String,
@@ -39,21 +39,23 @@ pub struct Pattern {
 }
 
 impl Pattern {
-    /// Parses `db.table`. The database ends at the first point, so a table's name may hold points.
+    /// Parses `db.table`. The database name ends at the first dot, so a table name may contain dots.
     ///
     /// # Errors
-    /// What is wrong, without the key.
+    /// The text is not a valid pattern. The message does not include the configuration key.
     pub fn parse(text: &str) -> Result<Self, String> {
         match text.split_once('.') {
             Some((database, table)) if !database.is_empty() && !table.is_empty() => {
                 Ok(Self { database: database.to_owned(), table: table.to_owned() })
             }
             _ if text.starts_with(".*") => Err(no_regex(text)),
-            _ => Err(format!("\"{text}\" is not db.table (\"shop.orders\", \"shop.*\", \"shop_?.tmp_*\")")),
+            _ => Err(format!(
+                "\"{text}\" is not of the form db.table, such as \"shop.orders\", \"shop.*\" or \"shop_?.tmp_*\""
+            )),
         }
     }
 
-    /// Whether it names one table: no `*` and no `?`.
+    /// Whether the pattern names exactly one table: it has no `*` or `?`.
     #[must_use]
     pub fn is_exact(&self) -> bool {
         !has_wildcard(&self.database) && !has_wildcard(&self.table)
@@ -71,7 +73,7 @@ impl Pattern {
         &self.table
     }
 
-    /// Whether it means `database`.`table`.
+    /// Whether the pattern matches `database`.`table`.
     #[must_use]
     pub fn matches(&self, database: &str, table: &str, case: NameCase) -> bool {
         self.matches_database(database, case) && glob(&self.table, table, case)
@@ -86,7 +88,7 @@ impl Pattern {
         };
         if parts.iter().any(|part| bare(part).is_some()) {
             let names = parts.map(|part| bare(part).unwrap_or_else(|| part.to_owned()));
-            return Some(format!("names are written without quotes: \"{}\"", names.join(".")));
+            return Some(format!("write names without quotes: \"{}\"", names.join(".")));
         }
         let has = |signs: &[char]| parts.iter().any(|part| part.contains(signs));
         if has(&['\\', '^', '[', ']', '(', ')', '|', '+']) || parts.iter().any(|part| part.contains(".*")) {
@@ -94,13 +96,14 @@ impl Pattern {
         }
         if has(&[',']) {
             let list = regex::as_patterns(&self.to_string())?;
-            return Some(format!("each pattern is a string of its own: write {list:?}"));
+            return Some(format!("each pattern must be a separate string: write {list:?}"));
         }
-        has(&['%'])
-            .then(|| format!("patterns know * and ?, not % and _: write {:?}", self.to_string().replace('%', "*")))
+        has(&['%']).then(|| {
+            format!("patterns use the wildcards * and ?, not % and _: write {:?}", self.to_string().replace('%', "*"))
+        })
     }
 
-    /// Whether it may mean some table of `database`.
+    /// Whether the pattern can match a table in `database`.
     #[must_use]
     pub fn matches_database(&self, database: &str, case: NameCase) -> bool {
         glob(&self.database, database, case)
@@ -119,7 +122,7 @@ impl fmt::Display for Pattern {
     }
 }
 
-/// `source.tables`: what is captured. An exclusion (`!db.table`) always wins, wherever it stands.
+/// The captured tables (`source.tables`). An exclusion (`!db.table`) always wins, wherever it is in the list.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct TablePatterns {
     include: Vec<Pattern>,
@@ -130,10 +133,10 @@ pub struct TablePatterns {
 const SYSTEM: [&str; 4] = ["mysql", "information_schema", "performance_schema", "sys"];
 
 impl TablePatterns {
-    /// Parses the list; each error comes with the index of its entry.
+    /// Parses a list of patterns.
     ///
     /// # Errors
-    /// What is wrong with each bad entry.
+    /// The index and the error message of each invalid entry.
     pub fn parse<S: AsRef<str>>(list: &[S]) -> Result<Self, Vec<(usize, String)>> {
         let mut patterns = Self::default();
         let mut errors = Vec::new();
@@ -145,7 +148,7 @@ impl TablePatterns {
             };
             match Pattern::parse(text) {
                 Ok(p) if is_system(&p.database) => {
-                    errors.push((i, format!("{} is a schema of the server itself and cannot be captured", p.database)));
+                    errors.push((i, format!("{} is a system schema and cannot be captured", p.database)));
                 }
                 Ok(p) => target.push(p),
                 Err(e) => errors.push((i, e)),
@@ -154,7 +157,7 @@ impl TablePatterns {
         if errors.is_empty() { Ok(patterns) } else { Err(errors) }
     }
 
-    /// Patterns that add tables, in the order written.
+    /// The patterns that include tables, in the order written.
     #[must_use]
     pub fn include(&self) -> &[Pattern] {
         &self.include
@@ -178,7 +181,7 @@ impl TablePatterns {
         self.include.iter().any(|p| p.is_exact() && p.matches(database, table, case))
     }
 
-    /// Whether some table of `database` may be captured: for statements that name a whole database.
+    /// Whether any table in `database` can be captured. Used for statements that affect a whole database.
     #[must_use]
     pub fn may_capture_in(&self, database: &str, case: NameCase) -> bool {
         !is_system(database) && self.include.iter().any(|p| p.matches_database(database, case))
@@ -191,7 +194,7 @@ fn no_regex(text: &str) -> String {
         Some(list) => format!("try {list:?}"),
         None => "write a list such as [\"shop.order_*\", \"!shop.order_old\"]".to_owned(),
     };
-    format!("patterns know * and ?, as file names do, and no regular expressions: {instead}")
+    format!("patterns use the wildcards * and ?, not regular expressions: {instead}")
 }
 
 fn is_system(database: &str) -> bool {
@@ -269,8 +272,8 @@ mod tests {
             ("shop.o_?*", None),
             ("`shop`.`orders`", Some("without quotes: \"shop.orders\"")),
             ("shop.'o*'", Some("without quotes: \"shop.o*\"")),
-            ("shop\\..*", Some("no regular expressions")),
-            ("shop.(a|b)", Some("no regular expressions")),
+            ("shop\\..*", Some("not regular expressions")),
+            ("shop.(a|b)", Some("not regular expressions")),
             ("shop.%", Some("not % and _")),
         ] {
             let found = Pattern::parse(text).unwrap().doubt();

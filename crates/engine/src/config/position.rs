@@ -1,14 +1,14 @@
-//! Places in the log as people write them: `current`, `earliest`, a GTID set, `FILE:POS`.
+//! Parses binlog positions: `current`, `earliest`, a GTID set or `FILE:POS`.
 
 use core::str::FromStr;
 
 use millstream_binlog::{GtidSet, Position};
 
-/// `source.start`: where the stream begins when nothing is snapshotted.
+/// Where to start reading the binlog when there is no snapshot (`source.start`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every start")]
 pub enum Start {
-    /// The end of the log at the first start.
+    /// The end of the binlog at the first start.
     Current,
     /// The oldest transaction the server still has.
     Earliest,
@@ -18,11 +18,11 @@ pub enum Start {
     Position(Position),
 }
 
-/// `run --until`: where the run ends.
+/// Where a run ends (`run --until`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every end")]
 pub enum Until {
-    /// The source's position when the engine started.
+    /// The binlog position of the source when the run started.
     Current,
     /// When all of these transactions are visible in the sink.
     Gtids(GtidSet),

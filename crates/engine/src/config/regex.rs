@@ -1,4 +1,4 @@
-//! Patterns to suggest for the regular expressions by which other tools name tables.
+//! Suggests wildcard patterns for the regular expressions that other tools use to select tables.
 
 /// Longer texts get no suggestion.
 const LIMIT: usize = 500;

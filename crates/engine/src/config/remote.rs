@@ -1,4 +1,4 @@
-//! `state.url` and the keys that belong to it.
+//! Reads the settings for a state in an object store: `state.url` and its related keys.
 
 use core::fmt;
 use core::time::Duration;
@@ -69,13 +69,17 @@ impl fmt::Display for RemoteState {
 /// Takes its keys out of `[state]`.
 pub(super) fn read(r: &mut Reading<'_>, s: &mut Section) -> Option<RemoteState> {
     let Some(url) = s.string(r, "url") else {
-        s.elsewhere(r, &KEYS, "belongs to state.url, such as \"s3://bucket/prefix\"");
+        s.elsewhere(r, &KEYS, "is only valid with state.url, such as \"s3://bucket/prefix\"");
         return None;
     };
     let place = parse_url(&url);
     if place.is_none() {
         // The text may hold a key, so it is not repeated.
-        r.problems.push("state.url", "must be like \"s3://bucket/prefix\" (or gs://, az://), of letters, digits and . _ - = /; a server's address belongs in state.endpoint");
+        r.problems.push(
+            "state.url",
+            "must be of the form \"s3://bucket/prefix\" (or gs://, az://) and contain only ASCII letters, digits and \
+             . _ - = /; put the server address in state.endpoint",
+        );
     }
     let provider = place.as_ref().map_or(Provider::S3, |(provider, ..)| *provider);
     let env = r.env;
@@ -85,11 +89,11 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section) -> Option<RemoteState> 
     let endpoint =
         s.string(r, "endpoint").or_else(|| of_aws(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]));
     if endpoint.as_deref().is_some_and(|endpoint| !is_endpoint(endpoint)) {
-        r.problems.push("state.endpoint", "must be like \"https://host:9000\", without credentials");
+        r.problems.push("state.endpoint", "must be of the form \"https://host:9000\", without credentials");
     }
     let region = s.string(r, "region").or_else(|| of_aws(&["AWS_REGION", "AWS_DEFAULT_REGION"]));
     if region.as_deref().is_some_and(|region| !is_plain(region)) {
-        r.problems.push("state.region", "must be like \"eu-central-1\"");
+        r.problems.push("state.region", "must be a region name, such as \"eu-central-1\"");
     }
     let (keys, tls_ca) = (keys(r, s, provider), s.string(r, "tls_ca"));
     let lease =
@@ -112,24 +116,32 @@ fn keys(r: &mut Reading<'_>, s: &mut Section, provider: Provider) -> Option<(Str
     let secret = match (s.string(r, "secret_key"), s.string(r, "secret_key_file")) {
         (text, None) => Ok(text),
         (None, Some(path)) => text_file::secret(&path).map(Some),
-        (Some(_), Some(_)) => Err("cannot stand beside state.secret_key: give one of them".to_owned()),
+        (Some(_), Some(_)) => Err("cannot be used together with state.secret_key: set only one of them".to_owned()),
     };
     let secret = secret.map_err(|message| r.problems.push("state.secret_key_file", message)).ok()?;
     let is_set = |names: &&[&str]| names.iter().all(|name| (r.env)(name).is_some_and(|value| !value.is_empty()));
     match (name, secret) {
-        (Some(name), _) if !name.bytes().all(|b| b.is_ascii_graphic()) => {
-            r.problems.push("state.access_key", "has white space or a line break: take it off")
-        }
+        (Some(name), _) if !name.bytes().all(|b| b.is_ascii_graphic()) => r
+            .problems
+            .push("state.access_key", "contains white space, a line break or another invalid character: remove it"),
         (name, Some(secret)) if name.is_some() || provider == Provider::Google => {
             return Some((name.unwrap_or_default(), Password::new(secret)));
         }
-        (Some(_), _) => r.problems.push("state.secret_key", "is missing: it belongs to state.access_key"),
-        (None, Some(_)) => r.problems.push("state.access_key", "is missing: it belongs to state.secret_key"),
+        (Some(_), _) => r.problems.push("state.secret_key", "is missing: it is required when state.access_key is set"),
+        (None, Some(_)) => {
+            r.problems.push("state.access_key", "is missing: it is required when state.secret_key is set")
+        }
         (None, None) if has_role || provider.variables().iter().any(is_set) => {}
         // The library would ask the machine's metadata address.
         (None, None) => {
             let variables = provider.variables().first().map(|names| names.join(" and ")).unwrap_or_default();
-            r.problems.push("state.secret_key", format!("is missing: set state.access_key and state.secret_key, or {variables}, or state.credentials = \"instance\" for the machine's role"));
+            r.problems.push(
+                "state.secret_key",
+                format!(
+                    "is missing: set state.access_key and state.secret_key, or {variables}, or state.credentials = \
+                     \"instance\" to use the machine's role"
+                ),
+            );
         }
     }
     None

@@ -1,4 +1,4 @@
-//! The second layer: defaults, and what keys mean together.
+//! Applies defaults to the values that `file` has read, and checks combinations of keys.
 
 use core::time::Duration;
 use std::path::{Path, PathBuf};
@@ -36,13 +36,13 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
     };
     let source = source(p, typed.source, &name, snapshot.mode).inspect(|source| login::check_source(p, source));
     if matches!(typed.sink, file::Sink::Jsonl(_)) && typed.any_route {
-        p.push("route", "routes belong to sink.type = \"doris\"; the jsonl sink writes every change once");
+        p.push("route", "is only valid with sink.type = \"doris\"; the jsonl sink writes all changes to one output");
     }
     if matches!(typed.sink, file::Sink::Jsonl(_)) {
         for (i, _) in typed.tables.iter().enumerate().filter(|(_, rule)| rule.mode.is_some()) {
             p.push(
                 format!("table[{i}].mode"),
-                "belongs to sink.type = \"doris\"; the jsonl sink writes every change once",
+                "is only valid with sink.type = \"doris\"; the jsonl sink writes all changes to one output",
             );
         }
     }
@@ -74,7 +74,7 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
             p.push(
                 "snapshot.backfill",
                 format!(
-                    "\"skip\" brings some changes twice, and {place} keeps both: use \"exact\", or set \
+                    "\"skip\" can send a change twice, and {place} keeps both copies: use \"exact\", or set \
                      snapshot.allow_duplicates = true"
                 ),
             );
@@ -84,8 +84,8 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
     if matches!(&sink, Some(Sink::Doris(doris)) if doris.delivery == Delivery::AtLeastOnce) && appends && !allows {
         p.push(
             "sink.delivery",
-            "\"at-least-once\" repeats rows of append targets after a failure: set sink.allow_duplicates = true if that may \
-             be, or use \"exactly-once\" or \"label\"",
+            "\"at-least-once\" can duplicate rows in append targets after a failure: use \"exactly-once\" or \
+             \"label\", or set sink.allow_duplicates = true to accept duplicates",
         );
     }
     if let (Some(sink), Some(_)) = (&sink, &typed.added.remote) {
@@ -93,12 +93,12 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
     }
     let state_dir = match typed.state_dir {
         Some(dir) if dir.is_empty() => {
-            p.push("state.dir", "must not be empty: a directory, such as \"./state\"");
+            p.push("state.dir", "must not be empty: set it to a directory, such as \"./state\"");
             PathBuf::new()
         }
         Some(dir) => state_dir::working_folder(Path::new(&dir)),
         None => {
-            p.push("state.dir", "is missing: the directory that keeps what a restart needs, such as \"./state\"");
+            p.push("state.dir", "is missing: set it to a directory for checkpoints, such as \"./state\"");
             PathBuf::new()
         }
     };
@@ -127,15 +127,22 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
 /// Notes what no standby can go on with, and returns a warning about what it nearly always can.
 fn can_be_taken_over(p: &mut Problems, sink: &Sink) -> Option<String> {
     match sink {
-        Sink::Jsonl(_) => p.push("state.url", "cannot be used with sink.type = \"jsonl\", whose lines stay on one machine: use state.dir alone"),
+        Sink::Jsonl(_) => p.push(
+            "state.url",
+            "cannot be used with sink.type = \"jsonl\", because the output stays on one machine: use only state.dir",
+        ),
         Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce => p.push(
             "sink.delivery",
-            "\"at-least-once\" cannot be used with state.url, as a superseded engine could bring deleted rows back: use \
-             \"exactly-once\" or \"label\"",
+            "\"at-least-once\" cannot be used with state.url, because after a takeover the old process could restore \
+             deleted rows: use \"exactly-once\" or \"label\"",
         ),
         Sink::Doris(doris) if doris.delivery == Delivery::Label => {
-            return Some("with delivery = \"label\" every load is written to state.url first, and one that reaches Doris after its label is \
-                 forgotten counts twice: keep the FE's label_num_threshold above the loads of 15 minutes".to_owned());
+            return Some(
+                "with delivery = \"label\", every load is written to state.url first. A load that arrives after \
+                 Doris has removed its label is applied twice. Keep the FE setting label_num_threshold above the \
+                 number of loads in 15 minutes"
+                    .to_owned(),
+            );
         }
         Sink::Doris(_) => {}
     }
@@ -143,7 +150,7 @@ fn can_be_taken_over(p: &mut Problems, sink: &Sink) -> Option<String> {
 }
 
 fn name(p: &mut Problems, name: Option<String>) -> String {
-    let form = "1 to 64 letters, digits, _ or -";
+    let form = "1 to 64 ASCII letters, digits, _ or -";
     match name {
         Some(name)
             if (1..=64).contains(&name.len())
@@ -152,13 +159,13 @@ fn name(p: &mut Problems, name: Option<String>) -> String {
             name
         }
         Some(name) => {
-            p.push("name", format!("\"{}\" is not allowed: {form}", name.escape_debug()));
+            p.push("name", format!("\"{}\" is not allowed: use {form}", name.escape_debug()));
             String::new()
         }
         // Said already if it could not be read.
         None if p.mentions("name") => String::new(),
         None => {
-            p.push("name", format!("is missing: the pipeline's name, {form}"));
+            p.push("name", format!("is missing: set it to a pipeline name of {form}"));
             String::new()
         }
     }
@@ -170,11 +177,11 @@ fn source(p: &mut Problems, typed: file::Source, name: &str, mode: SnapshotMode)
     let mut others = Vec::new();
     let address = match (typed.url_given, typed.socket) {
         (true, Some(_)) => {
-            p.push("source.socket", "cannot stand beside source.url: give one of them");
+            p.push("source.socket", "cannot be used together with source.url: set only one of them");
             None
         }
         (false, None) => {
-            p.push("source.url", "is missing: mysql://user:password@host:3306, or give source.socket");
+            p.push("source.url", "is missing: set it to mysql://user:password@host:3306, or set source.socket");
             None
         }
         (false, Some(socket)) => Some(Address::Socket(PathBuf::from(socket))),
@@ -189,21 +196,24 @@ fn source(p: &mut Problems, typed: file::Source, name: &str, mode: SnapshotMode)
     let user = match user.filter(|u| !u.is_empty()) {
         Some(user) => user,
         None if address.is_some() => {
-            p.push("source.user", "is missing: a user name, here or in source.url");
+            p.push("source.user", "is missing: set the user name here or in source.url");
             String::new()
         }
         None => String::new(),
     };
     let tables = match typed.tables {
         Some(tables) if tables.include().is_empty() => {
-            p.push("source.tables", "names no table to capture: for example [\"shop.*\", \"!shop.tmp_*\"]");
+            p.push("source.tables", "includes no tables: add a pattern, for example [\"shop.*\", \"!shop.tmp_*\"]");
             tables
         }
         Some(tables) => tables,
         None => {
             // Bad patterns are noted already; only a missing key is news.
             if !p.mentions("source.tables") {
-                p.push("source.tables", "is missing: for example [\"shop.*\", \"!shop.tmp_*\"]");
+                p.push(
+                    "source.tables",
+                    "is missing: list the tables to replicate, for example [\"shop.*\", \"!shop.tmp_*\"]",
+                );
             }
             TablePatterns::default()
         }
@@ -211,13 +221,13 @@ fn source(p: &mut Problems, typed: file::Source, name: &str, mode: SnapshotMode)
     if typed.start.is_some() && mode != SnapshotMode::Never {
         p.push(
             "source.start",
-            "is allowed with snapshot.mode = \"never\" only: a snapshot begins at the server's current position",
+            "is only valid with snapshot.mode = \"never\": a snapshot always starts at the current binlog position",
         );
     }
     let ssl_mode = typed.ssl_mode.unwrap_or(SslMode::Preferred);
     match (&typed.ssl_ca, ssl_mode) {
         (None, SslMode::VerifyCa | SslMode::VerifyIdentity) => {
-            p.push("source.ssl_ca", "is missing: this ssl_mode needs the authority's PEM file");
+            p.push("source.ssl_ca", "is missing: this ssl_mode requires a PEM file with the CA certificate");
         }
         (Some(_), SslMode::Disabled | SslMode::Preferred | SslMode::Required) => {
             p.push(
@@ -246,7 +256,7 @@ fn source(p: &mut Problems, typed: file::Source, name: &str, mode: SnapshotMode)
 
 fn merge<T>(p: &mut Problems, key: &str, from_key: &mut Option<T>, from_url: Option<T>) {
     match (from_key.is_some(), from_url) {
-        (true, Some(_)) => p.push(key, "is given in source.url too: give it once"),
+        (true, Some(_)) => p.push(key, "is also set in source.url: set it only once"),
         (false, Some(value)) => *from_key = Some(value),
         (_, None) => {}
     }
@@ -276,26 +286,27 @@ fn sink(p: &mut Problems, typed: file::Sink, memory: u64) -> (Option<Sink>, Tabl
 fn resolve_doris(p: &mut Problems, typed: file::Doris, memory: u64) -> Doris {
     let fe = typed.fe.unwrap_or_default();
     if fe.is_empty() && !p.mentions("sink.fe") {
-        p.push("sink.fe", "is missing: the frontends, such as [\"http://127.0.0.1:8030\"]");
+        p.push("sink.fe", "is missing: list the HTTP addresses of the FEs, such as [\"http://127.0.0.1:8030\"]");
     }
     let sql = typed.sql.unwrap_or_default();
     if sql.is_empty() && !p.mentions("sink.sql") {
-        p.push("sink.sql", "is missing: a frontend's SQL port, such as \"127.0.0.1:9030\"");
+        p.push("sink.sql", "is missing: set it to the SQL address of an FE, such as \"127.0.0.1:9030\"");
     }
     if typed.user.as_deref().is_none_or(str::is_empty) && !p.mentions("sink.user") {
-        p.push("sink.user", "is missing: Doris' user name");
+        p.push("sink.user", "is missing: set it to the Doris user name");
     }
     let delivery = typed.delivery.unwrap_or(Delivery::ExactlyOnce);
     let group_commit = typed.group_commit.unwrap_or_default();
     if group_commit != GroupCommit::Off && delivery != Delivery::AtLeastOnce {
         p.push(
             "sink.group_commit",
-            "loads without labels are not loaded once: only with sink.delivery = \"at-least-once\"",
+            "requires sink.delivery = \"at-least-once\", because group commit loads have no labels and cannot be \
+             deduplicated",
         );
     }
     let sql_ssl_mode = typed.sql_ssl_mode.unwrap_or(SslMode::Preferred);
     if matches!(sql_ssl_mode, SslMode::VerifyCa | SslMode::VerifyIdentity) && typed.tls_ca.is_none() {
-        p.push("sink.tls_ca", "is missing: this sql_ssl_mode needs the authority's PEM file");
+        p.push("sink.tls_ca", "is missing: this sql_ssl_mode requires a PEM file with the CA certificate");
     }
     Doris {
         fe,
@@ -329,12 +340,12 @@ fn atomic(p: &mut Problems, databases: &[file::Database], sink: &file::Sink, sna
     for (i, database) in databases.iter().enumerate() {
         let key = |key: &str| format!("database[{i}].{key}");
         if databases.iter().take(i).any(|other| other.name.is_some() && other.name == database.name) {
-            p.push(key("name"), "is that of another [[database]]: say all of it in one");
+            p.push(key("name"), "is already used by another [[database]] section: merge the two sections");
         }
         let delivery = match sink {
             file::Sink::Doris(doris) => doris.delivery.unwrap_or(Delivery::ExactlyOnce),
             file::Sink::Jsonl(_) => {
-                p.push(format!("database[{i}]"), "belongs to sink.type = \"doris\"");
+                p.push(format!("database[{i}]"), "is only valid with sink.type = \"doris\"");
                 continue;
             }
             file::Sink::Unknown => continue,
@@ -344,18 +355,19 @@ fn atomic(p: &mut Problems, databases: &[file::Database], sink: &file::Sink, sna
             p.push(
                 key("atomic"),
                 format!(
-                    "\"{other}\" is atomic already, and a transaction of Doris is of one database: let another pipeline fill \
-                     \"{name}\""
+                    "\"{other}\" is already atomic, and a Doris transaction cannot span databases: use a separate \
+                     pipeline for \"{name}\""
                 ),
             );
         }
         if delivery != Delivery::ExactlyOnce {
-            p.push(key("atomic"), "needs sink.delivery = \"exactly-once\"");
+            p.push(key("atomic"), "requires sink.delivery = \"exactly-once\"");
         }
         if snapshot.backfill == Backfill::Skip && snapshot.mode != SnapshotMode::Never {
             p.push(
                 key("atomic"),
-                "needs snapshot.backfill = \"exact\": with \"skip\" rows may be newer than the rest of their database",
+                "requires snapshot.backfill = \"exact\": with \"skip\", some rows can be newer than the rest of the \
+                 database",
             );
         }
         found = found.or(Some(name));

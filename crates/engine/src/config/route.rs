@@ -1,24 +1,24 @@
-//! Which target tables a source table has.
+//! Maps source tables to target tables.
 
 use core::fmt;
 
 use crate::config::{Added, NameCase, Pattern};
 pub use crate::delivery::TableMode;
 
-/// One `[[route]]`: every route that matches a table gives it a target.
+/// One `[[route]]` section. A table gets one target for each route that matches it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// Source tables it is about.
+    /// The source tables that the route applies to.
     pub pattern: Pattern,
-    /// Target database with `{db}` and `{table}`.
+    /// The target database; may contain `{db}` and `{table}`.
     pub database: Template,
-    /// Target table with `{db}` and `{table}`.
+    /// The target table; may contain `{db}` and `{table}`.
     pub table: Template,
-    /// The targets' mode; None is `sink.mode`.
+    /// The mode of the targets; `None` means `sink.mode`.
     pub mode: Option<TableMode>,
 }
 
-/// A name with `{db}` and `{table}` in it.
+/// A name that may contain the placeholders `{db}` and `{table}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template(Vec<Piece>);
 
@@ -46,7 +46,7 @@ impl Template {
                     pieces.push(Piece::Table);
                     rest = tail;
                 }
-                _ => return Err("only {db} and {table} may stand in braces".to_owned()),
+                _ => return Err("only the placeholders {db} and {table} are supported".to_owned()),
             }
         }
         if rest.contains('}') {
@@ -80,7 +80,7 @@ impl Route {
 
     /// Splits `to` at the first point outside braces and parses both sides.
     pub(crate) fn parse_to(to: &str) -> Result<(Template, Template), String> {
-        let form = "must be database.table, in which {db} and {table} may be used (\"ods.{table}_log\")";
+        let form = "must be of the form database.table and may contain {db} and {table}, such as \"ods.{table}_log\"";
         let Some((database, table)) = to.split_once('.') else { return Err(form.to_owned()) };
         if database.is_empty() || table.is_empty() || table.contains('.') {
             return Err(form.to_owned());
@@ -89,18 +89,18 @@ impl Route {
     }
 }
 
-/// Where one source table goes.
+/// One target of a source table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Target {
     /// Target database.
     pub database: String,
     /// Target table.
     pub table: String,
-    /// How it keeps what it gets.
+    /// Whether it is an upsert or an append target.
     pub mode: TableMode,
 }
 
-/// All routes and the mode of tables without one, and who loads what goes there.
+/// All routes, the mode for tables without a route, and the compute group that runs the loads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Routes {
     pub(crate) list: Vec<Route>,
@@ -117,7 +117,7 @@ pub struct Routes {
 pub struct TargetClash {
     /// The target, `db.table`.
     pub target: String,
-    /// The source tables, `db.table` each; equal when two routes of one table clash.
+    /// The source tables, each as `db.table`. They are equal if two routes of one table conflict.
     pub sources: [String; 2],
 }
 
@@ -125,7 +125,7 @@ impl fmt::Display for TargetClash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { target, sources: [a, b] } = self;
         if a == b {
-            write!(f, "route: two routes send {a} to {target}; remove one or give it another \"to\"")
+            write!(f, "route: two routes send {a} to {target}; remove one, or change its \"to\"")
         } else {
             write!(
                 f,
@@ -139,7 +139,7 @@ impl fmt::Display for TargetClash {
 impl core::error::Error for TargetClash {}
 
 impl Routes {
-    /// The compute group that loads, where a cluster has storage and compute apart; None is the account's default one.
+    /// The compute group that runs loads in compute-storage decoupled mode; `None` means the user's default group.
     #[must_use]
     pub fn compute_group(&self) -> Option<&str> {
         self.compute_group.as_deref()
@@ -166,8 +166,8 @@ impl Routes {
         routed
     }
 
-    /// Finds targets that would be written twice. Doris' databases compare by case, its tables may not: names that
-    /// differ by case alone count as one.
+    /// Finds targets that would be written twice. Doris database names are case-sensitive, but table names may not be,
+    /// so names that differ only in case count as the same.
     #[must_use]
     pub fn clashes<'t>(
         &self,
@@ -189,7 +189,7 @@ impl Routes {
         clashes
     }
 
-    /// Routes that match none of `tables`: written for nothing, worth a warning.
+    /// The routes that match none of `tables`. They have no effect, so the caller should warn about them.
     pub fn unused<'a>(&'a self, tables: &'a [(String, String)], case: NameCase) -> impl Iterator<Item = &'a Route> {
         self.list.iter().filter(move |r| !tables.iter().any(|(d, t)| r.pattern.matches(d, t, case)))
     }

@@ -1,4 +1,4 @@
-//! `[schema]`: what becomes of the targets when tables of the source change.
+//! The `[schema]` section: how schema changes on the source are applied to targets.
 
 use crate::config::{NameCase, Pattern};
 

@@ -1,4 +1,4 @@
-//! Reads one table of the file key by key: what is not asked for is unknown, and says so with a suggestion.
+//! Reads one TOML table key by key. Keys that are never requested are reported as unknown, with a suggestion.
 
 use core::time::Duration;
 
@@ -95,7 +95,7 @@ impl Section {
         match self.take(key)? {
             Value::Integer(n) if (min..=max).contains(&n) => return Some(n),
             Value::Integer(n) => {
-                r.problems.push(self.key(key), format!("{n} is not allowed: a whole number from {min} to {max}"));
+                r.problems.push(self.key(key), format!("{n} is not allowed: use a whole number from {min} to {max}"));
             }
             other => {
                 let message = format!("must be a whole number from {min} to {max}, not {}", kind(&other));
@@ -143,7 +143,7 @@ impl Section {
             Some(n) if (min..=max).contains(&n) => return Some(n),
             Some(n) => {
                 let (n, min, max) = (units::show_size(n), units::show_size(min), units::show_size(max));
-                r.problems.push(self.key(key), format!("{n} is not allowed: from {min} to {max}"));
+                r.problems.push(self.key(key), format!("{n} is not allowed: use a size from {min} to {max}"));
             }
             None => r.problems.push(self.key(key), format!("must be {}", units::SIZE_FORM)),
         }
@@ -166,7 +166,7 @@ impl Section {
         };
         match value {
             Some(d) if d >= min && d <= max => return Some(d),
-            Some(d) => r.problems.push(name, format!("{d:?} is not allowed: from {min:?} to {max:?}")),
+            Some(d) => r.problems.push(name, format!("{d:?} is not allowed: use a duration from {min:?} to {max:?}")),
             None => r.problems.push(name, format!("must be {}", units::DURATION_FORM)),
         }
         None
@@ -225,7 +225,7 @@ impl Section {
             }
             let hint = match suggest(key, self.known.iter().copied()) {
                 Some(s) => format!("did you mean \"{s}\"?"),
-                None => format!("known here: {}", self.known.join(", ")),
+                None => format!("valid keys here: {}", self.known.join(", ")),
             };
             r.problems.push_unknown(self.key(key), &hint);
         }
@@ -264,7 +264,7 @@ fn kind(value: &Value) -> &'static str {
     match value {
         Value::String(_) => "a string",
         Value::Integer(_) => "a whole number",
-        Value::Float(_) => "a fraction",
+        Value::Float(_) => "a floating-point number",
         Value::Boolean(_) => "true or false",
         Value::Datetime(_) => "a date",
         Value::Array(_) => "an array",

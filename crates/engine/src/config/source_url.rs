@@ -1,4 +1,4 @@
-//! The source as one argument of a command line.
+//! Parses a source URL that is passed as a command-line argument.
 
 use millstream_wire::ConnectOptions;
 
@@ -6,45 +6,47 @@ use crate::config::address::{HostPort, mysql_url, typed_password};
 use crate::config::expand::{Context, expand, is_indirect};
 use crate::config::password::Password;
 
-/// What `mysql://user:${PASSWORD}@host:port` says, variables put in.
+/// A parsed `mysql://user:${PASSWORD}@host:port` URL, with variables expanded.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SourceUrl {
-    /// Where the server is; for messages.
+    /// The address of the server, for use in messages.
     pub at: HostPort,
-    /// Who logs in.
+    /// The user name.
     pub user: String,
     /// The password, if the URL has one.
     pub password: Option<Password>,
 }
 
 impl SourceUrl {
-    /// Whether an argument is meant as a URL and not as a file.
+    /// Whether an argument is a URL rather than a file name.
     #[must_use]
     pub fn is_one(text: &str) -> bool {
         text.starts_with("mysql://") || text.starts_with("${")
     }
 
-    /// Parses it as `source.url` of the configuration, but refuses a password that stands in it as it is: arguments are
-    /// there for every user of the machine to read.
+    /// Parses the text like `source.url`, but rejects a literal password, because every user of the machine can read
+    /// command-line arguments.
     ///
     /// # Errors
-    /// What is wrong, without any part of the URL.
+    /// The URL is invalid or contains a literal password. The message does not quote the URL.
     pub fn parse(text: &str, env: &dyn Fn(&str) -> Option<String>) -> Result<Self, String> {
         if has_plain_password(text) {
-            return Err("the URL holds a password, which everybody on this machine can see in the list of processes: \
-                        put it in a variable and write '${NAME}' in its place, or use --password-file"
-                .to_owned());
+            return Err(
+                "the URL contains a password, which all users of this machine can see in the process list. Put the \
+                 password in an environment variable and write '${NAME}' in the URL, or use --password-file"
+                    .to_owned(),
+            );
         }
-        let url = mysql_url(&expand(text, Context::Url, env)?).map_err(|e| format!("the source's URL {e}"))?;
+        let url = mysql_url(&expand(text, Context::Url, env)?).map_err(|e| format!("the source URL {e}"))?;
         if !url.others.is_empty() {
-            return Err("the source's URL names several hosts; only a pipeline's may, name one here".to_owned());
+            return Err("the source URL lists several hosts, but this command accepts only one".to_owned());
         }
-        let user = url.user.ok_or("the source's URL has no user: mysql://user:${PASSWORD}@host:3306")?;
+        let user = url.user.ok_or("the source URL has no user: use mysql://user:${PASSWORD}@host:3306")?;
         Ok(Self { at: url.at, user, password: url.password })
     }
 
-    /// How to connect.
+    /// The connection options for this URL.
     #[must_use]
     pub fn connect_options(&self) -> ConnectOptions {
         let password = self.password.as_ref().map_or("", Password::reveal);

@@ -1,4 +1,4 @@
-//! Where in `state.dir` the engine works, and what it keeps there.
+//! Chooses the working directory inside `state.dir`, and names the files that millstream keeps there.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};

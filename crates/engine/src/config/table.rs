@@ -1,26 +1,26 @@
-//! `[[table]]`: what holds for single tables.
+//! The `[[table]]` sections: settings for individual tables.
 
 use millstream_binlog::TableSchema;
 
 use crate::config::schema::SchemaRules;
 use crate::config::{NameCase, Pattern, SchemaPolicy, TableMode};
 
-/// One `[[table]]`.
+/// One `[[table]]` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableRule {
-    /// Source tables it is about.
+    /// The source tables that the section applies to.
     pub pattern: Pattern,
-    /// SQL condition: only rows that fulfil it are read by the snapshot.
+    /// An SQL condition. The snapshot reads only the rows that match it.
     pub filter: Option<String>,
-    /// Columns that never reach a target.
+    /// The columns that are not replicated.
     pub exclude: Option<Vec<String>>,
-    /// Columns by which rows are matched.
+    /// The columns that identify a row.
     pub key: Option<Vec<String>>,
-    /// Mode of every target, whatever a route says.
+    /// The mode of all targets of the table. It overrides the mode of a route.
     pub mode: Option<TableMode>,
 }
 
-/// All `[[table]]` sections, in the order written. Each setting of a table comes from the first section that matches it and
+/// All `[[table]]` sections, in the order written. Each setting of a table comes from the first matching section that
 /// has the setting.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableRules(pub(crate) Vec<TableRule>, pub(crate) SchemaRules);
@@ -44,29 +44,29 @@ impl TableRules {
         self.1.events
     }
 
-    /// The condition for rows of the snapshot.
+    /// The condition that selects the rows of the table's snapshot.
     #[must_use]
     pub fn filter(&self, database: &str, table: &str, case: NameCase) -> Option<&str> {
         self.first((database, table, case), |rule| rule.filter.as_deref())
     }
 
-    /// The columns that are to be the key.
+    /// The configured key columns of the table.
     #[must_use]
     pub fn key(&self, database: &str, table: &str, case: NameCase) -> Option<&[String]> {
         self.first((database, table, case), |rule| rule.key.as_deref())
     }
 
-    /// The mode of all targets.
+    /// The configured mode of all targets of the table.
     #[must_use]
     pub fn mode(&self, database: &str, table: &str, case: NameCase) -> Option<TableMode> {
         self.first((database, table, case), |rule| rule.mode)
     }
 
-    /// Ordinals of the columns that are left out, ascending.
+    /// The ordinals of the excluded columns, in ascending order.
     ///
     /// # Errors
-    /// Every column that cannot be left out: part of the key, the last one, or (where the section names this very table) none
-    /// of its columns.
+    /// One message for each problem: a key column is excluded, all columns are excluded, or a column does not exist.
+    /// The last is only an error if the section's pattern has no wildcards.
     pub fn excluded(&self, schema: &TableSchema, case: NameCase) -> Result<Vec<usize>, Vec<String>> {
         self.excluded_of(schema, case, true)
     }
@@ -100,8 +100,8 @@ impl TableRules {
                 )),
                 None => {}
                 Some(ordinal) if schema.key.contains(&ordinal) => problems.push(format!(
-                    "table: {}.{}: the key column \"{name}\" cannot be excluded, as rows are matched by it; remove it from \
-                     \"exclude\", or give another unique key in \"key\"",
+                    "table: {}.{}: the key column \"{name}\" cannot be excluded, because it identifies rows; remove \
+                     it from \"exclude\", or set \"key\" to another unique key",
                     schema.database, schema.table
                 )),
                 Some(ordinal) => ordinals.push(ordinal),
@@ -115,17 +115,17 @@ impl TableRules {
         if problems.is_empty() { Ok(ordinals) } else { Err(problems) }
     }
 
-    /// Whether the table's key is what the configuration asks for; without a word about it, every key is.
+    /// Checks that the table's key is the configured one. If no key is configured, any key is accepted.
     ///
     /// # Errors
-    /// What is asked for and what there is.
+    /// The keys differ. The message names both.
     pub fn has_key(&self, schema: &TableSchema, case: NameCase) -> Result<(), String> {
         let Some(wanted) = self.key(&schema.database, &schema.table, case) else { return Ok(()) };
         if is_key(schema, &schema.key, wanted) {
             return Ok(());
         }
         Err(format!(
-            "{}.{} was captured with the key ({}), and [[table]] asks for ({}): take \"key\" back",
+            "{}.{} was captured with the key ({}), but [[table]] now specifies ({}): undo the change of \"key\"",
             schema.database,
             schema.table,
             column_names(schema, schema.key.iter().copied()),
@@ -133,7 +133,7 @@ impl TableRules {
         ))
     }
 
-    /// Sections that match none of `tables`: written for nothing, worth a warning.
+    /// The patterns of sections that match none of `tables`. They have no effect, so the caller should warn about them.
     pub fn unused<'a>(
         &'a self,
         tables: &'a [(String, String)],

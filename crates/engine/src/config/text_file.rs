@@ -1,4 +1,4 @@
-//! Small files of text: the configuration, and secrets.
+//! Reads small text files: the configuration and secrets.
 
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -16,10 +16,10 @@ pub(super) fn read(path: &Path, limit: u64) -> io::Result<String> {
     let mut file = std::fs::File::open(path)?.take(limit.saturating_add(1));
     file.read_to_end(&mut bytes)?;
     if file.limit() == 0 {
-        let text = format!("it is larger than {}: is it the right file?", show_size(limit));
+        let text = format!("it is larger than {}; check that it is the right file", show_size(limit));
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }
-    let other = "it is not UTF-8: save it so (some editors and shells write UTF-16)";
+    let other = "it is not UTF-8; save it as UTF-8 (some editors and shells write UTF-16)";
     String::from_utf8(bytes).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, other))
 }
 

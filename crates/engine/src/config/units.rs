@@ -1,4 +1,4 @@
-//! Sizes and durations as people write them.
+//! Parses sizes such as `64MiB` and durations such as `2s`.
 
 use core::time::Duration;
 
