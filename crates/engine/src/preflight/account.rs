@@ -1,4 +1,4 @@
-//! The account that the source took us for, and what to grant it.
+//! Finds the MySQL account that millstream is logged in as, and builds the GRANT statements for missing privileges.
 
 use core::fmt;
 
@@ -38,7 +38,7 @@ impl Account {
 
     /// That it lacks a right, and the statement that gives it.
     pub(crate) fn lacks(&self, privilege: &str, on: &str) -> String {
-        format!("{self} lacks {privilege} on {on}: GRANT {privilege} ON {on} TO {self}{}", self.or_role())
+        format!("{self} lacks {privilege} on {on}. Run: GRANT {privilege} ON {on} TO {self}{}", self.or_role())
     }
 
     /// What else may help, where a role is not active.
@@ -60,7 +60,7 @@ fn activate(account: &str, role: &str, mariadb: bool) -> String {
     } else {
         format!("SET DEFAULT ROLE ALL TO {account}")
     };
-    format!(". It has the role {role}, which is not active: if that has the right, {statement}")
+    format!(". The user has the inactive role {role}. If that role has the privilege, run: {statement}")
 }
 
 impl fmt::Display for Account {
@@ -79,7 +79,7 @@ mod tests {
         let plain = Account::named("'u'@'%'");
         assert_eq!(
             plain.lacks("SELECT", "`d`.`t`"),
-            "'u'@'%' lacks SELECT on `d`.`t`: GRANT SELECT ON `d`.`t` TO 'u'@'%'"
+            "'u'@'%' lacks SELECT on `d`.`t`. Run: GRANT SELECT ON `d`.`t` TO 'u'@'%'"
         );
         for (mariadb, way) in [(false, "SET DEFAULT ROLE ALL TO 'u'@'%'"), (true, "SET DEFAULT ROLE `r` FOR 'u'@'%'")] {
             let account = Account { name: name(), role: Some(activate("'u'@'%'", "r", mariadb)) };

@@ -1,4 +1,4 @@
-//! Whether a database can be atomic: what Doris must be able to do, and what the source must log.
+//! Checks that Doris and the source's binlog settings support an atomic database.
 
 use millstream_doris_sink::{Cluster, DorisClient, SinkError};
 
@@ -18,27 +18,29 @@ pub(crate) async fn atomic(
     let mut refuse = |why: String| found.problems.push(format!("the database {database} cannot be atomic: {why}"));
     let cluster = Cluster::of(version.unwrap_or_default());
     if let Some(version) = version.filter(|_| cluster.is_before(3, 0)) {
-        refuse(format!("transactions over several tables need Doris 3.0 or later, and this is {version}"));
+        refuse(format!("multi-table transactions require Doris 3.0 or later, but this is {version}"));
     }
     if cluster.is_cloud()
         || setting("deploy_mode") == Some("cloud")
         || setting("cloud_unique_id").is_some_and(|id| !id.is_empty())
     {
         refuse(
-            "clusters with storage and compute apart have no transactions over merge-on-write tables; remove atomic = true"
+            "compute-storage decoupled mode does not support transactions on merge-on-write tables; remove atomic = \
+             true"
                 .to_owned(),
         );
     }
     if targets == 0 {
-        refuse("no target lies in it; check the name, and the routes".to_owned());
+        refuse("it contains no targets; check the database name and the routes".to_owned());
     }
     if let Some(image) = found.row_image.as_deref().filter(|image| !matches!(*image, "" | "FULL" | "FULL_NODUP")) {
         let text = format!(
-            "the database {database} cannot be atomic: it needs whole rows, and binlog_row_image = '{image}' on the source: SET \
-             PERSIST binlog_row_image = 'FULL', and reconnect the clients that write"
+            "the database {database} cannot be atomic: it requires full row images, but the source has \
+             binlog_row_image = '{image}'. To fix this: {}, then reconnect the clients that write",
+            found.full_images
         );
         found.problems.push(text);
     }
-    found.lines.push(format!("         {database} is atomic: its tables show each epoch at one moment"));
+    found.lines.push(format!("         {database} is atomic: all its tables show an epoch at the same moment"));
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Foreign keys that change rows of a captured table without a word in the log.
+//! Warns about foreign key cascades that change rows of a captured table without writing them to the binlog.
 
 use std::collections::BTreeSet;
 
@@ -87,8 +87,9 @@ fn acting(create: &str) -> impl Iterator<Item = Key> + '_ {
 
 fn warning(database: &str, table: &str, Key { name, actions }: &Key) -> String {
     format!(
-        "the foreign key {name} of {database}.{table} is {actions}: this server does not log the rows that it changes, so the \
-         target drifts away from them. Make it RESTRICT and change the rows by statements, or use MySQL 9.6 or later"
+        "the foreign key {name} of {database}.{table} is {actions}. This server does not write cascaded changes to \
+         the binlog, so they are not replicated and the target will differ from the source. Use RESTRICT and change \
+         the rows explicitly, or use MySQL 9.6 or later with innodb_native_foreign_keys off"
     )
 }
 

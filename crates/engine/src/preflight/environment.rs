@@ -1,5 +1,5 @@
-//! What others do at the source that will surprise a pipeline: who may log statements, tools that change schemas, and
-//! whether changes come from another server that this one does not log.
+//! Checks for activity on the source that can disrupt replication: sessions that use statement-based logging, online
+//! schema change tools, and replicated changes that are missing from the binlog.
 
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{Connection, Error, Flavor};
@@ -25,13 +25,14 @@ pub(crate) async fn upstream(connection: &mut Connection, facts: &Facts, found: 
     };
     match sources {
         Some(1..) => found.problems.push(
-            "the source is a replica, and log_replica_updates = OFF (log_slave_updates on older servers): nothing that it gets \
-             from its own source is in its log. Set it to ON and restart the server, or replicate from that source"
+            "the source is a replica with log_replica_updates = OFF (log_slave_updates on older servers), so the \
+             changes that it receives are not in its binlog. Set it to ON and restart the server, or replicate from \
+             its primary"
                 .to_owned(),
         ),
         _ => found.warnings.push(
-            "log_replica_updates = OFF on the source: if it becomes a replica, or is one already, changes from its own source \
-             are missing from its log"
+            "log_replica_updates = OFF on the source: if it is or becomes a replica, the changes that it receives \
+             will be missing from its binlog"
                 .to_owned(),
         ),
     }
@@ -55,10 +56,13 @@ pub(crate) async fn statements(connection: &mut Connection) -> Result<Vec<String
             Ok(rows) => {
                 for row in 0..rows.len() {
                     let text = |column| rows.text(row, column).unwrap_or_default();
+                    let (sessions, have) = if text("n") == "1" { ("session", "has") } else { ("sessions", "have") };
                     told.push(format!(
-                        "{} session(s) of the source have {} = {}: a change of a captured table that they log as a \
-                         statement is not followed, and the table left out. Reconnect these clients",
+                        "{} {} on the source {} {} = {}. If a change to a captured table is logged as a statement, \
+                         it cannot be replicated and the table is quarantined. Reconnect these clients",
                         text("n"),
+                        sessions,
+                        have,
                         text("name"),
                         text("value")
                     ));
@@ -77,9 +81,9 @@ pub(crate) async fn statements(connection: &mut Connection) -> Result<Vec<String
             n => format!(" and {n} more"),
         };
         told.push(format!(
-            "these accounts may set binlog_format for their sessions, and a change of a captured table that is logged as a \
-             statement is not followed, and the table left out: {}{others}. Do not let applications have SUPER, BINLOG ADMIN or \
-             SESSION_VARIABLES_ADMIN",
+            "these accounts can set binlog_format for their sessions: {}{others}. If a change to a captured table is \
+             logged as a statement, it cannot be replicated and the table is quarantined. Do not grant SUPER, BINLOG \
+             ADMIN or SESSION_VARIABLES_ADMIN to applications",
             accounts.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ")
         ));
     }
@@ -154,8 +158,9 @@ fn changes(marks: &[Mark], captured: impl Fn(&str, &str) -> bool) -> Vec<String>
         told.push((
             format!("{database}.{of}"),
             format!(
-                "{tool} seems to be changing {database}.{of} ({name}), or left that behind: it ends with a RENAME, after which \
-                 a pipeline that has not seen it begin must read the table again. Begin when it is done and the rest is dropped{exclude}"
+                "{tool} seems to be changing {database}.{of} ({name}), or did not clean up. A pipeline that starts \
+                 during the migration must resync the table after the final RENAME. Start after the migration has \
+                 finished and its tables and triggers are dropped{exclude}"
             ),
         ));
     }

@@ -1,4 +1,4 @@
-//! Whether a run could write its files, found out without writing any.
+//! Checks that a run can write its files, without writing anything.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -15,7 +15,8 @@ pub(super) fn state_directory(dir: &Path) -> Result<(), String> {
     let there = dir.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(dir);
     takes_files(there).map_err(|e| {
         format!(
-            "state.dir: the state cannot be written to {}: {}: {e}; name a directory that has room and that this user may write to",
+            "state.dir: the state cannot be written to {}: {}: {e}; choose a directory that has free space and is \
+             writable by this user",
             dir.display(),
             there.display()
         )
@@ -29,9 +30,9 @@ pub(super) fn output(config: &Config, state: Option<&StoredState>) -> Result<(),
     let name = path.display();
     let length = writable_length(&path).map_err(|e| format!("sink.path: {name} cannot be written: {e}"))?;
     match state.filter(|state| state.source.is_some()).map(|state| state.record.as_ref()?.output_bytes) {
-        None if length > 0 => Err(format!("{name} is not empty: name another file in sink.path, or remove it")),
+        None if length > 0 => Err(format!("{name} is not empty: remove it, or set sink.path to another file")),
         Some(Some(kept)) if length < kept => {
-            Err(format!("{name} has {length} bytes, {kept} were written: bring it back, or {RESYNC_HINT}"))
+            Err(format!("{name} has {length} bytes, but millstream wrote {kept}: restore the file, or {RESYNC_HINT}"))
         }
         _ => Ok(()),
     }
@@ -45,7 +46,7 @@ fn writable_length(path: &Path) -> io::Result<u64> {
     }
     let file = File::options().read(true).write(true).open(path)?;
     if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
-        return Err(io::Error::other("another millstream writes to it"));
+        return Err(io::Error::other("another millstream process is writing to it"));
     }
     has_room(path)?;
     Ok(file.metadata()?.len())

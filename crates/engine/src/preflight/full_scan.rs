@@ -1,4 +1,4 @@
-//! Tables that are read in one piece, and whether they may be locked for that.
+//! Reports the tables that need a full table scan, and checks that the user may lock them.
 
 use millstream_wire::{Connection, Error};
 
@@ -26,7 +26,7 @@ pub(crate) async fn look(
             Ok(_) => drop(connection.execute("UNLOCK TABLES").await?),
             Err(e) if e.is_access_denied() => {
                 let problem = format!(
-                    "{database}.{name} is read in one piece, as no key leads through it: {}",
+                    "{database}.{name} has no usable key and needs a full table scan: {}",
                     account.lacks("LOCK TABLES", &format!("{}.*", quoted(database)))
                 );
                 found.table_problem(database, name, problem);
@@ -38,10 +38,13 @@ pub(crate) async fn look(
         names.push(format!("{database}.{name}"));
     }
     if let Some(first) = names.first() {
+        let tables = match names.len() {
+            1 => format!("{first} has"),
+            n => format!("{n} tables, such as {first}, have"),
+        };
         found.warnings.push(format!(
-            "{} table(s) are read in one piece, as no key leads through them, such as {first}: each behind a lock of a moment, and \
-             begun again if it is interrupted; ALTER TABLE waits until it is read",
-            names.len()
+            "{tables} no usable key and will be read with a full table scan. A scan locks its table briefly, starts \
+             again if it is interrupted, and blocks ALTER TABLE until it is complete"
         ));
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Generated columns that the server leaves out of updated rows.
+//! Warns about generated columns that MariaDB omits from the row events of updates.
 
 use millstream_wire::{Flavor, ServerVersion};
 
@@ -35,8 +35,9 @@ pub(crate) fn warnings(version: ServerVersion, rules: &TableRules, catalog: &Cat
         }
         let list: Vec<String> = columns.iter().map(|name| format!("{name:?}")).collect();
         told.push(format!(
-            "{}.{} has generated columns ({}), which this server leaves out of the rows that it logs for an UPDATE: the first one \
-             stops the run by name. Exclude them: [[table]] match = \"{}.{}\", exclude = [{}]",
+            "{}.{} has generated columns ({}), which this server omits from the binlog for an UPDATE. At the first \
+             UPDATE, the table is quarantined (or the run stops, if quarantine is disabled or not possible). Exclude \
+             the columns: [[table]] match = \"{}.{}\", exclude = [{}]",
             schema.database,
             schema.table,
             columns.join(", "),

@@ -1,4 +1,4 @@
-//! The way out when a server cannot be logged in to.
+//! Adds advice to the error when a connection or login to the source or to Doris fails.
 
 use millstream_doris_sink::SinkError;
 use millstream_wire::Error;
@@ -11,9 +11,10 @@ pub(super) fn source(source: &Source, address: &Address, e: &Error) -> String {
     let hint = if e.is_auth() && e.server_error().is_some() {
         // Servers refuse a missing certificate in the words of a wrong password.
         let certificate = match source.password.login().certificate {
-            Some(_) => "; source.ssl_cert must be a certificate that the account's REQUIRE accepts",
+            Some(_) => "; source.ssl_cert must satisfy the account's REQUIRE clause",
             None => {
-                "; an account with REQUIRE X509 needs a client certificate, too: source.ssl_cert and source.ssl_key"
+                "; an account with REQUIRE X509 also needs a client certificate: set source.ssl_cert and \
+                 source.ssl_key"
             }
         };
         &format!("; check the user and the password in source.url{}{certificate}", source.password.doubts())
@@ -24,11 +25,11 @@ pub(super) fn source(source: &Source, address: &Address, e: &Error) -> String {
     } else if e.is_tls() {
         "; check source.ssl_mode and source.ssl_ca"
     } else if e.is_connect() {
-        "; check the address in source.url, and that the server runs and may be reached from here"
+        "; check the address in source.url, and that the server is running and reachable from this machine"
     } else {
         ""
     };
-    format!("the source {address} cannot be used: {text}{hint}")
+    format!("cannot connect to the source {address}: {text}{hint}")
 }
 
 pub(super) fn doris(doris: &Doris, e: &SinkError) -> String {
@@ -37,7 +38,8 @@ pub(super) fn doris(doris: &Doris, e: &SinkError) -> String {
     let hint = if e.is_auth() {
         &format!("; check sink.user and sink.password{}", doris.password.doubts())
     } else if of_sql_port.is_some_and(Error::is_tls) {
-        "; check sink.sql_ssl_mode and sink.tls_ca, and for a client certificate sink.tls_cert and sink.tls_key"
+        "; check sink.sql_ssl_mode and sink.tls_ca, and also sink.tls_cert and sink.tls_key if you use a client \
+         certificate"
     } else if text.contains("allow_cleartext_password") {
         " (sink.allow_cleartext_password = true, with sink.sql_ssl_mode = \"verify-identity\")"
     } else if text.contains("sink.") {

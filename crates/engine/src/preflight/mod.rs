@@ -1,6 +1,6 @@
-//! Looks before anything is changed: the server and its settings, privileges, tables, keys, types, and the sink. All
-//! problems are found at once, each with the way out. `millstream check` prints the result, `millstream run` begins
-//! with it.
+//! Preflight checks of the source's settings, privileges, tables, keys and types, and of the sink. They run before
+//! anything is changed, and report all problems at once, each with its fix. `millstream check` prints the result, and
+//! `millstream run` performs them at startup.
 
 mod account;
 mod atomic;
@@ -41,7 +41,7 @@ use settings::Facts;
 /// So many tables are asked about one by one.
 const ONE_BY_ONE: usize = 16;
 
-/// Everything is in order; printed, it says what a run will do.
+/// The result of a successful check. Its `Display` output describes what a run will do.
 #[derive(Clone, Debug)]
 pub struct Checked {
     lines: Vec<String>,
@@ -49,7 +49,7 @@ pub struct Checked {
 }
 
 impl Checked {
-    /// What may surprise, one sentence each.
+    /// The warnings. They do not prevent a run.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
         &self.warnings
@@ -68,7 +68,7 @@ impl fmt::Display for Checked {
     }
 }
 
-/// A run would not work: every reason, with the way out.
+/// The result of a failed check: every problem that prevents a run, each with its fix.
 #[derive(Debug)]
 pub struct Refused {
     problems: Vec<String>,
@@ -85,7 +85,7 @@ impl Refused {
         self.problems.iter().all(|problem| self.away.iter().any(|(_, away)| away == problem)).then_some(&self.away)
     }
 
-    /// The reasons.
+    /// The problems, one message each.
     #[must_use]
     pub fn problems(&self) -> &[String] {
         &self.problems
@@ -185,7 +185,7 @@ impl Findings {
     /// A table's definition is unfit. Where an ALTER of a captured one made it so, the stream comes to that, and leaves it out.
     fn shape_problem(&mut self, database: &str, table: &str, problem: String) {
         if self.known.is_some() && self.is_known(database, table) {
-            self.warnings.push(format!("{problem} (the other tables go on)"));
+            self.warnings.push(format!("{problem} (the other tables continue)"));
         } else {
             self.table_problem(database, table, problem);
         }
@@ -196,7 +196,7 @@ impl Findings {
         if self.is_known(database, table) {
             self.problems.push(problem);
         } else {
-            self.warnings.push(format!("{problem} (the table is new, and left out until then)"));
+            self.warnings.push(format!("{problem} (this table is new, and is not replicated until this is fixed)"));
         }
     }
 }
@@ -204,7 +204,7 @@ impl Findings {
 /// Checks everything that can be checked without changing anything.
 ///
 /// # Errors
-/// Every problem that was found.
+/// A run would fail. The error lists every problem found.
 pub async fn check(config: &Config) -> Result<Checked, Refused> {
     Box::pin(check_with_state(config)).await.map(|(checked, _)| checked)
 }
@@ -235,8 +235,9 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
     }
     if config.skips_backfill() {
         found.warnings.push(format!(
-            "snapshot.backfill = \"skip\" delivers {}, not exactly once: while a table is read, and until the stream has passed \
-             what its chunks saw, a change may come again and a row go back and forth; upsert tables end right",
+            "snapshot.backfill = \"skip\" delivers {}, not exactly once. During a table's snapshot, and until the \
+             binlog reader has caught up with it, a change can be sent twice and a row can briefly return to an \
+             older value. Upsert targets are correct afterwards",
             config.guarantee()
         ));
     }
@@ -288,7 +289,7 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
                 found.failed(
                     Side::Source,
                     passes(&e),
-                    format!("the source {address} answered with an error: {}", chain(&e)),
+                    format!("the source {address} returned an error: {}", chain(&e)),
                 );
                 None
             }
@@ -333,7 +334,7 @@ async fn examine(
                     found.failed(
                         Side::Source,
                         passes(connection),
-                        format!("the source's catalog could not be read: {}", chain(connection)),
+                        format!("cannot read the table definitions from the source: {}", chain(connection)),
                     );
                 }
                 None if e.problems().is_empty() => found.problems.push(e.to_string()),
@@ -361,15 +362,16 @@ async fn examine(
         address,
         facts.identity(),
         match facts.setting("binlog_row_metadata") {
-            "" => "unknown to it",
+            "" => "not supported",
             metadata => metadata,
         },
         if connection.tls() { "on" } else { "off" },
     ));
     found.lines.push(format!(
-        "         as {account}, replica server id {}, {} table(s)",
+        "         as {account}, replica server id {}, {} {}",
         config.source.server_id,
-        catalog.tables.len()
+        catalog.tables.len(),
+        if catalog.tables.len() == 1 { "table" } else { "tables" }
     ));
     let kind = facts.kind();
     let dialect = match dialect_facts(connection, kind).await {
@@ -378,16 +380,17 @@ async fn examine(
             found.failed(
                 Side::Source,
                 e.is_retryable(),
-                format!("the source does not say how it can be read: {}", chain(&e)),
+                format!("cannot determine the snapshot method for the source: {}", chain(&e)),
             );
             return Ok(None);
         }
     };
     found.lines.push(format!(
-        "         followed by {}; chunks: {}",
+        "         tracked by {}; chunks: {}",
         match kind {
             SourceKind::Gtid => "GTID",
-            SourceKind::Position => "position (no gtid_mode = ON): a pipeline cannot move to another server",
+            SourceKind::Position =>
+                "binlog position (gtid_mode is not ON, so failover to another server is not possible)",
         },
         dialect.describe()
     ));
@@ -410,35 +413,38 @@ fn images(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findin
         None | Some("" | "FULL" | "FULL_NODUP") => return,
         Some(image) => image.to_owned(),
     };
-    let change =
-        format!("{}, and reconnect the clients that write, as their sessions keep the old value", found.full_images);
+    let change = format!(
+        "{}, then reconnect the clients that write, because their sessions keep the old value",
+        found.full_images
+    );
     let in_one_piece = |plan: &&Plan| catalog.tables.get(plan.table).is_some_and(|t| t.whole);
     let whole = |plan: &&Plan| {
         matches!(config.sink, Sink::Jsonl(_)) || plan.target.mode == TableMode::Append || in_one_piece(plan)
     };
     if config.skips_backfill() {
         found.problems.push(format!(
-            "binlog_row_image = '{image}' on the source, but with snapshot.backfill = \"skip\", where a change may come again when its \
-             row is gone, rows must be logged whole: {change}"
+            "binlog_row_image = '{image}' on the source, but snapshot.backfill = \"skip\" requires full row images, \
+             because a change can be sent again after its row was deleted. To fix this: {change}"
         ));
         return;
     }
     let Some(table) = plans.iter().find(whole).and_then(|plan| catalog.tables.get(plan.table)) else {
         found.warnings.push(format!(
-            "binlog_row_image = '{image}' on the source: updates are sent as loads of the columns that they show, one for each \
-             set of columns, and an update that changes a key stops the run by name. To log rows whole: {change}"
+            "binlog_row_image = '{image}' on the source: updates are sent as partial updates, with one load for each \
+             set of columns. An update that changes a key stops the run with an error. To log full row images: \
+             {change}"
         ));
         return;
     };
     let (database, name) = (&table.schema.database, &table.schema.table);
     let why = if table.whole {
-        format!("while a table is read in one piece ({database}.{name}: no key leads through it)")
+        format!("a full table scan ({database}.{name} has no usable key)")
     } else {
-        format!("where every change is kept ({database}.{name}: mode = \"append\", JSON lines)")
+        format!("mode = \"append\" or JSON Lines output ({database}.{name})")
     };
-    found
-        .problems
-        .push(format!("binlog_row_image = '{image}' on the source, but {why} rows must be logged whole: {change}"));
+    found.problems.push(format!(
+        "binlog_row_image = '{image}' on the source, but {why} requires full row images. To fix this: {change}"
+    ));
 }
 
 /// Tries what a run will do: this sees roles, patterns and partial revokes as the server does.

@@ -1,5 +1,5 @@
-//! What the stream does not tell of the source: where its log ends, for how long it is kept, how large tables are. Asked only when
-//! somebody wants to know, over a connection that is closed again.
+//! Queries the source for facts that are not in the binlog stream: the end of the binlog, its retention time, and table
+//! sizes. The queries run only on request, on a temporary connection.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ async fn probe(board: &Board, options: &ConnectOptions, settings: bool) -> Optio
     // A stream that is read knows better.
     if board.is_stream_blocked() {
         match &connected {
-            Err(_) => board.away(Side::Source, CONNECT_PATIENCE, "a new connection gets no answer"),
+            Err(_) => board.away(Side::Source, CONNECT_PATIENCE, "a new connection timed out"),
             Ok(Err(e)) if e.server_error().is_none() => board.away(Side::Source, Duration::ZERO, &chain(e)),
             Ok(_) => board.connected(Side::Source),
         }
@@ -57,7 +57,7 @@ async fn probe(board: &Board, options: &ConnectOptions, settings: bool) -> Optio
     let mut connection = connected.ok()?.ok()?;
     let answered = timeout(PATIENCE, ask(board, &mut connection, settings)).await.ok()?;
     connection.close().await;
-    answered.inspect_err(|e| tracing::debug!(reason = %e, "the source's log cannot be looked at")).ok()
+    answered.inspect_err(|e| tracing::debug!(reason = %e, "cannot query the source's binlog status")).ok()
 }
 
 async fn ask(board: &Board, connection: &mut Connection, settings: bool) -> Result<(), Error> {

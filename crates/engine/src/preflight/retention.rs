@@ -1,4 +1,4 @@
-//! Whether the source keeps its log for as long as a snapshot may take.
+//! Checks that the source keeps its binlogs long enough for the snapshot and for a pause of the pipeline.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -161,22 +161,22 @@ fn describe(facts: &Facts, kept: Kept, account: &Account, snapshot: Option<Estim
     let mut told = Vec::new();
     match (kept, snapshot) {
         (Kept::For(seconds, name), Some(snapshot)) if seconds < snapshot.seconds => told.push(format!(
-            "the source keeps its binary logs for {seconds} s only ({name}), and the snapshot may take longer ({snapshot}): \
-             what changes meanwhile may be gone before it is read, and the run then stops by name. Let it keep them longer, at \
-             least until the snapshot is done"
+            "the source keeps binlogs for only {seconds} s ({name}), but the snapshot may take longer ({snapshot}). \
+             If binlogs are purged before they are read, the run stops with an error. Increase the retention, at \
+             least until the snapshot is complete"
         )),
         (Kept::For(seconds, name), _) if seconds < DAY => told.push(format!(
-            "the source keeps its binary logs for {seconds} s only ({name}): a longer pause of this pipeline needs a new \
+            "the source keeps binlogs for only {seconds} s ({name}): after a longer pause, this pipeline needs a new \
              snapshot"
         )),
         (Kept::AsShortAsCan(way), _) => told.push(format!(
-            "the source removes its binary logs as soon as its own service needs them no more: what this pipeline has not read by then \
-             is lost, and it needs a new snapshot. To keep them for a week: {way}"
+            "the source purges binlogs as soon as the managed service no longer needs them. If this pipeline has not \
+             read them by then, it needs a new snapshot. To keep them for a week: {way}"
         )),
         (Kept::Unknown, _) => told.push(format!(
-            "for how long the source keeps its binary logs cannot be read: GRANT SELECT ON mysql.rds_configuration TO {account}, or look \
-             yourself (CALL mysql.rds_show_configuration). By default it removes them as soon as it can; to keep them for a week: \
-             {SET_HOURS}"
+            "cannot read the source's binlog retention. Run GRANT SELECT ON mysql.rds_configuration TO {account}, or \
+             check it with CALL mysql.rds_show_configuration. By default, binlogs are purged as soon as possible. To \
+             keep them for a week: {SET_HOURS}"
         )),
         (Kept::For(..) | Kept::ForEver, _) => {}
     }
@@ -185,11 +185,11 @@ fn describe(facts: &Facts, kept: Kept, account: &Account, snapshot: Option<Estim
         if limit > 0 {
             let longer = snapshot.map_or_else(
                 || "a pause of this pipeline".to_owned(),
-                |snapshot| format!("the snapshot ({snapshot}), and a pause of this pipeline,"),
+                |snapshot| format!("the snapshot ({snapshot}) or a pause of this pipeline"),
             );
             told.push(format!(
-                "the source removes binary logs when they take more than {} MiB ({name}): {longer} must be shorter than \
-                 writers need to write that much",
+                "the source purges binlogs when they total more than {} MiB ({name}): {longer} must end before that \
+                 much binlog is written",
                 limit >> 20
             ));
         }
@@ -211,20 +211,24 @@ mod tests {
             (
                 &[("binlog_expire_logs_seconds", "500")],
                 short,
-                &["500 s only (binlog_expire_logs_seconds), and the snapshot"],
+                &["only 500 s (binlog_expire_logs_seconds), but the snapshot"],
             ),
             (
                 &[("binlog_expire_logs_seconds", "500")],
                 None,
-                &["500 s only (binlog_expire_logs_seconds): a longer pause"],
+                &["only 500 s (binlog_expire_logs_seconds): after a longer pause"],
             ),
-            (&[("binlog_expire_logs_seconds", "3600")], short, &["3600 s only (binlog_expire_logs_seconds): a longer"]),
+            (
+                &[("binlog_expire_logs_seconds", "3600")],
+                short,
+                &["only 3600 s (binlog_expire_logs_seconds): after a longer"],
+            ),
             (&[("binlog_expire_logs_seconds", "3600")], long, &["about 171 min for 102400 MiB"]),
             (&[("binlog_expire_logs_seconds", "500"), ("binlog_expire_logs_auto_purge", "OFF")], long, &[]),
             (
                 &[("binlog_expire_logs_seconds", "0"), ("expire_logs_days", "0.010000")],
                 short,
-                &["864 s only (expire_logs"],
+                &["only 864 s (expire_logs"],
             ),
             (&[("binlog_expire_logs_seconds", "0"), ("expire_logs_days", "0")], long, &[]),
             (

@@ -1,4 +1,4 @@
-//! What the source says about itself, and whether that will do.
+//! Reads the source's version and server variables, and checks that they allow replication.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +74,8 @@ impl Facts {
         let oldest = if number.is_mariadb() { (10, 2, 0) } else { (5, 6, 5) };
         (!number.is_at_least(number.flavor, oldest)).then(|| {
             format!(
-                "the source is {number} ({}), which is not supported: MySQL 5.6 or later and MariaDB 10.2 or later are",
+                "the source is {number} ({}), which is not supported: use MySQL 5.6 or later, or MariaDB 10.2 or \
+                 later",
                 self.version
             )
         })
@@ -126,24 +127,24 @@ impl Facts {
         match self.managed() {
             Some(Managed::Rds) => format!("set {name} = {plain} in the instance's DB parameter group"),
             Some(Managed::Aurora) => {
-                format!("set {name} = {plain} in the DB cluster parameter group, and restart the writer if it says so")
+                format!("set {name} = {plain} in the DB cluster parameter group, and restart the writer if required")
             }
             Some(Managed::CloudSql) => format!("set the instance's flag {name} = {plain}"),
             Some(Managed::Azure) => format!("set the server parameter {name} = {plain}"),
             None if self.number().is_at_least(Flavor::MySql, (8, 0, 0)) => format!("SET PERSIST {name} = {value}"),
-            None => format!("SET GLOBAL {name} = {value}, and the same in the server's option file"),
+            None => format!("SET GLOBAL {name} = {value}, and also set it in the server's option file"),
         }
     }
 
     /// How the server begins to write a binary log.
     fn begin_log(&self) -> &'static str {
         match self.managed() {
-            Some(Managed::Rds) => "turn automated backups on (a retention period of 1 day or more)",
+            Some(Managed::Rds) => "enable automated backups (a retention period of 1 day or more)",
             Some(Managed::Aurora) => {
                 "set binlog_format = ROW in the DB cluster parameter group, and restart the writer"
             }
-            Some(Managed::CloudSql) => "turn point-in-time recovery on",
-            Some(Managed::Azure) | None => "start it with log_bin and without skip-log-bin",
+            Some(Managed::CloudSql) => "enable point-in-time recovery",
+            Some(Managed::Azure) | None => "restart the server with log_bin and without skip-log-bin",
         }
     }
 
@@ -151,7 +152,7 @@ impl Facts {
     pub(crate) fn problems(&self, our_server_id: u32) -> Vec<String> {
         let mut problems = Vec::new();
         if !self.is_on("log_bin") {
-            problems.push(format!("the source writes no binary log (log_bin = OFF): {}", self.begin_log()));
+            problems.push(format!("the binlog is disabled on the source (log_bin = OFF): {}", self.begin_log()));
             // Nothing below has a meaning without a log.
             return problems;
         }
@@ -159,15 +160,18 @@ impl Facts {
             let is = self.setting(name);
             (!is.eq_ignore_ascii_case(wanted)).then(|| {
                 format!(
-                    "{name} = '{is}' on the source, but {why}: {}, and reconnect the clients that write, as their sessions \
-                     keep the old value",
+                    "{name} = '{is}' on the source, but {why}. To fix this: {}, then reconnect the clients that \
+                     write, because their sessions keep the old value",
                     self.set(name, &format!("'{wanted}'"))
                 )
             })
         };
-        problems.extend(want("binlog_format", "ROW", "changes must be logged as rows"));
+        problems.extend(want("binlog_format", "ROW", "millstream requires row-based logging"));
         match self.setting("server_id") {
-            "0" => problems.push(format!("server_id = 0 on the source: {}", self.set("server_id", "1"))),
+            "0" => problems.push(format!(
+                "server_id = 0 on the source, so it accepts no replicas. To fix this: {}",
+                self.set("server_id", "1")
+            )),
             id if id == our_server_id.to_string() => problems.push(format!(
                 "source.server_id: {id} is the source's own server id; choose another, or remove the key"
             )),
@@ -226,7 +230,7 @@ pub(crate) mod tests {
         let all = [("binlog_format", "STATEMENT"), ("gtid_mode", "OFF")];
         assert_eq!(facts("8.0.36", &all).problems(7).len(), 1);
         let old = facts("5.6.24", &[("binlog_format", "MIXED"), ("server_id", "0")]).problems(7);
-        assert!(old[0].contains("SET GLOBAL binlog_format = 'ROW', and the same in"), "{old:?}");
+        assert!(old[0].contains("SET GLOBAL binlog_format = 'ROW', and also set it in"), "{old:?}");
         assert!(old[1].contains("SET GLOBAL server_id = 1"), "{old:?}");
         assert!(facts("8.0.36", &[("log_replica_updates", "OFF")]).hides_upstream());
         assert!(!facts("8.0.36", &[]).hides_upstream());

@@ -1,4 +1,4 @@
-//! The sink, before anything is written to it.
+//! Checks the sink before anything is written: connections, privileges and existing target tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -18,20 +18,21 @@ use crate::status::Side;
 
 pub(crate) fn jsonl(jsonl: &Jsonl, found: &mut Findings) {
     let Some(path) = &jsonl.path else {
-        found.lines.push("sink     JSON lines to stdout".to_owned());
+        found.lines.push("sink     JSON Lines to standard output".to_owned());
         return;
     };
     let parent = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
     if path.is_dir() {
         found.problems.push(format!("sink.path: {} is a directory, not a file", path.display()));
     } else if path.exists() && !path.is_file() {
-        found
-            .problems
-            .push(format!("sink.path: {} is no regular file; name one, or \"-\" for standard output", path.display()));
+        found.problems.push(format!(
+            "sink.path: {} is not a regular file; use a regular file, or \"-\" for standard output",
+            path.display()
+        ));
     } else if !parent.is_dir() {
         found.problems.push(format!("sink.path: the directory {} does not exist; create it", parent.display()));
     }
-    found.lines.push(format!("sink     JSON lines to {}", path.display()));
+    found.lines.push(format!("sink     JSON Lines to {}", path.display()));
 }
 
 pub(crate) async fn doris(
@@ -75,8 +76,8 @@ pub(crate) async fn doris(
     if databases.len() > 1 {
         let databases: Vec<&str> = databases.into_iter().collect();
         found.warnings.push(format!(
-            "targets lie in the databases {}: Doris commits each database for itself, so a source transaction that \
-             spans them may be seen in one before the other",
+            "the targets are in several databases ({}). Doris commits each database separately, so a source \
+             transaction that spans them can be visible in one before another",
             databases.join(", ")
         ));
     }
@@ -99,16 +100,17 @@ pub(crate) async fn doris(
             }
             let sql: Vec<String> = doris.sql.iter().map(ToString::to_string).collect();
             // It begins with "Doris version" or "doris version" itself.
-            let version = probe.version.as_deref().unwrap_or("Doris of an unknown version");
-            found.lines.push(format!("sink     {version} at {}, {alive} live BE(s)", sql.join(", ")));
+            let version = probe.version.as_deref().unwrap_or("Doris (unknown version)");
+            let backends = if alive == 1 { "BE" } else { "BEs" };
+            found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
             if Cluster::of(version).is_cloud() && doris.delivery == Delivery::ExactlyOnce {
                 let upserts = targets.iter().filter(|t| t.target.mode == Mode::Upsert);
                 let upserts: Vec<String> =
                     upserts.map(|t| format!("{}.{}", t.target.database, t.target.table)).collect();
                 if !upserts.is_empty() {
                     found.problems.push(format!(
-                        "this cluster has storage and compute apart, and commits no load of an upsert target in two phases ({}): set \
-                         sink.delivery = \"label\", which loads each row once, too",
+                        "this cluster is in compute-storage decoupled mode, which does not support two-phase commit \
+                         for upsert targets ({}). Set sink.delivery = \"label\", which also loads each row once",
                         upserts.join(", ")
                     ));
                 }
@@ -127,7 +129,7 @@ pub(crate) async fn doris(
                     found.failed(
                         Side::Doris,
                         e.is_retryable(),
-                        format!("whether {database} can be atomic is not known: {}", chain(&e)),
+                        format!("cannot check whether {database} can be atomic: {}", chain(&e)),
                     );
                 }
             }
@@ -166,7 +168,7 @@ pub(crate) async fn doris(
                 found.failed(
                     Side::Doris,
                     e.is_retryable(),
-                    format!("{}.{} cannot be looked at: {}", target.database, target.table, chain(&e)),
+                    format!("cannot inspect the Doris table {}.{}: {}", target.database, target.table, chain(&e)),
                 );
                 return;
             }
@@ -209,13 +211,13 @@ async fn rights(
         let load = load.err().filter(|e| !e.is_auth()).map(|e| format!("; {}", chain(&e))).unwrap_or_default();
         return Err((
             false,
-            format!("sink.user may not do in the Doris database {database} what a run needs: {grant}{load}"),
+            format!("the Doris user (sink.user) lacks privileges on database {database}. Run: {grant}{load}"),
         ));
     }
     load.map_err(failed)?;
     Ok(Some(format!(
-        "sink.user may neither make nor alter tables in the Doris database {database}, so that no mark there shows when the state \
-         directory is an old copy: {grant}"
+        "the Doris user (sink.user) lacks privileges to create or alter tables in database {database}, so millstream \
+         may not detect that an old copy of the state directory was restored. Run: {grant}"
     )))
 }
 
@@ -250,47 +252,48 @@ async fn existing(
         && found.row_image.as_deref().is_some_and(|i| !matches!(i, "" | "FULL"))
     {
         found.problems.push(format!(
-            "the Doris table {database}.{table} has a CLUSTER BY, and takes whole rows alone, which the source does not log: {} there, or \
-             make the table without it",
+            "the Doris table {database}.{table} uses CLUSTER BY and does not accept partial updates, but the source \
+             does not log full row images. Recreate the table without CLUSTER BY, or change the source: {}",
             found.full_images
         ));
     }
     if there.partitions == Partitions::Fixed {
         found.warnings.push(format!(
-            "{database}.{table} has partitions that do not come by themselves: a row outside of them is refused, and then so is its load"
+            "{database}.{table} has partitions that are not created automatically: a load fails if one of its rows \
+             matches no partition"
         ));
     }
     if !fresh {
         // The run compares it with the table as the state has it: the source's may be a later one.
-        return Ok("is continued".to_owned());
+        return Ok("will be resumed".to_owned());
     }
     let mut differences = target.compare_found(&there);
     differences.extend(crate::sink::mapping::excluded_there(schema, excluded, &there));
     if !differences.is_empty() {
         found.problems.push(format!(
-            "the Doris table {database}.{table} exists and differs from what its source needs: {}; drop it, or route \
+            "the Doris table {database}.{table} exists and differs from the required schema: {}; drop it, or route \
              to another table",
             differences.join("; ")
         ));
         return Ok("differs".to_owned());
     }
     let rows = client.count(database, table).await?;
+    let count = format!("{} {}", crate::text::count(rows), if rows == 1 { "row" } else { "rows" });
     Ok(match (rows, on_existing) {
         (0, _) => "exists and is empty".to_owned(),
         (_, OnExisting::Fail) => {
             found.problems.push(format!(
-                "the Doris table {database}.{table} holds {rows} row(s) and there is no state that says how far they \
-                 go: empty or drop it, or set sink.on_existing = \"truncate\" | \"keep\", or bring back the state \
-                 directory"
+                "the Doris table {database}.{table} already has {count}, but there is no checkpoint for it. Empty or \
+                 drop the table, set sink.on_existing = \"truncate\" or \"keep\", or restore the state directory"
             ));
             "is not empty".to_owned()
         }
-        (_, OnExisting::Truncate) => format!("its {rows} row(s) will be removed"),
+        (_, OnExisting::Truncate) => format!("its {count} will be removed"),
         (_, OnExisting::Keep) => {
             found.warnings.push(format!(
-                "{database}.{table} keeps its {rows} row(s): rows that the source no longer has stay there"
+                "{database}.{table} keeps its {count}: rows that no longer exist in the source stay in Doris"
             ));
-            format!("keeps its {rows} row(s)")
+            format!("keeps its {count}")
         }
     })
 }

@@ -1,4 +1,5 @@
-//! The state and who has it, as `check` sees them from outside of a run.
+//! Inspects the state for `check`: whether it exists, which pipeline it belongs to, and whether a running process owns
+//! it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -51,12 +52,12 @@ fn in_store(config: &Config, remote: &RemoteState) -> Result<(Findings, Option<S
     found.warnings.extend(warning);
     found.problems.extend(files::state_directory(&std::path::absolute(&config.state_dir).unwrap_or_default()).err());
     let fate = match &owner {
-        Some(owner) => format!("{owner} has it; another engine waits"),
-        None => if state.is_some() { "is continued" } else { "a new pipeline" }.to_owned(),
+        Some(owner) => format!("owned by {owner}; another process would wait as a standby"),
+        None => if state.is_some() { "will be resumed" } else { "a new pipeline" }.to_owned(),
     };
     found.lines.push(format!("state    {} ({fate})", head.place));
     found.lines.push(format!(
-        "         conditional writes held in {RACES} races; lease {}",
+        "         conditional writes verified in {RACES} concurrent tests; lease {}",
         humantime::format_duration(head.lease)
     ));
     Ok((found, owner.is_none().then_some(store)))
@@ -91,7 +92,7 @@ fn at_rest(config: &Config, dir: &Path, store: &Store<MemoryBackend>) -> Finding
         Ok(state) => {
             found.problems.extend(state.as_ref().and_then(|state| of_another(config, dir, &state.name)));
             found.problems.extend(files::output(config, state.as_ref()).err());
-            let fate = if state.is_some() { "is continued" } else { "a new pipeline" };
+            let fate = if state.is_some() { "will be resumed" } else { "a new pipeline" };
             found.lines.push(format!("state    {} ({fate})", dir.display()));
         }
         Err(e) => found.problems.push(e.to_string()),
@@ -102,13 +103,14 @@ fn at_rest(config: &Config, dir: &Path, store: &Store<MemoryBackend>) -> Finding
 fn in_use(config: &Config, dir: &Path, reply: Reply) -> Findings {
     let mut found = Findings { running: true, ..Findings::default() };
     let Reply::Status(status) = reply else {
-        found.warnings.push(format!("an engine is running on {}, and does not say of which pipeline", dir.display()));
+        found
+            .warnings
+            .push(format!("a millstream process is using {}, but did not report its pipeline name", dir.display()));
         return found;
     };
     let Status { pipeline, tables, .. } = *status;
     found.problems.extend(of_another(config, dir, &pipeline));
-    let line =
-        format!("state    {} (in use: this pipeline's engine is running, and a second one is refused)", dir.display());
+    let line = format!("state    {} (in use: this pipeline is running, so a second run cannot start)", dir.display());
     found.lines.push(line);
     let followed =
         tables.iter().filter(|t| t.reason.is_none() && !matches!(t.state, TableState::Adding | TableState::Refused));
@@ -120,7 +122,8 @@ fn in_use(config: &Config, dir: &Path, reply: Reply) -> Findings {
 fn of_another(config: &Config, dir: &Path, pipeline: &str) -> Option<String> {
     (pipeline != config.name).then(|| {
         format!(
-            "the state in {} belongs to pipeline {pipeline:?}, the configuration names {:?}: use another state.dir, or the old name",
+            "the state in {} belongs to pipeline {pipeline:?}, but the configured name is {:?}: use another \
+             state.dir, or restore the old name",
             dir.display(),
             config.name
         )

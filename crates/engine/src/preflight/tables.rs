@@ -1,4 +1,4 @@
-//! Each captured table: whether its definition is fit, and the account may read it as a snapshot does.
+//! Checks that each captured table has a supported definition, and that the user can read it the way a snapshot does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,8 +74,8 @@ pub(super) async fn look(
             SourceKind::Position => "BACKUP_ADMIN, XA_RECOVER_ADMIN",
         };
         let problem = format!(
-            "{account} may read tables such as {table} and not lock their rows, as a snapshot of this server has to without {rights}: \
-             GRANT {rights} ON *.* TO {account}"
+            "{account} can read tables such as {table}, but cannot lock their rows. On this server, a snapshot needs \
+             row locks unless the user has {rights}. Run: GRANT {rights} ON *.* TO {account}"
         );
         // A pipeline whose tables are live reads none of them.
         if found.known.is_none() { found.problems.push(problem) } else { found.warnings.push(problem) }
@@ -116,8 +116,8 @@ fn definition(table: &CatalogTable, context: &Context<'_>, found: &mut Findings)
     }
     if !table.engine.eq_ignore_ascii_case("InnoDB") {
         let problem = format!(
-            "{database}.{name} has the engine {}, which has no consistent reads: ALTER TABLE {}.{} ENGINE = InnoDB, \
-                 or exclude it with \"!{database}.{name}\" in source.tables",
+            "{database}.{name} uses the storage engine {}, which does not support consistent reads. Run ALTER TABLE \
+             {}.{} ENGINE = InnoDB, or exclude the table with \"!{database}.{name}\" in source.tables",
             table.engine,
             quoted(database),
             quoted(name)
@@ -126,8 +126,8 @@ fn definition(table: &CatalogTable, context: &Context<'_>, found: &mut Findings)
     }
     if facts.leaves_out(database) {
         let problem = format!(
-            "the source's binlog_do_db or binlog_ignore_db leaves {database} out of its log, so changes of \
-                 {database}.{name} cannot be seen: remove the filter, or exclude the table"
+            "binlog_do_db or binlog_ignore_db on the source excludes {database} from the binlog, so changes to \
+             {database}.{name} cannot be replicated: remove the filter, or exclude the table"
         );
         found.table_problem(database, name, problem);
     }
@@ -161,7 +161,7 @@ async fn try_filter(
         match connection.execute(&tried).await {
             Ok(_) => {}
             Err(e) if e.server_error().is_some() && !e.is_access_denied() => {
-                let problem = format!("table: {database}.{name}: where: the source refuses the condition: {e}");
+                let problem = format!("table: {database}.{name}: where: the source rejected the condition: {e}");
                 // "Unknown column 't.c' in 'where clause'"
                 let unknown = e
                     .server_error()

@@ -1,4 +1,4 @@
-//! XA transactions that are prepared now, and whether they can be seen.
+//! Warns about prepared XA transactions on the source, or about a missing privilege to list them.
 
 use millstream_wire::{Connection, Flavor};
 
@@ -16,8 +16,8 @@ pub(crate) async fn warnings(connection: &mut Connection, account: &Account) -> 
             .first()
             .map(|first| {
                 format!(
-                    "{} prepared XA transaction(s) on the source, such as {first}: nothing is read before they are committed or \
-                     rolled back",
+                    "the source has prepared XA transactions ({} in total, such as {first}): no snapshot starts \
+                     until they are committed or rolled back",
                     list.len()
                 )
             })
@@ -28,11 +28,12 @@ pub(crate) async fn warnings(connection: &mut Connection, account: &Account) -> 
             let locks = if connection.version().is_at_least(Flavor::MySql, (8, 0, 30)) {
                 ""
             } else {
-                ", and tables are read with shared row locks, as nothing else tells when an XA COMMIT is visible on this server"
+                ". Snapshots also take shared row locks, because this server has no other way to show when an XA \
+                 COMMIT is visible"
             };
             vec![format!(
-                "{account} cannot see prepared XA transactions: one that was prepared before the start stops the run when it is \
-                 committed later{locks}. GRANT XA_RECOVER_ADMIN ON *.* TO {account}"
+                "{account} cannot see prepared XA transactions. If one was prepared before the pipeline started, the \
+                 run stops when it commits{locks}. Run: GRANT XA_RECOVER_ADMIN ON *.* TO {account}"
             )]
         }
         Err(e) => vec![format!("prepared XA transactions cannot be listed: {e}")],
