@@ -1,6 +1,8 @@
-//! Several engines of one pipeline (`state.url`): when a standby takes over, and when the owner lets go.
+//! Coordinates several processes of one pipeline (`state.url`): when a standby takes over, and when the owner releases
+//! its lease.
 //!
-//! Nothing here bears on exactness, which the conditional writes of `checkpoint::remote` keep whoever begins at whichever moment.
+//! Exactly-once delivery does not depend on this module. The conditional writes in `checkpoint::remote` guarantee it,
+//! whichever process starts and whenever it starts.
 
 mod offline;
 mod owning;

@@ -1,4 +1,4 @@
-//! A state in an object store, for commands and for a start that does not own it yet.
+//! Gives access to a state in an object store, for commands and for a starting process that does not own the state yet.
 
 use std::time::Instant;
 
@@ -17,13 +17,14 @@ pub(crate) fn fits(
     let reason = match store.read()? {
         Some(state) if state.name != config.name => {
             format!(
-                "it belongs to pipeline {:?}, the configuration names {:?}: use another prefix, or the old name",
+                "it belongs to pipeline {:?}, but the configured name is {:?}: use another prefix, or restore the \
+                 old name",
                 state.name, config.name
             )
         }
         None if FileBackend::exists(dir) => format!(
-            "it has no state, and {} has or had one: carry that over with `millstream state move -c FILE`, or remove the directory to \
-             begin anew",
+            "it has no state, but {} has or had a local one. Run `millstream state move -c FILE` to move it, or \
+             remove the directory to start a new pipeline",
             dir.display()
         ),
         state => return Ok((store, state)),
@@ -47,7 +48,7 @@ pub(crate) fn borrow<T>(head: &Head, work: impl FnOnce(Lease) -> Result<T, Strin
         std::thread::sleep(header.lease().div_f32(30.0));
         if let Some(now) = read(seen.as_ref())?.filter(|now| now.header.write != header.write) {
             return Err(format!(
-                "{} has the pipeline: give the command there, or stop every engine first",
+                "{} owns the pipeline: run the command on that host, or stop all processes of the pipeline first",
                 now.header.writer.name
             ));
         }

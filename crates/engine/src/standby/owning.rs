@@ -1,4 +1,5 @@
-//! The owner: it shows who is waiting, and lets go where a standby would do better.
+//! The owner's side of a takeover. It reports the waiting standbys, and releases the lease if it hangs or if only a
+//! standby can reach a server.
 
 use std::time::Duration;
 
@@ -30,7 +31,9 @@ impl Member {
                 && summary.lag_seconds.is_some_and(|lag| lag < self.head.lease.as_secs_f64());
             self.probe(can_be_relieved && !is_well);
             if can_be_relieved && let Some(server) = self.cut_off_from(&summary) {
-                tracing::warn!("handing over: {server} is away for this engine, and not for a standby");
+                tracing::warn!(
+                    "handing over to a standby: {server} is unreachable from this process, but a standby can reach it"
+                );
                 let rest = self.head.lease.saturating_mul(REST_LEASES);
                 self.rests_until = Instant::now().checked_add(rest).filter(|_| self.reach.borrow().is_fit());
                 return;
@@ -57,7 +60,7 @@ impl Member {
         }
         let role = if standbys.is_empty() { Role::Alone } else { Role::Active };
         match (before.ownership.role, role) {
-            (Some(Role::Active), Role::Alone) => tracing::warn!("nobody is waiting: no standby could take over"),
+            (Some(Role::Active), Role::Alone) => tracing::warn!("no standby is ready to take over"),
             (Some(Role::Alone), Role::Active) => tracing::info!(standby = standbys.join(", "), "a standby is ready"),
             _ => {}
         }

@@ -1,4 +1,5 @@
-//! Whether this machine can log in to the source and to Doris. No stream is asked for: that would end the owner's.
+//! Tests whether this machine can log in to the source and to Doris. It does not request the binlog, because that would
+//! end the owner's binlog connection.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,7 +43,7 @@ pub(super) async fn serve(config: Config, pause: Duration, wanted: Arc<AtomicBoo
             let answers =
                 tokio::join!(timeout(PATIENCE, Box::pin(source(&config))), timeout(PATIENCE, Box::pin(doris(&config))));
             let trouble = |(side, answer): (Side, Result<_, _>)| {
-                Some((side, answer.map_or_else(|_| Some("no answer".to_owned()), Result::err)?))
+                Some((side, answer.map_or_else(|_| Some("connection timed out".to_owned()), Result::err)?))
             };
             let away: Vec<_> =
                 [(Side::Source, answers.0), (Side::Doris, answers.1)].into_iter().filter_map(trouble).collect();

@@ -1,4 +1,5 @@
-//! Who is waiting: one object beside the state, in which each standby that could take over counts up.
+//! Tracks the waiting standbys. They share one object next to the state, in which each standby that is ready to take
+//! over regularly increments its counter.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! An engine's directory on its machine, for the control socket and for files that may be lost.
+//! Locks a local directory for each process. It contains the control socket and temporary files.
 
 use std::fs::{File, TryLockError};
 use std::io;

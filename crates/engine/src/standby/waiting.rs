@@ -1,4 +1,5 @@
-//! A standby: it watches the state object, and takes it when it is free or has not changed for a lease.
+//! The standby's side of a takeover. It watches the state object, and takes over when the owner has released it or has
+//! not written it for the duration of a lease.
 
 use std::time::Duration;
 
@@ -84,9 +85,9 @@ impl Member {
             && !self.seat.was_of(&header.writer.id)
         {
             let why = if header.free {
-                "which has let go".to_owned()
+                "which released its lease".to_owned()
             } else {
-                format!("silent for {}", span(silent.as_secs_f64()))
+                format!("which has been silent for {}", span(silent.as_secs_f64()))
             };
             tracing::info!("taking over from {}, {why}", header.writer.name);
         }
@@ -97,7 +98,9 @@ impl Member {
     fn judge(&mut self, watch: &mut Watch, seen: Option<Seen>) -> Result<bool, StoreError> {
         if self.has_seen && seen.is_none() {
             let reason =
-                "the object is gone: put its latest version back, or restart every engine to begin anew".to_owned();
+                "the state object was deleted: restore its latest version, or restart all processes to start a new \
+                 pipeline"
+                    .to_owned();
             return Err(StoreError::Unusable { place: self.head.place.clone(), reason });
         }
         if seen.as_ref().map(|seen| &seen.header.write) != watch.seen.as_ref().map(|seen| &seen.header.write) {
@@ -143,9 +146,10 @@ impl Member {
         let standbys = Some(offer.iter().map(|own| own.name.clone()).chain(self.standby_names()).collect());
         self.offer.send_if_modified(|told| core::mem::replace(told, offer) != *told);
         let owner = watch.seen.as_ref().filter(|seen| !seen.header.free).map(|seen| seen.header.writer.name.clone());
-        let doing = owner.as_ref().map(|owner| format!("{owner} has this pipeline"));
+        let doing = owner.as_ref().map(|owner| format!("{owner} owns this pipeline"));
         if let Some(doing) = doing.as_ref().filter(|_| owner != watch.told) {
-            tracing::info!(era = watch.shown.map(|(_, era)| era), "waiting: {doing}");
+            tracing::info!("waiting as a standby: {doing}");
+            tracing::debug!(era = watch.shown.map(|(_, era)| era), "read the owner's state");
         }
         watch.told.clone_from(&owner);
         self.board.enter(Phase::Standby, doing);
