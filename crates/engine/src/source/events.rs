@@ -1,4 +1,5 @@
-//! Events that are not decoded yet. They lie in a few shared buffers: a reference count for each would cost more than reading it.
+//! Holds binlog events that are not decoded yet. They share a few buffers, because a reference count for each event
+//! would cost more than reading the event.
 
 use core::ops::Range;
 use std::collections::VecDeque;
@@ -6,15 +7,15 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use millstream_binlog::Error;
 
-/// An event of the stream, not decoded.
+/// A binlog event that is not decoded yet.
 #[derive(Debug)]
 #[allow(clippy::exhaustive_enums, reason = "whoever reads the stream must handle all three")]
 pub enum RawEvent {
-    /// As it came: header, body and checksum.
+    /// An event as received from the server: header, body and checksum.
     Logged(Bytes),
-    /// Out of the compressed transaction before it: header and body.
+    /// An event from the preceding compressed transaction: header and body.
     Inner(Bytes),
-    /// The compressed transaction before it cannot be opened, or not further.
+    /// The preceding compressed transaction, or the rest of it, cannot be decompressed.
     Broken(Error),
 }
 

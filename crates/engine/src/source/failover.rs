@@ -1,6 +1,6 @@
-//! Which of the source's hosts is used: the next one when one cannot be reached, is lost for a while, or does not hold
-//! what was judged. Another host is another attempt, from the last durable record: nothing of one server's positions
-//! is used with another.
+//! Chooses which source host to use. It moves to the next host if the current one is unreachable, stays disconnected,
+//! or lacks transactions that were already processed. Each new host starts from the last checkpoint, so binlog
+//! positions of one server are never used on another.
 
 use core::fmt;
 use std::time::Duration;
@@ -61,7 +61,7 @@ impl Hosts {
                 Ok(connection) => return Ok((connection, host.connect.clone())),
                 Err(e) if !self.are_several() => return Err(unavailable(e)),
                 Err(e) => {
-                    tracing::warn!(host = %host.address, reason = %e, "this host of the source cannot be used");
+                    tracing::warn!(host = %host.address, reason = %e, "cannot connect to this source host");
                     let e = unavailable(e);
                     if e.kind() == RunErrorKind::Away {
                         last = Some(e);
@@ -73,7 +73,7 @@ impl Hosts {
             }
         }
         let refusal = self.hosts.iter_mut().find_map(|h| h.refused.take());
-        Err(refusal.or(last).unwrap_or_else(|| StopReason::OtherSource.stopped("no host of the source can be used")))
+        Err(refusal.or(last).unwrap_or_else(|| StopReason::OtherSource.stopped("none of the source hosts can be used")))
     }
 
     /// The next attempt begins with the next host.
@@ -93,7 +93,7 @@ impl Hosts {
         let several = self.are_several();
         match self.hosts.get_mut(self.at) {
             Some(host) if several && why.kind() != RunErrorKind::Away => {
-                let text = format!("{} cannot be followed: {why}", host.address);
+                let text = format!("cannot replicate from {}: {why}", host.address);
                 host.refused = Some(StopReason::OtherSource.stopped(text.clone()));
                 self.next();
                 RunError::away(text)
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(one.wait_for(RunError::stopped("it lacks x:1")).kind(), RunErrorKind::Stopped);
         let mut two = hosts(2);
         let e = two.refuse(RunError::stopped("it lacks x:1"));
-        assert_eq!((e.kind(), e.to_string().as_str()), (RunErrorKind::Away, "h1 cannot be followed: it lacks x:1"));
+        assert_eq!((e.kind(), e.to_string().as_str()), (RunErrorKind::Away, "cannot replicate from h1: it lacks x:1"));
         assert_eq!(two.to_string(), "h2");
         assert_eq!(two.wait_for(RunError::stopped("behind")).kind(), RunErrorKind::Away);
         assert_eq!(two.to_string(), "h1");
@@ -158,7 +158,10 @@ mod tests {
         let mut two = hosts(2);
         let _: RunError = two.refuse(RunError::stopped("it lacks x:1"));
         let e = two.connect().await.err().unwrap();
-        assert_eq!((e.kind(), e.to_string().as_str()), (RunErrorKind::Stopped, "h1 cannot be followed: it lacks x:1"));
+        assert_eq!(
+            (e.kind(), e.to_string().as_str()),
+            (RunErrorKind::Stopped, "cannot replicate from h1: it lacks x:1")
+        );
         // Asked again, it is tried again.
         assert_eq!(two.connect().await.err().unwrap().kind(), RunErrorKind::Away);
         two.accept();

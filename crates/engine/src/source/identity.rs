@@ -1,4 +1,4 @@
-//! What the source says of itself, and whether it is the one this pipeline came from.
+//! Reads the source's identity and binlog range, and checks that the pipeline can start or resume from this server.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -62,16 +62,16 @@ impl SourceFacts {
 
 pub(crate) fn unread(e: ReadError) -> RunError {
     if e.is_retryable() || e.connection().is_some_and(millstream_wire::Error::is_transport) {
-        return RunError::away(format!("the source is away: {e}")).with_source(e);
+        return RunError::away(format!("the source is unavailable: {e}")).with_source(e);
     }
-    StopReason::SourceRefuses.stopped(format!("the source refuses: {e}")).with_source(e)
+    StopReason::SourceRefuses.stopped(format!("a request to the source failed: {e}")).with_source(e)
 }
 
 pub(crate) fn unavailable(e: millstream_wire::Error) -> RunError {
     if e.is_retryable() || e.is_transport() {
-        return RunError::away(format!("the source is away: {e}")).with_source(e);
+        return RunError::away(format!("the source is unavailable: {e}")).with_source(e);
     }
-    StopReason::SourceRefuses.stopped(format!("the source refuses: {e}")).with_source(e)
+    StopReason::SourceRefuses.stopped(format!("a request to the source failed: {e}")).with_source(e)
 }
 
 /// Where nothing is gone on from (`stored` is none) a server with gtid_mode=ON is known by its GTIDs, and any other by
@@ -93,14 +93,15 @@ pub(crate) async fn source_facts(
     let set = |name: &str| {
         text(name)
             .parse::<GtidSet>()
-            .map_err(|e| StopReason::SourceRefuses.stopped(format!("the source's {name} set cannot be read: {e}")))
+            .map_err(|e| StopReason::SourceRefuses.stopped(format!("cannot parse gtid_{name} of the source: {e}")))
     };
     let has_gtids = text("mode").eq_ignore_ascii_case("ON");
     let case = NameCase::from_lower_case_table_names(text("name_case").parse().unwrap_or(0));
     let kind = match stored(case) {
         Some(SourceKind::Gtid) if !has_gtids => {
             return Err(StopReason::GtidsTurnedOff.stopped(format!(
-                "this pipeline began with gtid_mode=ON, which the source has not any more: set it back, or {RESYNC_HINT}"
+                "this pipeline was started with gtid_mode=ON, but the source no longer has that setting: set it to \
+                 ON again, or {RESYNC_HINT}"
             )));
         }
         Some(kind) => kind,
@@ -128,7 +129,7 @@ async fn files(connection: &mut Connection) -> Result<Vec<String>, millstream_wi
 pub(crate) async fn missing_set(plan: &StreamPlan, judged: &SourceOffset) -> Option<String> {
     let judged = match judged {
         SourceOffset::Gtids(set) => set,
-        SourceOffset::Position(place) => return Some(format!("what follows {}", place.position)),
+        SourceOffset::Position(place) => return Some(format!("events after {}", place.position)),
     };
     let mut connection = crate::connect::connect(&plan.connect).await.ok()?;
     let answer = connection.query_all("SELECT @@GLOBAL.gtid_purged").await.ok()?;
@@ -145,8 +146,8 @@ pub(crate) async fn check_xa(control: &mut Connection) -> Result<(), RunError> {
     match prepared_xa(control).await {
         Ok(list) if list.is_empty() => Ok(()),
         Ok(list) => Err(StopReason::PreparedXa.refused(format!(
-            "{} prepared XA transaction(s) on the source (XA RECOVER), such as {}: without a snapshot their rows would be \
-             missing; commit them or roll them back first",
+            "the source has prepared XA transactions ({} in total, such as {}). Without a snapshot, their rows would \
+             be missing. List them with XA RECOVER, and commit them or roll them back first",
             list.len(),
             list.first().map(ToString::to_string).unwrap_or_default()
         ))),
@@ -181,8 +182,10 @@ pub(crate) async fn first_position(
             let mut missing = facts.purged.clone();
             missing.subtract(set);
             if !missing.is_empty() {
-                return Err(StopReason::StartPosition
-                    .refused(format!("source.start: the source has purged {missing}, which the set lacks")));
+                return Err(StopReason::StartPosition.refused(format!(
+                    "source.start: the source has purged transactions that are not in the given GTID set \
+                     ({missing}), so they cannot be replicated"
+                )));
             }
             return Ok(set.clone().into());
         }
@@ -192,8 +195,8 @@ pub(crate) async fn first_position(
         }
         (SourceKind::Position, Start::Gtids(_)) => {
             return Err(StopReason::StartPosition.refused(
-                "source.start: this source is followed by positions, as it is no MySQL with gtid_mode=ON: name a file and an \
-                 offset, \"current\" or \"earliest\"",
+                "source.start: a GTID set requires MySQL with gtid_mode=ON. For this source, use a binlog file and \
+                 offset (FILE:POS), \"current\" or \"earliest\"",
             ));
         }
         (SourceKind::Position, Start::Current) => facts.end.clone(),
@@ -283,8 +286,8 @@ pub(crate) fn descends(
     let ahead = lacking(state, recovered, facts);
     if !ahead.is_empty() {
         let e = StopReason::OtherSource.stopped(format!(
-            "the source lacks transactions that were replicated already ({ahead}): it is not the server this pipeline came \
-             from, or it lost them. Point source.url at the right server, or {RESYNC_HINT}"
+            "the source lacks transactions that were already replicated ({ahead}). It is a different server, or it \
+             has lost them. Point source.url at the right server, or {RESYNC_HINT}"
         ));
         let behind = judged(state, recovered).is_superset(&facts.executed);
         return Err(if behind { Unfit::Behind(e) } else { Unfit::Other(e) });
@@ -294,7 +297,8 @@ pub(crate) fn descends(
     missing.subtract(least.gtids().unwrap_or(&GtidSet::new()));
     if !missing.is_empty() {
         return Err(Unfit::Other(StopReason::LogPurged.stopped(format!(
-            "the source has purged binlogs that this pipeline still needs (missing transactions: {missing}): {RESYNC_HINT}, and {KEEP_LONGER}"
+            "the source has purged binlogs that this pipeline still needs (missing transactions: {missing}): \
+             {RESYNC_HINT}, and {KEEP_LONGER}"
         ))));
     }
     Ok(())
@@ -309,8 +313,8 @@ fn is_the_same_log(
     let before = state.source.as_ref().map_or("", |s| s.server_uuid.as_str());
     if before != facts.server_uuid {
         return Err(StopReason::OtherSource.stopped(format!(
-            "the source is another server ({}) than the one this pipeline came from ({before}), and without GTIDs its log \
-             cannot be compared: point source.url at the right server, or {RESYNC_HINT}",
+            "the source ({}) is not the server that this pipeline replicated from ({before}). Without GTIDs, binlog \
+             positions are only valid on one server. Point source.url at the right server, or {RESYNC_HINT}",
             facts.server_uuid
         )));
     }
@@ -320,15 +324,16 @@ fn is_the_same_log(
     }
     if let Some(greatest) = greatest.place().filter(|place| place.position > facts.end) {
         return Err(StopReason::OtherSource.stopped(format!(
-            "the source's log ends at {}, and this pipeline has read up to {}: the log was reset, or the source lost its end \
-             in a crash: {RESYNC_HINT}",
+            "the source's binlog ends at {}, but this pipeline has already read up to {}. The binlog was reset, or \
+             its end was lost in a crash. To recover, {RESYNC_HINT}",
             facts.end, greatest.position
         )));
     }
     let least = smallest(places(state, recovered)).unwrap_or_default();
     if let Some(least) = least.place().filter(|place| !facts.files.iter().any(|file| **file == *place.position.file)) {
         return Err(StopReason::LogPurged.stopped(format!(
-            "the source has purged binlogs that this pipeline still needs (missing: what follows {}): {RESYNC_HINT}, and {KEEP_LONGER}",
+            "the source has purged binlogs that this pipeline still needs (missing events after {}): {RESYNC_HINT}, \
+             and {KEEP_LONGER}",
             least.position
         )));
     }
@@ -345,13 +350,14 @@ pub(crate) async fn is_the_same_file(
     let file = &place.position.file;
     let created = crate::source::file_created(connect, config.source.server_id, file)
         .await
-        .map_err(|e| RunError::away(format!("the source's {file} cannot be read: {e}")).with_source(e))?;
+        .map_err(|e| RunError::away(format!("cannot read the source's binlog file {file}: {e}")).with_source(e))?;
     if created == before {
         return Ok(());
     }
     Err(StopReason::OtherSource.stopped(format!(
-        "the source's {file} is another file than before (written since {created}, not {before}, in seconds of Unix time): the \
-         source's log was reset, or this is another server. Point source.url at the right server, or {RESYNC_HINT}"
+        "the source's binlog file {file} is not the one that this pipeline read (created at Unix time {created}, \
+         expected {before}). The binlog was reset, or this is another server. Point source.url at the right server, \
+         or {RESYNC_HINT}"
     )))
 }
 
@@ -370,10 +376,10 @@ pub(crate) fn retains(xa: &XaCheckpoint, facts: &SourceFacts) -> Result<(), RunE
         Some(SourceOffset::Position(from)) if facts.files.iter().any(|file| **file == *from.position.file) => {
             return Ok(());
         }
-        Some(SourceOffset::Position(from)) => format!("what follows {}", from.position),
+        Some(SourceOffset::Position(from)) => format!("events after {}", from.position),
     };
     Err(StopReason::LogPurged.stopped(format!(
-        "the source has purged binlogs with rows of XA transactions that were still prepared (missing {missing}): {RESYNC_HINT}, and \
-         {KEEP_LONGER}, for more than transactions stay prepared"
+        "the source has purged binlogs with rows of XA transactions that were still prepared (missing {missing}): \
+         {RESYNC_HINT}, and {KEEP_LONGER}. The retention must exceed the time that transactions stay prepared"
     )))
 }

@@ -1,4 +1,4 @@
-//! Reading the binlog stream from the source.
+//! Reads the binlog stream from the source.
 
 pub(crate) mod events;
 pub(crate) mod failover;

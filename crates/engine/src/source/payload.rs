@@ -1,5 +1,5 @@
-//! Compressed transactions are opened on the way from the source, beside the judging of what came before them. Those of a
-//! batch are opened by a task of its own, so that several processors can share the work; the order stays.
+//! Decompresses compressed transactions while earlier events are still being processed. Each batch is decompressed in
+//! its own task, so several CPU cores can share the work. The order of events is preserved.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

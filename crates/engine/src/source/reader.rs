@@ -1,4 +1,4 @@
-//! One connection's worth of the binlog: a task that reads events ahead, bounded by bytes.
+//! Reads the binlog over one connection. A background task reads events ahead, up to a memory budget.
 
 use std::sync::Arc;
 
@@ -29,23 +29,23 @@ const BATCHES_AHEAD: usize = 4;
 /// A compressed transaction of more bytes than this, once it is opened, is opened in parts.
 const LARGE: u64 = 1024 * 1024;
 
-/// How to open the stream.
+/// The settings for opening a binlog stream.
 #[derive(Clone, Debug)]
 pub struct StreamPlan {
-    /// The source.
+    /// The connection options for the source.
     pub connect: ConnectOptions,
-    /// Our number among its replicas.
+    /// The server ID that millstream uses as a replica.
     pub server_id: u32,
-    /// Our UUID among its replicas.
+    /// The UUID that millstream uses as a replica.
     pub replica_uuid: String,
-    /// The only server that may answer, as `server_identity` names it.
+    /// The expected server, as returned by `server_identity`. Any other server is rejected.
     pub server_uuid: String,
 }
 
-/// Raw events in order, with the share of the memory budget that they take until dropped.
+/// Undecoded events in binlog order. They count against the memory budget until the batch is dropped.
 #[derive(Debug)]
 pub struct Batch {
-    /// The events, those of each compressed transaction behind it.
+    /// The events. Each compressed transaction is followed by the events that it contains.
     pub events: Vec<RawEvent>,
     _memory: OwnedSemaphorePermit,
 }
@@ -65,15 +65,15 @@ enum Ahead {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum StreamEnd {
-    /// The connection or the server.
+    /// The connection failed, or the server returned an error.
     Wire(Error),
-    /// The server did not say which it is.
+    /// The identity of the server could not be read.
     Read(ReadError),
-    /// Another server answered.
+    /// The server is not the expected one. Contains its identity.
     OtherServer(String),
 }
 
-/// The reading end of one connection. Dropping it closes the connection.
+/// Reads the binlog from one connection. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct SourceReader {
     batches: mpsc::Receiver<Ahead>,
@@ -89,8 +89,8 @@ impl Drop for SourceReader {
 }
 
 impl SourceReader {
-    /// Connects and asks for everything but `judged`. `memory` is the budget in bytes for events that
-    /// were read and not yet dropped; one event may exceed it.
+    /// Connects and requests all transactions that are not covered by `judged`. `memory` is the budget in bytes for
+    /// events that were read and not yet dropped. A single event may exceed it.
     #[must_use]
     pub fn open(plan: StreamPlan, judged: SourceOffset, memory: usize) -> Self {
         Self::open_without(plan, judged, memory, None)
@@ -120,7 +120,7 @@ impl SourceReader {
         Self { batches, opening: None, task }
     }
 
-    /// The next batch; `None` once the end was told. Cancel-safe.
+    /// Returns the next batch, or `None` after the end of the stream was reported. Cancel-safe.
     pub async fn next(&mut self) -> Option<Result<Batch, StreamEnd>> {
         Some(self.next_events().await?.map(|(events, memory)| Batch { events: events.into_raw(), _memory: memory }))
     }

@@ -1,4 +1,5 @@
-//! Which transactions lie before a position: what a file says of earlier ones, and those in it.
+//! Scans a binlog file to find its creation time, or the GTID set at a position: the file's previous GTIDs plus the
+//! transactions before that position.
 
 use std::sync::Arc;
 
@@ -6,24 +7,24 @@ use millstream_binlog::event::{Checksum, EventBody};
 use millstream_binlog::{DecoderOptions, EventDecoder, GtidSet, Position, PositionTracker};
 use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, Connection, DumpStart};
 
-/// Why a position could not be turned into a set.
+/// An error from scanning a binlog file.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ScanError {
-    /// The connection or the server.
+    /// The connection failed, or the server returned an error.
     #[error(transparent)]
     Wire(#[from] millstream_wire::Error),
-    /// An event.
+    /// An event could not be decoded.
     #[error(transparent)]
     Binlog(#[from] millstream_binlog::Error),
-    /// The file does not say which transactions came before it.
-    #[error("{0} does not say which transactions came before it (no PREVIOUS_GTIDS event)")]
+    /// The file has no valid `PREVIOUS_GTIDS` event.
+    #[error("{0} has no valid PREVIOUS_GTIDS event, so the transactions before it are unknown")]
     NoPrevious(String),
     /// The position is not the end of a transaction.
-    #[error("{0} is not between two transactions; the nearest place before it is {1}")]
+    #[error("{0} is inside a transaction; use a position between two transactions")]
     Inside(String, String),
     /// The file ends before the position.
-    #[error("the log ends at {0}")]
+    #[error("the binlog file ends at {0}")]
     Beyond(String),
 }
 
@@ -43,7 +44,7 @@ async fn dump(connect: &ConnectOptions, server_id: u32, file: &str) -> Result<(B
 /// The timestamp of a file's FORMAT_DESCRIPTION, in seconds of Unix time.
 ///
 /// # Errors
-/// [`ScanError`].
+/// The file cannot be read, or does not contain the requested information. See [`ScanError`].
 pub async fn file_created(connect: &ConnectOptions, server_id: u32, file: &str) -> Result<u32, ScanError> {
     let (mut stream, mut decoder) = dump(connect, server_id, file).await?;
     while let Some(raw) = stream.next().await? {
@@ -55,11 +56,11 @@ pub async fn file_created(connect: &ConnectOptions, server_id: u32, file: &str) 
     Err(ScanError::Beyond(format!("{file}:4")))
 }
 
-/// The transactions that ended at or before `at`: reads the file from its start on a connection of its own, without
-/// waiting at its end.
+/// Returns the transactions that ended at or before `at`. It reads the file from the start on a separate connection,
+/// and does not wait for new events.
 ///
 /// # Errors
-/// [`ScanError`].
+/// The file cannot be read, or does not contain the requested information. See [`ScanError`].
 pub async fn gtids_at(connect: &ConnectOptions, server_id: u32, at: &Position) -> Result<GtidSet, ScanError> {
     let (mut stream, mut decoder) = dump(connect, server_id, &at.file).await?;
     let mut set: Option<GtidSet> = None;

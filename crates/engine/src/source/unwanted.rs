@@ -1,5 +1,5 @@
-//! Large events that nobody needs: rows of tables that are not captured, and the statements that made rows. The stream keeps their heads
-//! alone.
+//! Identifies large events that are not needed: rows of tables that are not captured, and the SQL text that accompanies
+//! row events. The stream keeps only their first bytes.
 
 use std::collections::VecDeque;
 
