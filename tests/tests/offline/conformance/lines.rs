@@ -1,8 +1,8 @@
-//! The lines of the conformance matrix: what a client of MySQL and MariaDB must do, and on which servers.
+//! The conformance matrix: what a MySQL and MariaDB client must support, and on which server versions.
 
 /// One line of the matrix.
 pub(crate) struct Line {
-    /// W: sessions and queries. D: dumps. E: events. V: values. P: the whole.
+    /// W: sessions and queries. D: dumps. E: events. V: values. P: the pipeline.
     pub(crate) id: &'static str,
     /// What must work.
     pub(crate) requirement: &'static str,
@@ -14,7 +14,7 @@ pub(crate) struct Line {
 pub(crate) struct Reason {
     /// The line's id, or the bug's number.
     pub(crate) id: &'static str,
-    /// What a user is told.
+    /// The explanation on the page.
     pub(crate) why: &'static str,
 }
 
@@ -22,13 +22,16 @@ pub(crate) struct Reason {
 pub(crate) const NOT_DONE: &[Reason] = &[
     Reason {
         id: "W7",
-        why: "further factors that need an answer of the client are refused by name (MySQL's own ones are plugins that ask for a \
-              device or a directory service)",
+        why: "additional authentication factors that need a client response are rejected with a specific error \
+              (MySQL's plugins for them need a device or a directory service)",
     },
-    Reason { id: "D6", why: "semi-sync with MySQL 5.6 was not tried live: its package has no such plugin" },
-    Reason { id: "E15", why: "encrypted files and PARTIAL_ROW_DATA (172, MariaDB 12.3) are refused by name" },
-    Reason { id: "E6", why: "rows events of version 0 (MySQL 5.1.5 and before) are refused by name" },
-    Reason { id: "P2", why: "a schema change of a captured table leaves it out by name: it is not carried over" },
+    Reason { id: "D6", why: "semi-sync is not tested on a real MySQL 5.6, because its package lacks the plugin" },
+    Reason {
+        id: "E15",
+        why: "encrypted files and PARTIAL_ROW_DATA (172, MariaDB 12.3) are rejected with a specific error",
+    },
+    Reason { id: "E6", why: "rows events of version 0 (MySQL 5.1.5 and earlier) are rejected with a specific error" },
+    Reason { id: "P2", why: "some schema changes cannot be applied in Doris; the table then needs a resync" },
 ];
 
 /// The matrix.
@@ -41,13 +44,13 @@ pub(crate) const LINES: &[Line] = &[
     Line { id: "W5", requirement: "caching_sha2 fast, full RSA, full TLS, wrong scramble", servers: ["-", "-", "x", "x", "x", "-", "-", "(client plugin)"] },
     Line { id: "W6", requirement: "ed25519, parsec (11.6+)", servers: ["-", "-", "-", "-", "-", "x", "x", "x"] },
     Line { id: "W7", requirement: "auth switch, more data, multi-factor", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
-    Line { id: "W8", requirement: "16 MiB splitting both ways", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
+    Line { id: "W8", requirement: "packets split at 16 MiB, in both directions", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "W9", requirement: "zlib; zstd", servers: ["zlib", "zlib", "both", "both", "both", "zlib", "zlib", "zlib"] },
     Line { id: "W10", requirement: "EOF and DEPRECATE_EOF, OK, session track", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "W11", requirement: "text rows of every type", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "W12", requirement: "binary rows of every type", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
-    Line { id: "W13", requirement: "LOCAL INFILE refused", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
-    Line { id: "W14", requirement: "statements per version", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
+    Line { id: "W13", requirement: "LOCAL INFILE is rejected", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
+    Line { id: "W14", requirement: "SQL statements that differ between versions", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "D1", requirement: "dump by file/position, flags, register", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "D2", requirement: "dump by GTID, tagged set", servers: ["x", "x", "x", "x", "x", "-", "-", "-"] },
     Line { id: "D3", requirement: "MariaDB slave_connect_state, capability, annotate", servers: ["-", "-", "-", "-", "-", "x", "x", "x"] },
@@ -68,11 +71,11 @@ pub(crate) const LINES: &[Line] = &[
     Line { id: "E9", requirement: "TRANSACTION_PAYLOAD zstd/none", servers: ["-", "-", "x", "x", "x", "-", "-", "-"] },
     Line { id: "E10", requirement: "MariaDB compressed events and columns", servers: ["-", "-", "-", "-", "-", "x", "x", "x"] },
     Line { id: "E11", requirement: "XA_PREPARE, XA across groups", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
-    Line { id: "E12", requirement: "INTVAR, RAND, USER_VAR, LOAD, INCIDENT named and skipped or fatal", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
+    Line { id: "E12", requirement: "INTVAR, RAND, USER_VAR, LOAD, INCIDENT: recognized, then skipped or fatal", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "E13", requirement: "ROWS_QUERY / ANNOTATE", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "E14", requirement: "VIEW_CHANGE, TRX_CONTEXT, Aurora 100, IGNORABLE unknown", servers: ["-", "x", "x", "x", "x", "-", "-", "-"] },
     Line { id: "E15", requirement: "START_ENCRYPTION as ignorable, 172", servers: ["-", "-", "-", "-", "-", "x", "x", "x"] },
-    Line { id: "E16", requirement: "cascades logged or warned", servers: ["warn", "warn", "warn", "warn", "9.6+: rows (start version unverified)", "warn", "warn", "warn"] },
+    Line { id: "E16", requirement: "foreign key cascades: in the binlog, or a warning", servers: ["warn", "warn", "warn", "warn", "9.6+: rows (start version unverified)", "warn", "warn", "warn"] },
     Line { id: "V1", requirement: "integers, signedness, BOOL, YEAR", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "V2", requirement: "DECIMAL, FLOAT, DOUBLE", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "V3", requirement: "DATE/TIME/DATETIME/TIMESTAMP with fsp, zero, negative", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
@@ -84,7 +87,7 @@ pub(crate) const LINES: &[Line] = &[
     Line { id: "V9", requirement: "VECTOR, TYPED_ARRAY skip", servers: ["-", "-", "-", "-", "x", "-", "-", "x"] },
     Line { id: "V10", requirement: "UUID, INET4/6, MariaDB JSON", servers: ["-", "-", "-", "-", "-", "x", "x", "x"] },
     Line { id: "V11", requirement: "hidden, invisible, generated, versioned columns, sequences", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
-    Line { id: "P1", requirement: "resume only at group ends; mid-group kill", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
+    Line { id: "P1", requirement: "resume only between transactions, also after a kill inside one", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
     Line { id: "P2", requirement: "DDL between snapshot and stream, instant DDL, CTAS, TRUNCATE, RENAME", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
-    Line { id: "P3", requirement: "hardening limits of section 4", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
+    Line { id: "P3", requirement: "limits on lengths and memory for malformed input", servers: ["x", "x", "x", "x", "x", "x", "x", "x"] },
 ];

@@ -73,7 +73,7 @@ pub(crate) fn of_text(file: &str, text: &str) -> Result<Vec<Mark>, String> {
                 mark.lines.push(id.to_owned());
             }
             for bug in words(bugs) {
-                mark.bugs.push(bug.parse().map_err(|_| format!("{}: {bug:?} is not a bug's number", at()))?);
+                mark.bugs.push(bug.parse().map_err(|_| format!("{}: {bug:?} is not a bug number", at()))?);
             }
         } else if line.starts_with("#[") {
             is_test |= line.starts_with("#[test]") || line.contains("::test");
@@ -87,7 +87,7 @@ pub(crate) fn of_text(file: &str, text: &str) -> Result<Vec<Mark>, String> {
                     name.trim().clone_into(&mut mark.test);
                     marks.push(mark);
                 }
-                None => return Err(format!("{}: a mark stands above something that is not a test", at())),
+                None => return Err(format!("{}: the item below this mark is not a test", at())),
             }
             is_test = false;
         } else {
@@ -95,7 +95,7 @@ pub(crate) fn of_text(file: &str, text: &str) -> Result<Vec<Mark>, String> {
         }
     }
     match open {
-        Some(_) => Err(format!("{file}: a mark stands above nothing")),
+        Some(_) => Err(format!("{file}: the last mark has no test below it")),
         None => Ok(marks),
     }
 }

@@ -1,37 +1,37 @@
-//! Broken rules. The model must notice each; `docs/internals/exactly-once.md` tells why.
+//! Deliberately broken rules. The model must detect each one; `docs/internals/exactly-once.md` explains why.
 //!
-//! The rules that the first model of the algorithm found necessary, and the mutants that stand for them here:
+//! The rules that the first model of the algorithm found necessary, and the mutants that test them:
 //!
 //! | rule | mutant |
 //! |---|---|
 //! | LW covers D | `lw_covers_d`, `lw_covers_d_log_status`, `lw_covers_d_snapshot` |
-//! | LW is no position beside a plain SELECT | `lw_is_position` |
-//! | LW is no set that is updated at flush; such a server, and a position, need locking reads | `gtid_set_at_flush`, `plain_read_5_6`; `plain_read_at_end` |
+//! | with a non-locking SELECT, LW cannot be a binlog position | `lw_is_position` |
+//! | a GTID set that is updated at flush, or a position, needs locking reads | `gtid_set_at_flush`, `plain_read_5_6`; `plain_read_at_end` |
 //! | LW of a snapshot is its own position | `end_beside_snapshot` |
-//! | HW is no set; HW is read after the SELECT | `hw_is_gtid_set`; `hw_before_select` |
-//! | the mark comes before LW | `mark_after_lw` |
-//! | held changes normalize; entry at HW | `normalize`; `entry_at_hw` |
+//! | HW is not a GTID set; HW is read after the SELECT | `hw_is_gtid_set`; `hw_before_select` |
+//! | the range is marked before LW is read | `mark_after_lw` |
+//! | held changes are applied to the chunk; the chunk is emitted at HW | `normalize`; `entry_at_hw` |
 //! | what a chunk covers | `cover_last_row`, `short_chunk` |
-//! | no cut under a running SELECT; one read view per chunk | `cut_unread_only`; `one_read_view` |
+//! | a range is not split during its SELECT; one read view per chunk | `cut_unread_only`; `one_read_view` |
 //! | (max, inf) is a chunk | `above_max_is_live` |
 //! | S0 and the dump's start; the start fence | `start_from_both_columns`; `start_fence` |
-//! | both keys of an UPDATE are judged | `old_key_only`, `new_key_only` |
-//! | a change in LW forgets older ones | `forget_older`, `forget_older_smaller_lw` |
-//! | a checkpoint holds Done ranges alone | `only_done_durable` |
+//! | both keys of an UPDATE are checked | `old_key_only`, `new_key_only` |
+//! | a change that is in LW discards older held changes | `forget_older`, `forget_older_smaller_lw` |
+//! | a checkpoint contains only Done ranges | `only_done_durable` |
 //! | replay begins with the old ranges | `replay_with_new_ranges` |
 //! | no chunk while a table is ahead | `behind_and_delivered` |
-//! | loads of one table in order | `commit_in_order`, `commit_after_lost` |
-//! | epochs that go on without a table (not in the first model) | `late_…` |
-//! | emit all in a replay, in a resync; adding is durable | `keep_emitting_replay`, `keep_emitting_resync`; `adding_not_durable` |
+//! | the loads of one table are committed in order | `commit_in_order`, `commit_after_lost` |
+//! | epochs that continue without a table (not in the first model) | `late_…` |
+//! | all changes are emitted during a replay or resync; adding a table is durable | `keep_emitting_replay`, `keep_emitting_resync`; `adding_not_durable` |
 //! | XA rows at COMMIT; what is undecided at S0, or when a table is added | `xa_rows_at_prepare`; `xa_undecided_at_start`, `xa_undecided_at_adding` |
 //! | prepared rows survive a restart | `xa_prepared_is_forgotten` |
-//! | log_status, a snapshot, and MySQL's set before 8.0.30 say nothing of XA decisions | `xa_in_lw_log_status`, `xa_in_lw_snapshot`, `xa_in_lw_gtids`, `xa_in_d_log_status`, `xa_in_d_snapshot`, `xa_in_d_gtids`, `xa_in_d_of_an_earlier_run` |
+//! | log_status, a snapshot, and MySQL's set before 8.0.30 do not show whether an XA commit is visible | `xa_in_lw_log_status`, `xa_in_lw_snapshot`, `xa_in_lw_gtids`, `xa_in_d_log_status`, `xa_in_d_snapshot`, `xa_in_d_gtids`, `xa_in_d_of_an_earlier_run` |
 //! | copies of the state (not in the first model) | `copy_…`, `commits_unasked` |
-//! | positions of one server mean nothing on another | `fence_outlives_failover` |
-//! | tables in one piece (not in the first model) | `whole_…` |
+//! | positions of one server are not valid on another | `fence_outlives_failover` |
+//! | full table scans (not in the first model) | `whole_…` |
 //!
-//! Not noticed alone, as then: `already_delivered` outside of Done ranges, chunks of a table that is ahead, and held changes emitted
-//! again behind their chunk.
+//! As in the first model, these are not detected when broken alone: `already_delivered` outside Done ranges, chunks of
+//! a table that is ahead, and held changes emitted again after their chunk.
 
 use millstream_engine::delivery::TableMode::{Append, Upsert};
 use millstream_engine::merge::{Broken, Rules};
@@ -78,7 +78,7 @@ fn slow_stream(c: &mut Config) {
     c.server.txns = 15;
 }
 
-/// No key leads through any table.
+/// Every table is read with a full table scan.
 const fn in_one_piece(c: &mut Config) {
     c.whole = [true; TABLES];
 }
@@ -89,7 +89,7 @@ fn prepared(c: &mut Config) {
     c.server.xa_decides = 5;
 }
 
-/// Epochs go on without targets, and the engine dies.
+/// Epochs continue without some targets, and the process crashes.
 fn late(c: &mut Config) {
     c.crashes = 3;
     c.put_off = 30;
@@ -108,13 +108,13 @@ fn stormy(c: &mut Config) {
     c.forget = 60;
 }
 
-/// What a dead engine had on its way arrives soon.
+/// Requests that a crashed process had already sent arrive soon.
 fn late_requests(c: &mut Config) {
     c.zombies = true;
     c.hurry = 40;
 }
 
-/// Targets of one table end up at different places, while commits are slow.
+/// Targets of one table end up at different positions, while commits are slow.
 pub(crate) fn torn_apart(c: &mut Config) {
     c.crashes = 3;
     c.lose = 50;
