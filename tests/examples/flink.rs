@@ -1,7 +1,8 @@
-//! Flink CDC's MySQL-to-Doris pipeline and millstream on the same work, in turn. `.ci/long flink` fetches the jars and runs this.
+//! Runs the same workload through Flink CDC's MySQL-to-Doris pipeline and through millstream. `.ci/long flink`
+//! downloads the jars and runs this program.
 //!
-//! Each copies a table of a real MySQL into a simulated Doris, follows as many changes in transactions of ten, and then some
-//! changes of columns. After each step the target must equal the source, row by row.
+//! Each copies a table from a real MySQL into a simulated Doris, replicates as many changes as there are rows, in
+//! transactions of ten, and then applies some schema changes. After each step, the target must equal the source.
 
 use std::fs;
 use std::path::Path;
@@ -19,16 +20,16 @@ use millstream_tests::server::{Flavor, REPL_PASSWORD, Server, ServerOptions};
 /// How long one step may take.
 const LIMIT: Duration = Duration::from_secs(1200);
 
-/// Runs Flink CDC and millstream side by side.
+/// Compares the CPU time and memory of Flink CDC and millstream.
 #[derive(Parser)]
 struct Args {
-    /// Flink's jars and the class `Pipeline`.
+    /// Java class path with Flink's jars and the class `Pipeline`.
     #[arg(long)]
     class_path: String,
-    /// Rows of the snapshot, and changes after it.
+    /// Number of snapshot rows, and also of changes after the snapshot.
     #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u32).range(100..))]
     rows: u32,
-    /// How often each program runs. The figures are medians.
+    /// Number of runs of each program. The results are medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
 }
@@ -160,7 +161,7 @@ fn measure(args: &Args, server: &Server, program: Program) -> Result<[f64; 3]> {
         server.sql(&some.iter().map(|n| transaction(*n, args.rows)).collect::<String>());
     }
     let stream = run.until_equal("*")? - before;
-    let peak = peak_memory(run.process.pid()).context("the program has ended")?;
+    let peak = peak_memory(run.process.pid()).context("the program exited unexpectedly")?;
     run.change_columns()?;
     run.process.kill()?;
     let millions = f64::from(args.rows) / 1e6;
@@ -177,7 +178,9 @@ fn main() -> Result<()> {
     for round in 1..=args.rounds {
         for (name, program, runs) in &mut programs {
             let figures = measure(&args, &server, *program).context(*name)?;
-            println!("round {round}, {name}: equal after the snapshot, the changes and four ALTERs; {figures:.1?}");
+            println!(
+                "round {round}, {name}: the target equals the source after the snapshot, the changes and four ALTERs; {figures:.1?}"
+            );
             runs.push(figures);
         }
     }
@@ -190,7 +193,7 @@ fn main() -> Result<()> {
         println!("{figure:44} {theirs:10.1} {ours:10.1} {:6.1}", theirs / ours);
     }
     if cfg!(debug_assertions) {
-        println!("millstream is not optimized in this build: these are not its figures");
+        println!("this is a debug build of millstream: its results are not representative");
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! What a row costs from its bytes to its verdict, for a program that counts instructions. The difference of two runs is that of
-//! the rows alone (10,000 a pass):
+//! Decodes and filters binlog rows, for use with an instruction counter. Subtract two runs to get the cost of the rows
+//! alone (10,000 per pass):
 //!
 //! ```sh
 //! cargo build --release -p millstream-tests --example instructions
@@ -10,7 +10,7 @@
 mod filter;
 
 fn main() -> Result<(), String> {
-    const HELP: &str = "integer, composite or live, and how many passes";
+    const HELP: &str = "usage: instructions integer|composite|live PASSES";
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [what, passes] = args.as_slice() else { return Err(HELP.into()) };
     let passes = passes.parse().map_err(|_| HELP)?;

@@ -1,5 +1,6 @@
-//! A real MySQL with the workload's tables and a simulated Doris, to try things by hand:
-//! `cargo run --example playground -- ROWS > millstream.toml`. Takes statements for both on standard input, and ends with it.
+//! Starts a real MySQL with sample tables and a simulated Doris, for trying millstream:
+//! `cargo run --example playground -- ROWS > millstream.toml`. It reads SQL for both servers from standard input, and
+//! exits when the input ends.
 
 use std::fs::{File, Permissions};
 use std::os::fd::AsFd as _;
@@ -14,7 +15,7 @@ const PASSWORD: &str = "playground";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let rows = std::env::args().nth(1).map_or(Ok(10_000), |n| n.parse());
-    let rows = rows.map_err(|_| "the argument is a number of rows, such as 10000")?;
+    let rows = rows.map_err(|_| "the argument must be a number of rows, such as 10000")?;
     let server = Server::start(ServerOptions::new().durable(false))?;
     let mut workload = Workload::new("shop", 1, 2);
     workload.create(&server.endpoint())?;
@@ -23,8 +24,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let sim = runtime.block_on(DorisSim::start(SimOptions::default()))?;
     make_accounts(&server, &sim)?;
     print_configuration(&server, &sim)?;
-    eprintln!("MySQL's socket: {}", server.socket().display());
-    eprintln!("Ready. Type `mysql STATEMENT` or `doris STATEMENT`; end with Ctrl-D.");
+    eprintln!("MySQL socket: {}", server.socket().display());
+    eprintln!("Ready. Type `mysql STATEMENT` or `doris STATEMENT`. Press Ctrl-D to exit.");
     for line in std::io::stdin().lines() {
         match answer(&server, &sim, line?.trim()) {
             Ok(rows) => eprintln!("{}ok", rows.iter().map(|row| row.join("\t") + "\n").collect::<String>()),
@@ -37,7 +38,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// With the least rights, as the manual gives them.
+/// Creates the users with the minimum privileges that the manual lists.
 fn make_accounts(server: &Server, sim: &DorisSim) -> Result<(), String> {
     let create = format!("CREATE USER 'millstream' IDENTIFIED BY '{PASSWORD}'");
     server.sql(&format!(
@@ -83,6 +84,9 @@ fn answer(server: &Server, sim: &DorisSim, line: &str) -> Result<Vec<Vec<String>
     match line.trim_end_matches(';').split_once(' ') {
         Some(("mysql", statement)) => server.try_sql(statement).map_err(|e| e.to_string()),
         Some(("doris", statement)) => Ok(sim.sql(statement)?.into_iter().map(shown).collect()),
-        _ => Err("begin with the server: mysql SELECT COUNT(*) FROM shop.orders".to_owned()),
+        _ => {
+            Err("start the line with `mysql` or `doris`, for example: mysql SELECT COUNT(*) FROM shop.orders"
+                .to_owned())
+        }
     }
 }

@@ -1,45 +1,45 @@
-//! A simulated Doris cluster as a process: prints its addresses as one JSON line and lives until it is killed.
+//! Runs a simulated Doris cluster as a process. It prints its addresses as one JSON line and runs until it is killed.
 
 use clap::Parser;
 use millstream_doris_sim::{DorisSim, Profile, SimOptions};
 use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
-/// A simulated Apache Doris cluster for tests, benches and the demo.
+/// A simulated Apache Doris cluster for tests, benchmarks and the demo.
 #[derive(Debug, Parser)]
 struct Args {
-    /// Address the ports are opened on.
+    /// Address to listen on.
     #[arg(long, default_value = "127.0.0.1")]
     host: String,
-    /// Front end HTTP port; 0 takes a free one.
+    /// FE HTTP port; 0 picks a free port.
     #[arg(long, default_value_t = 8030)]
     fe_port: u16,
-    /// SQL port; 0 takes a free one.
+    /// FE SQL port; 0 picks a free port.
     #[arg(long, default_value_t = 9030)]
     sql_port: u16,
-    /// Back end HTTP port; repeat it for more back ends; 0 takes a free one.
+    /// BE HTTP port; 0 picks a free port. Repeat the option for more BEs.
     #[arg(long, default_values_t = [8040])]
     be_port: Vec<u16>,
-    /// The account to log in with: root may do everything, another one what loads and their tables need.
+    /// User to log in as. root has all privileges; any other user has those needed to manage and load tables.
     #[arg(long, default_value = "root")]
     user: String,
-    /// Its password; without it, that of the environment variable DORIS_PASSWORD, or none.
+    /// The user's password. Default: the environment variable DORIS_PASSWORD, or no password.
     #[arg(long)]
     password: Option<String>,
-    /// The version to be like: 2.1, 3.0, 3.1, 4.0 or cloud (4.0 with storage and compute apart). Without it, the one that
-    /// MILLSTREAM_DORIS_LIKE names, or 4.0.
+    /// Doris version to imitate: 2.1, 3.0, 3.1, 4.0 or cloud (4.0 in compute-storage decoupled mode). Default: the
+    /// environment variable MILLSTREAM_DORIS_LIKE, or 4.0.
     #[arg(long, value_parser = Profile::parse)]
     like: Option<Profile>,
-    /// Count rows instead of keeping them.
+    /// Count rows instead of storing them.
     #[arg(long)]
     counting: bool,
     /// Milliseconds until committed rows are visible.
     #[arg(long, default_value_t = 0)]
     publish_delay_ms: u64,
-    /// Create these databases at the start.
+    /// Create this database at startup. Repeat the option for more databases.
     #[arg(long)]
     database: Vec<String>,
-    /// End when standard input is closed.
+    /// Exit when standard input is closed.
     #[arg(long)]
     exit_on_stdin_close: bool,
 }

@@ -60,7 +60,7 @@ impl Profile {
             "3.1" => Self::V3_1,
             "4" | "4.0" => Self::V4_0,
             "cloud" => Self::Cloud,
-            _ => return Err(format!("`{name}` is none of {}", Self::NAMES)),
+            _ => return Err(format!("unknown Doris version `{name}`; use {}", Self::NAMES)),
         })
     }
 

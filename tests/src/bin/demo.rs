@@ -1,25 +1,24 @@
-//! `cargo demo`: a real MySQL under load is replicated while the engine is killed again and again; then every row is
-//! compared.
+//! `cargo demo` replicates a real MySQL under load, kills millstream repeatedly, and then compares every row.
 
 use std::process::ExitCode;
 
 use clap::Parser;
 use millstream_tests::demo::{self, Options, Show, Stopped};
 
-/// Replicates a real MySQL under load into a simulated Doris, kills the engine meanwhile, and compares every row.
+/// Replicates a real MySQL under load into a simulated Doris, kills millstream repeatedly, and compares every row.
 #[derive(Debug, Parser)]
 #[command(name = "cargo demo --")]
 struct Args {
-    /// Rows in three tables at the start.
+    /// Initial number of rows, in total over three tables.
     #[arg(long, default_value_t = 1_000_000)]
     rows: u64,
-    /// How often the engine is killed (SIGKILL).
+    /// Number of times to kill millstream (SIGKILL).
     #[arg(long, default_value_t = 5)]
     kills: u32,
-    /// Seconds that the writers write.
+    /// Duration of the write traffic, in seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Decides what is written and when is killed; without it, another one each time.
+    /// Seed for the writes and the timing of the kills. Default: random.
     #[arg(long)]
     seed: Option<u64>,
     /// Print the result as one line of JSON at the end.

@@ -1,4 +1,4 @@
-//! Makes the logs of the bench lab and prints where they are:
+//! Generates the binlogs for the benchmarks and prints their paths:
 //! `cargo run --release -p millstream-tests --bin lab -- --size 0.1 A B C D`.
 
 use std::process::ExitCode;
@@ -6,23 +6,23 @@ use std::process::ExitCode;
 use clap::Parser;
 use millstream_tests::lab::{self, Size, Workload};
 
-/// Makes the logs of the bench lab under target/lab, where they are missing.
+/// Generates the binlogs for the benchmarks in target/lab, unless they already exist.
 #[derive(Debug, Parser)]
 struct Args {
-    /// Share of the full size (540,000 small transactions in A, 120 of 10,000 wide rows in B): 0.001 to 4.
+    /// Scale factor, 0.001 to 4. At 1, A has 540,000 small transactions and B has 120 with 10,000 wide rows each.
     #[arg(long, default_value = "0.1", value_parser = size)]
     size: Size,
-    /// Which workloads: A (narrow), B (wide), C (A compressed), D (B compressed).
+    /// Workloads to generate: A (narrow), B (wide), C (A compressed), D (B compressed).
     #[arg(value_parser = workload, default_values = ["A", "B", "C", "D"])]
     workloads: Vec<Workload>,
 }
 
 fn size(text: &str) -> Result<Size, String> {
-    Size::parse(text).ok_or_else(|| "a number from 0.001 to 4, with at most three decimals".to_owned())
+    Size::parse(text).ok_or_else(|| "expected a number from 0.001 to 4, with at most three decimals".to_owned())
 }
 
 fn workload(text: &str) -> Result<Workload, String> {
-    Workload::of(text).ok_or_else(|| "A, B, C or D".to_owned())
+    Workload::of(text).ok_or_else(|| "expected A, B, C or D".to_owned())
 }
 
 fn main() -> ExitCode {

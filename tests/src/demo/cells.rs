@@ -1,4 +1,4 @@
-//! Rows as bytes that are equal when the rows are: per value its length and its text.
+//! Encodes rows as bytes for comparison: the length and the text of each value.
 
 use std::borrow::Cow;
 
@@ -116,7 +116,7 @@ impl<'t> Columns<'t> {
         let mut pairs = values(a).zip(values(b)).enumerate();
         match pairs.find(|(_, (a, b))| a != b) {
             Some((index, (a, b))) => format!("column {}: {} in the source, {}", self.name(index), text(a), text(b)),
-            None => "another number of columns".to_owned(),
+            None => "a different number of columns".to_owned(),
         }
     }
 }

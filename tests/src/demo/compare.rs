@@ -1,5 +1,5 @@
-//! Compares two tables row by row without holding either: rows of both are fed as they come, and only those that have
-//! not met their counterpart are kept. It is quick when both come in one order, and right in any.
+//! Compares two tables row by row, keeping only the unmatched rows in memory. It works with rows in any order, and is
+//! fastest when both sides have the same order.
 
 use std::collections::HashMap;
 
@@ -31,7 +31,7 @@ impl Comparison {
             return;
         };
         if *other == side {
-            self.faults.add(|| format!("key {} is there twice", cells::show(key)));
+            self.faults.add(|| format!("key {} occurs twice", cells::show(key)));
             return;
         }
         if **waiting != *row {
@@ -47,7 +47,7 @@ impl Comparison {
         for (key, (side, _)) in self.waiting {
             self.faults.add(|| match side {
                 Side::Source => format!("key {} is missing in the target", cells::show(&key)),
-                Side::Target => format!("key {} is in the target and not in the source", cells::show(&key)),
+                Side::Target => format!("key {} is in the target but not in the source", cells::show(&key)),
             });
         }
         self.faults
@@ -95,10 +95,10 @@ mod tests {
             (&["1 a", "2 b", "4 d"][..], "key 3 is missing in the target"),
             (&["1 a", "2 b", "3 c"], "key 4 is missing in the target"),
             (&["1 a", "2 b", "3 x", "4 d"], "key 3: column ?: \"c\" in the source, \"x\" in the target"),
-            (&["1 a", "2 b", "3 c", "4 d", "4 d"], "key 4 is in the target and not in the source"),
-            (&["1 a", "1 a", "2 b", "3 c", "4 d"], "key 1 is in the target and not in the source"),
-            (&["0 z", "1 a", "2 b", "3 c", "4 d"], "key 0 is in the target and not in the source"),
-            (&["3 c", "3 c", "1 a", "2 b", "4 d"], "key 3 is there twice"),
+            (&["1 a", "2 b", "3 c", "4 d", "4 d"], "key 4 is in the target but not in the source"),
+            (&["1 a", "1 a", "2 b", "3 c", "4 d"], "key 1 is in the target but not in the source"),
+            (&["0 z", "1 a", "2 b", "3 c", "4 d"], "key 0 is in the target but not in the source"),
+            (&["3 c", "3 c", "1 a", "2 b", "4 d"], "key 3 occurs twice"),
         ] {
             assert_eq!(faults(&good, target), [want], "{target:?}");
         }

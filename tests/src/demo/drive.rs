@@ -1,4 +1,4 @@
-//! Runs the engine: starts it, watches it, kills it in the right moments, and lets it finish.
+//! Starts and monitors millstream, kills it at the planned moments, and lets the last run finish.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -116,7 +116,7 @@ impl<'d> Drive<'d> {
     pub(super) fn run(mut self, workload: Workload) -> Result<Driven, Stopped> {
         let plan = kills::plan(self.options.kills, &mut self.rng);
         let in_snapshot = plan.iter().filter(|moment| **moment == Moment::Snapshot).count();
-        self.show.step("the writers and the engine start");
+        self.show.step("starting the writers and millstream");
         self.began = Instant::now();
         self.writers = Some(workload.start(&self.endpoint, Some(RATES[usize::from(is_small(self.options))])));
         self.start(&["run"])?;
@@ -166,7 +166,7 @@ impl<'d> Drive<'d> {
     }
 
     fn run_mut(&mut self) -> Result<&mut Run, Stopped> {
-        self.running.as_mut().ok_or_else(|| Stopped::failed("no engine runs"))
+        self.running.as_mut().ok_or_else(|| Stopped::failed("millstream is not running"))
     }
 
     /// Looks at the engine: it must run, and its targets must grow. Then waits a moment.
@@ -174,7 +174,7 @@ impl<'d> Drive<'d> {
         let run = self.run_mut()?;
         if let Some(exit) = run.engine.try_wait()? {
             let log = tail(&run.engine.stderr());
-            return Err(Stopped::failed(format!("the engine ended by itself with exit code {}:\n{log}", exit.code)));
+            return Err(Stopped::failed(format!("millstream exited unexpectedly with code {}:\n{log}", exit.code)));
         }
         self.read_log()?;
         let rows = self.log_rows();
@@ -183,7 +183,7 @@ impl<'d> Drive<'d> {
         }
         if self.grown.1.elapsed() > STALL {
             let log = tail(&self.run_mut()?.engine.stderr());
-            return Err(Stopped::failed(format!("nothing reached Doris for {STALL:?}; the engine's log:\n{log}")));
+            return Err(Stopped::failed(format!("no rows reached Doris for {STALL:?}; millstream's log:\n{log}")));
         }
         let written = self.writers.as_ref().map_or(0, |writers| writers.counts().changes());
         self.show.now(|| {
@@ -253,11 +253,11 @@ impl<'d> Drive<'d> {
     fn kill(&mut self, moment: Moment, evidence: impl FnOnce(&Self) -> String) -> Result<(), Stopped> {
         let era = self.transactions().iter().filter_map(|t| kills::era_and_epoch(&t.label)).map(|(era, _)| era).max();
         let second = self.began.elapsed().as_secs_f64();
-        let mut run = self.running.take().ok_or_else(|| Stopped::failed("no engine runs"))?;
+        let mut run = self.running.take().ok_or_else(|| Stopped::failed("millstream is not running"))?;
         let exit = run.engine.kill9()?;
         if exit.code != KILLED {
             let log = tail(&run.engine.stderr());
-            return Err(Stopped::failed(format!("the engine ended by itself with exit code {}:\n{log}", exit.code)));
+            return Err(Stopped::failed(format!("millstream exited unexpectedly with code {}:\n{log}", exit.code)));
         }
         self.ended(&run);
         let evidence = evidence(self);
@@ -322,7 +322,7 @@ impl<'d> Drive<'d> {
         self.look_until(|_| since.elapsed() >= more)?;
         let rows = self.run_mut()?.rows;
         self.kill(Moment::Streaming, |drive| {
-            format!("it had brought {} rows since its start", grouped(drive.log_rows().saturating_sub(rows)))
+            format!("{} rows loaded since the last start", grouped(drive.log_rows().saturating_sub(rows)))
         })?;
         self.restart()
     }
@@ -348,11 +348,11 @@ impl<'d> Drive<'d> {
         let mut ids = Vec::new();
         self.kill(Moment::Precommitted, |drive| {
             ids = precommitted(&drive.transactions());
-            format!("{} loads of an epoch", ids.len())
+            format!("{} loads of one epoch", ids.len())
         })?;
         self.sim.clear_knobs();
         if ids.is_empty() {
-            self.driven.doubts.add(|| "an epoch was not whole when its first commit came".to_owned());
+            self.driven.doubts.add(|| "no epoch had all its loads pre-committed at the time of the kill".to_owned());
         }
         self.restart()?;
         // A load without a record is aborted: that these become visible shows that there was one.
@@ -363,7 +363,7 @@ impl<'d> Drive<'d> {
         if states(self).contains(&TxnState::Aborted) {
             self.driven
                 .doubts
-                .add(|| "a precommitted load was aborted after the kill: its record was missing".to_owned());
+                .add(|| "a pre-committed load was aborted after the kill: it was not in the checkpoint".to_owned());
         }
         Ok(())
     }
@@ -377,7 +377,7 @@ impl<'d> Drive<'d> {
 
     /// SIGTERM, then a run that ends when everything is visible.
     fn finish(&mut self) -> Result<(), Stopped> {
-        self.show.step("the writers have stopped; SIGTERM, and a last run until everything is visible");
+        self.show.step("writers stopped; sending SIGTERM, then running once more until all rows are visible");
         // A program that has just begun does not know yet what to do at a SIGTERM.
         self.look_until(|drive| drive.running.as_ref().is_none_or(|run| run.engine.stderr().contains(" running ")))?;
         self.run_mut()?.engine.sigterm()?;
@@ -405,7 +405,7 @@ impl<'d> Drive<'d> {
             }
             if Instant::now() > deadline {
                 let log = tail(&self.run_mut()?.engine.stderr());
-                return Err(Stopped::failed(format!("the engine {how} did not end within {LAST_RUN:?}:\n{log}")));
+                return Err(Stopped::failed(format!("millstream did not exit within {LAST_RUN:?} {how}:\n{log}")));
             }
             let rows = self.log_rows();
             self.show.now(|| format!("finishing: {} rows visible in the append targets", grouped(rows)));
@@ -417,7 +417,7 @@ impl<'d> Drive<'d> {
             return Ok(());
         }
         let log = tail(&run.engine.stderr());
-        Err(Stopped::failed(format!("the engine {how} ended with exit code {}:\n{log}", exit.code)))
+        Err(Stopped::failed(format!("millstream exited with code {} {how}:\n{log}", exit.code)))
     }
 }
 

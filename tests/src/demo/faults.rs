@@ -1,4 +1,4 @@
-//! What a check found wrong: how much, and the first few cases in words.
+//! Counts the errors that a check finds, and keeps descriptions of the first few.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// One more; the words are only made while they are kept.
+    /// Counts a fault. `what` is only called if the description will be kept.
     pub fn add(&mut self, what: impl FnOnce() -> String) {
         self.count += 1;
         if self.first.len() < KEPT {
@@ -21,7 +21,7 @@ impl Faults {
         }
     }
 
-    /// How many there are.
+    /// The number of faults.
     pub fn count(&self) -> u64 {
         self.count
     }
@@ -31,12 +31,12 @@ impl Faults {
         self.count == 0
     }
 
-    /// The first of them.
+    /// Descriptions of the first few faults.
     pub fn first(&self) -> &[String] {
         &self.first
     }
 
-    /// Takes another check's faults in.
+    /// Adds the faults of another check.
     pub fn append(&mut self, other: Self) {
         self.count += other.count;
         self.first.extend(other.first);

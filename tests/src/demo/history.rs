@@ -1,9 +1,9 @@
-//! Checks the rows of one append target: they must be the history of the source table, each change once.
+//! Checks that an append target holds the history of its source table, with each change exactly once.
 //!
-//! Rows are taken in by `_ms_seq`. Snapshot rows (r) aside, they must be in the order of the binlog, so that nothing is
-//! doubled and nothing changed places, and per key they must be a life: it begins with r or c, u and d need a row that is
-//! there, d carries what was there, and nothing is read (r) after the key was seen. What is left at the end is what the
-//! source must hold now. Whether something is missing, the binlog's own listing tells: see [`check_transaction`].
+//! Rows are processed in `_ms_seq` order. Except for snapshot rows (r), they must be in binlog order, which rules out
+//! duplicates and reordering. The operations on each key must form a valid sequence: it begins with r or c, u and d
+//! need an existing row, d carries that row, and r never follows another operation. The rows that remain at the end
+//! must equal the source. [`check_transaction`] finds missing changes by comparing with the binlog.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -88,12 +88,12 @@ impl<'a, I: Copy + PartialEq> History<'a, I> {
     /// Takes in the next row by `_ms_seq`.
     pub(super) fn push(&mut self, entry: &Entry<'a, '_, I>) {
         if self.last_seq.is_some_and(|last| last >= entry.seq) {
-            self.faults.add(|| format!("_ms_seq {} is there twice", entry.seq));
+            self.faults.add(|| format!("_ms_seq {} occurs twice", entry.seq));
         }
         self.last_seq = Some(entry.seq);
         if entry.op == b'r' {
             if !entry.gtid.is_empty() {
-                self.faults.add(|| format!("_ms_seq {}: a row of the snapshot with a transaction", entry.seq));
+                self.faults.add(|| format!("_ms_seq {}: a snapshot row has a GTID", entry.seq));
             }
             *self.reads.entry(era(entry.seq)).or_default() += 1;
         } else {
@@ -105,7 +105,7 @@ impl<'a, I: Copy + PartialEq> History<'a, I> {
     fn place(&mut self, entry: &Entry<'a, '_, I>) {
         let Entry { gtid, file, pos, row, .. } = *entry;
         if gtid.is_empty() {
-            self.faults.add(|| format!("_ms_seq {}: a change without a transaction", entry.seq));
+            self.faults.add(|| format!("_ms_seq {}: a change has no GTID", entry.seq));
             return;
         }
         let place = Place { gtid, file, pos, row };
@@ -117,12 +117,12 @@ impl<'a, I: Copy + PartialEq> History<'a, I> {
                     let (gtid, file) = (String::from_utf8_lossy(p.gtid), String::from_utf8_lossy(p.file));
                     format!("{gtid} row {} at {file}:{}", p.row, p.pos)
                 };
-                format!("out of the binlog's order: {} after {}", text(place), text(last))
+                format!("not in binlog order: {} after {}", text(place), text(last))
             });
         }
         let rows = self.transactions.entry(gtid).or_default();
         if rows.iter().any(|(number, _)| *number == row) {
-            self.faults.add(|| format!("{} row {row} is there twice", String::from_utf8_lossy(gtid)));
+            self.faults.add(|| format!("{} row {row} occurs twice", String::from_utf8_lossy(gtid)));
         }
         rows.push((row, entry.op));
     }
@@ -133,12 +133,12 @@ impl<'a, I: Copy + PartialEq> History<'a, I> {
         let wrong = match (op, was) {
             (b'r', None) | (b'c', None | Some(None)) | (b'u', Some(Some(_))) => None,
             (b'd', Some(Some(before))) if before == image => None,
-            (b'd', Some(Some(_))) => Some("is deleted with another row than was there"),
-            (b'r', Some(_)) => Some("is read after it was seen"),
-            (b'c', Some(Some(_))) => Some("is created while it is there"),
-            (b'u', _) => Some("is updated and not there"),
-            (b'd', _) => Some("is deleted and not there"),
-            _ => Some("has an operation that is none of r, c, u and d"),
+            (b'd', Some(Some(_))) => Some("is deleted with values that differ from its last row"),
+            (b'r', Some(_)) => Some("has a snapshot row after an earlier row"),
+            (b'c', Some(Some(_))) => Some("is inserted but already exists"),
+            (b'u', _) => Some("is updated but does not exist"),
+            (b'd', _) => Some("is deleted but does not exist"),
+            _ => Some("has an operation other than r, c, u or d"),
         };
         if let Some(wrong) = wrong {
             self.faults.add(|| format!("key {} {wrong} (_ms_seq {})", cells::show(entry.key), entry.seq));

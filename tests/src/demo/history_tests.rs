@@ -1,4 +1,4 @@
-//! Every way to spoil a history must be seen.
+//! Checks that every kind of damage to a history is detected.
 
 use super::*;
 

@@ -1,38 +1,38 @@
-//! When the engine is killed, and the proof that it was then.
+//! Plans when to kill millstream, and records evidence of what it was doing at each kill.
 
 use std::fmt;
 
 use fastrand::Rng;
 
-/// What the engine is in the middle of when it is killed.
+/// What millstream is doing when it is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Moment {
     /// Some ranges of the tables are done and some are not.
     Snapshot,
-    /// All loads of an epoch are PRECOMMITTED, its record is durable, nothing of it is committed.
+    /// All loads of an epoch are PRECOMMITTED, its checkpoint is saved, and none is committed yet.
     Precommitted,
-    /// Every table is live and the writers write.
+    /// Every table is live and the writers are running.
     Streaming,
 }
 
 impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Snapshot => "some ranges done, some not",
-            Self::Precommitted => "loads PRECOMMITTED, record durable",
-            Self::Streaming => "streaming",
+            Self::Snapshot => "during the snapshot",
+            Self::Precommitted => "between checkpoint and commit",
+            Self::Streaming => "while streaming",
         })
     }
 }
 
-/// A kill that landed.
+/// A kill that was carried out.
 #[derive(Clone, Debug)]
 pub struct Landed {
-    /// When.
+    /// What millstream was doing.
     pub moment: Moment,
-    /// Seconds after the engine's first start.
+    /// Seconds after millstream's first start.
     pub second: f64,
-    /// What shows it.
+    /// Evidence that the kill happened at that moment.
     pub evidence: String,
     /// The highest era that was in use.
     pub(super) era: u32,

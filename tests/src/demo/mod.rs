@@ -1,5 +1,5 @@
-//! The demo: a real MySQL with live writers, a simulated Doris, and the engine between them, killed again and again;
-//! then a comparison of every row.
+//! The demo replicates a real MySQL with live writers into a simulated Doris, kills millstream repeatedly, and then
+//! compares every row.
 //!
 //! ```text
 //! workload ──▶ MySQL ══ binlog, chunks ══▶ millstream ══ Stream Load ══▶ simulator ── ods.T (upsert), ods.T_log (append)
@@ -41,25 +41,25 @@ const TARGET: &str = "ods";
 /// Connections that write.
 const WRITERS: usize = 4;
 
-/// What the demo shall do.
+/// Settings of the demo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Rows that are in the three tables at the start.
+    /// Initial number of rows, in total over the three tables.
     pub rows: u64,
-    /// How often the engine is killed.
+    /// Number of times to kill millstream.
     pub kills: u32,
-    /// How long the writers write; they go on until every kill has landed.
+    /// Duration of the write traffic. It lasts longer if some kills have not happened yet.
     pub seconds: u64,
-    /// Decides what is written and when is killed.
+    /// Seed for the writes and the timing of the kills.
     pub seed: u64,
 }
 
-/// Why there is no verdict.
+/// Why the demo ended without a result.
 #[derive(Clone, Debug)]
 pub enum Stopped {
-    /// Something is missing on this machine.
+    /// A required server or tool is not available.
     Missing(String),
-    /// Something did not work.
+    /// A step of the demo failed.
     Failed(String),
 }
 
@@ -97,7 +97,7 @@ impl From<std::io::Error> for Stopped {
     }
 }
 
-/// Runs the demo. What it starts ends with it.
+/// Runs the demo. All processes that it starts are stopped before it returns.
 pub fn run(options: &Options, show: &Show) -> Result<Report, Stopped> {
     let stage = Stage::set(options, show)?;
     let driven = Drive::new(options, show, &stage.server, &stage.sim)?.run(stage.workload)?;
@@ -119,10 +119,10 @@ struct Stage {
 
 impl Stage {
     fn set(options: &Options, show: &Show) -> Result<Self, Stopped> {
-        show.step(&format!("building the engine (seed {})", options.seed));
-        show.now(|| "cargo builds millstream in this profile, unless it is built already".to_owned());
+        show.step(&format!("building millstream (seed {})", options.seed));
+        show.now(|| "waiting for cargo; this is quick if millstream is already built".to_owned());
         engine::try_binary().map_err(Stopped::failed)?;
-        show.step("starting MySQL 9.7 (fetched from the distribution's packages the first time)");
+        show.step("starting MySQL 9.7 (the first run downloads its Debian packages)");
         let server = Server::start(
             ServerOptions::new()
                 .durable(false)
@@ -139,7 +139,8 @@ impl Stage {
         let mut session = server.session()?;
         session.sql("FLUSH BINARY LOGS")?;
         let status = session.sql("SHOW BINARY LOG STATUS")?;
-        let first = status.concat().into_iter().next().ok_or_else(|| Stopped::failed("MySQL writes no binlog"))?;
+        let first =
+            status.concat().into_iter().next().ok_or_else(|| Stopped::failed("MySQL has the binlog disabled"))?;
         Ok(Self { server, sim, workload, first, _runtime: runtime })
     }
 }
@@ -157,7 +158,10 @@ fn load(workload: &mut Workload, endpoint: &Endpoint, rows: u64, show: &Show) ->
             show.now(|| format!("loaded {} of {} rows", grouped(progress.load(Ordering::Relaxed)), grouped(rows)));
             std::thread::sleep(Duration::from_millis(20));
         }
-        loader.join().map_err(|_| Stopped::failed("the loader gave up"))?.map_err(Stopped::from)
+        loader
+            .join()
+            .map_err(|_| Stopped::failed("the thread that loads the initial rows panicked"))?
+            .map_err(Stopped::from)
     })
 }
 

@@ -1,4 +1,4 @@
-//! The verdict, and the numbers behind it.
+//! The demo's final report: the result and the measurements.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,30 +13,30 @@ use super::show::grouped;
 use super::verify::TableResult;
 use crate::workload::Counts;
 
-/// What came of a demo.
+/// The result of a demo.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// What was asked for.
+    /// The demo's settings.
     pub options: Options,
     /// Kills, in order.
     pub kills: Vec<Landed>,
-    /// What speaks against the moment of a kill.
+    /// Signs that a kill missed its planned moment.
     pub doubts: Faults,
-    /// Transactions that the engine left open in Doris.
+    /// Transactions that millstream left open in Doris.
     pub left: Faults,
-    /// How often the engine was started again, the last run included.
+    /// The number of restarts, including the last run.
     pub restarts: u32,
     /// What the writers committed.
     pub counts: Counts,
     /// How long they wrote.
     pub writing: Duration,
-    /// Engines' running time from the first start until every table was live.
+    /// millstream's running time from the first start until every table was live.
     pub until_live: Duration,
-    /// Engines' running time from then until everything was visible.
+    /// millstream's running time from then until everything was visible.
     pub streaming: Duration,
-    /// The engine's largest resident set, bytes.
+    /// millstream's peak resident memory, in bytes.
     pub peak_rss: u64,
-    /// Per table.
+    /// The result for each table.
     pub tables: Vec<TableResult>,
 }
 
@@ -64,11 +64,11 @@ impl Report {
                 tables.iter().flat_map(|t| &t.reads).filter(|(era, _)| of(**era)).map(|(_, rows)| rows).sum()
             };
             let (done, open) = (reads(&|era| era <= kill.era), reads(&|era| era > kill.era));
-            kill.evidence = format!("{} rows were done, {} were read later", grouped(done), grouped(open));
+            kill.evidence = format!("{} rows copied before, {} after", grouped(done), grouped(open));
             divided |= done > 0 && open > 0;
         }
         if options.kills >= 3 && !divided {
-            doubts.add(|| "none came while some ranges were done and some were not".to_owned());
+            doubts.add(|| "no kill happened in the middle of the snapshot".to_owned());
         }
         let options = *options;
         Self { options, kills, doubts, left, restarts, counts, writing, until_live, streaming, peak_rss, tables }
@@ -84,7 +84,7 @@ impl Report {
         self.tables.iter().all(|table| table.append.is_empty())
     }
 
-    /// Whether everything is as it must be.
+    /// Whether the data is correct and every kill happened at its planned moment.
     pub fn is_good(&self) -> bool {
         self.is_exactly_once() && self.is_proven()
     }
@@ -104,15 +104,15 @@ impl Report {
         self.tables.iter().map(|table| table.rows).sum()
     }
 
-    /// Snapshot rows delivered (once, to however many targets) per second of the engine's running time until every
-    /// table was live: with writers at work, and with the restarts after kills.
+    /// Snapshot rows delivered (once, to however many targets) per second of millstream's running time until every
+    /// table was live: with the writers running, and including restarts after kills.
     pub fn snapshot_rows_per_s(&self) -> f64 {
         let rows: u64 = self.tables.iter().flat_map(|table| table.reads.values()).sum();
         per_second(rows, self.until_live)
     }
 
-    /// Changes after a table was live, as `mysqlbinlog` lists them, per second of the engine's running time from then
-    /// until all were visible. The engine cannot be quicker than the writers.
+    /// Changes after a table was live, as `mysqlbinlog` lists them, per second of millstream's running time from then
+    /// until all were visible. The rate of the writers is the upper limit.
     pub fn stream_changes_per_s(&self) -> f64 {
         per_second(self.tables.iter().map(|table| table.listed_live).sum(), self.streaming)
     }
@@ -159,7 +159,7 @@ impl fmt::Display for Report {
         )?;
         writeln!(
             f,
-            "  changes    {} in {} transactions within {:.1} s: {} inserts, {} updates, {} deletes, {} changes of key",
+            "  changes    {} in {} transactions within {:.1} s: {} inserts, {} updates, {} deletes, {} key changes",
             grouped(counts.changes()),
             grouped(counts.transactions),
             self.writing.as_secs_f64(),
@@ -168,13 +168,7 @@ impl fmt::Display for Report {
             grouped(counts.deletes),
             grouped(counts.key_changes),
         )?;
-        writeln!(
-            f,
-            "  kill -9    {} of {}; the engine was started again {} times",
-            self.kills.len(),
-            self.options.kills,
-            self.restarts
-        )?;
+        writeln!(f, "  kill -9    {} of {}; restarts: {}", self.kills.len(), self.options.kills, self.restarts)?;
         for kill in &self.kills {
             writeln!(f, "             at {:.1} s: {} ({})", kill.second, kill.moment, kill.evidence)?;
         }
@@ -183,22 +177,22 @@ impl fmt::Display for Report {
         let exact = if self.append_exact() { "exact" } else { "WRONG" };
         writeln!(
             f,
-            "  append     {exact}: {} rows; {} changes that mysqlbinlog lists after the tables were live",
+            "  append     {exact}: {} rows; {} changes after the snapshot checked against mysqlbinlog",
             sum(|t| t.log_rows),
             sum(|t| t.listed_live),
         )?;
         writeln!(
             f,
-            "  snapshot   {} rows/s (engine's running time until every table was live, restarts and live writers included)",
+            "  snapshot   {} rows/s (until every table was live; includes restarts, with the writers running)",
             grouped(whole(self.snapshot_rows_per_s())),
         )?;
         writeln!(
             f,
-            "  stream     {} changes/s (from then until all were visible; the writers made {}/s)",
+            "  stream     {} changes/s (after the snapshot; limited by the writers, which made {}/s)",
             grouped(whole(self.stream_changes_per_s())),
             grouped(whole(per_second(counts.changes(), self.writing))),
         )?;
-        writeln!(f, "  peak RSS   {} MiB of the engine", self.peak_rss.div_ceil(1 << 20))?;
+        writeln!(f, "  peak RSS   {} MiB (millstream)", self.peak_rss.div_ceil(1 << 20))?;
         writeln!(f, "  seed       {}", self.options.seed)?;
         writeln!(f)?;
         for table in &self.tables {
@@ -208,16 +202,19 @@ impl fmt::Display for Report {
                 }
             }
         }
-        for (what, faults) in [("DOUBTS about the kills", &self.doubts), ("WRONG: left open in Doris", &self.left)] {
+        for (what, faults) in [
+            ("Kills that missed their planned moment", &self.doubts),
+            ("WRONG: transactions left open in Doris", &self.left),
+        ] {
             if !faults.is_empty() {
                 writeln!(f, "  {what}: {faults}")?;
             }
         }
         let verdict = match (self.is_exactly_once(), self.is_proven()) {
-            (true, true) => "exactly once",
-            (true, false) => "NOT PROVEN: every row is right, but not every kill landed where it had to",
-            (false, _) => "NOT exactly once",
+            (true, true) => "every change was delivered exactly once",
+            (true, false) => "INCONCLUSIVE: all rows are correct, but some kills missed their planned moment",
+            (false, _) => "FAILED: delivery was not exactly once",
         };
-        write!(f, "Verdict: {verdict}")
+        write!(f, "Result: {verdict}")
     }
 }

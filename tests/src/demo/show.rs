@@ -1,4 +1,4 @@
-//! What the user sees while the demo runs: a spinner on a terminal, plain lines elsewhere. All on standard error.
+//! Shows the demo's progress on standard error: a spinner on a terminal, otherwise plain lines.
 
 use std::cell::Cell;
 use std::io::IsTerminal;
@@ -11,7 +11,7 @@ const PLAIN_EVERY: Duration = Duration::from_secs(5);
 /// Between two texts of the spinner.
 const BAR_EVERY: Duration = Duration::from_millis(100);
 
-/// The display.
+/// The progress display.
 #[derive(Debug)]
 pub struct Show {
     bar: Option<ProgressBar>,
@@ -20,7 +20,7 @@ pub struct Show {
 }
 
 impl Show {
-    /// A spinner if standard error is a terminal.
+    /// Uses a spinner if standard error is a terminal.
     pub fn new() -> Self {
         let mut show = Self::plain();
         if std::io::stderr().is_terminal() {
@@ -34,13 +34,13 @@ impl Show {
         show
     }
 
-    /// Lines only.
+    /// Always prints plain lines.
     pub fn plain() -> Self {
         let now = Instant::now();
         Self { bar: None, began: now, due: Cell::new(now) }
     }
 
-    /// Something that stays on the screen.
+    /// Prints a line that stays on the screen.
     pub fn step(&self, text: &str) {
         let line = format!("[{:6.1}s] {text}", self.began.elapsed().as_secs_f64());
         match &self.bar {
@@ -53,7 +53,7 @@ impl Show {
         self.due.set(Instant::now() + if self.bar.is_some() { Duration::ZERO } else { PLAIN_EVERY });
     }
 
-    /// How far things are now; made and shown only now and then.
+    /// Shows the current progress. `text` is only called when an update is due.
     pub fn now(&self, text: impl FnOnce() -> String) {
         let now = Instant::now();
         if now < self.due.get() {

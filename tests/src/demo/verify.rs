@@ -1,5 +1,4 @@
-//! Compares everything with everything: the source, the upsert and the append targets, and what the server's own
-//! `mysqlbinlog` lists.
+//! Compares the upsert and append targets with the source tables and with the output of the server's `mysqlbinlog`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -27,9 +26,9 @@ pub struct TableResult {
     pub rows: u64,
     /// Rows of the append target.
     pub log_rows: u64,
-    /// Of these, rows that came with the snapshot, by the start of the engine (its era).
+    /// Snapshot rows in the append target, by the run (era) that read them.
     pub reads: BTreeMap<u32, u64>,
-    /// Changes that `mysqlbinlog` lists after the table was live; a change of key is one.
+    /// Changes that `mysqlbinlog` lists after the table was live; a key change counts as one.
     pub listed_live: u64,
     /// Where the upsert target differs from the source.
     pub upsert: Faults,
@@ -54,7 +53,10 @@ pub(super) fn verify(
     let mut logs = Vec::new();
     for table in Workload::TABLES {
         let name = log_name(table);
-        logs.push(sim.visible(TARGET, &name).ok_or_else(|| Stopped::failed(format!("there is no {TARGET}.{name}")))?);
+        logs.push(
+            sim.visible(TARGET, &name)
+                .ok_or_else(|| Stopped::failed(format!("Doris table {TARGET}.{name} does not exist")))?,
+        );
     }
     let mut results = Vec::new();
     let mut transactions = Vec::new();
@@ -75,7 +77,7 @@ pub(super) fn verify(
         results.push(result);
         transactions.push(done.transactions);
     }
-    show.now(|| "comparing with what mysqlbinlog lists".to_owned());
+    show.now(|| "comparing with the output of mysqlbinlog".to_owned());
     let mut expected: [Vec<u8>; Workload::TABLES.len()] = Default::default();
     let mut gtid = String::new();
     let mut close = |gtid: &str, expected: &mut [Vec<u8>], results: &mut [TableResult]| {
@@ -110,7 +112,7 @@ pub(super) fn verify(
     close(&gtid, &mut expected, &mut results);
     for (of_table, result) in transactions.iter().zip(&mut results) {
         for gtid in of_table.keys() {
-            result.append.add(|| format!("{}: the binlog does not list it", String::from_utf8_lossy(gtid)));
+            result.append.add(|| format!("transaction {} is not in the binlog", String::from_utf8_lossy(gtid)));
         }
     }
     Ok(results)
@@ -196,7 +198,7 @@ fn rows(
     let columns = Columns::of(source);
     let missing = |name: String| Stopped::failed(format!("a target of {} has no column {name}", source.name));
     let table = sim.visible(TARGET, &source.name);
-    let table = table.ok_or_else(|| Stopped::failed(format!("there is no {TARGET}.{}", source.name)))?;
+    let table = table.ok_or_else(|| Stopped::failed(format!("Doris table {TARGET}.{} does not exist", source.name)))?;
     let of_table = columns.order(table.schema().visible().map(|c| c.name.as_str())).map_err(missing)?;
     let of_log = columns.order(log.schema().visible().skip(META.len()).map(|c| c.name.as_str())).map_err(missing)?;
 
@@ -221,11 +223,11 @@ fn rows(
                 columns.target(&of_log, image.values(), &mut scratch, &mut other);
                 if cells != other {
                     let what =
-                        || format!("key {}: {} in the replay", cells::show(&key), columns.difference(&cells, &other));
+                        || format!("key {}: {} in the history", cells::show(&key), columns.difference(&cells, &other));
                     result.append.add(what);
                 }
             }
-            None => result.append.add(|| format!("key {} is missing in the replay", cells::show(&key))),
+            None => result.append.add(|| format!("key {} is missing in the history", cells::show(&key))),
         }
         result.rows += 1;
         if result.rows.is_multiple_of(10_000) {
@@ -234,12 +236,12 @@ fn rows(
     }
     while feed(&mut comparison) {}
     for key in replay.rows.keys() {
-        result.append.add(|| format!("key {} is in the replay and not in the source", cells::show(key)));
+        result.append.add(|| format!("key {} is in the history but not in the source", cells::show(key)));
     }
     result.upsert = comparison.finish();
     let conflicts = sim.sequence_conflicts(TARGET, &source.name);
     if conflicts > 0 {
-        result.upsert.add(|| format!("{conflicts} rows came with the sequence number of another row of their key"));
+        result.upsert.add(|| format!("{conflicts} rows have the same key and sequence number as a different row"));
     }
     Ok(())
 }
