@@ -9,3 +9,4 @@ mod model;
 mod outsider;
 mod public_api;
 mod rooms;
+mod wording;
