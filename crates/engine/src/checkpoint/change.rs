@@ -1,5 +1,5 @@
-//! What is under way for target tables since tables of the source have changed. Each part has a value of its own beside that of its
-//! target or table.
+//! Stores the unfinished work on targets that follows a schema change in the source. Each part has its own key,
+//! separate from the value of its target or table.
 
 use std::collections::{BTreeMap, BTreeSet};
 

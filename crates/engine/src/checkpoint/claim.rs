@@ -1,41 +1,41 @@
-//! Which start of a pipeline began last, beyond this state's own word: a state directory may be copied, and put back when it is
-//! old. Pure.
+//! Detects that a state directory is an old copy, or that another copy of it was used since. This module does no I/O.
 //!
-//! Every start leaves its [`Mark`] in Doris, where all copies of a state see the same one. Whoever begins replaces the mark that
-//! it saw, which only one can, and takes an era above it. So eras are unique among copies. What copies did within an era that
-//! this state knows, rows tell: every target keeps the greatest sequence number that a record has brought it.
+//! Every start writes a [`Mark`] to Doris, where all copies of a state see the same one. A start replaces the mark that
+//! it read, which only one start can do, and uses a higher era. Eras are therefore unique across copies. Within an era
+//! that this state knows, the rows reveal what other copies wrote: the state stores the highest checkpointed sequence
+//! number of every target.
 
 use core::fmt;
 use core::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// Bits of a sequence number below its era.
+/// The number of low bits in a sequence number. The era is stored above them.
 pub const SEQUENCE_BITS: u32 = 44;
 
 /// Half of an era's numbers: the upper half is for rows that the run of the next era puts below its changes.
 const HALF: i64 = 1 << (SEQUENCE_BITS - 1);
 
-/// The least sequence number that the run of an era can give.
+/// Returns the lowest sequence number that the run of `era` can assign.
 #[must_use]
 pub const fn first_number(era: u32) -> i64 {
     // So that the number after the last era has room.
     ((era as i64).saturating_sub(1) << SEQUENCE_BITS).saturating_add(HALF)
 }
 
-/// The era whose run gave a sequence number.
+/// Returns the era of the run that assigned a sequence number.
 #[must_use]
 pub fn era_of(number: i64) -> u32 {
     u32::try_from(number.saturating_add(HALF) >> SEQUENCE_BITS).unwrap_or(0)
 }
 
-/// What one start leaves in Doris: the name of a column.
+/// Identifies one start. It is stored in Doris as a column name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(clippy::exhaustive_structs, reason = "made by starts")]
 pub struct Mark {
-    /// The era that began.
+    /// The era of the start.
     pub era: u32,
-    /// Random, so that no two starts have the same.
+    /// Random bits that make the mark unique.
     pub bits: u64,
 }
 
@@ -45,9 +45,9 @@ impl fmt::Display for Mark {
     }
 }
 
-/// A text that is no [`Mark`].
+/// The error returned when a text is not a valid [`Mark`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this is no mark")]
+#[error("invalid start marker")]
 #[non_exhaustive]
 pub struct NoMark;
 
@@ -74,48 +74,49 @@ impl<'de> Deserialize<'de> for Mark {
     }
 }
 
-/// What a mark that was found says of this state.
+/// How a mark found in Doris relates to this state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(clippy::exhaustive_enums, reason = "each has its consequence")]
 pub enum Standing {
-    /// It is older than this state: Doris was put back.
+    /// The mark is older than this state: Doris was restored from a backup.
     Beyond,
-    /// It is one of this state's own.
+    /// This state wrote the mark.
     Current,
-    /// Somebody has begun on another copy since.
+    /// A process has since started from another copy of the state.
     Behind,
 }
 
 /// So many marks are remembered of starts that were not let go on.
 const TRIES: usize = 32;
 
-/// What a state knows of its own starts.
+/// The start history of a state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Claims {
-    /// What targets hold below this number is known, or was judged by a start that was let go on.
+    /// Rows with a sequence number below this one are known, or were checked by an accepted start.
     pub known: i64,
     /// The era of the last start.
     pub begun: u32,
-    /// Marks that this state may have left.
+    /// The marks that this state may have written to Doris.
     pub marks: Vec<Mark>,
-    /// Another copy was in use before the last start, which was not let go on yet.
+    /// Another copy of the state was used before the last start, and that start has not been accepted yet.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub behind: bool,
-    /// The last run's loads were visible before their record: targets may hold rows that no record speaks of.
+    /// The last run made loads visible before their checkpoint, so targets may hold rows that no checkpoint covers.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub early: bool,
 }
 
 impl Claims {
-    /// Those of a state whose last start, in `era`, was one of a version without marks: of its rows nothing more is known.
+    /// Returns the claims of a state that was last started, in `era`, by a version that wrote no marks. Nothing more is
+    /// known about its rows.
     #[must_use]
     pub const fn without(era: u32) -> Self {
         let known = first_number(era.saturating_add(1));
         Self { known, begun: era, marks: Vec::new(), behind: false, early: false }
     }
 
-    /// What `mark`, which a database has, says of this state.
+    /// Compares `mark`, which was found in a Doris database, with this state.
     #[must_use]
     pub fn standing(&self, mark: &Mark) -> Standing {
         if self.marks.contains(mark) {
@@ -127,7 +128,8 @@ impl Claims {
         }
     }
 
-    /// The era of a start that saw these marks, and sequence numbers up to `greatest`: above all that was ever written.
+    /// Returns the era for a start that found `marks` and sequence numbers up to `greatest`. It is higher than every
+    /// era written so far.
     #[must_use]
     pub fn next_era<'m>(&self, marks: impl IntoIterator<Item = &'m Mark>, greatest: Option<i64>) -> u32 {
         let seen = marks.into_iter().map(|mark| mark.era).chain(greatest.map(era_of));
@@ -154,13 +156,13 @@ impl Claims {
     }
 }
 
-/// How far a state knows what a target holds.
+/// How much of a target's content a state accounts for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "both are needed together")]
 pub struct Reach {
-    /// Up to this sequence number.
+    /// The highest sequence number that the state accounts for.
     pub number: i64,
-    /// A record has brought it rows. (Of those that versions without marks brought nothing is known.)
+    /// Whether a checkpoint has recorded rows for the target. Rows loaded by versions without marks do not count.
     pub rows: bool,
 }
 

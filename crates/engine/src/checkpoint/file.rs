@@ -1,4 +1,4 @@
-//! The state as a file.
+//! Stores the state in a local file.
 
 mod private;
 mod upgrade;
@@ -15,7 +15,7 @@ use upgrade::Upgrade;
 
 const VALUES: TableDefinition<'_, &str, &str> = TableDefinition::new("values");
 
-/// A backend in one redb file, locked while it is open.
+/// A backend that uses one redb file. The file is locked while it is open.
 pub struct FileBackend {
     path: PathBuf,
     db: Database,
@@ -30,10 +30,10 @@ impl FileBackend {
         dir.join(FILE).try_exists().unwrap_or_else(|e| e.kind() == std::io::ErrorKind::PermissionDenied && dir.is_dir())
     }
 
-    /// Opens (or creates) the state file in `dir`.
+    /// Opens the state file in `dir`, and creates it if necessary.
     ///
     /// # Errors
-    /// [`StoreError::Locked`] when another process has it, [`StoreError::Corrupt`] when it is not a state file,
+    /// [`StoreError::Locked`] if another process has it open, [`StoreError::Corrupt`] if it is not a state file, and
     /// [`StoreError::Io`] otherwise.
     pub fn open(dir: &Path) -> Result<Self, StoreError> {
         private::create_dir(dir).map_err(|e| failed(dir, "created", e))?;
@@ -69,7 +69,11 @@ impl FileBackend {
         let is_new = !Self::exists(dir);
         let mut backend = Self::open(dir)?;
         if let Err(e) = private::close(dir) {
-            tracing::warn!(dir = %dir.display(), reason = %e, "the state cannot be closed to other users");
+            tracing::warn!(
+                dir = %dir.display(),
+                reason = %e,
+                "could not restrict the permissions of the state directory; other users may be able to read it"
+            );
         }
         let action = if is_new { "created" } else { "copied before the upgrade" };
         let record = backend.value(RECORD)?;
@@ -121,7 +125,7 @@ impl FileBackend {
         Ok(())
     }
 
-    /// The same over the bytes of another storage than a file; `name` stands for it in messages.
+    /// Opens a state in `storage` instead of a file. Messages refer to it as `name`.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -146,8 +150,8 @@ impl FileBackend {
         }
     }
 
-    /// The captured tables of the state in `dir` that are not left out; `None` if no pipeline has begun there, or it cannot be looked
-    /// at now.
+    /// Returns the captured tables of the state in `dir`, except those whose targets are all quarantined. Returns
+    /// `None` if no pipeline has started there, or if the state cannot be read now.
     #[must_use]
     pub fn tables(dir: &Path) -> Option<BTreeSet<(String, String)>> {
         if !Self::exists(dir) {
@@ -159,7 +163,8 @@ impl FileBackend {
         Some(followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect())
     }
 
-    /// Tables that the pipeline whose state is in `dir` does not follow; none if it cannot be looked at now.
+    /// Returns the tables that the pipeline in `dir` selects but cannot replicate. The list is empty if the state
+    /// cannot be read now.
     #[must_use]
     pub fn not_followed(dir: &Path) -> Vec<NotFollowed> {
         if !Self::exists(dir) {
@@ -222,7 +227,10 @@ impl Backend for FileBackend {
         }
         write.commit().map_err(self.failed("written"))?;
         if let Some(Err(e)) = self.upgrade.take_if(|upgrade| upgrade.ends_with(batch)).map(Upgrade::finish) {
-            tracing::warn!(reason = %e, "the copy of the state from before the upgrade cannot be removed");
+            tracing::warn!(
+                reason = %e,
+                "could not remove the pre-upgrade copy of the state; do not restore it, because it is now out of date"
+            );
         }
         Ok(())
     }

@@ -1,7 +1,8 @@
-//! Large GTID sets are stored once. Each load and target has a place of its own, and these differ by little: a place is stored as a
-//! reference to a base, and what it has beyond that.
+//! Stores large GTID sets only once. Every load and target has its own position, but the positions differ very little,
+//! so each is stored as a reference to a base set plus the additional GTIDs.
 //!
-//! The reference is a transaction of a UUID that no server has: its number names the base. A state that has one is of format 2.
+//! The reference is a GTID with a reserved UUID, whose transaction number identifies the base. A state that contains a
+//! reference has format 2.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ fn reference(number: u64) -> Result<Gtid, StoreError> {
 }
 
 fn damaged(number: impl core::fmt::Display) -> StoreError {
-    StoreError::Corrupt { key: format!("{BASE}{number}"), reason: "it is missing, or no GTID set".to_owned() }
+    StoreError::Corrupt { key: format!("{BASE}{number}"), reason: "it is missing or is not a GTID set".to_owned() }
 }
 
 /// Every place that a record has.

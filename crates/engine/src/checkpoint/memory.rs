@@ -1,8 +1,10 @@
+//! Keeps the state in memory.
+
 use std::collections::BTreeMap;
 
 use crate::checkpoint::{Backend, StoreError};
 
-/// A backend in memory, for tests: what is in it survives as long as it does.
+/// An in-memory backend for tests. Its values are lost when it is dropped.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryBackend {
     values: BTreeMap<String, String>,

@@ -1,7 +1,7 @@
 //! The durable state of a pipeline.
 //!
-//! A [`Store`] keeps small text values in a [`Backend`] that writes a batch of them atomically and durably. What is
-//! written when, and by whom, is decided here and is the same for the file and for the tests' memory.
+//! A [`Store`] keeps small text values in a [`Backend`], which writes each batch atomically and durably. The store
+//! decides what is written, when, and by which process, so these rules are the same for every backend.
 
 mod change;
 mod claim;
@@ -36,23 +36,24 @@ pub(crate) use table_write::{TableUpdate, TableWrite, TargetUpdate};
 use crate::delivery::{CommitPermit, EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
 use crate::merge::XaCheckpoint;
 
-/// What to do about a state that cannot be read.
-pub const MEND: &str = "put the latest copy of the state directory back (an old one is refused where it would harm), or remove the \
-                        directory to begin again with a new snapshot";
+/// The advice that is printed when the state is damaged.
+pub const MEND: &str = "restore the latest copy of the state directory (an older copy is rejected if it is unsafe), \
+    or remove the directory to start again with a new snapshot";
 
 /// Why the state could not be read or written.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// Another process holds the state directory.
+    /// Another process has locked the state directory.
     #[error(
-        "the state directory {path} is in use by another millstream; stop it, or give this pipeline its own state.dir"
+        "the state directory {path} is in use by another millstream process; stop it, or give this pipeline its own \
+         state.dir"
     )]
     Locked {
         /// The directory.
         path: String,
     },
-    /// A value is not what this version wrote.
+    /// A stored value is missing or invalid.
     #[error("the state is damaged at {key}: {reason}; {MEND}")]
     Corrupt {
         /// The value's key.
@@ -61,52 +62,59 @@ pub enum StoreError {
         reason: String,
     },
     /// A newer millstream wrote the state.
-    #[error("the state has format {found}, this millstream reads format {known}: use the version that wrote it")]
+    #[error(
+        "the state has format {found}, but this version of millstream supports formats up to {known}; use the version \
+         that wrote it"
+    )]
     Format {
-        /// Format in the state.
+        /// The format of the state.
         found: u32,
-        /// Format of this version.
+        /// The newest format that this version reads.
         known: u32,
     },
-    /// The writer's era is not the stored one: a successor has started.
-    #[error("another millstream has taken this pipeline over (era {stored}, ours is {ours}); this one stops")]
+    /// The writer's era differs from the stored era, because another process has started.
+    #[error(
+        "another millstream process has taken this pipeline over (its start number is {stored}, ours is {ours}); \
+         this process is stopping"
+    )]
     Superseded {
         /// The stored era.
         stored: u32,
         /// The writer's era.
         ours: u32,
     },
-    /// Eras are used up.
+    /// The era counter has reached its limit.
     #[error(
-        "this pipeline has used all its eras, one for each start and each new attempt: read every table again (`millstream resync -c \
-         FILE --all --truncate`, then `millstream run`)"
+        "this pipeline has reached the maximum number of starts, including automatic retries; to reset the counter \
+         and reload every table, run `millstream resync -c FILE --all --truncate`, then `millstream run`"
     )]
     EraOverflow,
-    /// Another engine has written the state object.
+    /// Another process has written the state object.
     #[error("{owner} has taken this pipeline over")]
     TakenBy {
-        /// Its host and process.
+        /// The host and process ID of the new owner.
         owner: String,
     },
-    /// The object store does not answer.
-    #[error("the state store {place} cannot be reached: {reason}")]
+    /// The object store is unreachable.
+    #[error("the state store {place} is unreachable: {reason}")]
     Unreachable {
         /// URL and endpoint.
         place: String,
-        /// What was met.
+        /// The error that occurred.
         reason: String,
     },
-    /// The object store refuses, or its object cannot be gone on from.
+    /// The object store rejects requests, or the state object is unusable.
     #[error("the state store {place} cannot be used: {reason}")]
     Unusable {
         /// URL and endpoint.
         place: String,
-        /// Why, and the way out.
+        /// The cause, and how to fix it.
         reason: String,
     },
-    /// `millstream state move` has carried it elsewhere.
+    /// `millstream state move` has moved the state to another location.
     #[error(
-        "the state was moved to {to}: name that in [state]; if the move was interrupted, repeat `millstream state move`"
+        "the state was moved to {to}; set that location in [state], or run `millstream state move` again if the move \
+         was interrupted"
     )]
     Moved {
         /// A URL, or a directory and its host.
@@ -117,46 +125,46 @@ pub enum StoreError {
     Io {
         /// The file.
         path: String,
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
         /// Why it failed.
         source: Box<dyn core::error::Error + Send + Sync>,
     },
 }
 
-/// A table that `source.tables` names and that is not captured: its rows are skipped.
+/// A table that matches `source.tables` but is not captured. Its rows are skipped.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub struct NotFollowed {
-    /// Its database.
+    /// The database name.
     pub database: String,
-    /// Its name.
+    /// The table name.
     pub table: String,
-    /// Why, and what to do about it.
+    /// Why the table is not captured, and how to fix that.
     pub reason: String,
 }
 
-/// A map of text values whose batches are atomic and durable.
+/// A map of text values that is updated in atomic, durable batches.
 pub trait Backend: Send {
-    /// All values.
+    /// Reads all values.
     ///
     /// # Errors
     /// [`StoreError::Io`] or [`StoreError::Corrupt`].
     fn read(&self) -> Result<BTreeMap<String, String>, StoreError>;
 
-    /// One value.
+    /// Reads one value.
     ///
     /// # Errors
     /// [`StoreError::Io`] or [`StoreError::Corrupt`].
     fn value(&self, key: &str) -> Result<Option<String>, StoreError>;
 
-    /// Writes all values and removes the values of these keys, or does nothing; durable when it returns.
+    /// Atomically writes `batch` and removes the keys in `remove`. The change is durable when the call returns.
     ///
     /// # Errors
-    /// [`StoreError::Io`]: nothing was written, or it is not known whether it was.
+    /// [`StoreError::Io`]: nothing was written, or the outcome is unknown.
     fn apply(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError>;
 
-    /// Writes all values or none; durable when it returns.
+    /// Atomically writes `batch`. The change is durable when the call returns.
     ///
     /// # Errors
     /// As [`Backend::apply`].
@@ -164,14 +172,14 @@ pub trait Backend: Send {
         self.apply(batch, &[])
     }
 
-    /// The lease by which the state is held, where other engines can take it over.
+    /// Returns the lease that protects the state, if other processes can take the state over.
     #[doc(hidden)]
     fn lease(&self) -> Option<&remote::Lease> {
         None
     }
 }
 
-/// Eras must leave room for 44 bits of sequence below the sign.
+/// The highest era. An era and 44 sequence bits must fit into a positive `i64`.
 pub const MAX_ERA: u32 = (1 << 19) - 1;
 
 const ERA: &str = "era";
@@ -203,7 +211,7 @@ struct Kept<'t> {
 /// A record on its way to being durable.
 pub(crate) type Recording = futures_util::future::BoxFuture<'static, Result<CommitPermit, StoreError>>;
 
-/// The pipeline's state over a backend.
+/// Reads and writes a pipeline's state through a backend.
 pub struct Store<B> {
     backend: B,
     bases: gtid_base::Bases,
@@ -224,12 +232,12 @@ fn kept(target: &StoredTarget, last: Option<i64>) -> Result<(String, String), St
 }
 
 impl<B: Backend> Store<B> {
-    /// A store over `backend`.
+    /// Creates a store that uses `backend`.
     pub const fn new(backend: B) -> Self {
         Self { backend, bases: gtid_base::Bases::new() }
     }
 
-    /// The backend, for another store over the same values.
+    /// Returns the backend, so that another store can use the same values.
     pub fn into_backend(self) -> B {
         self.backend
     }
@@ -238,7 +246,7 @@ impl<B: Backend> Store<B> {
         self.backend.lease()
     }
 
-    /// The state; `None` before the first start.
+    /// Reads the state. Returns `None` before the first start.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -255,7 +263,7 @@ impl<B: Backend> Store<B> {
         Ok(Some(state))
     }
 
-    /// Writes the first state, before anything else happens.
+    /// Writes the initial state. This must be the first write.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -269,8 +277,8 @@ impl<B: Backend> Store<B> {
         Ok(self.backend.value(state::AUTO_FORMAT)?.is_some())
     }
 
-    /// Whether the state was lost: its file was there, without a byte. A process that was killed while it made the file may have left
-    /// it so. If not, the targets hold rows.
+    /// Whether the state file existed but was empty. Either a process was killed while it created the file, or the
+    /// state was lost; in the second case the targets contain rows.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -278,7 +286,7 @@ impl<B: Backend> Store<B> {
         Ok(self.backend.value(EMPTIED)?.is_some())
     }
 
-    /// Nothing was lost: the pipeline is new.
+    /// Confirms that the pipeline is new, and that an empty state file did not mean a lost state.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -286,7 +294,7 @@ impl<B: Backend> Store<B> {
         if self.was_emptied()? { self.backend.apply(&[], &[EMPTIED.to_owned()]) } else { Ok(()) }
     }
 
-    /// Makes the era one higher, durably, and returns it.
+    /// Durably increments the era and returns it.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -299,7 +307,7 @@ impl<B: Backend> Store<B> {
         Ok(era)
     }
 
-    /// Whether the next era would be one too many.
+    /// Whether the next era would exceed the limit.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -307,8 +315,8 @@ impl<B: Backend> Store<B> {
         Ok(self.era()? >= MAX_ERA)
     }
 
-    /// Begins with the first era again, as another `pipeline` to Doris. Only where nothing of the past is needed: every target is
-    /// to be emptied, and nothing of the old number is open.
+    /// Resets the era and gives the pipeline a new ID, so that Doris sees a different `pipeline`. This is safe only if
+    /// every target will be emptied and no transaction of the old ID is open.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -316,7 +324,7 @@ impl<B: Backend> Store<B> {
         self.backend.apply(&[state::pipeline(pipeline)?, encode(ERA, &0)?], &[CLAIMS.to_owned()])
     }
 
-    /// What this state knows of its own starts.
+    /// Returns the start history of this state.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -331,8 +339,8 @@ impl<B: Backend> Store<B> {
         })
     }
 
-    /// Begins the era of `mark`, which is durable before the mark is left anywhere. `behind`: another copy of the state was in use
-    /// since this one, which is remembered until [`accept`](Self::accept).
+    /// Starts the era of `mark`. The era is durable before the mark is written to Doris. `behind` means that another
+    /// copy of the state was used after this one; this is remembered until [`accept`](Self::accept).
     ///
     /// # Errors
     /// [`StoreError`].
@@ -345,8 +353,9 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[encode(ERA, &mark.era)?, encode(CLAIMS, &claims)?])
     }
 
-    /// The start that has claimed `era` may go on: what targets hold of earlier eras is known, or was judged. `early`: this run's
-    /// loads are visible before their record. `left`: marks of earlier starts that it could not replace.
+    /// Accepts the start that claimed `era`: the rows from earlier eras in the targets are known or were checked.
+    /// `early` means that this run makes loads visible before their checkpoint. `left` lists the marks of earlier
+    /// starts that it could not replace.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -357,7 +366,7 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[encode(CLAIMS, &claims)?])
     }
 
-    /// How far this state knows what each target holds.
+    /// Returns how much of each target's content this state accounts for.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -373,7 +382,7 @@ impl<B: Backend> Store<B> {
         values.iter().filter(|(key, _)| state::is_target(key)).map(of_target).collect()
     }
 
-    /// Raises the era to at least `floor` (targets that were kept may hold sequence numbers of it).
+    /// Raises the era to at least `floor`, because existing targets may contain sequence numbers of that era.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -394,7 +403,7 @@ impl<B: Backend> Store<B> {
         if stored == ours { Ok(()) } else { Err(StoreError::Superseded { stored, ours }) }
     }
 
-    /// Keeps which tables are not followed, instead of those that were kept before.
+    /// Replaces the stored list of tables that cannot be replicated.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -403,7 +412,7 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[encode(NOT_FOLLOWED, &tables)?])
     }
 
-    /// Tables that are not followed, as the last engine knew them.
+    /// Returns the tables that cannot be replicated, as stored by the last run.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -411,7 +420,7 @@ impl<B: Backend> Store<B> {
         self.backend.value(NOT_FOLLOWED)?.map_or_else(|| Ok(Vec::new()), |text| decode(NOT_FOLLOWED, &text))
     }
 
-    /// Makes the source's identity and start durable.
+    /// Durably stores the source's identity and the start position.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -420,7 +429,7 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[encode(state::SOURCE, source)?, encode(state::STREAM, stream)?])
     }
 
-    /// Makes new tables and targets durable, before their first chunk is marked.
+    /// Durably stores new tables and targets. Call this before their first chunk is opened.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -437,7 +446,7 @@ impl<B: Backend> Store<B> {
         self.backend.write(&batch)
     }
 
-    /// Leaves a target out from now on: it stands where it stands, and no later record may speak of it.
+    /// Quarantines a target. It stays at `state`, and later checkpoints must not include it.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -453,7 +462,7 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[kept(&StoredTarget { state, quarantine: Some(why), ..stored }, last)?])
     }
 
-    /// Takes a target back from quarantine, as one that stands at `state`.
+    /// Releases a target from quarantine and sets its state to `state`.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -463,8 +472,8 @@ impl<B: Backend> Store<B> {
         self.backend.write(&[kept(&StoredTarget { state, quarantine: None, ..stored }, last)?])
     }
 
-    /// Keeps requests to read tables again, until [`Store::begin_again`] carries them out. Of one table the last one counts, but
-    /// targets that were to be emptied still are.
+    /// Stores resync requests until [`Store::begin_again`] carries them out. A new request for a table replaces the
+    /// previous one, but a pending truncation is kept.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -476,7 +485,8 @@ impl<B: Backend> Store<B> {
         self.backend.write(&batch)
     }
 
-    /// The same for all tables of a pipeline that writes to a file, of which no byte is kept then. No engine may run.
+    /// Stores resync requests for all tables of a pipeline that writes to a file, and marks the file's content as
+    /// discarded. The pipeline must not be running.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -500,9 +510,9 @@ impl<B: Backend> Store<B> {
         Ok(batch)
     }
 
-    /// Makes durable that targets are read again from here on, before their first chunk is marked: their states, and whether
-    /// they are to be emptied first ([`Store::emptied`]). One that was left out is taken back. `requests` are carried out by that,
-    /// or about nothing any more.
+    /// Durably starts a resync, before the first chunk is opened. Stores each target's state and whether it must be
+    /// emptied first (see [`Store::emptied`]), and releases it from quarantine. Removes `requests`, which are now
+    /// carried out or obsolete.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -523,7 +533,7 @@ impl<B: Backend> Store<B> {
         self.apply(&batch, &done)
     }
 
-    /// Targets that were to be emptied are empty.
+    /// Records that these targets have been emptied.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -537,7 +547,7 @@ impl<B: Backend> Store<B> {
         self.apply(&batch, &[])
     }
 
-    /// Forgets tables and targets, and requests about them.
+    /// Removes tables and targets from the state, together with their pending requests.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -559,8 +569,8 @@ impl<B: Backend> Store<B> {
         if batch.is_empty() && remove.is_empty() { Ok(()) } else { self.backend.apply(batch, remove) }
     }
 
-    /// Nothing of what came before `stream` is needed any more: no restart goes back to before it, whatever the last record
-    /// says of its epoch.
+    /// Discards everything before `stream`. No restart goes back to an earlier position, even if the last checkpoint
+    /// was not committed.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -575,7 +585,8 @@ impl<B: Backend> Store<B> {
         self.backend.write(&batch)
     }
 
-    /// Makes an epoch's record durable together with the state after it, and permits the commits.
+    /// Durably writes an epoch's checkpoint together with the resulting state, and returns the permit to commit its
+    /// loads.
     ///
     /// # Errors
     /// [`StoreError::Superseded`] when the writer's era is not the stored one; otherwise [`StoreError`].
@@ -645,7 +656,8 @@ impl<B: Backend> Store<B> {
         Ok((decode(&key, &text)?, decode::<Reached>(&key, &text)?.last))
     }
 
-    /// Marks the record of `epoch` committed. To an object store the mark travels with the next record or heartbeat.
+    /// Marks the checkpoint of `epoch` as committed. In an object store, the mark is written with the next checkpoint
+    /// or heartbeat.
     ///
     /// # Errors
     /// [`StoreError`].
@@ -656,14 +668,15 @@ impl<B: Backend> Store<B> {
         if record.epoch != epoch {
             return Err(StoreError::Corrupt {
                 key: RECORD.to_owned(),
-                reason: format!("it is of epoch {}, not {epoch}", record.epoch),
+                reason: format!("the checkpoint belongs to epoch {}, expected epoch {epoch}", record.epoch),
             });
         }
         record.committed = true;
         self.stage(&[encode(RECORD, &record)?], &[])
     }
 
-    /// Makes the outcome of a recovery durable: the record is settled, the stream and the targets stand here.
+    /// Durably stores the result of a recovery: marks the checkpoint as committed, and sets the positions of the stream
+    /// and the targets.
     ///
     /// # Errors
     /// [`StoreError`].

@@ -1,5 +1,5 @@
-//! Carrying a state from one backend to another. At no moment can an engine start from both, and a move that was interrupted is finished
-//! by the next one.
+//! Moves a state from one backend to another. A run can never start from both, and an interrupted move is completed
+//! when it is repeated.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ const LEFT_BEHIND: &str = "1000";
 pub(crate) enum MoveError {
     #[error("there is no state to move")]
     Nothing,
-    #[error("there is another state already")]
+    #[error("another state already exists")]
     Taken,
     #[error(transparent)]
     Store(#[from] StoreError),

@@ -1,4 +1,4 @@
-//! What is remembered of a table's past: dropped columns, kept rows, and from which position its schema holds.
+//! Stores a table's history: dropped columns, kept rows, and the position from which its schema is valid.
 
 use std::collections::BTreeSet;
 
@@ -101,8 +101,8 @@ impl TableNotes {
         };
         tracing::warn!(
             table = format!("{database}.{}", old.1),
-            "the old table has values that the rebuilt one does not have, so it is kept under this name; it can be dropped when you no \
-             longer need them"
+            "kept the old table under this name, because it contains values that the rebuilt table lacks; drop it \
+             when you no longer need them"
         );
         self.old_tables.push(old);
     }
@@ -135,15 +135,14 @@ impl TableNotes {
         let old: Vec<String> = self.old_tables.iter().map(|(database, table)| format!("{database}.{table}")).collect();
         let parts = [
             self.last.clone(),
-            listed("its targets keep columns that the source has dropped", &self.all_kept()),
-            listed("tables from before a rebuild are kept, and can be dropped", &old),
+            listed("its targets keep columns that were dropped in the source", &self.all_kept()),
+            listed("old tables kept after a rebuild, which you can drop", &old),
             self.keeps_rows.then(|| {
-                "its targets keep rows that the source has not (dropped partitions, sink.on_existing)".to_owned()
+                "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
             }),
-            self.history_lacks_rows
-                .then(|| "its append targets lack rows that came with an exchanged partition".to_owned()),
-            listed("excluded under old and new names", &self.excluded),
-            listed("left out as tables of its migration", &of_tools),
+            self.history_lacks_rows.then(|| "its append targets lack rows that EXCHANGE PARTITION added".to_owned()),
+            listed("columns excluded under their old and new names", &self.excluded),
+            listed("skipped helper tables of its online schema migration", &of_tools),
         ];
         parts.into_iter().flatten().reduce(|all, part| format!("{all}; {part}"))
     }

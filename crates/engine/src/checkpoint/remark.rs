@@ -1,4 +1,4 @@
-//! What a state keeps for people, or to save work. A state is whole without it.
+//! Optional values in the state, which inform users or avoid repeated work. The state is valid without them.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,4 +1,4 @@
-//! What is stored for a table that is not captured at present, and the requests that wait for a table.
+//! The stored state of a table that is currently not captured, and the pending requests for a table.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,22 +1,24 @@
-//! Targets whose tables are read again: where they stand then, and which are emptied first. Pure.
+//! Plans a resync: the state from which each target restarts, and which targets are emptied first. This module does no
+//! I/O.
 
 use std::collections::BTreeMap;
 
 use crate::checkpoint::{ResyncRequest, StoredTarget};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 
-/// What reading tables again does to their targets.
+/// The effect of a resync on its targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Again {
-    /// For [`Store::begin_again`](crate::checkpoint::Store::begin_again).
+    /// The argument for [`Store::begin_again`](crate::checkpoint::Store::begin_again).
     pub changes: Vec<(TargetNo, TargetState, bool)>,
-    /// Targets to empty, once that is durable and everything committed is visible.
+    /// The targets to empty, once the changes are durable and all committed loads are visible.
     pub emptied: Vec<TargetNo>,
 }
 
 impl Again {
-    /// For `requests`, and for what a run before had begun to empty. Nothing of the targets may be on its way. `states` has where
-    /// those that are not left out stand, and has where they begin afterwards.
+    /// Plans the resync for `requests`, and for targets that an earlier run started to empty. The targets must have no
+    /// loads in flight. `states` contains the states of the targets that are not quarantined, and is updated to the
+    /// states from which they restart.
     #[must_use]
     pub fn plan(
         targets: &[StoredTarget],
@@ -40,8 +42,9 @@ impl Again {
     }
 }
 
-/// The requests, and one for every table in one piece (`is_whole`, by target) that was read in part: what its targets hold says
-/// nothing, so it begins anew with empty ones. Of targets that were there before this start.
+/// Returns `requests` plus a truncating request for every interrupted full table scan, because the rows of a partial
+/// scan are unusable. `is_whole` says whether a target's table needs a full table scan. Applies to targets that existed
+/// before this start.
 #[must_use]
 pub fn with_interrupted(
     requests: &[ResyncRequest],
@@ -60,7 +63,8 @@ pub fn with_interrupted(
     all
 }
 
-/// Where a target stands that is read again: nothing of it is Done, and unless it is emptied it may hold anything.
+/// Returns a target's state at the start of a resync. No range is Done, and the target may hold any rows unless it is
+/// emptied.
 #[must_use]
 pub fn restarted(mode: TableMode, before: &TargetState, empty: bool) -> TargetState {
     TargetState { ahead: before.ahead.clone(), done: Vec::new(), may_hold_more: !empty && mode == TableMode::Upsert }

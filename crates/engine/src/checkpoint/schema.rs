@@ -1,4 +1,4 @@
-//! Table schemas as they are stored.
+//! The stored form of table schemas.
 
 use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
 use serde::{Deserialize, Serialize};
@@ -8,16 +8,17 @@ use crate::schema::catalog::CatalogTable;
 use crate::schema::ddl::Evolution;
 use crate::schema::default::ColumnDefault;
 
-/// A captured table as it was when it was added: rows are decoded by this, never by what the server says later.
+/// The stored definition of a captured table. Rows are decoded with it, never with a definition that the server reports
+/// later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredTable {
-    /// The schema; its key is that of the primary key, or of `index`.
+    /// The schema. Its key is the primary key, or the columns of `index`.
     pub schema: TableSchema,
     /// The unique index by which rows are matched, if that is not the primary key.
     pub index: Option<String>,
-    /// Each column's default; empty in the state of an earlier version.
+    /// The default of each column. Empty if an earlier version wrote the state.
     pub defaults: Vec<ColumnDefault>,
-    /// It is read in one piece: no key leads through it.
+    /// The table has no usable key and is read with a full table scan.
     pub whole: bool,
 }
 
@@ -166,7 +167,7 @@ pub(crate) fn from_stored(stored: StoredSchema, key: &str) -> Result<StoredTable
     let column = |c: StoredColumn| {
         let charset = Charset::from_collation(c.collation).ok_or_else(|| StoreError::Corrupt {
             key: key.to_owned(),
-            reason: format!("column {} has collation {}, which is not known", c.name, c.collation),
+            reason: format!("column {} has unknown collation {}", c.name, c.collation),
         })?;
         Ok(Column { name: c.name, ty: type_from_stored(c.ty), nullable: c.nullable, charset, collation: c.collation })
     };

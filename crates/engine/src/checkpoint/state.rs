@@ -1,3 +1,5 @@
+//! The content of a pipeline's state, and its encoding as keys and values.
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use millstream_binlog::Position;
@@ -26,17 +28,19 @@ const CURRENT: u32 = 1;
 /// That of one with large GTID sets (`gtid_base`), and the latest that this version reads.
 pub(super) const WITH_BASES: u32 = 2;
 
-/// The server that the stream comes from, and where it began.
+/// The source server, and the position at which reading started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceState {
     /// `@@server_uuid`.
     pub server_uuid: String,
-    /// P0 as (file, offset): no chunk is opened before the stream has passed it. Only meaningful on that server.
+    /// The start position P0, as (file, offset). No chunk is opened before the stream has passed it. It is valid only
+    /// on that server.
     pub fence: Option<(String, u64)>,
 }
 
 impl SourceState {
-    /// The server that is followed now, whose log ends at `end`. P0 of another one means nothing: this one's end is the fence.
+    /// Returns the state for the current server, whose binlog ends at `end`. If the server has changed, the old P0 is
+    /// meaningless and `end` replaces it.
     #[must_use]
     pub fn followed(before: Option<&Self>, server_uuid: &str, end: &Position) -> Self {
         match before {
@@ -45,7 +49,7 @@ impl SourceState {
         }
     }
 
-    /// P0.
+    /// Returns the start position P0.
     #[must_use]
     pub fn fence(&self) -> Option<Position> {
         self.fence.as_ref().map(|(file, offset)| Position::new(file.as_str(), *offset))
@@ -55,44 +59,44 @@ impl SourceState {
 /// One target table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredTarget {
-    /// Its number.
+    /// The target's number.
     pub target: TargetNo,
     /// Source database and table.
     pub source: (String, String),
     /// Target database and table.
     pub sink: (String, String),
-    /// How it keeps rows.
+    /// Whether it is an upsert or an append target.
     pub mode: TableMode,
-    /// Where it stands.
+    /// Its position and completed ranges.
     pub state: TargetState,
-    /// Set while it is left out.
+    /// Set while the target is quarantined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quarantine: Option<Quarantine>,
-    /// Its rows are to be removed before anything is loaded into it.
+    /// The target must be emptied before the next load.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub emptying: bool,
 }
 
-/// Why a target is left out, and since where. Its rows are true up to there; what came after is only had by reading its
-/// source table again.
+/// Why a target is quarantined, and since which position. Its rows are correct up to that position. Only a resync can
+/// add the later changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quarantine {
-    /// The last place that is committed.
+    /// The last committed position.
     pub at: TargetOffset,
-    /// What is wrong: Doris' words with the first lines of its error page, or the value that cannot be stored.
+    /// The cause: the error from Doris with the first lines of its error log, or the value that cannot be stored.
     pub reason: String,
-    /// When, in seconds since 1970.
+    /// The time of the quarantine, in Unix seconds.
     pub since: u64,
 }
 
-/// Someone asked for a table to be read again.
+/// A request to resync a table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResyncRequest {
     /// The source table's database.
     pub database: String,
     /// The source table.
     pub table: String,
-    /// Its targets are emptied first.
+    /// Whether its targets are emptied first.
     pub truncate: bool,
 }
 
@@ -102,12 +106,12 @@ impl ResyncRequest {
     }
 }
 
-/// Everything that is durable.
+/// The complete durable state of a pipeline.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StoredState {
-    /// 64 random bits, made once: part of every label.
+    /// The pipeline ID: 64 random bits that are generated once and are part of every label.
     pub pipeline: u64,
-    /// The UUID under which the source knows this pipeline.
+    /// The replica UUID that this pipeline presents to the source.
     pub replica_uuid: String,
     /// The pipeline's configured name.
     pub name: String,
@@ -115,22 +119,22 @@ pub struct StoredState {
     pub era: u32,
     /// The source, once connected.
     pub source: Option<SourceState>,
-    /// Where the stream stands.
+    /// The position of the stream.
     pub stream: TargetOffset,
-    /// What a restart there has to know of XA transactions.
+    /// The XA state needed to restart at that position.
     pub xa: XaCheckpoint,
     /// Captured tables.
     pub tables: Vec<StoredTable>,
     /// Targets.
     pub targets: Vec<StoredTarget>,
-    /// The last epoch's record.
+    /// The checkpoint of the last epoch.
     pub record: Option<EpochRecord>,
-    /// Tables that are to be read again.
+    /// Pending resync requests.
     pub resync: Vec<ResyncRequest>,
 }
 
 impl StoredState {
-    /// Whether every target of a source table is quarantined: nothing of it is followed.
+    /// Whether all targets of a source table are quarantined, so that the table is not replicated at all.
     #[must_use]
     pub fn is_left_out(&self, database: &str, table: &str) -> bool {
         let mut targets = self.targets.iter().filter(|t| t.source.0 == database && t.source.1 == table).peekable();
@@ -149,7 +153,7 @@ impl StoredState {
         sources(true).difference(&sources(false)).copied().collect()
     }
 
-    /// What a stream that goes on at `begin` has to know of XA transactions.
+    /// Returns the XA state for a stream that resumes at `begin`.
     #[must_use]
     pub fn xa_at(&self, begin: &SourceOffset) -> &XaCheckpoint {
         match &self.record {

@@ -1,4 +1,4 @@
-//! The durable side of a table's life: each transition of the topology is one atomic write.
+//! Stores the state transitions of tables. Each transition of the topology is one atomic write.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Files that hold rows or keys are their owner's alone, whatever the umask.
+//! Makes files that contain rows or keys accessible only to their owner, regardless of the umask.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
@@ -32,8 +32,8 @@ pub(super) fn is_ours(dir: &Path) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "it belongs to another user (uid {owner}, and this is uid {us}): run millstream as that user, or hand the state over with \
-         `chown -R {us} {}`",
+        "it belongs to another user (uid {owner}, but millstream runs as uid {us}); run millstream as that user, or \
+         change the owner with `chown -R {us} {}`",
         dir.display(),
         us = user()
     ))
@@ -56,7 +56,8 @@ pub(super) fn close(dir: &Path) -> io::Result<()> {
     } else if before.mode() & 0o022 != 0 {
         tracing::warn!(
             dir = %dir.display(),
-            "other users can write to the state directory: stop millstream and move its files into a folder millstream-state there"
+            "other users can write to the state directory; stop millstream and move its files into a subdirectory \
+             named millstream-state"
         );
     }
     fs::read_dir(dir)?.flatten().filter(|entry| is_engines(&entry.file_name())).try_for_each(|entry| close_all(&entry))

@@ -1,4 +1,5 @@
-//! The state as it was before an upgrade, kept until the new program's first commit. From then on it would be an old copy.
+//! Backs up the state before an upgrade. The backup is removed at the new version's first commit, because it no longer
+//! matches Doris after that.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -38,7 +39,10 @@ impl Upgrade {
                 return Ok(None);
             }
             copy_state(dir, &before)?;
-            tracing::info!(copy = %before.display(), "another version wrote the state: a copy is kept until the first commit");
+            tracing::info!(
+                copy = %before.display(),
+                "the state was written by another version of millstream; a copy is kept until the first commit"
+            );
         }
         Ok(Some(upgrade))
     }

@@ -1,4 +1,4 @@
-//! What is asked of an object store. Calls block, have a time limit, and are never repeated by themselves.
+//! The interface to an object store. Calls block, have a timeout, and are never retried automatically.
 #![cfg_attr(not(feature = "remote-state"), allow(dead_code, reason = "no store answers"))]
 
 use bytes::Bytes;
@@ -15,7 +15,7 @@ pub(crate) struct Version {
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// A write named another version than the object's, or a read the one that it still has.
-    #[error("a conditional request was refused")]
+    #[error("a conditional request was rejected")]
     Condition,
     /// The keys, their rights or the bucket will not do.
     #[error("{0}")]

@@ -1,4 +1,4 @@
-//! A [`Bucket`] of S3, Google Cloud Storage or Azure.
+//! Implements [`Bucket`] for S3, Google Cloud Storage and Azure.
 
 use std::sync::{Arc, LazyLock, mpsc};
 use std::time::Duration;
@@ -30,8 +30,8 @@ pub(super) struct Cloud {
 
 impl Cloud {
     pub(super) fn open(state: &RemoteState) -> Result<Self, String> {
-        let store =
-            build(state, client_options(state)?).map_err(|e| format!("its keys cannot be used: {}", root_cause(&e)))?;
+        let store = build(state, client_options(state)?)
+            .map_err(|e| format!("the credentials are unusable: {}", root_cause(&e)))?;
         // SeaweedFS lets the loser of a race wait for 2 s.
         let patience = state.lease.div_f32(3.0).clamp(Duration::from_secs(3), Duration::from_secs(20));
         Ok(Self { store, prefix: state.prefix.clone(), patience })
@@ -49,7 +49,7 @@ impl Cloud {
         runtime.spawn(async move { answer.send(tokio::time::timeout(limit, request).await).ok() });
         match answered.recv() {
             Ok(Ok(answer)) => answer.map_err(|e| failure(&e)),
-            _ => Err(Failure::Away(format!("no answer within {} s", limit.as_secs()))),
+            _ => Err(Failure::Away(format!("no response within {} s", limit.as_secs()))),
         }
     }
 
@@ -103,9 +103,9 @@ fn client_options(state: &RemoteState) -> Result<ClientOptions, String> {
     let public = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
     let mut roots: Vec<_> = public.filter_map(|root| Certificate::from_der(root).ok()).collect();
     if let Some(path) = &state.tls_ca {
-        let pem = std::fs::read(path).map_err(|e| format!("state.tls_ca: {path} cannot be read: {e}"))?;
+        let pem = std::fs::read(path).map_err(|e| format!("state.tls_ca: could not read {path}: {e}"))?;
         let own = Certificate::from_pem_bundle(&pem).ok().filter(|own| !own.is_empty());
-        roots.extend(own.ok_or_else(|| format!("state.tls_ca: {path} has no certificate in PEM form"))?);
+        roots.extend(own.ok_or_else(|| format!("state.tls_ca: {path} contains no PEM certificate"))?);
     }
     let options =
         ClientOptions::new().with_allow_http(is_plain).with_no_system_certificates(is_plain).with_timeout_disabled();
@@ -176,22 +176,27 @@ fn failure(error: &Error) -> Failure {
     let text = root_cause(error);
     let Some(status) = text.split_once("status code: ").and_then(|(_, rest)| rest.get(..3)) else {
         return match text {
-            _ if text.contains("certificate") => Failure::Denied(format!("{text}; name its authority in state.tls_ca")),
+            _ if text.contains("certificate") => {
+                Failure::Denied(format!("{text}; set state.tls_ca to the CA certificate"))
+            }
             _ if text.contains("redirect") => {
-                Failure::Denied("the bucket is in another region: set state.region".to_owned())
+                Failure::Denied("the bucket is in another region; set state.region".to_owned())
             }
             _ if text.contains("corrupt message") => {
-                Failure::Denied("it speaks no TLS: write http:// in state.endpoint".to_owned())
+                Failure::Denied("the endpoint does not support TLS; use http:// in state.endpoint".to_owned())
             }
             _ => Failure::Away(text),
         };
     };
-    let answer = format!("it answers {status} {}", code(&text)).trim_end().to_owned();
+    let answer = format!("it returned HTTP {status} {}", code(&text)).trim_end().to_owned();
     let way_out = match status {
         "400" | "405" if code(&text) != "RequestTimeout" => "check state.endpoint and state.region",
-        "401" | "403" => "check the keys, the clock, and the rights to read, write, list and delete under the prefix",
+        "401" | "403" => {
+            "check the credentials, the system clock, and the permissions to read, write, list and delete objects \
+             under the prefix"
+        }
         "404" => "create the bucket, or correct state.url",
-        "501" => "it has no conditional writes: use another store",
+        "501" => "it does not support conditional writes; use another object store",
         _ => return Failure::Away(answer),
     };
     Failure::Denied(format!("{answer}; {way_out}"))

@@ -1,4 +1,4 @@
-//! Reading the state object, and replacing it so that the outcome is known.
+//! Reads and replaces the state object, and finds out whether a failed write was applied.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,19 +14,20 @@ use crate::config::remote::RemoteState;
 /// The object's name under the prefix. It is never removed.
 const STATE: &str = "state";
 
-/// What became of a write that was refused or got no answer.
+/// The outcome of a write that was rejected or received no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "each has its consequence")]
 pub enum Settled {
-    /// It is there.
+    /// The write was applied.
     Written,
-    /// Not yet; it may still arrive, and only a write that succeeds rules that out.
+    /// The write has not been applied, but may still arrive. Only a successful write rules that out.
     Again,
-    /// Somebody else has written.
+    /// Another process has written the object.
     Lost,
 }
 
-/// Settles the write `ours`, which was to replace the write `seen`, by the one that is `found` in the object.
+/// Determines the outcome of the write `ours`, which was meant to replace the write `seen`. `found` is the write that
+/// the object contains now.
 #[must_use]
 pub fn settle(seen: Option<&str>, ours: &str, found: Option<&str>) -> Settled {
     match found {
@@ -67,7 +68,8 @@ fn bucket(state: &RemoteState) -> Result<Arc<dyn Bucket>, String> {
 
 #[cfg(not(feature = "remote-state"))]
 fn bucket(_: &RemoteState) -> Result<Arc<dyn Bucket>, String> {
-    Err("this millstream was built without the feature remote-state: build it with it, or remove state.url".to_owned())
+    Err("this millstream was built without the remote-state feature; rebuild it with that feature, or remove state.url"
+        .to_owned())
 }
 
 impl Head {
@@ -129,7 +131,7 @@ impl Head {
                 (Settled::Again, _, Failure::Condition) => Err(Failure::Away(Failure::Condition.to_string())),
                 (Settled::Again, _, failure) => Err(failure),
                 (_, Some(found), _) => Ok(Err(Miss::TakenBy(found.header.writer.name))),
-                (_, None, _) => Err(Failure::Denied("the object is gone".to_owned())),
+                (_, None, _) => Err(Failure::Denied("the state object no longer exists".to_owned())),
             }
         };
         self.patiently(once).map_err(Miss::Store)?

@@ -1,6 +1,7 @@
-//! The state object in its owner's hands: the values in memory, and one thread that writes them.
+//! The owner's side of the state object: the values in memory, and one thread that writes them.
 //!
-//! Each write replaces the one before on the condition that nothing came between. The first that does not succeed ends the lease for good.
+//! Each write is conditional on the object being unchanged since the previous write. The first write that fails ends
+//! the lease permanently.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -145,7 +146,7 @@ impl Lease {
     fn outcome(&self, held: &Held, change: u64) -> Option<Result<(), StoreError>> {
         match &held.end {
             None => (held.written >= change).then_some(Ok(())),
-            Some(Ok(())) => Some(Err(StoreError::TakenBy { owner: "the next engine".to_owned() })),
+            Some(Ok(())) => Some(Err(StoreError::TakenBy { owner: "another process".to_owned() })),
             Some(Err(miss)) => Some(Err(self.head().missed(miss.clone()))),
         }
     }
@@ -252,7 +253,7 @@ impl Fence for Lease {
         Box::pin(async {
             let admitted = self.held().unanswered.admit(statement, self.0.began.elapsed());
             let longest = humantime::format_duration(self.head().lease.saturating_mul(UNANSWERED_LEASES));
-            admitted.map_err(|why| format!("{why}; this one waits for up to {longest}"))?;
+            admitted.map_err(|why| format!("{why}; the next statement waits for up to {longest}"))?;
             self.renew().await.map_err(|e| e.to_string())?;
             // The process may have slept while the answer came.
             self.holds().await

@@ -1,4 +1,5 @@
-//! The load log beside the state object (`delivery = "label"`): a successor sends the same bytes under the same label.
+//! Stores the load log next to the state object (`delivery = "label"`), so that the next owner can send the same bytes
+//! under the same label.
 
 use bytes::Bytes;
 

@@ -1,5 +1,6 @@
-//! The state as one object of an object store (`state.url`), replaced by conditional writes only. Whoever wrote it last owns the pipeline:
-//! one request is lock, fence and state. docs/internals/standby.md has the rules.
+//! Stores the state as one object in an object store (`state.url`), using only conditional writes. The last writer owns
+//! the pipeline, so one request takes the lock, fences the previous owner and saves the state. See
+//! docs/internals/standby.md for the rules.
 
 mod bucket;
 #[cfg(feature = "remote-state")]

@@ -1,4 +1,5 @@
-//! The state as one object: a line of JSON that says whose it is, then its values as maps of JSON in zstd frames. Pure.
+//! The format of the state object: one line of JSON that names the owner, followed by the values as JSON maps in zstd
+//! frames. This module does no I/O.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
@@ -64,7 +65,8 @@ impl Header {
 
 fn damaged(why: impl core::fmt::Display) -> String {
     format!(
-        "the object is damaged, or no state of millstream ({why}): put its latest version back, or name another prefix"
+        "the state object is damaged or was not written by millstream ({why}); restore its latest version, or use \
+         another prefix in state.url"
     )
 }
 
@@ -76,7 +78,8 @@ pub(super) fn split(body: &Bytes) -> Result<(Header, Bytes), String> {
         |text: &str| text.split(['.', '-', '+']).take(3).map(|n| n.parse().unwrap_or(u64::MAX)).collect::<Vec<_>>();
     if numbers(&oldest_version) > numbers(VERSION) {
         return Err(format!(
-            "millstream {version} wrote it, and only {oldest_version} or later may take over; upgrade this one ({VERSION})"
+            "millstream {version} wrote the state, and only {oldest_version} or later may take over; upgrade this \
+             installation, which is {VERSION}"
         ));
     }
     Ok((serde_json::from_slice(line).map_err(damaged)?, body.slice(line.len()..)))
@@ -97,7 +100,7 @@ impl Values {
         let maps = serde_json::Deserializer::from_slice(&text).into_iter::<BTreeMap<String, String>>();
         let maps: Vec<_> = maps.collect::<Result<_, _>>().map_err(damaged)?;
         if maps.len() != 2 {
-            return Err(damaged("it is cut off"));
+            return Err(damaged("it is truncated"));
         }
         Ok(Self { all: maps.into_iter().flatten().collect(), tables: None })
     }

@@ -1,4 +1,5 @@
-//! Whether a store keeps its conditions. Some look first and write later, which only races show.
+//! Tests whether an object store enforces conditional writes. Some stores do not check and write atomically, which only
+//! concurrent writes reveal.
 
 use std::sync::Barrier;
 
@@ -15,8 +16,8 @@ pub(crate) const RACES: usize = 2 * OBJECTS;
 
 fn broken(how: &str) -> Failure {
     Failure::Denied(format!(
-        "it does not keep its conditions ({how}), so two engines could both own the pipeline: upgrade it, or use a store that \
-         docs/operations.md names"
+        "it does not enforce conditional writes ({how}), so two processes could own the pipeline at the same time; \
+         upgrade the object store, or use one listed in docs/operations.md"
     ))
 }
 
@@ -56,7 +57,8 @@ impl Head {
         Ok(self.bucket.put(&absent, version.as_ref(), unique()).is_ok().then(|| {
             self.bucket.delete(&absent).ok();
             format!(
-                "{} replaces an object that is not there: stop every engine before you remove the state",
+                "{} accepts a conditional update of an object that does not exist; stop all millstream processes of \
+                 this pipeline before you remove the state",
                 self.place
             )
         }))
@@ -66,8 +68,8 @@ impl Head {
         let first = self.patiently(|| self.race(name, None))?;
         let second = self.patiently(|| self.race(name, Some(&first)))?;
         for (stale, how) in [
-            (None, "it created an object that was there"),
-            (Some(&first), "it replaced another version than the one named"),
+            (None, "a create-only write replaced an existing object"),
+            (Some(&first), "a write conditional on an old version succeeded"),
         ] {
             match self.patiently(|| self.bucket.put(name, stale, unique())) {
                 Ok(_) => return Err(broken(how)),
@@ -85,7 +87,7 @@ impl Head {
             self.bucket.put(name, seen, body.clone()).map(|_| body)
         });
         let winner = match answers.as_slice() {
-            [Ok(_), Ok(_)] => return Err(broken("two writers won the same race")),
+            [Ok(_), Ok(_)] => return Err(broken("two conflicting writes both succeeded")),
             [Err(denied @ Failure::Denied(_)), _] => return Err(denied.clone()),
             _ => answers.iter().flatten().next(),
         };
@@ -93,10 +95,13 @@ impl Head {
             (Some((body, version)), _) if Some(&version) != seen && winner.is_none_or(|winner| *winner == body) => {
                 Ok(version)
             }
-            (_, Some(_)) => Err(broken("it does not show the write that it accepted")),
+            (_, Some(_)) => Err(broken("a read did not return the last successful write")),
             (_, None) => {
                 let why = answers.iter().filter_map(|answer| answer.as_ref().err()).map(ToString::to_string);
-                Err(Failure::Away(format!("neither of two writers won: {}", why.collect::<Vec<_>>().join("; "))))
+                Err(Failure::Away(format!(
+                    "two concurrent test writes both failed: {}",
+                    why.collect::<Vec<_>>().join("; ")
+                )))
             }
         }
     }

@@ -1,7 +1,8 @@
-//! ALTERs of columns that were sent and never answered. Pure.
+//! Tracks column ALTERs that were sent to Doris but received no response. This module does no I/O.
 //!
-//! Doris may still carry one out, and nothing can fence it. It does no harm while its columns are what it found or what it makes of them,
-//! so other changes of these columns wait, on whichever machine, until it is given up for lost.
+//! Doris may still execute such a statement, and it cannot be fenced. It is harmless as long as its columns are in
+//! their original state or in the state that it produces. Other changes to these columns therefore wait, on any host,
+//! until the statement expires.
 
 use std::time::Duration;
 
@@ -19,15 +20,15 @@ pub(super) struct Statement {
     sent: Duration,
 }
 
-/// All of them.
+/// The ALTER statements that have received no response.
 #[derive(Clone, Debug, Default)]
 pub struct Unanswered(pub(super) Vec<Statement>);
 
 impl Unanswered {
-    /// Notes a statement, which may be sent once that is durable.
+    /// Registers a statement. It may be sent once the registration is durable.
     ///
     /// # Errors
-    /// What it has to wait for.
+    /// Describes the earlier statement that this one must wait for.
     pub fn admit(&mut self, new: &TableStatement, now: Duration) -> Result<(), String> {
         let is_in_the_way = |old: &&Statement| match &new.scope {
             Scope::SingleUse => false,
@@ -36,7 +37,7 @@ impl Unanswered {
         };
         if let Some(old) = self.0.iter().filter(|old| old.table == new.table).find(is_in_the_way) {
             return Err(format!(
-                "an earlier ALTER of {} got no answer, and Doris may still carry it out",
+                "an earlier ALTER of {} got no answer, and Doris may still execute it",
                 old.columns.join(" and ")
             ));
         }
@@ -51,14 +52,14 @@ impl Unanswered {
         Ok(())
     }
 
-    /// The last try of a statement is over; earlier ones may not be.
+    /// Records that the latest attempt of a statement has finished. Earlier attempts may still be pending.
     pub fn answered(&mut self, statement: &TableStatement) {
         if let Some(last) = self.0.iter().rposition(|old| old.sql == statement.sql) {
             self.0.remove(last);
         }
     }
 
-    /// Gives up those that were sent before this time.
+    /// Forgets the statements that were sent before this time.
     pub fn expire(&mut self, before: Duration) {
         self.0.retain(|old| old.sent >= before);
     }
