@@ -1,46 +1,47 @@
-//! Whether the rows of an epoch that one transaction moves are in their tables: a pure function of what Doris says.
+//! Decides how to publish an epoch in an atomic database, based only on what Doris reports. This module does no I/O.
 //!
-//! The rows are in staging tables before the epoch's record is written. The transaction that moves them has a label of the
-//! epoch's own and writes the epoch's number beside the rows. So it can be begun again after any failure: Doris gives the label
-//! to one transaction that is not aborted, and once we have it, the number says whether an earlier one was committed and
-//! forgotten.
+//! The rows are in staging tables before the epoch's checkpoint is written. One transaction moves them to the targets.
+//! It uses a label that is unique to the epoch, and writes the epoch number together with the rows. It can therefore be
+//! retried after any failure: Doris gives a label to only one transaction that is not aborted, and once we hold the
+//! label, the epoch number shows whether an earlier attempt was committed and then forgotten by Doris.
 
 use crate::delivery::TxnFact;
 
-/// The staged rows of an epoch, as the transaction found them.
+/// What the transaction found in the staging tables for an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "each has its consequence")]
 pub enum Waiting {
-    /// Nobody has looked.
+    /// The rows have not been counted yet.
     Unknown,
-    /// Every row of the record was moved.
+    /// All rows that the checkpoint lists were moved.
     All,
-    /// There are fewer, or more: somebody changed the staging tables.
+    /// There are fewer or more rows than expected: someone changed the staging tables.
     Wrong,
 }
 
-/// What comes next.
+/// The next step in publishing an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "each must be carried out")]
 pub enum PublishStep {
-    /// The rows are in their tables.
+    /// The rows are in the targets.
     Done,
-    /// They will be; look again.
+    /// The rows are committed but not visible yet. Check again.
     Wait,
-    /// Abort the transaction that has the label, which is one of a session that is not over, then begin again.
+    /// Abort the transaction that holds the label, which belongs to a session that is still open. Then retry.
     Abort,
-    /// Begin again.
+    /// Retry from the beginning.
     Again,
     /// Move the rows.
     Move,
     /// Commit.
     Commit,
-    /// They are not in their tables, and cannot be moved: every target resumes at its previous state.
+    /// The rows are not in the targets and cannot be moved. Every target resumes from its previous state.
     Lost,
 }
 
-/// What to do after a transaction was to begin under the epoch's label. `other`: another one has it, and what is known of that;
-/// `None`: it is ours. `shown`: the database shows the epoch.
+/// Returns the next step after an attempt to begin a transaction with the epoch's label. `other` is the status of
+/// another transaction that holds the label, or `None` if we hold it. `shown` says whether the epoch is visible in the
+/// database.
 #[must_use]
 pub const fn next_move(other: Option<TxnFact>, shown: bool, waiting: Waiting) -> PublishStep {
     match (other, shown, waiting) {

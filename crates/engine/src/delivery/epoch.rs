@@ -1,4 +1,4 @@
-//! The order of one epoch's steps, and of two epochs beside each other.
+//! Orders the steps of an epoch, and lets the next epoch fill while the previous one is committed.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,7 +8,7 @@ use crate::delivery::{
 };
 use crate::merge::{Broken, Rules};
 
-/// A load whose bytes are fixed and which is about to be sent.
+/// A load whose content is final and which is about to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sealed {
     /// The target's mode.
@@ -17,7 +17,7 @@ pub struct Sealed {
     pub seq: (i64, i64),
     /// Rows in the body.
     pub rows: u64,
-    /// Where the target stands after it.
+    /// The target's position and Done ranges after this load.
     pub end: LoadEnd,
     /// See [`LoadRecord::more`].
     pub more: bool,
@@ -25,7 +25,7 @@ pub struct Sealed {
     pub staged: bool,
 }
 
-/// What else an epoch's record keeps.
+/// Additional data in an epoch's checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extra {
     /// See [`EpochRecord::output_bytes`].
@@ -91,18 +91,19 @@ const PRECOMMIT_LIMIT: u64 = 1_800_000;
 /// From this age on it is warned of.
 const PRECOMMIT_ALARM: u64 = 600_000;
 
-/// How old the oldest PRECOMMITTED load is that is not committed. Doris aborts it after an hour.
+/// The age of the oldest PRECOMMITTED load that is not committed yet. Doris aborts such a load after one hour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "each has its consequence")]
 pub enum PrecommitAge {
-    /// Young, or there is none.
+    /// The load is recent, or there is none.
     Fine,
-    /// Something keeps the epoch from its commit: worth a warning.
+    /// The commit is delayed long enough for a warning.
     Old {
         /// Its age in milliseconds.
         ms: u64,
     },
-    /// The epoch is given up, to be uploaded again from the last durable record, while all of it can still be aborted.
+    /// The epoch must be abandoned while all its loads can still be aborted, and uploaded again from the last
+    /// checkpoint.
     TooOld,
 }
 
@@ -112,29 +113,29 @@ pub enum PrecommitAge {
 pub enum Step {
     /// No epoch is closed.
     Idle,
-    /// Loads of the closed epoch are still on their way.
+    /// Loads of the closed epoch are still in flight.
     Wait,
-    /// Make this record durable, then call [`Delivery::recorded`] with the permit.
+    /// Write this checkpoint durably, then call [`Delivery::recorded`] with the permit.
     Write(Box<EpochRecord>),
-    /// Commit these (transaction id each), all together; call [`Delivery::committed`] for each. They are the first
-    /// uncommitted load of every target: loads of one target are committed in order. And they are all that are
-    /// [staged](Delivery::is_staged), which one transaction makes visible.
+    /// Commit these loads concurrently by their transaction IDs, and call [`Delivery::committed`] for each. The list
+    /// has only the first uncommitted load of each target, because a target's loads are committed in order. It also has
+    /// all [staged](Delivery::is_staged) loads, which one transaction makes visible.
     Commit(Vec<(LoadId, u64)>),
-    /// Mark the record of this epoch committed, then call [`Delivery::marked`].
+    /// Mark the checkpoint of this epoch as committed, then call [`Delivery::marked`].
     Mark(u64),
 }
 
-/// A target without which an epoch goes on.
+/// The state of a late target, which an epoch does not wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PutOff {
-    /// Where it stands until its loads are committed: for [`XaPlaces::stands`](crate::merge::XaPlaces::stands).
+    /// Its position until its loads are committed. Pass it to [`XaPlaces::stands`](crate::merge::XaPlaces::stands).
     pub stands: TargetOffset,
-    /// Its state from which its next change counts, as the state of one that stands elsewhere than the stream.
+    /// The state on which its next change is based. It has an explicit position, independent of the stream's.
     pub next: TargetState,
 }
 
-/// The epoch that fills and the one that is being made durable.
+/// Tracks the epoch that is being filled and the epoch that is being committed.
 #[derive(Debug)]
 pub struct Delivery {
     era: u32,
@@ -158,7 +159,7 @@ fn placed(change: &TargetChange, previous: &TargetOffset, next: &TargetOffset) -
 }
 
 impl Delivery {
-    /// Begins with epoch `first` in era `era`.
+    /// Starts with epoch `first` in era `era`.
     #[must_use]
     pub const fn new(era: u32, first: u64) -> Self {
         Self {
@@ -173,7 +174,7 @@ impl Delivery {
         }
     }
 
-    /// The same under other rules.
+    /// Replaces the rules, for mutation tests.
     #[cfg(feature = "mutants")]
     #[must_use]
     pub fn with_rules(self, rules: Rules) -> Self {
@@ -186,7 +187,7 @@ impl Delivery {
         self.filling
     }
 
-    /// The number of the next load of a target in the filling epoch; `None` when 65,536 are there already.
+    /// Returns the ID for a target's next load in the filling epoch, or `None` if it already has 65,536 loads.
     #[must_use]
     pub fn next_load(&self, target: TargetNo) -> Option<LoadId> {
         let of = |part| LoadId { epoch: self.filling, target, part };
@@ -196,13 +197,13 @@ impl Delivery {
         }
     }
 
-    /// Adds a sealed load under the id that [`Delivery::next_load`] gave.
+    /// Adds a sealed load with the ID that [`Delivery::next_load`] returned.
     pub fn seal(&mut self, id: LoadId, label: String, sealed: Sealed) {
         let epoch = Some(id.epoch);
         self.loads.insert(id, Load { sealed, label, precommitted: None, committed: false, epoch });
     }
 
-    /// Whether a load is (still) part of an epoch.
+    /// Whether a load is still part of an epoch.
     #[must_use]
     pub fn has(&self, id: LoadId) -> bool {
         self.loads.contains_key(&id)
@@ -220,15 +221,15 @@ impl Delivery {
         self.loads.get(&id).map(|load| load.label.as_str())
     }
 
-    /// The labels of the loads that an epoch's record has.
+    /// Returns the labels of the loads in an epoch's checkpoint.
     pub fn labels(&self, epoch: u64) -> impl Iterator<Item = &str> {
         let has = move |load: &&Load| load.epoch == Some(epoch) || load.epoch.is_none() && load.committed;
         self.loads.values().filter(has).map(|load| load.label.as_str())
     }
 
-    /// Takes a target out of both epochs: the others go on without it. Its durable state must say before that it is left
-    /// out, as from now on no record speaks of it. Gives the transactions that are PRECOMMITTED and not committed, which are
-    /// to be aborted, and the target's state before the closed epoch, if that changes it.
+    /// Removes a target from both epochs; the other targets continue. Its quarantine must already be durable, because
+    /// no later checkpoint includes it. Returns its uncommitted PRECOMMITTED transactions, which the caller must abort,
+    /// and its state before the closed epoch if that epoch changes it.
     pub fn drop_target(&mut self, target: TargetNo) -> (Vec<u64>, Option<TargetState>) {
         let mut pending = Vec::new();
         self.loads.retain(|id, load| {
@@ -267,20 +268,21 @@ impl Delivery {
         Some(if is_recorded && is_through { change.next } else { change.previous })
     }
 
-    /// A load is PRECOMMITTED under transaction `txn` at `now` (any clock that only grows).
+    /// Records that a load was PRECOMMITTED as transaction `txn`. `now` comes from any monotonic clock.
     pub fn precommitted(&mut self, id: LoadId, txn: u64, now: u64) {
         if let Some(load) = self.loads.get_mut(&id) {
             load.precommitted = Some((txn, now));
         }
     }
 
-    /// When the oldest load that is PRECOMMITTED and not committed became so.
+    /// Returns when the oldest uncommitted load was PRECOMMITTED.
     #[must_use]
     pub fn oldest_precommit(&self) -> Option<u64> {
         self.loads.values().filter(|l| !l.committed).filter_map(|l| l.precommitted.map(|(_, at)| at)).min()
     }
 
-    /// The age of the oldest load that is PRECOMMITTED and not committed, at `now` of the same clock.
+    /// Returns the age of the oldest uncommitted PRECOMMITTED load. `now` comes from the same clock as the pre-commit
+    /// times.
     #[must_use]
     pub fn precommit_age(&self, now: u64) -> PrecommitAge {
         let ms = self.oldest_precommit().map_or(0, |at| now.saturating_sub(at));
@@ -291,19 +293,19 @@ impl Delivery {
         }
     }
 
-    /// Whether the filling epoch may be closed: no other one is on its way, but for what is late of it.
+    /// Whether the filling epoch may be closed: no other epoch is in progress, apart from late loads.
     #[must_use]
     pub const fn may_close(&self) -> bool {
         self.closed.is_none()
     }
 
-    /// Whether everything of an epoch is committed.
+    /// Whether an epoch is finished and all its loads are committed.
     #[must_use]
     pub fn is_over(&self, epoch: u64) -> bool {
         self.is_closed_off(epoch) && !self.loads.iter().any(|(id, load)| id.epoch == epoch && !load.committed)
     }
 
-    /// Whether everything of an epoch for this target is committed.
+    /// Whether an epoch is finished and all its loads for this target are committed.
     #[must_use]
     pub fn is_over_for(&self, target: TargetNo, epoch: u64) -> bool {
         let of = |part| LoadId { epoch, target, part };
@@ -314,12 +316,12 @@ impl Delivery {
         epoch < self.filling && self.closed.as_ref().is_none_or(|closed| closed.epoch != epoch)
     }
 
-    /// The closed epoch goes on without a target whose loads are not through: not all PRECOMMITTED before its record is made, not
-    /// all committed after. What the epoch does to the target becomes part of a later record, the first one for which it is through.
-    /// `None`: nothing of it is in the way, or its rows are staged.
+    /// Lets the closed epoch continue without a slow target: one whose loads are not all PRECOMMITTED (before the
+    /// checkpoint) or not all committed (after it). The target's change moves to the first later checkpoint for which
+    /// its loads are ready. Returns `None` if the target does not block the epoch, or if its rows are staged.
     ///
-    /// While the target [is late](Self::is_late), whoever closes epochs may leave it out, and its rows wait; or give a change whose next
-    /// state has a place of its own, which is late too.
+    /// While the target [is late](Self::is_late), the caller may omit it from new epochs, so that its rows wait.
+    /// Alternatively, the caller may pass a change whose next state has an explicit position. That change is late too.
     pub fn put_off(&mut self, target: TargetNo) -> Option<PutOff> {
         let closed = self.closed.as_mut()?;
         let recorded = match closed.phase {
@@ -356,19 +358,19 @@ impl Delivery {
         Some(put_off)
     }
 
-    /// Whether something of an epoch that went on without this target is still to be recorded or committed.
+    /// Whether an epoch continued without this target, and the target's part still has to be checkpointed or committed.
     #[must_use]
     pub fn is_late(&self, target: TargetNo) -> bool {
         self.late.contains_key(&target)
     }
 
-    /// Whether any target is.
+    /// Whether any target is late.
     #[must_use]
     pub fn has_late(&self) -> bool {
         !self.late.is_empty()
     }
 
-    /// The places of late targets: a restart may begin there.
+    /// Returns the positions of late targets. A restart may begin at any of them.
     pub fn late_places(&self) -> impl Iterator<Item = &TargetOffset> {
         self.late.values().filter_map(|late| late.front()?.change.previous.ahead.as_ref())
     }
@@ -378,7 +380,7 @@ impl Delivery {
         self.is_late(target) || self.loads.iter().any(|(id, load)| id.target == target && !load.committed)
     }
 
-    /// Of each target with a load that is not committed, the epoch of the first one.
+    /// Returns, for each target with uncommitted loads, the epoch of the first one.
     #[must_use]
     pub fn first_uncommitted(&self) -> BTreeMap<TargetNo, u64> {
         let mut first = BTreeMap::new();
@@ -388,7 +390,7 @@ impl Delivery {
         first
     }
 
-    /// Whether something late could be part of a record: an epoch is to be closed for it, if for nothing else.
+    /// Whether a late change is ready for a checkpoint. If so, an epoch must be closed even if it is otherwise empty.
     #[must_use]
     pub fn wants_record(&self) -> bool {
         self.late.values().filter_map(VecDeque::front).any(|late| !late.recorded && self.is_through(late))
@@ -405,8 +407,8 @@ impl Delivery {
         self.loads.keys().any(|id| id.epoch == self.filling)
     }
 
-    /// Closes the filling epoch at a transaction boundary; the next one fills from now on. `false` (and nothing
-    /// happens) while another one is on its way.
+    /// Closes the filling epoch at a transaction boundary and starts the next one. Returns `false` and does nothing
+    /// while another epoch is in progress.
     pub fn close(
         &mut self,
         previous: TargetOffset,
@@ -442,9 +444,10 @@ impl Delivery {
         self.loads.iter().filter(move |(_, load)| load.epoch == Some(epoch))
     }
 
-    /// Once, when every load of the closed epoch is PRECOMMITTED: the targets of which its record has loads, what was late among
-    /// them. From now on until [`step`](Self::step) asks for the record it can be seen whether these tables are fit for the commits,
-    /// and [`drop_target`](Self::drop_target) takes one that is not out of the epoch. Without this call the record comes at once.
+    /// Returns the targets that have loads in the closed epoch's checkpoint, including late ones. The list is returned
+    /// once, when all loads of the epoch are PRECOMMITTED. Before the next [`step`](Self::step), the caller can check
+    /// that these tables can accept the commits, and remove those that cannot with [`drop_target`](Self::drop_target).
+    /// Without this call, the checkpoint is requested immediately.
     pub fn gather(&mut self) -> Option<Vec<TargetNo>> {
         let closed = self.closed.as_ref().filter(|closed| matches!(closed.phase, Phase::Uploading))?;
         let epoch = closed.epoch;
@@ -485,7 +488,7 @@ impl Delivery {
         self.late = late;
     }
 
-    /// What to do next. Each of `Write` and `Mark` is handed out once.
+    /// Returns the next step. `Write` and `Mark` are each returned only once per epoch.
     pub fn step(&mut self) -> Step {
         self.gather();
         let Some(closed) = &self.closed else { return self.step_late(Step::Idle) };
@@ -597,19 +600,19 @@ impl Delivery {
         }
     }
 
-    /// Whether no epoch is on its way. Something may be late all the same: see [`is_at_rest`](Self::is_at_rest).
+    /// Whether no epoch is in progress. A target may still be late; see [`is_at_rest`](Self::is_at_rest).
     #[must_use]
     pub const fn is_idle(&self) -> bool {
         self.closed.is_none()
     }
 
-    /// Whether no epoch is on its way, and nothing is late.
+    /// Whether no epoch is in progress and no target is late.
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
         self.is_idle() && self.unmarked.is_none() && self.late.is_empty()
     }
 
-    /// The permit of the last durable record, while loads of it may be committed.
+    /// Returns the permit of the last durable checkpoint, while its loads may be committed.
     #[must_use]
     pub fn permit(&self) -> Option<&CommitPermit> {
         match &self.closed {
@@ -618,7 +621,7 @@ impl Delivery {
         }
     }
 
-    /// The record is durable. It says all that the one before it is needed for.
+    /// Reports that the checkpoint is durable. It fully replaces the previous one.
     pub fn recorded(&mut self, permit: CommitPermit) {
         let epoch = Some(permit.epoch());
         self.unmarked = None;
@@ -634,20 +637,20 @@ impl Delivery {
         self.enter(Phase::Committing(permit));
     }
 
-    /// The labels of committed loads of which no record speaks since the last one was [recorded](Self::recorded): of an epoch that was
-    /// over without its mark.
+    /// Returns the labels of committed loads that no checkpoint lists since the last one was
+    /// [recorded](Self::recorded). They belong to an epoch that finished without being marked as committed.
     pub fn superseded(&self) -> impl Iterator<Item = &str> {
         self.superseded.iter().map(String::as_str)
     }
 
-    /// A load is committed (or visible).
+    /// Reports that a load is committed or visible.
     pub fn committed(&mut self, id: LoadId) {
         if let Some(load) = self.loads.get_mut(&id) {
             load.committed = true;
         }
     }
 
-    /// The record is marked committed: the epoch is over.
+    /// Reports that the checkpoint is marked as committed, which finishes the epoch.
     pub fn marked(&mut self) {
         let epoch = if self.unmarked.as_ref().is_some_and(|last| last.marking) {
             let done = self.recorded_parts().flat_map(|late| late.loads.clone()).collect::<Vec<_>>();

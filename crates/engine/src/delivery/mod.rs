@@ -1,7 +1,9 @@
-//! Exactly-once delivery as pure decisions: epochs, the order record-before-commit, and what a restart does.
+//! The logic of exactly-once delivery, without I/O: epochs, checkpointing before committing, and recovery after a
+//! restart.
 //!
-//! One epoch: every load PRECOMMITTED, then its record durable, then every transaction committed by id, then the record
-//! marked committed. The next epoch fills and uploads meanwhile, but its record waits for that mark.
+//! In each epoch, all loads are PRECOMMITTED, the checkpoint (the *record*) is made durable, every transaction is
+//! committed by ID, and the checkpoint is marked as committed. The next epoch fills and uploads concurrently, but its
+//! checkpoint waits for that mark.
 
 mod atomic;
 mod epoch;

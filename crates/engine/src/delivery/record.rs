@@ -1,14 +1,16 @@
+//! The checkpoint of an epoch and its parts.
+
 use serde::{Deserialize, Serialize};
 
 use crate::key::KeyRange;
 use crate::offset::{TargetOffset, XaCheckpoint};
 
-/// A target table: the number the state gave it at first sight. Part of its labels.
+/// The number of a target table, assigned when it is first stored. It is part of the target's labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct TargetNo(pub u32);
 
-/// How a target keeps rows.
+/// How a target stores changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(clippy::exhaustive_enums, reason = "every decision must handle both")]
@@ -36,35 +38,35 @@ impl core::fmt::Display for TableMode {
     }
 }
 
-/// One load within one era.
+/// Identifies a load within one era.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LoadId {
     /// The epoch it belongs to.
     pub epoch: u64,
     /// Its target.
     pub target: TargetNo,
-    /// Its number among the target's loads of the epoch, from 0: the order in which they are committed.
+    /// Its index among the target's loads in the epoch, from 0. Loads are committed in this order.
     pub part: u16,
 }
 
-/// Where a target stands right after a load.
+/// A target's progress immediately after a load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadEnd {
-    /// Everything at or before this place that concerns the Done ranges is in this load or an earlier one.
+    /// All changes to the Done ranges up to and including this position are in this load or an earlier one.
     pub coordinate: TargetOffset,
     /// Done ranges.
     #[serde(with = "range_text")]
     pub done: Vec<KeyRange>,
 }
 
-/// A load of an epoch, PRECOMMITTED when the record is written.
+/// A load of an epoch. It is PRECOMMITTED when the checkpoint is written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadRecord {
-    /// Which load.
+    /// The load's ID.
     pub id: LoadId,
     /// Its label.
     pub label: String,
-    /// Doris' transaction id; 0 ([`LoadRecord::AHEAD`]) of one that is sent only once the record is durable.
+    /// The Doris transaction ID, or 0 ([`LoadRecord::AHEAD`]) if the load is sent only after the checkpoint is durable.
     pub txn: u64,
     /// First and last sequence number in it.
     pub seq: (i64, i64),
@@ -72,25 +74,25 @@ pub struct LoadRecord {
     pub rows: u64,
     /// The target's mode.
     pub mode: TableMode,
-    /// Where the target stands after it.
+    /// The target's progress after this load.
     pub end: LoadEnd,
-    /// The next load of the target was cut with it: only both bring the target to the end.
+    /// The target's next load was cut from the same batch. The target reaches `end` only when both are committed.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub more: bool,
-    /// Its rows are visible in a staging table. One transaction moves those of all such loads of the epoch.
+    /// The rows are visible in a staging table. One transaction moves the rows of all staged loads of the epoch.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub staged: bool,
 }
 
 impl LoadRecord {
-    /// The transaction id of a load that was written ahead: its bytes are durable, its label tells what became of it.
+    /// The transaction ID of a write-ahead load. Its bytes are stored durably, and its outcome is looked up by label.
     pub const AHEAD: u64 = 0;
 }
 
 /// The durable state of a target.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TargetState {
-    /// Where it stands, if that is not where the stream stands.
+    /// The target's position, if it differs from the stream's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ahead: Option<TargetOffset>,
     /// Done ranges.
@@ -101,24 +103,24 @@ pub struct TargetState {
     pub may_hold_more: bool,
 }
 
-/// What an epoch does to a target.
+/// How an epoch changes a target's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TargetChange {
     /// The target.
     pub target: TargetNo,
     /// Its state before the epoch.
     pub previous: TargetState,
-    /// Its state after it.
+    /// Its state after the epoch.
     pub next: TargetState,
 }
 
-/// What an epoch does to what is known of XA transactions.
+/// How an epoch changes the XA state.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct XaChange {
-    /// For a restart anywhere before the epoch's end.
+    /// The state for a restart anywhere before the end of the epoch.
     #[serde(default, skip_serializing_if = "XaCheckpoint::is_empty")]
     pub previous: XaCheckpoint,
-    /// For one at its end.
+    /// The state for a restart at the end of the epoch.
     #[serde(default, skip_serializing_if = "XaCheckpoint::is_empty")]
     pub next: XaCheckpoint,
 }
@@ -129,7 +131,7 @@ impl XaChange {
     }
 }
 
-/// The write-ahead record of one epoch.
+/// The checkpoint of one epoch, written before its loads are committed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochRecord {
     /// The epoch.
@@ -138,24 +140,24 @@ pub struct EpochRecord {
     pub era: u32,
     /// Whether every load is known to be committed.
     pub committed: bool,
-    /// Where the stream stood before the epoch.
+    /// The stream's position before the epoch.
     pub previous: TargetOffset,
-    /// Where it stands after it.
+    /// The stream's position after the epoch.
     pub next: TargetOffset,
-    /// Targets whose state changes beyond moving along with the stream, and every target with a load.
+    /// All targets that have a load, or whose state changes other than by advancing with the stream.
     pub targets: Vec<TargetChange>,
     /// Its loads, by target and part.
     pub loads: Vec<LoadRecord>,
     /// Bytes of the output file that belong to this and earlier epochs (jsonl to a file).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output_bytes: Option<u64>,
-    /// What a restart has to know of XA transactions.
+    /// The XA state that a restart needs.
     #[serde(default, skip_serializing_if = "XaChange::is_empty")]
     pub xa: XaChange,
 }
 
-/// Proof that an epoch's record is durable and its writer's era is still the stored one. Only a store can make one, and
-/// nothing is committed without it.
+/// Shows that an epoch's checkpoint is durable and that its writer's era is still the stored one. Only a store can
+/// create a permit, and no load is committed without one.
 #[derive(Debug)]
 pub struct CommitPermit {
     epoch: u64,

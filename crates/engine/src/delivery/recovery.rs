@@ -1,28 +1,29 @@
-//! What a restart does with the last durable record: a pure function of what Doris and the data say.
+//! Plans the recovery from the last checkpoint, based on the transaction states and rows in Doris. This module does no
+//! I/O.
 
 use std::collections::BTreeMap;
 
 use crate::delivery::{EpochRecord, LoadRecord, SourceOffset, TableMode, TargetNo, TargetOffset, TargetState};
 
-/// What is known of a transaction, by its id.
+/// The state of a Doris transaction, looked up by its ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "every state of Doris' state machine must be decided")]
 pub enum TxnFact {
     /// Its rows can be read.
     Visible,
-    /// It will be visible.
+    /// It is committed and will become visible.
     Committed,
     /// It waits for commit or abort.
     PreCommitted,
     /// Its load never finished.
     Prepare,
-    /// Its rows are dropped.
+    /// It was aborted, and its rows were discarded.
     Aborted,
-    /// Nothing is known of it any more: purged, or never begun.
+    /// Doris does not know it: it was purged or never started.
     Gone,
 }
 
-/// What became of a load.
+/// The outcome of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "every fate must be decided")]
 pub enum LoadFate {
@@ -30,16 +31,17 @@ pub enum LoadFate {
     Done,
     /// It can be committed now.
     Commit,
-    /// Ask the table whether a row within the load's sequence range exists.
+    /// The table must be queried for a row within the load's sequence range.
     AskData,
-    /// Its rows are not in the table, unless `maybe`.
+    /// Its rows are not in the table. If `maybe` is set, this is not certain.
     Lost {
-        /// It may have been committed and then forgotten.
+        /// Doris may have committed the load and then forgotten it.
         maybe: bool,
     },
 }
 
-/// The fate of a load in a table of `mode`. `rows_seen`: the answer to [`LoadFate::AskData`].
+/// Returns the outcome of a load into a table of `mode`. `rows_seen` is the result of the query that
+/// [`LoadFate::AskData`] requests.
 #[must_use]
 pub const fn fate(mode: TableMode, fact: TxnFact, rows_seen: Option<bool>) -> LoadFate {
     match (fact, mode, rows_seen) {
@@ -54,8 +56,8 @@ pub const fn fate(mode: TableMode, fact: TxnFact, rows_seen: Option<bool>) -> Lo
     }
 }
 
-/// Whether a restart aborts a transaction that the last record does not commit: it is open, and a run of an earlier era began
-/// it. (One that is done already has its rows from a record before the last; a finished one needs nothing.)
+/// Whether a restart must abort a transaction: it is open, a run of an earlier era began it, and the last checkpoint
+/// does not list it. Loads of older checkpoints are already done, and finished transactions need no action.
 #[must_use]
 pub const fn is_leftover(fact: TxnFact, earlier_era: bool, in_record: bool) -> bool {
     matches!(fact, TxnFact::Prepare | TxnFact::PreCommitted) && earlier_era && !in_record
@@ -65,33 +67,34 @@ pub const fn is_leftover(fact: TxnFact, earlier_era: bool, in_record: bool) -> b
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "every action must be carried out")]
 pub enum LoadAction {
-    /// Nothing.
+    /// Do nothing.
     Keep,
     /// Commit it by id.
     Commit,
-    /// Abort it by id: an earlier load of its table is lost.
+    /// Abort it by ID, because an earlier load of its table was lost.
     Abort,
 }
 
-/// One target after a restart.
+/// The recovery plan for one target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetPlan {
     /// The target.
     pub target: TargetNo,
-    /// Its loads in order, each with what to do. Commits come before the state is made durable.
+    /// Its loads in order, each with an action. The commits happen before the state is made durable.
     pub actions: Vec<(u64, LoadAction)>,
-    /// Where it resumes, always with its own place.
+    /// The state from which it resumes, always with an explicit position.
     pub resume: TargetState,
 }
 
-/// What a restart does.
+/// The actions that a restart must take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveryPlan {
-    /// Every target of the record.
+    /// One plan for every target in the checkpoint.
     pub targets: Vec<TargetPlan>,
 }
 
-/// A load is visible although an earlier load of the same append table is lost: rows would come twice or never.
+/// A load is visible although an earlier load of the same append target was lost. Resuming would duplicate or lose
+/// rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Inconsistent {
     /// The table.
@@ -102,10 +105,10 @@ pub struct Inconsistent {
     pub visible: String,
 }
 
-/// The plan for `record`, given the fate of each of its loads (by transaction id).
+/// Returns the plan for `record`, given the outcome of each of its loads by transaction ID.
 ///
 /// # Errors
-/// [`Inconsistent`], which no correct Doris and no correct state can cause.
+/// [`Inconsistent`], which cannot occur if Doris and the state are correct.
 pub fn plan(record: &EpochRecord, fates: &BTreeMap<u64, LoadFate>) -> Result<RecoveryPlan, Inconsistent> {
     let mut targets = Vec::with_capacity(record.targets.len());
     for change in &record.targets {
@@ -174,7 +177,7 @@ fn plan_target(
     Ok(TargetPlan { target, actions, resume })
 }
 
-/// The place at which the one stream restarts: what every target has behind it.
+/// Returns the position at which the shared stream restarts: the transactions that every target has received.
 #[must_use]
 pub fn smallest<'a>(places: impl IntoIterator<Item = &'a TargetOffset>) -> Option<SourceOffset> {
     // Places of one stream are nested; the intersection is the smallest of them and is right even if they were not.

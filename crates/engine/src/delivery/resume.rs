@@ -1,10 +1,13 @@
+//! Finds the position from which the stream resumes after a restart.
+
 use std::collections::BTreeMap;
 
 use crate::delivery::{TargetNo, TargetOffset, TargetState, smallest};
 
-/// Where the one stream restarts: at the smallest place of all targets. Their states are made relative to it.
+/// Returns the position at which the shared stream restarts, which is the lowest position of all targets. Makes the
+/// targets' states relative to it.
 ///
-/// `stream` is where the stream stood in the last state: where a target without a place of its own stands.
+/// `stream` is the stored position of the stream. It applies to every target without an explicit position.
 pub fn resume(stream: &TargetOffset, targets: &mut BTreeMap<TargetNo, TargetState>) -> TargetOffset {
     for state in targets.values_mut() {
         state.ahead.get_or_insert_with(|| stream.clone());
