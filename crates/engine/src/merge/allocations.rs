@@ -1,4 +1,4 @@
-//! What a row change costs in allocations from its packet to its verdict: nothing, unless it is held.
+//! Tests that processing a row change, from its packet to its verdict, allocates no memory unless the change is held.
 
 use std::cell::Cell;
 

@@ -1,4 +1,4 @@
-//! A chunk that is being read: what the stream held for it, and how the two become one.
+//! Holds the binlog changes for a chunk that is being read, and applies them to the chunk's rows.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +11,9 @@ use crate::merge::{GroupId, Key, KeyRange, Watermark};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ChangeKind {
-    /// The key has this row from now on (insert, or update in place).
+    /// An insert, or an update that keeps the key.
     Put,
-    /// The key is gone.
+    /// The row with this key is deleted.
     Delete,
 }
 
@@ -30,7 +30,7 @@ struct Held<R> {
     bytes: usize,
 }
 
-/// Puts a change of some columns (second) onto the row that was there.
+/// Applies a partial row (the second argument) to the existing row (the first).
 pub type Onto<R> = fn(R, R) -> R;
 
 /// Where a chunk stands. The steps are in the order in which they must happen.

@@ -1,13 +1,14 @@
-//! Tables that no key leads through: read in one piece, by one SELECT whose snapshot began while nobody could write to them.
+//! Merges full table scans into the stream. A table without a usable key is read with one SELECT, whose snapshot starts
+//! while a lock blocks all writers.
 //!
-//! Such a table has no ranges to walk and no keys by which held changes could be put over rows that were read, so nothing is
-//! held. The lock makes the place in the log exact: a transaction that changes the table is in the snapshot if and only if it
-//! ends at or below `hw`. Later changes are emitted at once, with sequence numbers above those of all rows of the snapshot,
-//! whenever these come. Until every row is there the target means nothing: nothing of the table is Done, and a run that ends
-//! before leaves a target that is emptied and filled anew.
+//! Such a table has no key ranges, and changes cannot be applied to its rows by key, so no changes are held. The lock
+//! makes the binlog position exact: a transaction that changes the table is in the snapshot if and only if it ends at
+//! or before `hw`. Later changes are emitted immediately, with higher sequence numbers than all snapshot rows, even
+//! those that are sent later. The target is unusable until all rows have arrived. No range is Done before that, and if
+//! the run ends early, the target is emptied and loaded again.
 //!
-//! [`Merge::open_whole`] while the lock is held; the rows in any number of epochs; [`Merge::whole_read`] after the last one;
-//! [`Merge::finish_whole`] between transactions.
+//! Call [`Merge::open_whole`] while the lock is held, and send the rows in any number of epochs. Call
+//! [`Merge::whole_read`] after the last row, and [`Merge::finish_whole`] between transactions.
 
 use std::collections::BTreeSet;
 
@@ -16,17 +17,17 @@ use millstream_binlog::Position;
 use crate::merge::{Broken, DropRule, GroupId, KeyRange, Merge, RangeState, Verdict};
 use crate::offset::Xid;
 
-/// Which changes of a table wait until every row of its snapshot is in the output, and follow in their order. It depends on what
-/// its target does with the order in which rows come.
+/// Which changes of a table are deferred until all its snapshot rows are in the output. They are then sent in their
+/// original order. The policy depends on how the target handles the order of arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "each is something that a sink must do")]
 pub enum DeferPolicy {
-    /// None: the target keeps every row, and their numbers say which came first.
+    /// No changes. The target keeps every row, and the sequence numbers give the order.
     Nothing,
-    /// Deletes. The target compares numbers, but does not remember for ever that a row was deleted: an older row that came after
-    /// that would be there again, for good.
+    /// Only deletes. The target compares sequence numbers, but eventually forgets deleted rows. An older row that
+    /// arrived after that would reappear permanently.
     Deletes,
-    /// All: the target is read in the order in which rows come.
+    /// All changes. Consumers read the target in the order of arrival.
     Everything,
 }
 
@@ -42,16 +43,19 @@ pub(crate) struct Whole {
 }
 
 impl<R> Merge<R> {
-    /// Nobody can write to the table now, its snapshot has begun, and the log ends at `hw`. `false`: it may not be read now.
+    /// Starts a full table scan. The table must be locked, its snapshot started, and `hw` the end of the binlog.
+    /// Returns `false` if the table may not be read now.
     ///
-    /// This alone need not wait for the end of a transaction: one that is open in the stream and changes the table is in the log,
-    /// so it had ended before the lock was given, and all of it is at or below `hw`.
+    /// Unlike the calls for chunks, this one may be made inside a transaction. If the stream's open transaction changes
+    /// the table, it is already in the binlog. It therefore ended before the lock was granted, and lies entirely at or
+    /// before `hw`.
     pub fn open_whole(&mut self, table: GroupId, hw: Position) -> bool {
         self.open_whole_with(table, hw, BTreeSet::new())
     }
 
-    /// The same where the server may show rows before it logs them: `seen` are the XA transactions that were prepared under the lock,
-    /// which is only given once those that have changed the table are visible.
+    /// Starts a full table scan on a server that may make rows visible before it writes them to the binlog. `seen`
+    /// lists the XA transactions that were prepared while the lock was held. The lock is granted only after those that
+    /// changed the table are visible.
     pub fn open_whole_with(&mut self, table: GroupId, hw: Position, seen: BTreeSet<Xid>) -> bool {
         let passed = self.is_start_passed();
         let Some(t) = self.tables.get_mut(table) else { return false };
@@ -64,14 +68,14 @@ impl<R> Merge<R> {
         true
     }
 
-    /// Whether the table is being read in one piece.
+    /// Whether a full table scan of the table is in progress.
     #[must_use]
     pub fn reads_whole(&self, table: GroupId) -> bool {
         self.tables.get(table).is_some_and(|t| t.whole.is_some())
     }
 
-    /// The verdict about a change of a table that is being read in one piece, in an event that ends at `at`; `None` of any other
-    /// table.
+    /// Returns the verdict for a change in an event that ends at `at`, or `None` if no full table scan of the table is
+    /// in progress.
     #[must_use]
     pub fn judge_whole(&self, table: GroupId, at: &Position) -> Option<Verdict> {
         let whole = self.tables.get(table)?.whole.as_ref()?;
@@ -80,7 +84,7 @@ impl<R> Merge<R> {
         Some(if seen { Verdict::Drop(DropRule::BelowHighWatermark) } else { Verdict::Emit })
     }
 
-    /// Whether a change that was judged by [`Self::judge_whole`] to be emitted waits for the rows.
+    /// Whether a change that [`Self::judge_whole`] decided to emit must be deferred until the scan is complete.
     #[must_use]
     pub fn is_behind_rows(&self, waits: DeferPolicy, delete: bool) -> bool {
         match waits {
@@ -90,12 +94,14 @@ impl<R> Merge<R> {
         }
     }
 
-    /// XA transactions that are prepared, as far as the stream tells, and whose rows of the table its snapshot has.
+    /// Returns the XA transactions that are still prepared according to the stream, but whose changes the table's
+    /// snapshot already contains.
     pub fn seen_whole(&self, table: GroupId) -> impl Iterator<Item = &Xid> {
         self.tables.get(table).and_then(|t| t.whole.as_ref()).into_iter().flat_map(|whole| &whole.seen)
     }
 
-    /// An XA PREPARE of `xid`, in an event that ends at `at`: behind a snapshot the id is another transaction's than the one it saw.
+    /// Reports an XA PREPARE of `xid` in an event that ends at `at`. If it comes after a snapshot, the ID was reused by
+    /// a transaction that the snapshot did not see.
     pub fn prepared(&mut self, xid: &Xid, at: &Position) {
         for table in &self.index.whole {
             if let Some(whole) =
@@ -106,15 +112,15 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Every row of the table's snapshot is in the output.
+    /// Reports that all rows of the table's snapshot are in the output.
     pub fn whole_read(&mut self, table: GroupId) {
         if let Some(whole) = self.tables.get_mut(table).and_then(|t| t.whole.as_mut()) {
             whole.read = true;
         }
     }
 
-    /// Tables of which every row is in the output and whose snapshot the stream has reached, between transactions. Once what
-    /// waited for the rows is in the output too, [`finish_whole`](Self::finish_whole).
+    /// Between transactions, returns the tables whose rows are all in the output and whose snapshot position the stream
+    /// has reached. Emit their deferred changes, then call [`finish_whole`](Self::finish_whole).
     pub fn whole_due(&self) -> impl Iterator<Item = GroupId> + '_ {
         let reached = |whole: &Whole| self.position.as_ref().is_some_and(|at| whole.hw <= *at);
         let due = move |whole: &Whole| whole.read && reached(whole);
@@ -123,7 +129,7 @@ impl<R> Merge<R> {
         self.index.whole.iter().copied().filter(move |id| between && whole(*id).is_some_and(due))
     }
 
-    /// All of the table is Done.
+    /// Marks the whole table as Done.
     pub fn finish_whole(&mut self, table: GroupId) {
         if let Some(t) = self.tables.get_mut(table)
             && t.whole.take().is_some()
@@ -134,8 +140,8 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Tables whose snapshot is ahead of the stream. The server may have lost the end of its log with the connection: then what the
-    /// snapshot saw never was.
+    /// Returns the tables whose snapshot is ahead of the stream. After a lost connection, the server may have lost the
+    /// end of its binlog, so these snapshots may contain transactions that no longer exist.
     pub fn whole_ahead(&self) -> impl Iterator<Item = GroupId> + '_ {
         let ahead = |whole: &Whole| self.position.as_ref().is_none_or(|at| *at < whole.hw);
         self.tables.iter().filter(move |(_, t)| t.whole.as_ref().is_some_and(ahead)).map(|(id, _)| id)

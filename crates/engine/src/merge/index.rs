@@ -1,4 +1,4 @@
-//! The tables that need attention, so that nothing has to look at all of them.
+//! Indexes the tables that need attention, so that no operation has to visit all tables.
 
 use std::collections::BTreeSet;
 

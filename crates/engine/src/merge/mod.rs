@@ -1,15 +1,23 @@
-//! Weaves chunks into the stream: which change is emitted, held or dropped, and when a chunk enters the output.
+//! Merges snapshot chunks into the binlog stream. Decides whether each change is emitted, held or dropped, and when a
+//! chunk enters the output.
 //!
-//! Pure. The driver feeds the stream's transactions and the chunk readers' results, and asks for verdicts. Calls about
-//! chunks (`open`, `fence`, `read`, `entry`) belong between transactions: a transaction is judged as a whole, so D
-//! never holds half of one.
+//! This module does no I/O. The driver passes in the stream's transactions and the chunk readers' results, and asks for
+//! verdicts. The documentation uses these abbreviations:
 //!
-//! The order of one chunk: [`Merge::open`] marks its range and returns D; the driver reads LW until [`Merge::fence`]
-//! takes it; then the SELECT in a new read view; then HW; then [`Merge::read`]. [`Merge::entry`] hands the chunk out
-//! at the first transaction boundary at or after HW. [`Merge::abandon`] is always safe. A chunk that enters at once
-//! (`snapshot.backfill = "skip"`) has no HW: [`Merge::read_at_once`].
+//! - LW, HW: the low and high watermarks of a chunk.
+//! - D: the transactions that the stream had processed when a chunk was opened.
+//! - S0: the transactions that precede the start of the stream.
+//! - P0: the start position that the stream must pass before any chunk is opened.
 //!
-//! The rules and why each is needed: `docs/internals/exactly-once.md`.
+//! Calls about chunks (`open`, `fence`, `read`, `entry`) must be made between transactions, so that D never contains
+//! part of a transaction.
+//!
+//! For each chunk, [`Merge::open`] marks the range and returns D. The driver reads LW until [`Merge::fence`] accepts
+//! it, runs the SELECT in a new read view, reads HW, and calls [`Merge::read`]. [`Merge::entry`] returns the chunk at
+//! the first transaction boundary at or after HW. [`Merge::abandon`] is safe at any time. With
+//! `snapshot.backfill = "skip"`, a chunk has no HW and enters immediately; see [`Merge::read_at_once`].
+//!
+//! `docs/internals/exactly-once.md` explains the rules and why each is needed.
 
 mod chunk;
 mod full_scan;
@@ -33,7 +41,7 @@ pub use xa::{Decision, RecentXaDecisions, XaCheckpoint, XaCommit, XaPlaces, XaTr
 
 use crate::delivery::{SourceOffset, TargetOffset, TargetState, TxnId};
 
-/// A table (or a group of targets of one table that stand at the same place) within one run.
+/// Identifies, within one run, a table or a group of its targets that are at the same position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(pub u32);
 
@@ -57,23 +65,23 @@ pub type XaDecided = RecentXaDecisions;
 #[deprecated(note = "renamed to XaCheckpoint")]
 pub type XaPlace = XaCheckpoint;
 
-/// A chunk within one run. Later chunks have greater numbers.
+/// Identifies a chunk within one run. Later chunks have higher numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ChunkId(pub u64);
 
-/// Why a change was dropped. Each is counted by name.
+/// Why a change was dropped. Each rule has its own counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum DropRule {
-    /// Its range is Unread: the chunk to come sees it.
+    /// Its range is Unread, so a later chunk will see it.
     Unread,
     /// The chunk's SELECT saw it: its transaction is in LW.
     InLowWatermark,
-    /// Held, and then folded into its chunk.
+    /// It was held, and then applied to its chunk.
     Held,
-    /// At or below the place up to which its table was delivered before a restart.
+    /// It was already delivered before a restart.
     AlreadyDelivered,
-    /// At or below its range's own watermark.
+    /// It is at or before the watermark of its range.
     BelowHighWatermark,
 }
 
@@ -95,41 +103,41 @@ impl DropRule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
-    /// It goes to the sink.
+    /// The change is sent to the sink.
     Emit,
-    /// It does not; a held change is counted under [`DropRule::Held`].
+    /// The change is not sent. A held change is counted under [`DropRule::Held`].
     Drop(DropRule),
 }
 
-/// What a SELECT covered of the range it was asked for.
+/// How much of the requested range a SELECT covered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Covered {
-    /// It was cut by rows or bytes: everything up to the last row kept.
+    /// The SELECT reached a row or byte limit. It covered the range up to this key, that of the last row kept.
     UpTo(Key),
-    /// It was not cut: the whole range.
+    /// The SELECT covered the whole range.
     ToEnd,
 }
 
-/// A chunk at its entry: emit the rows, all in one epoch.
+/// A chunk that enters the output. All its rows must be emitted in one epoch.
 #[derive(Clone, Debug)]
 pub struct Entry<R> {
     /// The table.
     pub table: GroupId,
     /// The chunk.
     pub chunk: ChunkId,
-    /// What is Done from now on.
+    /// The range that is now Done.
     pub range: KeyRange,
     /// Rows in key order.
     pub rows: Vec<(Key, R)>,
 }
 
-/// A chunk that has just been marked.
+/// A chunk that has just been opened.
 #[derive(Clone, Debug)]
 pub struct Opening {
     /// The chunk.
     pub chunk: ChunkId,
-    /// D: LW must cover it.
+    /// The transactions processed so far (D). LW must cover them.
     pub covers: SourceOffset,
 }
 
@@ -146,7 +154,7 @@ struct Table {
     whole: Option<full_scan::Whole>,
 }
 
-/// The state of all tables of one run.
+/// The merge state of all tables in one run.
 pub struct Merge<R> {
     rules: Rules,
     tables: Tables,
@@ -168,7 +176,7 @@ pub struct Merge<R> {
 }
 
 impl<R> Merge<R> {
-    /// A merge that begins at `start` (S0 or a checkpoint's place). `start_fence` is P0.
+    /// Creates a merge that begins at `start`, which is S0 or a checkpoint's position. `start_fence` is P0.
     #[must_use]
     pub const fn new(start: SourceOffset, start_fence: Option<Position>, rules: Rules) -> Self {
         Self {
@@ -187,14 +195,14 @@ impl<R> Merge<R> {
         }
     }
 
-    /// LW says nothing about XA decisions (`ChunkReadMode::covers_xa`): none counts as in LW. (One that is in D was judged before
-    /// the chunk's mark, and is not judged again.)
+    /// Declares that LW does not cover XA decisions (`ChunkReadMode::covers_xa`), so none is treated as part of LW. A
+    /// decision in D was processed before the chunk was opened, and is not processed again.
     pub const fn lw_lacks_xa(&mut self) {
         self.lw_covers_xa = false;
     }
 
-    /// Adds a table with what is Done of it. `keep_emitting`: the sink may hold more than that. `ahead`: it was
-    /// delivered up to there, beyond where the stream begins.
+    /// Adds a table with its Done ranges. `keep_emitting` means that the sink may hold rows outside them. `ahead` is
+    /// the position up to which the table was delivered, if that is after the start of the stream.
     pub fn add_table(&mut self, table: GroupId, done: &[KeyRange], keep_emitting: bool, ahead: Option<TargetOffset>) {
         let ranges = RangeSet::with_done(done);
         let keep_emitting = keep_emitting && !ranges.is_live();
@@ -203,7 +211,7 @@ impl<R> Merge<R> {
         self.reindex(table);
     }
 
-    /// Forgets a table: its chunks are given up, and nothing of it is judged any more.
+    /// Removes a table and abandons its chunks. Its changes are no longer processed.
     pub fn drop_table(&mut self, table: GroupId) {
         let of_table: Vec<ChunkId> = self.chunks.iter().filter(|(_, c)| c.table == table).map(|(id, _)| *id).collect();
         for chunk in of_table {
@@ -214,8 +222,8 @@ impl<R> Merge<R> {
         self.reindex(table);
     }
 
-    /// Every key of a table is Unread again, between transactions, whatever it was; its chunks are given up. `keep_emitting`:
-    /// the sink keeps what it holds of it. Make that durable first.
+    /// Resets all keys of a table to Unread and abandons its chunks. `keep_emitting` means that the sink keeps its
+    /// existing rows. Make the reset durable first, and call this between transactions.
     pub fn restart(&mut self, table: GroupId, keep_emitting: bool) {
         let chunks: Vec<ChunkId> = self.chunks.iter().filter(|(_, c)| c.table == table).map(|(id, _)| *id).collect();
         for chunk in chunks {
@@ -229,13 +237,13 @@ impl<R> Merge<R> {
         self.reindex(table);
     }
 
-    /// Transactions judged so far: S0 and all that ended since.
+    /// Returns the transactions processed so far: S0 and all that have ended since.
     #[must_use]
     pub const fn judged(&self) -> &SourceOffset {
         &self.judged
     }
 
-    /// Where the stream is.
+    /// Returns the stream's position.
     #[must_use]
     pub const fn position(&self) -> Option<&Position> {
         self.position.as_ref()
@@ -247,7 +255,7 @@ impl<R> Merge<R> {
         self.tables.get(table).map(|t| &t.ranges)
     }
 
-    /// The ranges a checkpoint may call Done.
+    /// Returns the ranges that a checkpoint may store as Done.
     #[must_use]
     pub fn durable_ranges(&self, table: GroupId) -> Vec<KeyRange> {
         let reading_too = !self.rules.hold(Broken::OnlyDoneDurable);
@@ -266,14 +274,14 @@ impl<R> Merge<R> {
         self.tables.get(table).is_some_and(|t| t.ranges.is_live())
     }
 
-    /// Whether a change's key decides what becomes of it: not while the table is one Unread or one Done range. Without need
-    /// any key will do for [`Merge::change`].
+    /// Whether the verdict for a change depends on its key. It does not while the table is a single Unread or Done
+    /// range; any key can then be passed to [`Merge::change`].
     #[must_use]
     pub fn needs_key(&self, table: GroupId) -> bool {
         self.tables.get(table).is_some_and(|t| t.ranges.needs_key())
     }
 
-    /// Tables of which anything is read, or which a sink may hold rows of.
+    /// Returns the tables whose snapshot has started, or for which the sink may hold rows.
     pub fn started(&self) -> impl Iterator<Item = GroupId> + '_ {
         let is_started = |t: &Table| t.keep_emitting || t.ranges.iter().any(|(_, state)| *state != RangeState::Unread);
         self.tables.iter().filter(move |(_, t)| is_started(t)).map(|(id, _)| id)
@@ -285,7 +293,7 @@ impl<R> Merge<R> {
         self.tables.get(table).is_some_and(|t| t.keep_emitting)
     }
 
-    /// Up to where the table was delivered, while the stream is still behind that.
+    /// Returns the position up to which the table was delivered, if the stream has not reached it yet.
     #[must_use]
     pub fn ahead(&self, table: GroupId) -> Option<&TargetOffset> {
         self.tables.get(table).and_then(|t| t.ahead.as_ref())
@@ -297,8 +305,9 @@ impl<R> Merge<R> {
         !self.index.ahead.is_empty()
     }
 
-    /// Where a table stands when the stream is at `here`: the end of a load that is cut here. A table that was delivered
-    /// further before a restart has behind it what either has. Ask [`Merge::may_cut`] first.
+    /// Returns a table's position when the stream is at `here`, which is the end position of a load that is cut here.
+    /// If the table was delivered further before a restart, the result is the union of both positions. Check
+    /// [`Merge::may_cut`] first.
     #[must_use]
     pub fn place(&self, table: GroupId, here: TargetOffset) -> TargetOffset {
         match self.ahead(table) {
@@ -307,8 +316,9 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Whether a load of the table may be cut here. Not inside one transaction while the table was delivered up to inside
-    /// of another one (after a failover that swapped the two): one place cannot say that.
+    /// Whether a load of the table may be cut here. It may not be cut inside one transaction while another is partly
+    /// delivered, because a position can describe only one partial transaction. This can occur after a failover that
+    /// swapped the two.
     #[must_use]
     pub fn may_cut(&self, table: GroupId) -> bool {
         let inside = self.ahead(table).and_then(|a| a.partial.as_ref());
@@ -322,7 +332,7 @@ impl<R> Merge<R> {
         TargetState { ahead, done: self.durable_ranges(table), may_hold_more: self.keeps_emitting(table) }
     }
 
-    /// Whether a chunk of the table may be opened now: the start fence is passed and the stream has reached the table.
+    /// Whether a chunk of the table may be opened now: the stream has passed P0 and has reached the table's position.
     #[must_use]
     pub fn may_open(&self, table: GroupId) -> bool {
         let fence = self.is_start_passed() || !self.rules.hold(Broken::StartFence);
@@ -344,7 +354,8 @@ impl<R> Merge<R> {
         self.ranges(table).map_or_else(Vec::new, |r| r.matching(|s| *s == RangeState::Unread))
     }
 
-    /// Puts a bound into an Unread range, so that two workers can share it. `false` if the key is not in one.
+    /// Splits an Unread range at `key`, so that two readers can share it. Returns `false` if the key is not in an
+    /// Unread range.
     pub fn cut(&mut self, table: GroupId, key: &Key) -> bool {
         let Some(t) = self.tables.get_mut(table) else { return false };
         let unread = *t.ranges.state(key) == RangeState::Unread;
@@ -362,7 +373,7 @@ impl<R> Merge<R> {
         self.current.is_none() || !self.rules.hold(Broken::BetweenTransactions)
     }
 
-    /// Marks `range` Reading and takes D. `None` when it may not be opened now or is not wholly Unread.
+    /// Marks `range` as Reading and captures D. Returns `None` if it may not be opened now or is not entirely Unread.
     pub fn open(&mut self, table: GroupId, range: KeyRange) -> Option<Opening> {
         let unread = self.ranges(table).is_some_and(|ranges| ranges.is_one(&range, &RangeState::Unread));
         if !self.may_open(table) || !unread || self.reads_whole(table) {
@@ -376,19 +387,22 @@ impl<R> Merge<R> {
         Some(Opening { chunk, covers })
     }
 
-    /// Takes a chunk's LW. `false`: it does not cover D yet (read it again), or the chunk is gone ([`Merge::is_open`]).
+    /// Sets a chunk's LW. Returns `false` if LW does not cover D yet and must be read again, or if the chunk was
+    /// abandoned (see [`Merge::is_open`]).
     pub fn fence(&mut self, chunk: ChunkId, lw: SourceOffset) -> bool {
         let must_cover = self.rules.hold(Broken::LwCoversD);
         self.chunks.get_mut(&chunk).is_some_and(|c| c.fence(lw, must_cover).is_ok())
     }
 
-    /// Takes a chunk's rows (in key order) and HW. What was not covered is Unread again. `false`: the chunk is gone.
+    /// Sets a chunk's rows, in key order, and its HW. Any part of the range that was not covered becomes Unread again.
+    /// Returns `false` if the chunk was abandoned.
     pub fn read(&mut self, chunk: ChunkId, rows: Vec<(Key, R)>, covered: Covered, hw: Position) -> bool {
         self.take(chunk, rows, covered, Some(hw))
     }
 
-    /// The same for a chunk that waits for no HW: it enters at the next transaction boundary, and what its SELECT saw beyond
-    /// LW is emitted again when the stream comes to it. At least once, and the last change of every key wins.
+    /// Sets the rows of a chunk that has no HW. The chunk enters at the next transaction boundary, and changes after LW
+    /// that its SELECT saw are emitted again when the stream reaches them. Delivery is at least once, and the last
+    /// change of every key wins.
     pub fn read_at_once(&mut self, chunk: ChunkId, rows: Vec<(Key, R)>, covered: Covered) -> bool {
         self.take(chunk, rows, covered, None)
     }
@@ -409,15 +423,17 @@ impl<R> Merge<R> {
         c.read(range, rows, hw)
     }
 
-    /// Whether a chunk stays out although the stream has reached its HW. Its SELECT may have seen what the log does not have yet: what
-    /// comes of that until the chunk enters is put over its rows, as all that is held.
+    /// Sets whether a chunk is kept from entering although the stream has reached its HW. This is needed if its SELECT
+    /// may have seen changes that are not in the binlog yet. Those that arrive before the chunk enters are applied to
+    /// its rows like all held changes.
     pub fn hold_back(&mut self, chunk: ChunkId, held_back: bool) {
         if let Some(c) = self.chunks.get_mut(&chunk) {
             c.held_back = held_back;
         }
     }
 
-    /// Gives a chunk up: its range is Unread again and what was held for it is forgotten. `false`: it is gone already.
+    /// Abandons a chunk: its range becomes Unread again, and its held changes are discarded. Returns `false` if the
+    /// chunk is not open.
     pub fn abandon(&mut self, chunk: ChunkId) -> bool {
         let Some(c) = self.chunks.remove(&chunk) else { return false };
         if let Some(t) = self.tables.get_mut(c.table) {
@@ -426,7 +442,7 @@ impl<R> Merge<R> {
         true
     }
 
-    /// Gives every chunk up: the connection was lost, and the server may have restarted.
+    /// Abandons all chunks. Call this after a lost connection, because the server may have restarted.
     pub fn abandon_all(&mut self) -> Vec<ChunkId> {
         let all: Vec<ChunkId> = self.chunks.keys().copied().collect();
         for chunk in &all {
@@ -435,13 +451,13 @@ impl<R> Merge<R> {
         all
     }
 
-    /// Whether a chunk is between its mark and its entry.
+    /// Whether a chunk was opened and has not yet entered the output or been abandoned.
     #[must_use]
     pub fn is_open(&self, chunk: ChunkId) -> bool {
         self.chunks.contains_key(&chunk)
     }
 
-    /// Bytes that held changes take.
+    /// Returns the size of all held changes, in bytes.
     #[must_use]
     #[inline]
     pub fn held_bytes(&self) -> usize {
@@ -452,34 +468,34 @@ impl<R> Merge<R> {
         self.chunks.values().fold(0, |sum, c| sum.saturating_add(c.held_bytes))
     }
 
-    /// The chunk to give up when held changes take too much: the youngest one that holds anything.
+    /// Returns the chunk to abandon when held changes use too much memory: the newest one that holds any.
     #[must_use]
     pub fn youngest_holding(&self) -> Option<ChunkId> {
         self.chunks.iter().rev().find(|(_, c)| c.held_bytes > 0).map(|(id, _)| *id)
     }
 
-    /// A transaction begins. One that a lost connection cuts off stays open until it comes again: begin it a second time,
-    /// pass over the changes that are judged already, and no chunk is opened or enters meanwhile (D would lack changes
-    /// that were dropped, and never come again).
+    /// Begins a transaction. If a lost connection interrupts it, it stays open until it is read again; the caller then
+    /// begins it a second time and skips the changes already processed. No chunk is opened or enters in the meantime,
+    /// because D would lack changes that were dropped and will not be processed again.
     pub fn begin(&mut self, txn: TxnId) {
         self.current = Some(txn);
         self.decides_xa = false;
         self.decides = None;
     }
 
-    /// The transaction that has begun is an XA COMMIT or XA ROLLBACK, whose rows were prepared earlier.
+    /// Declares that the current transaction is an XA COMMIT or XA ROLLBACK of rows that were prepared earlier.
     pub const fn decides_xa(&mut self) {
         self.decides_xa = true;
     }
 
-    /// The same, and says which was prepared.
+    /// Declares that the current transaction commits or rolls back the prepared XA transaction `xid`.
     pub fn decides(&mut self, xid: Xid) {
         self.decides_xa = true;
         self.decides = Some(xid);
     }
 
-    /// One change of the transaction. `ordinal` counts the table's changes within it, from 0; `row` is asked for only
-    /// if the change is held, and gives the row with its size in bytes.
+    /// Returns the verdict for one change of the current transaction. `ordinal` numbers the table's changes within the
+    /// transaction, from 0. `row` is called only if the change is held, and returns the row and its size in bytes.
     #[inline]
     pub fn change(
         &mut self,
@@ -564,8 +580,9 @@ impl<R> Merge<R> {
         self.lw_covers_xa || !self.decides_xa || !self.rules.hold(Broken::XaNotInLw)
     }
 
-    /// As [`Merge::change`], for a change that has some of its row's columns. `based`: the row was there before, under the same
-    /// key. Outside of Done ranges it is never emitted: the sink may lack the row, and the chunk to come has it whole.
+    /// Like [`Merge::change`], for a change that contains only some columns. `based` means that the row already existed
+    /// with the same key. Such a change is never emitted outside Done ranges: the sink may lack the row, and a later
+    /// chunk will contain all its columns.
     pub fn patch(
         &mut self,
         table: GroupId,
@@ -597,7 +614,7 @@ impl<R> Merge<R> {
         }
     }
 
-    /// The transaction ends at `position`.
+    /// Ends the current transaction at `position`.
     pub fn commit(&mut self, position: Position) {
         self.commit_at(&position);
     }
@@ -620,14 +637,14 @@ impl<R> Merge<R> {
         }
     }
 
-    /// Whether a Done range of the table still drops what was in its chunk's rows.
+    /// Whether a Done range of the table still drops changes that its chunk already contained.
     #[must_use]
     pub fn has_watermarks(&self, table: GroupId) -> bool {
         self.tables.get(table).is_some_and(|t| t.ranges.watermarks() > 0)
     }
 
-    /// Forgets the watermarks of Done ranges that the stream has passed, so that ranges join. Between transactions, now and
-    /// then. Whether there were any.
+    /// Removes the watermarks that the stream has passed, so that Done ranges can be joined. Call this periodically
+    /// between transactions. Returns whether any were removed.
     pub fn settle(&mut self) -> bool {
         let Self { tables, index, judged, position, .. } = self;
         let passed = |hw: &Watermark| match hw {
@@ -643,17 +660,17 @@ impl<R> Merge<R> {
         any
     }
 
-    /// The stream goes on in the file of `position`, between transactions: a stream that is known by positions may begin
-    /// there, when the file before it is gone.
+    /// Reports, between transactions, that the stream continues in the file of `position`. A pipeline without GTIDs can
+    /// then restart there even if the previous file was purged.
     pub fn rotated(&mut self, position: Position) {
         self.judged.reach(&position);
         self.advance(position);
     }
 
-    /// The stream reads the file of that name, whose FORMAT_DESCRIPTION has this timestamp.
+    /// Reports that the stream reads `file`, whose FORMAT_DESCRIPTION has the timestamp `created`.
     ///
     /// # Errors
-    /// The timestamp that the file of that name had before, which is another one.
+    /// Returns the earlier timestamp if a file with that name had a different one.
     pub fn file_created(&mut self, file: &str, created: u32) -> Result<(), u32> {
         self.judged.file_created(file, created)
     }
@@ -672,8 +689,8 @@ impl<R> Merge<R> {
         }
     }
 
-    /// The next chunk that enters the output at this transaction boundary, marked Done. The caller emits its rows before
-    /// it asks for the next one.
+    /// Returns the next chunk that enters the output at this transaction boundary, and marks it as Done. The caller
+    /// must emit its rows before asking for the next one.
     pub fn entry(&mut self) -> Option<Entry<R>> {
         let chunk = loop {
             let chunk = self.due()?;
@@ -697,7 +714,7 @@ impl<R> Merge<R> {
         Some(Entry { table: c.table, chunk, range: c.range.clone(), rows: c.normalize() })
     }
 
-    /// The table whose chunk [`Merge::entry`] would hand out now.
+    /// Returns the table of the chunk that [`Merge::entry`] would return now.
     #[must_use]
     pub fn entry_due(&self) -> Option<GroupId> {
         self.chunks.get(&self.due()?).map(|c| c.table)

@@ -1,4 +1,4 @@
-//! A table's key space as disjoint ranges, each Unread, Reading or Done.
+//! Divides a table's key space into disjoint ranges, each of which is Unread, Reading or Done.
 
 use core::ops::RangeInclusive;
 
@@ -8,7 +8,7 @@ use crate::delivery::{SourceOffset, TxnId};
 use crate::key::{Key, KeyRange};
 use crate::merge::ChunkId;
 
-/// Up to where a Done range's content is known to the sink.
+/// The changes to a Done range that the sink already has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Watermark {
@@ -37,7 +37,8 @@ pub enum RangeState {
     Unread,
     /// A chunk is being read or waits for its high watermark.
     Reading(ChunkId),
-    /// In the output. With a watermark (after a rewind), changes it covers are there already.
+    /// The rows are in the output. If there is a watermark (after a rewind), they already include the changes that it
+    /// covers.
     Done(Option<Watermark>),
 }
 
@@ -129,7 +130,7 @@ impl RangeSet {
         }
     }
 
-    /// Everything Unread but `done`.
+    /// Creates a set in which the ranges `done` are Done and all other keys are Unread.
     #[must_use]
     pub fn with_done(done: &[KeyRange]) -> Self {
         let mut set = Self::whole(RangeState::Unread);
@@ -145,7 +146,7 @@ impl RangeSet {
         self.ranges.len()
     }
 
-    /// Never: a set covers every key.
+    /// Always `false`, because a set covers every key.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.ranges.is_empty()
@@ -157,7 +158,7 @@ impl RangeSet {
         self.ranges.iter().all(|r| matches!(r.state, RangeState::Done(_)))
     }
 
-    /// Whether it depends on its key what becomes of a change: not where all keys are Unread, or Done.
+    /// Whether the verdict for a change depends on its key. It does not if the set is a single Unread or Done range.
     #[inline]
     #[must_use]
     pub fn needs_key(&self) -> bool {
@@ -209,7 +210,7 @@ impl RangeSet {
         self.ranges.get(self.index(key)).map_or(UNREAD, |r| &r.state)
     }
 
-    /// Whether `range` is just one of them, in this state.
+    /// Whether `range` is exactly one range of the set, and has this state.
     #[must_use]
     pub fn is_one(&self, range: &KeyRange, state: &RangeState) -> bool {
         let at = range.hi.as_deref().map_or_else(|| self.ranges.len().saturating_sub(1), |hi| self.index(hi));
@@ -238,7 +239,7 @@ impl RangeSet {
         self.matching(|s| matches!(s, RangeState::Done(_)))
     }
 
-    /// Puts a bound at `key` without changing any state.
+    /// Splits a range at `key` without changing any state.
     pub fn cut(&mut self, key: &Key) {
         let i = self.index(key);
         let Some(range) = self.ranges.get(i) else { return };
@@ -268,7 +269,7 @@ impl RangeSet {
         self.spread = Spread::of(&self.heads);
     }
 
-    /// Gives all keys of `range` one state, whatever they had.
+    /// Sets the state of all keys in `range`.
     pub fn assign(&mut self, range: &KeyRange, state: RangeState) {
         for bound in [&range.lo, &range.hi].into_iter().flatten() {
             self.cut(bound);
@@ -285,7 +286,7 @@ impl RangeSet {
         // Within one assignment pieces join too; Unread neighbours stay apart only where a cut was asked for.
     }
 
-    /// Gives every range of one chunk another state.
+    /// Sets the state of all ranges that `chunk` is reading.
     pub fn release(&mut self, chunk: ChunkId, state: &RangeState) {
         for r in &mut self.ranges {
             if r.state == RangeState::Reading(chunk) {
@@ -301,7 +302,7 @@ impl RangeSet {
         self.ranges.iter().filter(|r| matches!(r.state, RangeState::Done(Some(_)))).count()
     }
 
-    /// The Done range that holds `key` has no watermark any more.
+    /// Removes the watermark of the Done range that contains `key`.
     pub fn spend(&mut self, key: &[u8]) {
         let at = self.index(key);
         if let Some(Range { state: state @ RangeState::Done(Some(_)), .. }) = self.ranges.get_mut(at) {
@@ -310,7 +311,7 @@ impl RangeSet {
         }
     }
 
-    /// The Done ranges whose watermark is `passed` have none any more. Whether there were any.
+    /// Removes the watermarks for which `passed` returns `true`. Returns whether there were any.
     pub fn settle(&mut self, passed: impl Fn(&Watermark) -> bool) -> bool {
         let mut any = false;
         for r in &mut self.ranges {

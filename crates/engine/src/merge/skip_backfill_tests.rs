@@ -1,4 +1,5 @@
-//! Chunks that wait for no HW (`snapshot.backfill = "skip"`): the last change of every key wins in the end.
+//! Tests of chunks without a high watermark (`snapshot.backfill = "skip"`): the last change of every key must win
+//! eventually.
 
 use millstream_binlog::{Gtid, GtidSet};
 

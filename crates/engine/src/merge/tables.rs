@@ -1,4 +1,4 @@
-//! Tables by their ids.
+//! A map from IDs to tables.
 
 use crate::merge::{GroupId, Table};
 

@@ -1,4 +1,4 @@
-//! Single rules of the merge; histories over all of them: the model test in `tests/`.
+//! Tests of individual merge rules. The model test in `tests/` covers their combinations.
 
 use millstream_binlog::{Gtid, GtidSet};
 

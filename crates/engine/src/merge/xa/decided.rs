@@ -1,4 +1,5 @@
-//! XA transactions that were decided lately, for servers whose LW says nothing about XA decisions.
+//! Tracks recently committed or rolled back XA transactions, for servers whose low watermark (LW) does not cover XA
+//! decisions.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -8,7 +9,8 @@ use crate::merge::xa::{XaCheckpoint, Xid};
 /// How many decided transactions may not be visible at one time.
 const AT_ONCE: usize = 50_000;
 
-/// Decided in D, and perhaps not visible yet: a chunk's LW is taken only once XA RECOVER lists none of them.
+/// XA transactions whose decision the stream has processed, but which may not be visible yet. A chunk's LW is read only
+/// after XA RECOVER lists none of them.
 #[derive(Debug, Default)]
 pub struct RecentXaDecisions {
     /// `None`: LW covers XA decisions too.
@@ -18,31 +20,32 @@ pub struct RecentXaDecisions {
 }
 
 impl RecentXaDecisions {
-    /// `lw_lacks_xa`: as [`Merge::lw_lacks_xa`](crate::merge::Merge::lw_lacks_xa).
+    /// Creates the set. For `lw_lacks_xa`, see [`Merge::lw_lacks_xa`](crate::merge::Merge::lw_lacks_xa).
     ///
-    /// `listed` is what XA RECOVER lists at the start, which goes on at the place of `place`. An earlier run may have judged the
-    /// decision of any of these, and nobody may see it yet. Those that are undecided are known by `place`, or their PREPARE comes
-    /// (again) until the stream has passed the end that the log has after the list: no chunk may be opened before that.
+    /// `listed` is the result of XA RECOVER at the start, and `place` is the XA state at the position where the stream
+    /// resumes. An earlier run may have processed the decision of any listed transaction before it became visible. An
+    /// undecided transaction is either in `place`, or its PREPARE is read before the stream passes the position where
+    /// the binlog ended after XA RECOVER. No chunk may be opened before that position.
     #[must_use]
     pub fn new(lw_lacks_xa: bool, listed: &BTreeSet<Xid>, place: &XaCheckpoint) -> Self {
         let recent: BTreeSet<Xid> = listed.difference(&place.without_rows).cloned().collect();
         Self { order: recent.iter().cloned().collect(), recent: lw_lacks_xa.then(|| recent.into()) }
     }
 
-    /// Those that a chunk which is opened now has to wait for.
+    /// Returns the transactions that a chunk opened now must wait for.
     #[must_use]
     pub fn recent(&self) -> Arc<BTreeSet<Xid>> {
         self.recent.clone().unwrap_or_default()
     }
 
-    /// The id is prepared (again): what is listed under it is another transaction.
+    /// Reports an XA PREPARE. From now on, this ID in XA RECOVER refers to a new transaction.
     pub fn prepared(&mut self, xid: &Xid) {
         if let Some(set) = self.recent.as_mut().filter(|set| set.contains(xid)) {
             Arc::make_mut(set).remove(xid);
         }
     }
 
-    /// The transaction is committed or rolled back.
+    /// Reports that the transaction was committed or rolled back.
     pub fn decided(&mut self, xid: &Xid) {
         let Some(set) = &mut self.recent else { return };
         let set = Arc::make_mut(set);

@@ -1,25 +1,27 @@
-//! XA transactions: which are prepared and undecided, what waits for them, and from where a restart reads.
+//! Tracks XA transactions that are prepared but undecided, the tables that wait for them, and the position from which a
+//! restart must read.
 //!
-//! Pure. The rows of a prepared transaction are the driver's to keep; this decides when they count. How a driver calls it:
+//! This module does no I/O. The driver keeps the rows of a prepared transaction, and this module decides when they
+//! apply. The driver calls it as follows:
 //!
-//! - **Begin**: [`XaTracker::new`] with the durable [`XaCheckpoint`] and the end of the log as it is now. Then
-//!   [`XaTracker::fence`] for every table of which nothing is Done, and the stream is opened at [`XaTracker::read_from`], not at
-//!   what was judged: up to there the rows of undecided transactions come again.
-//! - A transaction that [`Merge::judged`](crate::merge::Merge::judged) has already is **known**: nothing of it is judged, but its
-//!   XA PREPARE and XA decisions are told here as any other.
-//! - **XA PREPARE**: keep its rows, judge none. After the transaction's end [`XaTracker::prepared`]. A transaction that is
-//!   committed in one phase is an ordinary one.
-//! - **XA COMMIT**: [`XaTracker::commit`] says whether the kept rows are judged as the rows of *this* transaction, whether there is
-//!   nothing to judge, or whether rows are missing. **XA ROLLBACK**: the rows vanish. After the end of the deciding transaction
-//!   [`XaTracker::decided`].
-//! - After every transaction, rotate and heartbeat: [`XaTracker::passed`].
-//! - Between transactions, once the stream has passed P0 and while [`XaTracker::wants_list`]: read `XA RECOVER`, the end of the
-//!   log, and `XA RECOVER` again, and give all of it to [`XaTracker::listed`].
-//! - A chunk is opened only where [`XaTracker::may_open`] agrees.
-//! - **A table that is added later**: [`XaTracker::fence`] in the moment from which its rows are kept.
-//! - **A checkpoint** keeps what [`XaPlaces::close`] gives: [`XaTracker::place`] for the place where it begins and for the one where it
-//!   ends. A restart that goes on at the end takes the latter, one that goes on anywhere before it takes the former.
-//! - **A lost connection**: [`XaTracker::connection_lost`] first, then [`XaTracker::read_from`].
+//! - **Start**: call [`XaTracker::new`] with the durable [`XaCheckpoint`] and the current end of the binlog. Call
+//!   [`XaTracker::fence`] for every table without Done ranges. Open the stream at [`XaTracker::read_from`], not at the
+//!   last processed position, so that the rows of undecided transactions are read again.
+//! - A transaction that is already in [`Merge::judged`](crate::merge::Merge::judged) is **known**. Its changes are not
+//!   processed, but its XA PREPARE and XA decisions are reported here as usual.
+//! - **XA PREPARE**: keep its rows without processing them. Call [`XaTracker::prepared`] after the transaction ends. A
+//!   one-phase commit is an ordinary transaction.
+//! - **XA COMMIT**: [`XaTracker::commit`] says whether to process the kept rows as part of *this* transaction, whether
+//!   there is nothing to process, or whether rows are missing. **XA ROLLBACK**: discard the rows. In both cases, call
+//!   [`XaTracker::decided`] after the transaction ends.
+//! - Call [`XaTracker::passed`] after every transaction, rotate event and heartbeat.
+//! - Between transactions, once the stream has passed P0 and while [`XaTracker::wants_list`] is true: read
+//!   `XA RECOVER`, the end of the binlog, and `XA RECOVER` again. Pass all results to [`XaTracker::listed`].
+//! - Open a chunk only if [`XaTracker::may_open`] allows it.
+//! - **A table that is added later**: call [`XaTracker::fence`] at the moment from which its rows are kept.
+//! - **A checkpoint** stores the result of [`XaPlaces::close`]: [`XaTracker::place`] for its start position and for its
+//!   end position. A restart at the end uses the second; a restart anywhere earlier uses the first.
+//! - **A lost connection**: call [`XaTracker::connection_lost`], then [`XaTracker::read_from`].
 
 mod decided;
 mod places;
@@ -35,7 +37,7 @@ use crate::delivery::{SourceOffset, TxnId};
 use crate::merge::GroupId;
 pub use crate::offset::{XaCheckpoint, Xid};
 
-/// What is known of a transaction that is being decided.
+/// What is known about an XA transaction that is being committed or rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Decision {
@@ -47,17 +49,17 @@ pub enum Decision {
     Unseen,
 }
 
-/// What an XA COMMIT asks for.
+/// The action that an XA COMMIT requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum XaCommit {
-    /// Its kept rows are judged as rows of this transaction.
+    /// Process the kept rows as part of this transaction.
     Judge,
-    /// Nothing: it was judged before, or it has no row of a captured table.
+    /// No action: it was already processed, or it changed no captured table.
     Nothing,
-    /// Nothing: its PREPARE was not seen, and whoever reads its rows' tables sees them.
+    /// No action: its PREPARE was not seen, but the snapshots of its tables will see its rows.
     Seen,
-    /// Its PREPARE was not seen, and it may have rows of this table that nothing shows.
+    /// Its PREPARE was not seen, and it may have changed rows of this table that would be missed.
     Missing(GroupId),
 }
 
@@ -91,7 +93,7 @@ enum List {
     },
 }
 
-/// See the module.
+/// Tracks undecided XA transactions. The module documentation describes the call sequence.
 #[derive(Debug)]
 pub struct XaTracker {
     undecided: BTreeMap<Xid, Prepared>,
@@ -104,8 +106,9 @@ pub struct XaTracker {
 }
 
 impl XaTracker {
-    /// A book for a stream that begins at the place of `place`. `log_end` is at or beyond the end of everything that was
-    /// judged before. `lists`: the server logs XA PREPARE, and `XA RECOVER` can be asked.
+    /// Creates a tracker for a stream that begins at the position of `place`. `log_end` must be at or after everything
+    /// processed earlier. `lists` means that the server writes XA PREPARE to the binlog and that `XA RECOVER` can be
+    /// used.
     #[must_use]
     pub fn new(place: XaCheckpoint, log_end: Position, lists: bool) -> Self {
         let list = if lists { List::Wanted } else { List::None };
@@ -121,14 +124,15 @@ impl XaTracker {
         self.undecided = place.without_rows.iter().map(known).collect();
     }
 
-    /// Where the stream is to be opened.
+    /// Returns the position at which to open the stream.
     #[must_use]
     pub fn read_from(&self, judged: &SourceOffset) -> SourceOffset {
         let again = self.rereads.as_ref().and_then(|(place, _)| place.read_from.as_ref());
         again.unwrap_or(judged).clone()
     }
 
-    /// The connection was lost. `true`: the stream begins at R again, and every kept row is to be forgotten.
+    /// Reports a lost connection. If it returns `true`, the stream restarts at the checkpoint's `read_from` position,
+    /// and the caller must discard all kept rows.
     pub fn connection_lost(&mut self) -> bool {
         let Some((place, _)) = &self.rereads else { return false };
         let place = place.clone();
@@ -136,7 +140,7 @@ impl XaTracker {
         true
     }
 
-    /// The stream is at `position`, between transactions.
+    /// Reports that the stream is at `position`, between transactions.
     pub fn passed(&mut self, position: &Position) {
         if self.rereads.as_ref().is_some_and(|(_, until)| until <= position) {
             self.rereads = None;
@@ -146,8 +150,8 @@ impl XaTracker {
         }
     }
 
-    /// Transaction `txn`, before which the stream had judged `judged`, has prepared `xid`. `rows`: some of them are kept.
-    /// `at`: seconds since 1970 by the source's clock.
+    /// Reports that transaction `txn` prepared `xid`. `judged` is what the stream had processed before it, and `rows`
+    /// says whether any of its rows are kept. `at` is the time on the source's clock, in Unix seconds.
     pub fn prepared(&mut self, xid: Xid, txn: TxnId, judged: &SourceOffset, rows: bool, at: u64) {
         if let List::Read { waits, .. } = &mut self.list {
             waits.remove(&xid);
@@ -160,7 +164,7 @@ impl XaTracker {
         self.undecided.insert(xid, Prepared { txn: Some(txn), before, rows, since: Some(at), reported: None });
     }
 
-    /// What is known of `xid`.
+    /// Returns what is known about `xid`.
     #[must_use]
     pub fn decision(&self, xid: &Xid) -> Decision {
         match self.undecided.get(xid) {
@@ -181,8 +185,9 @@ impl XaTracker {
         }
     }
 
-    /// XA COMMIT of `xid`, whose transaction ends at `position`. `known`: that one was judged before. `started`: the tables that
-    /// are not wholly Unread ([`Merge::started`](crate::merge::Merge::started)).
+    /// Returns the action for an XA COMMIT of `xid` whose transaction ends at `position`. `known` means that this
+    /// transaction was already processed. `started` lists the tables that are not entirely Unread
+    /// ([`Merge::started`](crate::merge::Merge::started)).
     pub fn commit(
         &self,
         xid: &Xid,
@@ -212,8 +217,8 @@ impl XaTracker {
         started.into_iter().find(|table| !(seen && self.fences.contains_key(table)))
     }
 
-    /// Nothing of `table` is Done, and its rows are kept from now on: no chunk of it is opened before every transaction that
-    /// is undecided at this moment is decided, as its rows were not kept.
+    /// Registers a table that has no Done ranges and whose XA rows are kept from now on. No chunk of it is opened until
+    /// all currently undecided transactions are decided, because their rows were not kept.
     pub fn fence(&mut self, table: GroupId) {
         self.fence_for(table, |_| true);
     }
@@ -228,7 +233,7 @@ impl XaTracker {
         self.fences.remove(&table);
     }
 
-    /// Whether chunks of the table may be opened, as far as XA is concerned.
+    /// Whether XA transactions allow chunks of the table to be opened.
     #[must_use]
     pub fn may_open(&self, table: GroupId) -> bool {
         let Some(undecided) = self.fences.get(&table) else { return true };
@@ -240,7 +245,7 @@ impl XaTracker {
         listed && undecided.is_empty()
     }
 
-    /// Whether a table waits for an answer of XA RECOVER.
+    /// Whether a table is waiting for a result of XA RECOVER.
     #[must_use]
     pub fn wants_list(&self) -> bool {
         let wanted = match &self.list {
@@ -251,7 +256,7 @@ impl XaTracker {
         wanted && !self.fences.is_empty()
     }
 
-    /// XA RECOVER has listed these, before or after the log's end was read.
+    /// Reports the transactions that XA RECOVER listed before or after `end`, the end of the binlog, was read.
     pub fn listed(&mut self, xids: BTreeSet<Xid>, end: Position) {
         match &mut self.list {
             List::None => {}
@@ -270,8 +275,8 @@ impl XaTracker {
         }
     }
 
-    /// XA RECOVER is refused: nothing waits for it, and an XA COMMIT whose PREPARE was not seen is passed over only while
-    /// every table is wholly Unread.
+    /// Reports that XA RECOVER was denied. No table waits for it any longer, and an XA COMMIT whose PREPARE was not
+    /// seen can be skipped only while every table is entirely Unread.
     pub fn not_listed(&mut self) {
         self.list = List::None;
     }
@@ -281,7 +286,7 @@ impl XaTracker {
         self.undecided.keys()
     }
 
-    /// What a checkpoint at `judged` keeps.
+    /// Returns the XA state for a checkpoint at `judged`.
     #[must_use]
     pub fn place(&self, judged: &SourceOffset) -> XaCheckpoint {
         if let Some((place, _)) = &self.rereads {
@@ -312,8 +317,8 @@ impl XaTracker {
         XaCheckpoint { read_from, without_rows }
     }
 
-    /// Transactions that are undecided for longer than `limit` seconds at `now` (seconds since 1970), with their age; each
-    /// again after another `limit`.
+    /// Returns the transactions that have been undecided for more than `limit` seconds at `now` (Unix seconds), with
+    /// their ages. Each is returned again after another `limit` seconds.
     pub fn overdue(&mut self, now: u64, limit: u64) -> Vec<(Xid, u64)> {
         let mut overdue = Vec::new();
         for (xid, prepared) in &mut self.undecided {

@@ -1,11 +1,12 @@
-//! What the record of an epoch keeps of XA transactions, while targets may stand at the ends of earlier epochs.
+//! Computes the XA state for an epoch's checkpoint, taking into account that targets may still be at the end of an
+//! earlier epoch.
 
 use std::collections::VecDeque;
 
 use crate::delivery::{SourceOffset, XaChange};
 use crate::merge::xa::{XaCheckpoint, XaTracker};
 
-/// The ends of epochs at which a target may still stand, each with what a restart there has to know.
+/// The epoch ends at which a target may still be, each with the XA state needed to restart there.
 #[derive(Debug)]
 pub struct XaPlaces {
     /// Oldest first; the last is that of the last epoch. Never empty.
@@ -15,19 +16,19 @@ pub struct XaPlaces {
 }
 
 impl XaPlaces {
-    /// For a stream that begins at `begin`.
+    /// Creates the list for a stream that begins at `begin`.
     #[must_use]
     pub fn new(begin: SourceOffset, place: XaCheckpoint) -> Self {
         Self { places: VecDeque::from([(begin.clone(), place)]), least: begin }
     }
 
-    /// A target stands at an earlier place than it was to at the end of the last epoch, which goes on without it.
+    /// Reports that a target stays at an earlier position because the last epoch continued without it.
     pub fn stands(&mut self, place: &SourceOffset) {
         self.least.intersect(place);
     }
 
-    /// What an epoch keeps that ends at `end`, which is what was judged: for a restart anywhere before its end, and for one at
-    /// its end. `standing`: the places of those targets that do not stand at the end.
+    /// Returns the XA state for an epoch that ends at `end`, the last processed position. It covers both a restart
+    /// before the end and a restart at the end. `standing` lists the positions of the targets that are not at the end.
     pub fn close<'a>(
         &mut self,
         book: &XaTracker,
