@@ -1,4 +1,4 @@
-//! Places in the source: where the stream stands, and where each target does.
+//! Binlog positions of the stream and of each target.
 
 mod source;
 mod target;

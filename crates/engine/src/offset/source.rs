@@ -1,28 +1,30 @@
+//! Transaction IDs and positions in the source, based on GTIDs or on binlog files and offsets.
+
 use core::fmt;
 use std::sync::Arc;
 
 use millstream_binlog::{Gtid, GtidSet, Position};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// By what a pipeline knows its source's transactions. Chosen at the first start and kept.
+/// How a pipeline identifies the source's transactions. It is chosen at the first start and does not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "every decision must handle both")]
 pub enum SourceKind {
-    /// By GTID (MySQL with gtid_mode=ON): any server of the same history will do.
+    /// By GTID (MySQL with gtid_mode=ON). Any server with the same history can be the source.
     Gtid,
-    /// By place in the log of one server.
+    /// By file and offset in the binlog of one server.
     Position,
 }
 
-/// A transaction of the stream.
+/// Identifies a transaction in the stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_enums, reason = "every decision must handle both")]
 pub enum TxnId {
     /// By its GTID.
     #[serde(rename = "gtid", with = "gtid_text")]
     Gtid(Gtid),
-    /// By where it begins in the log of the one server. The end of the log never lies inside a transaction (both are
-    /// written under one lock), so a place above its beginning is at or above its end.
+    /// By its start position in the server's binlog. The binlog never ends inside a transaction, because one lock
+    /// covers both. A position after the start is therefore at or after the end.
     #[serde(rename = "begins", with = "position_text")]
     At(Position),
 }
@@ -42,25 +44,27 @@ impl fmt::Display for TxnId {
     }
 }
 
-/// A place between two transactions in the log of one server.
+/// A position between two transactions in the binlog of one server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BinlogOffset {
-    /// The place.
+    /// The file and offset.
     #[serde(flatten, with = "position_text")]
     pub position: Position,
-    /// The timestamp of its file's FORMAT_DESCRIPTION, once known: a RESET reuses names, and the new file differs in this.
+    /// The timestamp of the file's FORMAT_DESCRIPTION, once known. A RESET reuses file names, and the timestamp
+    /// distinguishes the new file from the old one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created: Option<u32>,
 }
 
-/// Transactions that are behind a place of the stream. Two of different kinds have nothing in common.
+/// The set of transactions that precede a position in the stream. Two sets of different kinds have no transactions in
+/// common.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::exhaustive_enums, reason = "every decision must handle both")]
 pub enum SourceOffset {
-    /// Exactly these.
+    /// Exactly the transactions in this GTID set.
     #[serde(rename = "gtids", with = "gtid_text")]
     Gtids(GtidSet),
-    /// All that begin below this place.
+    /// All transactions that begin before this position.
     #[serde(rename = "position")]
     Position(BinlogOffset),
 }
@@ -84,7 +88,7 @@ impl From<Position> for SourceOffset {
 }
 
 impl SourceOffset {
-    /// By what it knows transactions.
+    /// Returns how this offset identifies transactions.
     #[must_use]
     pub const fn kind(&self) -> SourceKind {
         match self {
@@ -93,7 +97,7 @@ impl SourceOffset {
         }
     }
 
-    /// The set, of a source that is known by GTIDs.
+    /// Returns the GTID set, if the offset is based on GTIDs.
     #[must_use]
     pub const fn gtids(&self) -> Option<&GtidSet> {
         match self {
@@ -102,7 +106,7 @@ impl SourceOffset {
         }
     }
 
-    /// The place, of a source that is known by positions.
+    /// Returns the binlog position, if the offset is based on a file and offset.
     #[must_use]
     pub const fn place(&self) -> Option<&BinlogOffset> {
         match self {
@@ -111,7 +115,7 @@ impl SourceOffset {
         }
     }
 
-    /// Whether the transaction is among them.
+    /// Whether the set contains the transaction.
     #[inline]
     #[must_use]
     pub fn contains(&self, txn: &TxnId) -> bool {
@@ -122,7 +126,7 @@ impl SourceOffset {
         }
     }
 
-    /// Whether all of `other` are among them.
+    /// Whether the set contains all transactions of `other`.
     #[must_use]
     pub fn is_superset(&self, other: &Self) -> bool {
         match (self, other) {
@@ -143,7 +147,7 @@ impl SourceOffset {
         }
     }
 
-    /// The stream has reached `position` without a transaction on the way. A set has nothing to add.
+    /// Advances to `position` without passing a transaction. This does not change a GTID set.
     pub fn reach(&mut self, position: &Position) {
         let Self::Position(place) = self else { return };
         if place.position < *position {
@@ -154,10 +158,10 @@ impl SourceOffset {
         }
     }
 
-    /// The file of that name has this timestamp.
+    /// Records the creation timestamp of a binlog file.
     ///
     /// # Errors
-    /// The timestamp that the file of that name had before, which is another one.
+    /// Returns the earlier timestamp if a file with that name had a different one.
     pub fn file_created(&mut self, file: &str, created: u32) -> Result<(), u32> {
         let Self::Position(place) = self else { return Ok(()) };
         if *place.position.file != *file {
@@ -169,7 +173,7 @@ impl SourceOffset {
         }
     }
 
-    /// Adds those of `other`.
+    /// Adds the transactions of `other`.
     pub fn union(&mut self, other: &Self) {
         match (self, other) {
             (Self::Gtids(set), Self::Gtids(other)) => set.union(other),
@@ -180,7 +184,7 @@ impl SourceOffset {
         }
     }
 
-    /// Leaves those that are in both.
+    /// Keeps only the transactions that are also in `other`.
     pub fn intersect(&mut self, other: &Self) {
         match (self, other) {
             (Self::Gtids(set), Self::Gtids(other)) if set != other => {

@@ -1,14 +1,16 @@
+//! The position of a target, which may be inside a transaction.
+
 use serde::{Deserialize, Serialize};
 
 use crate::offset::{SourceOffset, TxnId};
 
-/// A place in the stream of transactions: those that ended, and how far the one that was open had been judged.
+/// A position in the stream: the completed transactions, and the processed part of the open one.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TargetOffset {
-    /// Transactions that are wholly behind this place.
+    /// The transactions that are complete at this position.
     #[serde(flatten)]
     pub passed: SourceOffset,
-    /// The transaction that was being judged, where a load was cut inside it.
+    /// The open transaction, if a load was cut inside one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partial: Option<PartialTxn>,
 }
@@ -19,25 +21,25 @@ pub struct PartialTxn {
     /// The transaction.
     #[serde(flatten)]
     pub txn: TxnId,
-    /// The table's changes with a smaller ordinal within the transaction are behind this place.
+    /// The table's changes in the transaction with a lower ordinal precede this position.
     pub rows: u32,
 }
 
 impl TargetOffset {
-    /// A place between transactions.
+    /// Creates a position between transactions.
     #[must_use]
     pub fn boundary(passed: impl Into<SourceOffset>) -> Self {
         Self { passed: passed.into(), partial: None }
     }
 
-    /// Whether the table's change number `ordinal` of transaction `txn` is behind this place.
+    /// Whether the table's change number `ordinal` in transaction `txn` precedes this position.
     #[must_use]
     pub fn covers(&self, txn: &TxnId, ordinal: u32) -> bool {
         self.passed.contains(txn) || self.partial.as_ref().is_some_and(|p| p.txn == *txn && ordinal < p.rows)
     }
 
-    /// Everything that is behind either place. `None` when each is inside another transaction, which one coordinate
-    /// cannot say.
+    /// Returns the union of two positions. Returns `None` if they are inside different transactions, which one position
+    /// cannot express.
     #[must_use]
     pub fn joined(&self, other: &Self) -> Option<Self> {
         let mut passed = self.passed.clone();
@@ -51,7 +53,7 @@ impl TargetOffset {
         Some(Self { passed, partial })
     }
 
-    /// Whether a stream that has judged `judged` is at or beyond this place.
+    /// Whether a stream that has processed `judged` is at or after this position.
     #[must_use]
     pub fn is_reached_by(&self, judged: &SourceOffset) -> bool {
         judged.is_superset(&self.passed) && self.partial.as_ref().is_none_or(|p| judged.contains(&p.txn))

@@ -1,4 +1,4 @@
-//! XA transactions as a checkpoint knows them.
+//! XA transaction IDs, and the XA state that a checkpoint stores.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use crate::offset::SourceOffset;
 pub struct Xid(Box<str>);
 
 impl Xid {
-    /// From its parts.
+    /// Creates an ID from its parts.
     #[must_use]
     pub fn new(format_id: i64, gtrid: &[u8], bqual: &[u8]) -> Self {
         struct Hex<'a>(&'a [u8]);
@@ -32,20 +32,20 @@ impl fmt::Display for Xid {
     }
 }
 
-/// What a checkpoint keeps of XA, for one place of the stream.
+/// The XA state that a checkpoint stores for one position of the stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct XaCheckpoint {
-    /// R: a restart at the place reads from here, so that the rows of every undecided transaction come again. `None`: from
-    /// the place itself.
+    /// The position R from which a restart reads, so that it sees the rows of all undecided transactions again. `None`
+    /// means the checkpoint's own position.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_from: Option<SourceOffset>,
-    /// Undecided at R, and without a row of a captured table.
+    /// The transactions that are undecided at R and changed no captured table.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub without_rows: BTreeSet<Xid>,
 }
 
 impl XaCheckpoint {
-    /// Whether there is nothing to keep.
+    /// Whether there is nothing to store.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
