@@ -1,4 +1,5 @@
-//! How chunks are read so that their low watermark is a set of surely visible transactions (docs/internals/exactly-once.md).
+//! Chooses how to read chunks, so that all transactions in a chunk's low watermark are certain to be visible. See
+//! docs/internals/exactly-once.md.
 
 use millstream_wire::{Flavor, ServerVersion};
 
@@ -12,12 +13,13 @@ const READER_PATIENCE: u32 = 24 * 3600;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ChunkReadMode {
-    /// LW is `@@gtid_executed`: MySQL since 5.7 lists a transaction there once it is visible.
+    /// LW is `@@gtid_executed`. MySQL 5.7 and later add a transaction to it once the transaction is visible.
     ExecutedSet,
-    /// The same before MySQL 8.0.30, which lists an XA decision by another session than the one that prepared before it is
-    /// visible: XA decisions are not covered.
+    /// LW is `@@gtid_executed`, but does not cover XA decisions. Before 8.0.30, MySQL adds an XA decision before it is
+    /// visible if it comes from a session other than the one that prepared the transaction.
     ExecutedSetWithoutXa,
-    /// LW is what was written before, and the SELECT takes shared row locks: it waits for what is written and not visible.
+    /// LW is what was written to the binlog before the SELECT. The SELECT takes shared row locks, so it waits for
+    /// transactions that are written but not yet visible.
     LockingRead,
     /// LW is the position of `performance_schema.log_status`, which waits for commits; XA decisions are not covered.
     LogStatus,
@@ -26,18 +28,18 @@ pub enum ChunkReadMode {
     ConsistentSnapshot,
 }
 
-/// What a dialect is chosen by.
+/// The server properties that determine the read mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DialectFacts {
     /// The server's version.
     pub version: ServerVersion,
-    /// By what the pipeline knows transactions.
+    /// How the pipeline identifies transactions.
     pub kind: SourceKind,
-    /// `performance_schema.log_status` answered (BACKUP_ADMIN, and the performance schema is on).
+    /// `performance_schema.log_status` is readable. This requires BACKUP_ADMIN and an enabled performance schema.
     pub log_status: bool,
-    /// The status variables of MariaDB's consistent snapshots are there.
+    /// The server has MariaDB's status variables for consistent snapshots.
     pub binlog_snapshot: bool,
-    /// XA RECOVER answered.
+    /// XA RECOVER succeeded.
     pub xa_recover: bool,
 }
 
@@ -46,7 +48,7 @@ pub struct DialectFacts {
 pub type Dialect = ChunkReadMode;
 
 impl ChunkReadMode {
-    /// The dialect for a server: the one that takes no locks where there is one that is exact.
+    /// Chooses the mode for a server. Prefers a mode without locks if an exact one is available.
     #[must_use]
     pub fn choose(facts: &DialectFacts) -> Self {
         let mysql = |since| facts.version.is_at_least(Flavor::MySql, since);
@@ -62,31 +64,32 @@ impl ChunkReadMode {
         }
     }
 
-    /// What `check` and the log say of it.
+    /// Returns the description that `check` and the log show.
     #[must_use]
     pub const fn describe(self) -> &'static str {
         match self {
-            Self::ExecutedSet => "plain reads, fenced by gtid_executed",
-            Self::ExecutedSetWithoutXa => "plain reads, fenced by gtid_executed and XA RECOVER",
+            Self::ExecutedSet => "non-locking reads with watermarks from gtid_executed",
+            Self::ExecutedSetWithoutXa => "non-locking reads with watermarks from gtid_executed and XA RECOVER",
             Self::LockingRead => "locking reads (shared row locks while a chunk is read)",
-            Self::LogStatus => "plain reads, fenced by performance_schema.log_status",
+            Self::LogStatus => "non-locking reads with watermarks from performance_schema.log_status",
             Self::ConsistentSnapshot => "consistent snapshots with their binlog position",
         }
     }
 
-    /// Whether LW covers XA COMMIT and XA ROLLBACK too. Otherwise such a decision counts as in LW only if it is in D.
+    /// Whether LW also covers XA COMMIT and XA ROLLBACK. If not, such a decision counts as part of LW only if the
+    /// stream processed it before the chunk was opened.
     #[must_use]
     pub const fn covers_xa(self) -> bool {
         matches!(self, Self::ExecutedSet | Self::LockingRead)
     }
 
-    /// Whether others cannot write to a chunk's rows while it is read.
+    /// Whether writes to a chunk's rows are blocked while it is read.
     #[must_use]
     pub const fn locks(self) -> bool {
         matches!(self, Self::LockingRead)
     }
 
-    /// What a chunk's SELECT ends with.
+    /// Returns the locking clause for a chunk's SELECT, if any.
     #[must_use]
     pub fn suffix(self, version: ServerVersion) -> &'static str {
         match self {
@@ -96,8 +99,9 @@ impl ChunkReadMode {
         }
     }
 
-    /// Makes a connection a chunk session, whatever the server's defaults: text in the columns' own character sets, UTC,
-    /// dates as they are stored (in comparisons too), and a new read view for every statement outside of a transaction.
+    /// Returns the statements that prepare a session for reading chunks, regardless of the server's defaults. The
+    /// session returns text in each column's character set, uses UTC, and returns and compares dates as stored. Every
+    /// statement outside a transaction gets a new read view.
     #[must_use]
     pub fn setup(self, version: ServerVersion) -> Vec<String> {
         let mysql = |since| version.is_at_least(Flavor::MySql, since);

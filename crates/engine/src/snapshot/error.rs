@@ -1,8 +1,10 @@
+//! Errors that occur while reading a snapshot.
+
 use core::fmt;
 
 use crate::key::KeyError;
 
-/// A chunk, or a fact about the server, that could not be read.
+/// An error while reading a chunk or querying the server.
 #[derive(Debug)]
 pub struct ReadError(Box<Kind>);
 
@@ -41,7 +43,7 @@ impl ReadError {
         Self(Box::new(Kind::Answer { statement, what }))
     }
 
-    /// The connection's error, when that was the reason.
+    /// Returns the connection error, if that was the cause.
     #[must_use]
     pub fn connection(&self) -> Option<&millstream_wire::Error> {
         match &*self.0 {
@@ -50,14 +52,14 @@ impl ReadError {
         }
     }
 
-    /// Whether rows were locked by others for too long, or until a deadlock (ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK).
+    /// Whether the read failed with a lock wait timeout or a deadlock (ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK).
     #[must_use]
     pub fn is_locked(&self) -> bool {
         let server = self.connection().and_then(millstream_wire::Error::server_error);
         server.is_some_and(|e| matches!(e.code, 1205 | 1213))
     }
 
-    /// Whether the table is not there any more, or not what it was: its log says so when the stream has come there.
+    /// Whether the table was dropped or altered. The stream will reach the corresponding statement in the binlog later.
     #[must_use]
     pub fn is_altered(&self) -> bool {
         let server = self.connection().and_then(millstream_wire::Error::server_error);
@@ -80,13 +82,14 @@ impl fmt::Display for ReadError {
             Kind::Key { table, .. } => write!(f, "the key of a row of {table} cannot be encoded"),
             Kind::Value { table, column, what } => write!(
                 f,
-                "{table}.{column}: {what}; the table was altered after it was looked up: restart, or take it out of \
-                 source.tables"
+                "{table}.{column}: {what}; the table was altered after millstream read its schema; restart \
+                 millstream, or remove the table from source.tables"
             ),
             Kind::Order { table } => write!(
                 f,
-                "rows of {table} did not come in the order of their encoded keys; unless its collation was changed, this is a bug: \
-                 please report the table's key and exclude it with \"!{table}\" in source.tables"
+                "rows of {table} did not arrive in the expected key order; unless its collation was changed, this is \
+                 a bug: please report it with the table's key definition, and exclude the table with \"!{table}\" in \
+                 source.tables"
             ),
             Kind::Answer { statement, what } => write!(f, "{statement} {what}"),
         }

@@ -1,4 +1,5 @@
-//! Reads a table in one piece, beside everything else: two connections, a short lock, and then rows as they are asked for.
+//! Runs a full table scan concurrently with the rest of the pipeline. It uses two connections and a short table lock,
+//! and then delivers rows on demand.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

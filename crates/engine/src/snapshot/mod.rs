@@ -1,4 +1,5 @@
-//! Reading existing rows in chunks: the statements, the sessions, and rows as values.
+//! Reads the existing rows of tables in chunks: builds the statements, sets up the sessions, and converts the rows to
+//! values.
 
 pub mod dialect;
 mod error;

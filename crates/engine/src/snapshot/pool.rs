@@ -1,4 +1,5 @@
-//! Chunk readers: each owns a connection and does one job at a time, in the order the fence demands.
+//! The pool of chunk readers. Each reader owns a connection, runs one job at a time, and reads the watermarks and rows
+//! in the required order.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -134,10 +135,12 @@ impl core::fmt::Display for Failure {
                 Some(cause) => write!(f, "{e}: {cause}"),
                 None => e.fmt(f),
             },
-            Self::Locked(e) => write!(f, "rows stay locked by other transactions: {e}"),
-            Self::OtherServer(uuid) => write!(f, "the source answered as another server ({uuid})"),
+            Self::Locked(e) => write!(f, "rows remained locked by other transactions {e}"),
+            Self::OtherServer(uuid) => write!(f, "the source address now points to a different server ({uuid})"),
             Self::Data(text) => f.write_str(text),
-            Self::Busy => f.write_str("the engine was busy while it had a lock, and gave it back"),
+            Self::Busy => {
+                f.write_str("millstream was too busy to start the full table scan in time, and released the table lock")
+            }
             Self::Hook(broken) => broken.fmt(f),
         }
     }

@@ -1,4 +1,4 @@
-//! How fast snapshots read: rows in a second, over all readers.
+//! Limits the number of snapshot rows per second, across all readers.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The thin side of the snapshot: sessions, watermarks and chunks over a connection.
+//! The I/O layer of the snapshot: sets up sessions, and reads watermarks and chunks over a connection.
 
 use millstream_binlog::{ColumnValue, GtidSet, Position, TableSchema};
 use millstream_wire::statements::{self, Ask};
@@ -11,10 +11,10 @@ use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::sql::TableSql;
 use crate::snapshot::values::{Mismatch, convert, select_values};
 
-/// Makes a connection a chunk session ([`ChunkReadMode::setup`]).
+/// Prepares a connection for reading chunks ([`ChunkReadMode::setup`]).
 ///
 /// # Errors
-/// The server refuses, or the connection breaks.
+/// The server rejects a statement, or the connection fails.
 pub async fn session_setup(connection: &mut Connection, dialect: ChunkReadMode) -> Result<(), ReadError> {
     for statement in dialect.setup(connection.version()) {
         connection.execute(&statement).await.map_err(|e| ReadError::wire("setting up a snapshot session", e))?;
@@ -22,42 +22,44 @@ pub async fn session_setup(connection: &mut Connection, dialect: ChunkReadMode) 
     Ok(())
 }
 
-/// Transactions that are surely visible to statements that begin after this: `@@GLOBAL.gtid_executed` (design 3.2).
+/// Returns `@@GLOBAL.gtid_executed`: the transactions that are certain to be visible to statements that start after
+/// this call.
 ///
 /// # Errors
-/// The connection breaks, or the answer is no GTID set.
+/// The connection fails, or the result is not a GTID set.
 pub async fn low_watermark(connection: &mut Connection) -> Result<GtidSet, ReadError> {
     const STATEMENT: &str = "SELECT @@GLOBAL.gtid_executed";
     let text = scalar(connection, STATEMENT, "reading the low watermark").await?;
-    text.parse().map_err(|_| ReadError::answer(STATEMENT, "did not answer with a GTID set"))
+    text.parse().map_err(|_| ReadError::answer(STATEMENT, "did not return a GTID set"))
 }
 
-/// The end of the log: above everything that statements before this could have seen.
+/// Returns the end of the binlog. Earlier statements cannot have seen anything after this position.
 ///
 /// # Errors
-/// The connection breaks, a missing REPLICATION CLIENT grant, or a server without a log.
+/// The connection fails, the REPLICATION CLIENT privilege is missing, or the binlog is disabled.
 pub async fn high_watermark(connection: &mut Connection) -> Result<Position, ReadError> {
     let statement = statements::statement(Ask::BinlogStatus, connection.version());
-    let status = connection.query_all(statement).await.map_err(|e| ReadError::wire("reading the end of the log", e))?;
+    let status =
+        connection.query_all(statement).await.map_err(|e| ReadError::wire("reading the current binlog position", e))?;
     let file = status.text(0, "File").filter(|file| !file.is_empty());
     let offset = status.text(0, "Position").and_then(|offset| offset.parse().ok());
     match (file, offset) {
         (Some(file), Some(offset)) => Ok(Position::new(file, offset)),
-        _ => Err(ReadError::answer(statement, "names no position; is log_bin on?")),
+        _ => Err(ReadError::answer(statement, "returned no binlog position; check that log_bin is ON")),
     }
 }
 
-/// Which server this is: `@@server_uuid`, and of a MariaDB, which has none, its `server_id` with its host and port.
+/// Returns the server's identity: `@@server_uuid`, or the `server_id`, host and port on MariaDB, which has no UUID.
 ///
 /// # Errors
-/// The connection breaks, or there is no answer.
+/// The connection fails, or the result is empty.
 pub async fn server_identity(connection: &mut Connection) -> Result<String, ReadError> {
     let statement = if connection.version().is_mariadb() {
         "SELECT CONCAT(@@GLOBAL.server_id, '@', @@GLOBAL.hostname, ':', @@GLOBAL.port)"
     } else {
         "SELECT @@GLOBAL.server_uuid"
     };
-    scalar(connection, statement, "asking which server this is").await
+    scalar(connection, statement, "reading the server's identity").await
 }
 
 async fn scalar(
@@ -66,7 +68,7 @@ async fn scalar(
     during: &'static str,
 ) -> Result<String, ReadError> {
     let answer = connection.query_all(statement).await.map_err(|e| ReadError::wire(during, e))?;
-    answer.scalar().map(str::to_owned).ok_or_else(|| ReadError::answer(statement, "gave no answer"))
+    answer.scalar().map(str::to_owned).ok_or_else(|| ReadError::answer(statement, "returned no value"))
 }
 
 /// The rows of a chunk.
@@ -74,18 +76,18 @@ async fn scalar(
 pub struct ChunkRows {
     /// Encoded key and row, in key order.
     pub rows: Vec<(Key, Row)>,
-    /// How far the range is covered.
+    /// How much of the range was covered.
     pub covered: Covered,
     /// Bytes of all rows and keys.
     pub bytes: usize,
-    /// The SELECT was left before its end: drop the connection instead of reading the rest.
+    /// The result was not read to its end. Drop the connection instead of reading the rest.
     pub abandon_connection: bool,
 }
 
 /// Bytes that a kept row takes beside its packet and key: handles, not content.
 pub(crate) const ROW_OVERHEAD: usize = 96;
 
-/// What a chunk is read from.
+/// The table that a chunk is read from.
 #[derive(Clone, Copy, Debug)]
 pub struct ChunkTable<'t> {
     /// The table.
@@ -98,11 +100,11 @@ pub struct ChunkTable<'t> {
     pub dialect: ChunkReadMode,
 }
 
-/// Reads the rows of (low, high] in key order: at most `limit_rows`, and no further row once they take `limit_bytes`. At
-/// least one row is read if there is one.
+/// Reads the rows of (low, high] in key order. Stops after `limit_rows` rows or once the rows reach `limit_bytes`, but
+/// reads at least one row if there is one.
 ///
 /// # Errors
-/// The connection breaks, a row is not what the catalog says, or keys do not come in order.
+/// The connection fails, a row does not match the schema, or the keys are out of order.
 pub async fn read_chunk(
     connection: &mut Connection,
     table: ChunkTable<'_>,
@@ -203,7 +205,8 @@ impl<'r> KeyParts<'r> {
     }
 }
 
-/// The key that a statement of [`TableSql::first`], [`TableSql::last`] or a dive selects, as a bound; `None` without a row.
+/// Runs a statement from [`TableSql::first`], [`TableSql::last`] or a dive, and returns the selected key as a bound.
+/// Returns `None` if there is no row.
 ///
 /// # Errors
 /// As [`read_chunk`].
@@ -212,7 +215,7 @@ pub async fn read_key(
     table: ChunkTable<'_>,
     statement: &str,
 ) -> Result<Option<Key>, ReadError> {
-    const DURING: &str = "looking for a key";
+    const DURING: &str = "looking up a chunk boundary";
     let ChunkTable { schema, codec, .. } = table;
     let name = || format!("{}.{}", schema.database, schema.table);
     let statement = connection.prepare(statement).await.map_err(|e| ReadError::wire(DURING, e))?;
@@ -224,7 +227,11 @@ pub async fn read_key(
             let column = schema.columns.get(ordinal);
             let part = column.zip(value.ok()).and_then(|(column, value)| convert(column, value));
             let part = part.ok_or_else(|| {
-                ReadError::value(name(), column.map_or("", |c| c.name.as_str()), "its value does not have its type")
+                ReadError::value(
+                    name(),
+                    column.map_or("", |c| c.name.as_str()),
+                    "the value does not match the column type",
+                )
             })?;
             parts.push((ordinal, part));
         }

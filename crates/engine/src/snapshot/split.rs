@@ -1,5 +1,5 @@
-//! Values between two keys, where a table may be cut. They only have to be likely to lie where rows are: what is cut at is a
-//! real key that the server finds at or above them.
+//! Computes candidate split points between two keys. They are only estimates of where rows exist: the table is split at
+//! the first real key that the server finds at or above each point.
 
 use millstream_binlog::{Charset, Date, DateTime, Time, Timestamp};
 

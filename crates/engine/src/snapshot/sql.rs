@@ -1,6 +1,6 @@
-//! The statements of a snapshot, as text. Every one is a scan of a key range in key order, which a test checks
-//! with EXPLAIN on a real server: row constructors are not, so comparisons of composite keys are expanded, and a range of
-//! ENUM or SET is not, so it is sent as the list of its numbers.
+//! Builds the SQL statements of a snapshot. Each scans a key range in key order, which a test checks with EXPLAIN on a
+//! real server. Row constructors and ranges of ENUM or SET do not produce range scans, so composite comparisons are
+//! expanded and ENUM and SET ranges are sent as lists of numbers.
 
 use core::fmt::Write as _;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::key::{KeyCodec, KeyError, KeyValue};
 pub use crate::schema::ident::quoted;
 use crate::snapshot::split::{before, between, probes};
 
-/// Builds the statements of one table. Bounds are encoded keys of the same codec.
+/// Builds the statements for one table. Bounds must be keys encoded by the same codec.
 #[derive(Clone, Debug)]
 pub struct TableSql {
     table: String,
@@ -43,7 +43,7 @@ pub struct Dive {
 }
 
 impl TableSql {
-    /// The statements of `table`, whose key is `codec`'s: its primary key, or the unique index of that name.
+    /// Creates the statements for `table`. `codec` encodes its primary key, or the unique index named `index`.
     #[must_use]
     pub fn new(table: &TableSchema, codec: &KeyCodec, index: Option<&str>) -> Self {
         let key: Vec<String> = codec.names().map(quoted).collect();
@@ -71,7 +71,7 @@ impl TableSql {
         }
     }
 
-    /// The same for the rows alone that fulfil `filter`, a condition in SQL.
+    /// Restricts the statements to rows that match `filter`, an SQL condition.
     #[must_use]
     pub fn filtered(self, filter: Option<&str>) -> Self {
         Self { filter: filter.map(str::to_owned), ..self }
@@ -84,7 +84,7 @@ impl TableSql {
         Self { columns, filter: None, stride: Arc::default(), ..self.clone() }
     }
 
-    /// The same without the values of the columns with these ordinals: they are NULL in every row.
+    /// Selects NULL instead of the columns with these ordinals.
     #[must_use]
     pub fn without(mut self, ordinals: &[usize]) -> Self {
         for ordinal in ordinals {
@@ -95,8 +95,8 @@ impl TableSql {
         self
     }
 
-    /// The rows of (low, high], in key order, at most `limit`: all columns in ordinal order, ENUM and SET as their
-    /// numbers, then the weights of the key's text. A missing bound is no bound.
+    /// Selects up to `limit` rows of (low, high] in key order. The result has all columns in ordinal order, with ENUM
+    /// and SET as numbers, followed by the weights of the key's text columns. A bound of `None` leaves that side open.
     ///
     /// # Errors
     /// A bound that is not a key of this table.
@@ -112,8 +112,8 @@ impl TableSql {
         Ok(format!("SELECT {columns} FROM {table} FORCE INDEX ({index}){range} ORDER BY {ascending} LIMIT {limit}"))
     }
 
-    /// Where rows are left out: the key columns of the row that a chunk of `limit` rows from `low` on ends before. A condition that
-    /// few rows fulfil would have the server look at all that is left, for as long as that takes.
+    /// For a filtered table, selects the key at which a chunk of `limit` rows starting after `low` must end. Without
+    /// this bound, a filter that matches few rows would make the server scan the rest of the table in one statement.
     ///
     /// # Errors
     /// A bound that is not a key of this table.
@@ -129,7 +129,7 @@ impl TableSql {
         )))
     }
 
-    /// Of a chunk of `limit` rows so many were found: the next one looks at more, or at fewer.
+    /// Reports that a chunk of `limit` rows returned `rows`, and adjusts how many rows the next chunk scans.
     pub fn found(&self, rows: u64, limit: u64) {
         let stride = self.stride.load(Ordering::Relaxed);
         let next = if rows < limit / 4 {
@@ -140,49 +140,49 @@ impl TableSql {
         self.stride.store(next.min(MAX_STRIDE), Ordering::Relaxed);
     }
 
-    /// Whether rows are left out.
+    /// Whether the table has a row filter.
     #[must_use]
     pub const fn is_filtered(&self) -> bool {
         self.filter.is_some()
     }
 
-    /// Every row, in no order.
+    /// Selects all rows, in no particular order.
     #[must_use]
     pub fn whole(&self) -> String {
         let condition = self.filter.as_deref().map_or_else(String::new, |f| format!(" WHERE {}", condition(f)));
         format!("SELECT {} FROM {}{condition}", self.columns.join(", "), self.table)
     }
 
-    /// The same rows, none of them.
+    /// Returns the statement of the full table scan with `LIMIT 0`.
     #[must_use]
     pub fn none(&self) -> String {
         format!("{} LIMIT 0", self.whole())
     }
 
-    /// The table's name as statements write it.
+    /// Returns the quoted table name.
     #[must_use]
     pub fn table(&self) -> &str {
         &self.table
     }
 
-    /// The key columns of the first row, then the weights of its text.
+    /// Selects the key columns of the first row, followed by the weights of its text columns.
     #[must_use]
     pub fn first(&self) -> String {
         let Self { table, index, selected_key, ascending, .. } = self;
         format!("SELECT {selected_key} FROM {table} FORCE INDEX ({index}) ORDER BY {ascending} LIMIT 1")
     }
 
-    /// The key columns of the last row, then the weights of its text.
+    /// Selects the key columns of the last row, followed by the weights of its text columns.
     #[must_use]
     pub fn last(&self) -> String {
         let Self { table, index, selected_key, descending, .. } = self;
         format!("SELECT {selected_key} FROM {table} FORCE INDEX ({index}) ORDER BY {descending} LIMIT 1")
     }
 
-    /// Looks for keys that cut (low, high] into about `parts` equal stretches of values. Interpolates in the first key column in
-    /// which the two differ; for text, whose order only the server knows, it tries the letters and digits that may follow
-    /// what the two have in common, and there may be more dives than parts. The answers are real keys; equal answers and
-    /// answers at `high` or above cut nothing.
+    /// Returns statements that find keys to split (low, high] into about `parts` equal intervals. It interpolates in
+    /// the first key column in which the bounds differ. Only the server knows the order of text, so for text it tries
+    /// each letter and digit after the common prefix, which may give more dives than parts. The results are real keys;
+    /// duplicates and keys at or above `high` split nothing.
     ///
     /// # Errors
     /// A bound that is not a key of this table.

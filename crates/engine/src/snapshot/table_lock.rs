@@ -1,4 +1,4 @@
-//! Reading a table in one piece: the lock under which its snapshot begins, and its rows.
+//! The statements of a full table scan: takes the lock under which the snapshot starts, and reads the rows.
 
 use millstream_binlog::{Position, TableSchema};
 use millstream_wire::{Connection, Row, Rows};
@@ -9,24 +9,24 @@ use crate::snapshot::reader::{high_watermark, session_setup};
 use crate::snapshot::sql::TableSql;
 use crate::snapshot::values::{Mismatch, select_values};
 
-/// How long the lock is waited for, in seconds. Whoever wants to write to the table waits behind it.
+/// The lock wait timeout, in seconds. Writers to the table are blocked while the lock request waits.
 pub const LOCK_PATIENCE: u32 = 2;
 
-/// Makes a connection one that locks tables. Without autocommit InnoDB takes a lock of its own with `LOCK TABLES`, which also waits
-/// for open and for prepared transactions that have changed the table: where the server's lock is one of single statements (MySQL
-/// 5.6) nothing else does.
+/// Prepares a connection for locking tables. With autocommit off, `LOCK TABLES` also takes an InnoDB table lock, which
+/// waits for open and prepared transactions that changed the table. On MySQL 5.6, where the server's own lock covers
+/// only single statements, nothing else waits for them.
 ///
 /// # Errors
-/// The server refuses, or the connection breaks.
+/// The server rejects the statement, or the connection fails.
 pub async fn lock_setup(connection: &mut Connection) -> Result<(), ReadError> {
     let statement = format!(
         "SET SESSION autocommit = 0, innodb_table_locks = 1, lock_wait_timeout = {LOCK_PATIENCE}, \
          innodb_lock_wait_timeout = {LOCK_PATIENCE}"
     );
-    run(connection, &statement, "setting up a session for a lock").await
+    run(connection, &statement, "setting up a session to lock a table").await
 }
 
-/// Makes a connection one that reads a whole table.
+/// Prepares a connection for a full table scan.
 ///
 /// # Errors
 /// As [`lock_setup`].
@@ -35,29 +35,31 @@ pub async fn read_setup(connection: &mut Connection) -> Result<(), ReadError> {
     session_setup(connection, ChunkReadMode::ExecutedSet).await
 }
 
-/// Waits until nobody writes to the table, and keeps it so.
+/// Waits for the table's current writers, and blocks new ones.
 ///
 /// # Errors
-/// [`ReadError::is_locked`]: others have used it for too long. A missing grant, or a connection that breaks.
+/// The lock wait times out ([`ReadError::is_locked`]), a privilege is missing, or the connection fails.
 pub async fn lock(connection: &mut Connection, sql: &TableSql) -> Result<(), ReadError> {
     run(connection, &format!("LOCK TABLES {} READ", sql.table()), "locking a table").await
 }
 
-/// Lets writers go on. When this succeeds the lock was there all the time, as it ends with its session.
+/// Releases the lock. Success confirms that the lock was held the whole time, because it would have ended with its
+/// session.
 ///
 /// # Errors
-/// The connection breaks, or was broken before.
+/// The connection fails, or had already failed.
 pub async fn unlock(connection: &mut Connection) -> Result<(), ReadError> {
     run(connection, "UNLOCK TABLES", "unlocking a table").await?;
     // InnoDB's own lock ends with the transaction.
     run(connection, "COMMIT", "unlocking a table").await
 }
 
-/// Begins the snapshot on `reader` while `locker` has the lock. The end of the log: what changed the table and is in the snapshot is
-/// at or below it, all else is behind it. The table stays as it is until the snapshot ends.
+/// Starts the snapshot on `reader` while `locker` holds the lock, and returns the end of the binlog. The snapshot
+/// contains exactly the table's changes at or before that position. The table cannot be altered until the snapshot
+/// ends.
 ///
 /// # Errors
-/// A connection breaks, or a grant is missing.
+/// A connection fails, or a privilege is missing.
 pub async fn begin(locker: &mut Connection, reader: &mut Connection, sql: &TableSql) -> Result<Position, ReadError> {
     const DURING: &str = "opening a snapshot";
     run(reader, "START TRANSACTION WITH CONSISTENT SNAPSHOT", DURING).await?;
@@ -69,10 +71,11 @@ async fn run(connection: &mut Connection, statement: &str, during: &'static str)
     connection.execute(statement).await.map(drop).map_err(|e| ReadError::wire(during, e))
 }
 
-/// The next rows: no further one once they are `limit_rows` or take `limit_bytes`. Also their bytes, and whether these are the last.
+/// Reads rows until `limit_rows` or `limit_bytes` is reached. Returns the rows, their size in bytes, and whether they
+/// are the last ones.
 ///
 /// # Errors
-/// The connection breaks, or a row is not what the catalog says.
+/// The connection fails, or a row does not match the schema.
 pub async fn next_rows(
     rows: &mut Rows<'_>,
     schema: &TableSchema,

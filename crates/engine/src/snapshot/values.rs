@@ -1,11 +1,11 @@
-//! Binary result rows as the values that the binlog would carry.
+//! Converts binary-protocol result rows to the values that the binlog would contain.
 
 use core::net::{Ipv4Addr, Ipv6Addr};
 
 use millstream_binlog::{Column, ColumnType, ColumnValue, Date, DateTime, TableSchema, Time, Timestamp};
 use millstream_wire::{Row, Value};
 
-/// A value that is not of its column's type: its ordinal and what is wrong.
+/// A value that does not match its column's type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mismatch {
     /// Ordinal of the column.
@@ -14,9 +14,10 @@ pub struct Mismatch {
     pub what: &'static str,
 }
 
-/// The values of a row of [`TableSql::chunk`](crate::snapshot::sql::TableSql::chunk), in ordinal order; what follows the columns is
-/// left out. The session must run as
-/// [`session_setup`](crate::snapshot::reader::session_setup) makes it: text in the column's own character set, time in UTC.
+/// Returns the values of a row from [`TableSql::chunk`](crate::snapshot::sql::TableSql::chunk) in ordinal order, and
+/// ignores any values after the table's columns. The session must be prepared by
+/// [`session_setup`](crate::snapshot::reader::session_setup), so that text is in the column's character set and times
+/// are in UTC.
 pub fn select_values<'r>(
     schema: &'r TableSchema,
     row: &'r Row,
@@ -25,16 +26,16 @@ pub fn select_values<'r>(
     let mut columns = schema.columns.iter().enumerate();
     core::iter::from_fn(move || match (columns.next(), values.next()) {
         (Some((ordinal, column)), Some(Ok(value))) => {
-            Some(convert(column, value).ok_or(Mismatch { ordinal, what: "its value does not have its type" }))
+            Some(convert(column, value).ok_or(Mismatch { ordinal, what: "the value does not match the column type" }))
         }
-        (Some((ordinal, _)), Some(Err(_))) => Some(Err(Mismatch { ordinal, what: "its value does not parse" })),
-        (Some((ordinal, _)), None) => Some(Err(Mismatch { ordinal, what: "the row ends before it" })),
+        (Some((ordinal, _)), Some(Err(_))) => Some(Err(Mismatch { ordinal, what: "the value cannot be parsed" })),
+        (Some((ordinal, _)), None) => Some(Err(Mismatch { ordinal, what: "the column is missing from the row" })),
         // What may follow are the weights of its key.
         (None, _) => None,
     })
 }
 
-/// One value by its column's type; None if it cannot be of that type.
+/// Converts one value to its column's type. Returns `None` if it does not match the type.
 #[must_use]
 pub fn convert<'r>(column: &Column, value: Value<'r>) -> Option<ColumnValue<'r>> {
     Some(match (&column.ty, value) {

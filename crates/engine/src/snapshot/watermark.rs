@@ -1,4 +1,4 @@
-//! The watermarks of a chunk, in each server's way ([`ChunkReadMode`]).
+//! Reads the low and high watermarks (LW, HW) of a chunk, with the method that the server supports ([`ChunkReadMode`]).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,14 +12,15 @@ use crate::snapshot::ReadError;
 use crate::snapshot::dialect::{ChunkReadMode, DialectFacts};
 use crate::snapshot::reader::{high_watermark, low_watermark};
 
-/// How the chunks of a run are fenced.
+/// Reads the watermarks for the chunks of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct WatermarkReader {
     /// How chunks are read.
     pub dialect: ChunkReadMode,
-    /// In what LW is told.
+    /// Whether LW is a GTID set or a binlog position.
     pub kind: SourceKind,
-    /// Nothing is waited for, and D is taken for covered: shows that a test notices the fence's absence.
+    /// Skips all waiting and assumes that LW covers the processed transactions. Used to show that a test detects the
+    /// missing wait.
     #[cfg(feature = "mutants")]
     pub broken: bool,
 }
@@ -32,7 +33,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_m
 pub type Fence = WatermarkReader;
 
 impl WatermarkReader {
-    /// The fence of a dialect.
+    /// Creates a reader for a read mode.
     #[must_use]
     pub const fn new(dialect: ChunkReadMode, kind: SourceKind) -> Self {
         Self {
@@ -43,12 +44,12 @@ impl WatermarkReader {
         }
     }
 
-    /// LW: read again and again until it covers `covers` (D), since a transaction is sent before it is visible; where LW says
-    /// nothing about XA decisions, also until none of the XA transactions `decided` in D is
-    /// listed as prepared. The chunk's SELECT comes next on this connection; then [`high`](Self::high).
+    /// Reads LW repeatedly until it includes `covers`, because the server sends a transaction before it is visible. If
+    /// LW does not cover XA decisions, also waits until none of the XA transactions in `decided` is listed as prepared.
+    /// Run the chunk's SELECT next on this connection, then call [`high`](Self::high).
     ///
     /// # Errors
-    /// The connection breaks, a grant is missing, or the server answers something else.
+    /// The connection fails, a privilege is missing, or the result is unexpected.
     pub async fn low(
         &self,
         connection: &mut Connection,
@@ -97,19 +98,19 @@ impl WatermarkReader {
         }
     }
 
-    /// Ends the chunk's transaction, if it had one, where no HW is wanted.
+    /// Ends the chunk's transaction, if any, without reading HW.
     ///
     /// # Errors
-    /// The connection breaks.
+    /// The connection fails.
     pub async fn leave(&self, connection: &mut Connection) -> Result<(), ReadError> {
         if self.dialect == ChunkReadMode::ConsistentSnapshot { run(connection, "COMMIT").await } else { Ok(()) }
     }
 
-    /// After the SELECT and before [`high`](Self::high): XA transactions whose rows it may have seen although the log says nothing of
-    /// their XA COMMIT yet. HW is below those.
+    /// Returns the XA transactions whose rows the SELECT may have seen although their XA COMMIT is not in the binlog
+    /// yet, so that HW precedes it. Call this after the SELECT and before [`high`](Self::high).
     ///
     /// # Errors
-    /// The connection breaks.
+    /// The connection fails.
     #[cfg_attr(not(feature = "mutants"), allow(clippy::unused_self, reason = "as with the feature"))]
     pub async fn unlogged(&self, connection: &mut Connection) -> Result<BTreeSet<Xid>, ReadError> {
         #[cfg(feature = "mutants")]
@@ -119,7 +120,8 @@ impl WatermarkReader {
         unlogged(connection).await
     }
 
-    /// HW, after the SELECT: above everything that it could have seen. Ends the chunk's transaction, if it had one.
+    /// Reads HW after the SELECT, which cannot have seen anything after that position. Ends the chunk's transaction, if
+    /// any.
     ///
     /// # Errors
     /// As [`low`](Self::low).
@@ -140,11 +142,11 @@ pub(crate) fn logs_xa_late(version: ServerVersion) -> bool {
     version.is_at_least(Flavor::MySql, (5, 7, 7)) && !version.is_at_least(Flavor::MySql, (8, 0, 19))
 }
 
-/// The XA transactions that may be visible and not in the log: all that are prepared on a server that logs them late, as they are
-/// listed until both is done.
+/// Returns the XA transactions that may be visible but not yet in the binlog. On a server that writes XA COMMIT late,
+/// these are all prepared transactions, because each stays listed until it is both visible and written.
 ///
 /// # Errors
-/// The connection breaks.
+/// The connection fails.
 pub async fn unlogged(connection: &mut Connection) -> Result<BTreeSet<Xid>, ReadError> {
     if !logs_xa_late(connection.version()) {
         return Ok(BTreeSet::new());
@@ -171,29 +173,30 @@ async fn snapshot_position(connection: &mut Connection) -> Result<Position, Read
         rows.text((0..rows.len()).find(named)?, "Value")
     };
     position(value("binlog_snapshot_file"), value("binlog_snapshot_position"))
-        .ok_or_else(|| ReadError::answer(STATEMENT, "names no position"))
+        .ok_or_else(|| ReadError::answer(STATEMENT, "returned no binlog position"))
 }
 
-/// The end of MySQL's log at a moment without a half commit (`performance_schema.log_status`, needs BACKUP_ADMIN).
+/// Returns the end of MySQL's binlog at a moment when no commit is in progress. Reads `performance_schema.log_status`,
+/// which requires BACKUP_ADMIN.
 ///
 /// # Errors
-/// The connection breaks, the grant is missing, or the performance schema is off.
+/// The connection fails, the privilege is missing, or the performance schema is disabled.
 pub async fn log_status(connection: &mut Connection) -> Result<Position, ReadError> {
     const STATEMENT: &str = "SELECT `LOCAL`->>'$.binary_log_file' AS f, `LOCAL`->>'$.binary_log_position' AS p FROM \
                              performance_schema.log_status";
     let row = connection.query_all(STATEMENT).await.map_err(|e| ReadError::wire("reading log_status", e))?;
     position(row.text(0, "f"), row.text(0, "p"))
-        .ok_or_else(|| ReadError::answer("performance_schema.log_status", "names no position"))
+        .ok_or_else(|| ReadError::answer("performance_schema.log_status", "returned no binlog position"))
 }
 
 fn position(file: Option<&str>, offset: Option<&str>) -> Option<Position> {
     Some(Position::new(file.filter(|file| !file.is_empty())?, offset?.parse().ok()?))
 }
 
-/// What the dialect of a server is chosen by: tries what a chunk would do.
+/// Collects the properties that determine a server's read mode, by trying the statements that a chunk would use.
 ///
 /// # Errors
-/// The connection breaks.
+/// The connection fails.
 pub async fn dialect_facts(connection: &mut Connection, kind: SourceKind) -> Result<DialectFacts, ReadError> {
     let version = connection.version();
     let mut facts = DialectFacts { version, kind, log_status: false, binlog_snapshot: false, xa_recover: false };
@@ -219,12 +222,13 @@ fn answers<T>(answer: Result<T, ReadError>) -> Result<bool, ReadError> {
     }
 }
 
-/// The XA transactions that are prepared now, by XA RECOVER.
+/// Returns the currently prepared XA transactions, using XA RECOVER.
 ///
 /// # Errors
-/// The connection breaks, or XA_RECOVER_ADMIN is missing (MySQL since 8.0).
+/// The connection fails, or XA_RECOVER_ADMIN is missing (MySQL 8.0 and later).
 pub async fn prepared_xa(connection: &mut Connection) -> Result<BTreeSet<Xid>, ReadError> {
-    let rows = connection.query_all("XA RECOVER").await.map_err(|e| ReadError::wire("asking for prepared XA", e))?;
+    let rows =
+        connection.query_all("XA RECOVER").await.map_err(|e| ReadError::wire("listing prepared XA transactions", e))?;
     let xid = |row| {
         let number = |name| rows.text(row, name).and_then(|n| n.parse::<i64>().ok());
         let format_id = number("formatID")?;
@@ -232,5 +236,8 @@ pub async fn prepared_xa(connection: &mut Connection) -> Result<BTreeSet<Xid>, R
             rows.value(row, "data")?.split_at_checked(usize::try_from(number("gtrid_length")?).ok()?)?;
         Some(Xid::new(format_id, gtrid, bqual))
     };
-    (0..rows.len()).map(xid).collect::<Option<_>>().ok_or_else(|| ReadError::answer("XA RECOVER", "is not understood"))
+    (0..rows.len())
+        .map(xid)
+        .collect::<Option<_>>()
+        .ok_or_else(|| ReadError::answer("XA RECOVER", "returned an unexpected result"))
 }

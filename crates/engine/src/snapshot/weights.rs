@@ -1,4 +1,4 @@
-//! Asks the server for the weights of key text, over a connection of its own.
+//! Fetches the collation weights of text keys from the server, over a separate connection.
 
 use std::time::Duration;
 
@@ -128,7 +128,10 @@ impl Asker {
                     if !failure.is_transient() || self.patience.is_some_and(|patience| away > patience) {
                         return Err(failure);
                     }
-                    tracing::warn!(reason = %failure, "the weights of keys are asked again");
+                    tracing::warn!(
+                        reason = %failure,
+                        "could not read the collation weights of text keys from the source; retrying"
+                    );
                     tokio::time::sleep(backoff.next(&mut fastrand::Rng::new())).await;
                 }
             }
@@ -163,8 +166,8 @@ pub(crate) async fn fetch_weights(
     collations: &Collations,
     questions: &[Question],
 ) -> Result<Vec<Box<[u8]>>, Failure> {
-    const DURING: &str = "asking for the weights of keys";
-    let unclear = || Failure::Data("the server gives no weight for the text of a key".to_owned());
+    const DURING: &str = "reading the collation weights of text keys";
+    let unclear = || Failure::Data("the server returned no collation weight for a text key".to_owned());
     let mut sql = String::from("SELECT ");
     for (i, Question { part, text }) in questions.iter().enumerate() {
         if i > 0 {

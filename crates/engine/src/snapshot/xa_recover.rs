@@ -1,4 +1,4 @@
-//! Asks the server which XA transactions are prepared, over a connection of its own.
+//! Fetches the list of prepared XA transactions from the server, over a separate connection.
 
 use std::collections::BTreeSet;
 
