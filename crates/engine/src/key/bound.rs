@@ -1,4 +1,4 @@
-//! A key as bytes, and ranges of keys.
+//! Encoded keys and key ranges.
 
 use core::borrow::Borrow;
 use core::cmp::Ordering;
@@ -6,9 +6,10 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::ops::Deref;
 
-/// A whole key as bytes in the server's order ([`crate::key::KeyCodec`]). A bound also carries what names it in a statement where
-/// the order does not tell: the text of parts that are ordered by the server's weights. Two keys are the same when their order
-/// bytes are; the text never counts, so that keys that the server takes for equal are one key whatever their spelling.
+/// A complete key, encoded as bytes that sort in the server's order ([`crate::key::KeyCodec`]). A key used as a range
+/// bound also stores the text of the parts that are ordered by collation weights, because SQL statements need that text
+/// and weights cannot be converted back. Comparisons ignore the text, so keys that the server considers equal are equal
+/// here too.
 #[derive(Clone, Default)]
 pub struct Key {
     /// Order, then text.
@@ -17,7 +18,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// A bound: its order, and the text of its weighed parts.
+    /// Creates a bound from its order bytes and the text of the parts that are ordered by weights.
     #[must_use]
     pub fn with_text(order: &[u8], text: &[u8]) -> Self {
         Self { bytes: [order, text].concat().into_boxed_slice(), order: order.len() }
@@ -29,7 +30,7 @@ impl Key {
         self.bytes.get(..self.order).unwrap_or(&self.bytes)
     }
 
-    /// The text of its weighed parts, as the codec wrote it.
+    /// The text of the parts that are ordered by weights, as encoded by the codec.
     #[must_use]
     pub fn text(&self) -> &[u8] {
         self.bytes.get(self.order..).unwrap_or_default()
@@ -101,7 +102,7 @@ impl<const N: usize> From<[u8; N]> for Key {
     }
 }
 
-/// Keys above `lo` up to and including `hi`; `None` is open.
+/// The keys above `lo`, up to and including `hi`. `None` leaves that side unbounded.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct KeyRange {
     /// Exclusive lower bound.

@@ -1,4 +1,4 @@
-//! What the server says about the collations of key columns.
+//! Reads the collations of key columns from the server.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,19 +57,19 @@ impl SpaceWeight {
     }
 }
 
-/// A collation by whose weights keys are ordered.
+/// A collation whose weights determine the order of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Collation {
-    /// The server's name.
+    /// The collation's name on the server.
     pub name: String,
     /// The weight of a space, if spaces at the end do not count (PAD SPACE).
     space: Option<SpaceWeight>,
 }
 
 impl Collation {
-    /// A collation. `space` is the weight of a space for PAD SPACE, `None` for NO PAD.
+    /// Creates a collation. `space` is the weight of a space for PAD SPACE, and `None` for NO PAD.
     ///
-    /// `None` if that weight is none that text can be padded with.
+    /// Returns `None` if that weight cannot be used for padding.
     #[must_use]
     pub fn new(name: &str, space: Option<&[u8]>) -> Option<Self> {
         let space = match space {
@@ -92,10 +92,10 @@ const SEVERAL_PASSES: [u16; 2] = [2, 34];
 pub struct Collations(BTreeMap<u16, Collation>);
 
 impl Collations {
-    /// Asks for the collations of the key columns of `tables`: as far as their order is not known without.
+    /// Reads the collations of the key columns of `tables`, except those whose order is known without the server.
     ///
     /// # Errors
-    /// The connection breaks.
+    /// The connection fails.
     pub async fn read<'t>(
         connection: &mut Connection,
         tables: impl IntoIterator<Item = &'t TableSchema>,
@@ -143,7 +143,7 @@ impl Collations {
         Ok(())
     }
 
-    /// Adds or replaces one.
+    /// Adds or replaces a collation.
     pub fn insert(&mut self, id: u16, collation: Collation) {
         self.0.insert(id, collation);
     }
@@ -153,13 +153,13 @@ impl Collations {
         self.0.extend(others.0);
     }
 
-    /// One of them.
+    /// Returns the collation with this ID.
     #[must_use]
     pub fn get(&self, id: u16) -> Option<&Collation> {
         self.0.get(&id)
     }
 
-    /// The expression whose value is the weight of a text, given by its bytes.
+    /// Returns an SQL expression that computes the weight of `text`, given as bytes.
     #[must_use]
     pub fn weight_of(&self, id: u16, charset: Charset, text: &[u8]) -> Option<String> {
         let name = &self.get(id)?.name;

@@ -1,8 +1,10 @@
+//! Errors for unsupported keys and invalid key values.
+
 use core::fmt;
 
 use millstream_binlog::TableSchema;
 
-/// A table whose key cannot route changes: named with the column and the reason.
+/// The error for a table whose key cannot be used to assign changes to chunks. It names the column and the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnsupportedKey(Box<(String, Option<String>, &'static str)>);
 
@@ -15,12 +17,12 @@ impl UnsupportedKey {
         Self(Box::new((
             format!("{}.{}", table.database, table.table),
             None,
-            "has no primary key and no unique key over NOT NULL columns",
+            "has no primary key and no unique key on NOT NULL columns",
         )))
     }
 
     pub(crate) fn prefix(table: &TableSchema, column: &str) -> Self {
-        Self::new(table, column, "is only in the key with its first characters")
+        Self::new(table, column, "is indexed only by a prefix")
     }
 
     /// The table, `db.table`.
@@ -29,7 +31,7 @@ impl UnsupportedKey {
         &self.0.0
     }
 
-    /// The column that is the reason; None when there is no key.
+    /// The unsupported column, or `None` if the table has no key.
     #[must_use]
     pub fn column(&self) -> Option<&str> {
         self.0.1.as_deref()
@@ -40,15 +42,16 @@ impl fmt::Display for UnsupportedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (table, column, reason) = &*self.0;
         match column {
-            Some(column) => write!(f, "{table}: key column {column} {reason}: give the table another primary key")?,
+            Some(column) => write!(f, "{table}: key column {column} {reason}; give the table a different primary key")?,
             None => write!(
                 f,
-                "{table} {reason}: add one (MySQL 8.0.30 and later adds an invisible one to every new table with \
-                 sql_generate_invisible_primary_key = ON)"
+                "{table} {reason}; add one (with sql_generate_invisible_primary_key = ON, MySQL 8.0.30 and later add \
+                 an invisible primary key to new tables that have none)"
             )?,
         }
         f.write_str(
-            ", or keep its changes as a history in Doris ([[table]] with mode = \"append\"), or exclude it with \"!",
+            ", or store its change history in an append target ([[table]] with mode = \"append\"), or exclude it with \
+             \"!",
         )?;
         write!(f, "{table}\" in source.tables")
     }
@@ -56,7 +59,7 @@ impl fmt::Display for UnsupportedKey {
 
 impl core::error::Error for UnsupportedKey {}
 
-/// A key value that cannot be encoded, or bytes that are no key of this table.
+/// A key value that cannot be encoded, or bytes that are not a key of this table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyError(Box<(String, &'static str)>);
 
@@ -66,7 +69,7 @@ impl KeyError {
         Self(Box::new((column.to_owned(), reason)))
     }
 
-    /// The key column; empty when the key as a whole is meant.
+    /// The key column. Empty if the error concerns the whole key.
     #[must_use]
     pub fn column(&self) -> &str {
         &self.0.0

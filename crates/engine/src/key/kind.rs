@@ -1,4 +1,4 @@
-//! How a key column's values are written: chosen by its type and collation.
+//! Chooses the encoding of a key column from its type and collation.
 
 use millstream_binlog::{Charset, Column, ColumnType, Decimal};
 
@@ -81,7 +81,7 @@ pub(crate) fn kind(column: &Column, collations: &Collations) -> Result<Kind, &'s
         ColumnType::BigInt { unsigned } => Kind::Int { bytes: 8, unsigned: *unsigned },
         ColumnType::Decimal { precision, scale } => {
             let mut zero = Vec::new();
-            Decimal::pack(b"0", *precision, *scale, &mut zero).map_err(|_| "has an impossible precision")?;
+            Decimal::pack(b"0", *precision, *scale, &mut zero).map_err(|_| "has an invalid precision")?;
             Kind::Decimal { precision: *precision, scale: *scale, bytes: zero.len() }
         }
         ColumnType::Date => Kind::Date,
@@ -97,7 +97,7 @@ pub(crate) fn kind(column: &Column, collations: &Collations) -> Result<Kind, &'s
                 Some(known) => {
                     Kind::Weighed { charset: column.charset, collation: column.collation, space: known.space() }
                 }
-                None => return Err("is text of a collation that has no plain weights"),
+                None => return Err("uses a collation whose sort order is not supported"),
             },
         },
         ColumnType::Bit { bits } => Kind::Bit { bytes: bits.div_ceil(8).clamp(1, 8) },
@@ -107,14 +107,14 @@ pub(crate) fn kind(column: &Column, collations: &Collations) -> Result<Kind, &'s
         ColumnType::Set { labels, .. } if labels.len() <= SET_LABELS => {
             Kind::Set { labels: u8::try_from(labels.len()).unwrap_or(u8::MAX) }
         }
-        ColumnType::Set { .. } => return Err("is a SET of more than 12 labels, whose order no index range can follow"),
+        ColumnType::Set { .. } => return Err("is a SET of more than 12 members, which cannot be read in key ranges"),
         ColumnType::Float | ColumnType::Double => {
-            return Err("is a floating-point number: its text is rounded, so a row could not be found again by it");
+            return Err("is a floating-point number, which is rounded in text form and cannot identify a row");
         }
-        ColumnType::Text { .. } => return Err("is TEXT, of which a key holds a prefix only"),
-        ColumnType::Blob { .. } => return Err("is BLOB, of which a key holds a prefix only"),
+        ColumnType::Text { .. } => return Err("is TEXT, which can be indexed only by a prefix"),
+        ColumnType::Blob { .. } => return Err("is BLOB, which can be indexed only by a prefix"),
         ColumnType::Json => return Err("is JSON"),
-        ColumnType::Geometry => return Err("is spatial"),
+        ColumnType::Geometry => return Err("has a spatial type"),
         ColumnType::Vector | ColumnType::VarVector { .. } => return Err("is VECTOR"),
         ColumnType::Compressed { .. } => return Err("is COMPRESSED"),
         ColumnType::Uuid => Kind::Uuid,

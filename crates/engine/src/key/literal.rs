@@ -1,4 +1,4 @@
-//! Key values as SQL text that needs no escaping: digits, or hexadecimal.
+//! Formats key values as SQL literals that need no escaping, using digits or hexadecimal.
 
 use millstream_binlog::value::{write_inet4, write_inet6, write_uuid};
 

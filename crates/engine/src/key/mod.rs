@@ -1,6 +1,6 @@
-//! Primary keys as bytes whose `memcmp` order is the server's order.
+//! Encodes primary keys as bytes whose `memcmp` order equals the server's sort order.
 //!
-//! Ranges of keys route changes to chunks, so only an order that is exactly the server's may be used (design 3.4).
+//! Changes are assigned to chunks by key range, so the order must match the server's exactly.
 //! Parts of a composite key are self-delimiting: fixed width, or escaped and terminated.
 //!
 //! | part | bytes |
@@ -17,7 +17,7 @@
 //! | other NO PAD text | the server's weights with `00` as `00 FF`, then `00 00` |
 //! | other PAD SPACE text | the server's weights in segments with a marker each |
 //!
-//! Weights do not tell the text they are of, so a bound keeps it beside its order ([`Key`]).
+//! Weights cannot be converted back to text, so a range bound also stores the text ([`Key`]).
 
 mod bound;
 mod collation;
@@ -110,7 +110,7 @@ struct Part {
     kind: Kind,
 }
 
-const ABSENT: &str = "is absent";
+const ABSENT: &str = "is missing";
 
 impl Part {
     /// Appends a value of the part's column.
@@ -126,7 +126,7 @@ impl Part {
                 if charset == found =>
             {
                 let at = WeighedPart { ordinal: self.ordinal, collation, charset };
-                encode_weight(weight(at, bytes).ok_or("has no weight")?, space, out)
+                encode_weight(weight(at, bytes).ok_or("has no collation weight")?, space, out)
             }
             (kind, value) => encode_part(kind, value, out),
         }
@@ -167,7 +167,7 @@ pub enum KeyValue {
     Inet6([u8; 16]),
     /// BINARY (padded to its length) and VARBINARY.
     Bytes(Vec<u8>),
-    /// Text in the column's character set; without trailing spaces where they do not count.
+    /// Text in the column's character set, without trailing spaces if the collation ignores them.
     Text {
         /// The bytes.
         bytes: Vec<u8>,
@@ -177,7 +177,7 @@ pub enum KeyValue {
 }
 
 impl KeyValue {
-    /// The same value borrowed, as a row would carry it.
+    /// Borrows the value in the form that a row uses.
     #[must_use]
     pub fn as_value(&self) -> ColumnValue<'_> {
         match self {
@@ -213,10 +213,12 @@ pub struct WeighedPart {
 }
 
 impl KeyCodec {
-    /// The codec of a table's primary key. `collations` are those of its text columns whose order only the server knows.
+    /// Creates the codec for a table's primary key. `collations` describes the text columns whose order only the server
+    /// knows.
     ///
     /// # Errors
-    /// No key, or a column whose order is not known to be reproduced by bytes: named with the reason.
+    /// The table has no key, or the order of a key column cannot be reproduced. The error names the column and the
+    /// reason.
     pub fn new(table: &TableSchema, collations: &Collations) -> Result<Self, UnsupportedKey> {
         let mut parts = Vec::with_capacity(table.key.len());
         for &ordinal in &table.key {
@@ -232,8 +234,8 @@ impl KeyCodec {
         Ok(Self { parts, way: None })
     }
 
-    /// As [`KeyCodec::new`], for a stream whose rows have this very `table` for their schema: [`KeyCodec::encode_row`] finds their keys
-    /// without a look at the values before them.
+    /// Like [`KeyCodec::new`], for binlog rows that use this exact `table` instance as their schema.
+    /// [`KeyCodec::encode_row`] can then find the key without decoding the preceding columns.
     ///
     /// # Errors
     /// As [`KeyCodec::new`].
@@ -243,7 +245,8 @@ impl KeyCodec {
         Ok(codec)
     }
 
-    /// The codec of a table that is read whole, as no key leads through it: every key is the same.
+    /// Returns the codec for a table without a usable key, which is read with a full table scan. All its keys are
+    /// equal.
     #[must_use]
     pub const fn none() -> Self {
         Self { parts: Vec::new(), way: None }
@@ -265,8 +268,8 @@ impl KeyCodec {
         self.parts.iter().map(|p| p.name.as_str())
     }
 
-    /// For each part in key order: its greatest number, if its ranges must be sent as lists of numbers (ENUM and SET, which
-    /// an index orders by number and serves by equality only).
+    /// Returns, for each part in key order, its highest number if its ranges must be sent as lists. This applies to
+    /// ENUM and SET, which an index sorts by number but can search only by equality.
     pub fn greatest_listed(&self) -> impl ExactSizeIterator<Item = Option<u64>> + '_ {
         self.parts.iter().map(|p| p.kind.greatest_listed())
     }
@@ -279,11 +282,11 @@ impl KeyCodec {
         })
     }
 
-    /// Appends a row's key to `out`. `value` gives the value of the column with an ordinal, from either source; `weight` the
-    /// weight of a text in the column of a [`WeighedPart`], by the collation's id.
+    /// Appends a row's key to `out`. `value` returns the value of a column by ordinal, from a snapshot row or a binlog
+    /// row. `weight` returns the collation weight of a text in the column of a [`WeighedPart`].
     ///
     /// # Errors
-    /// A value that is absent, NULL, or not of the column's type, or a weight that is missing; `out` is then as it was.
+    /// A value is missing, NULL or of the wrong type, or a weight is missing. `out` is then unchanged.
     #[inline]
     pub fn encode<'v, 'w>(
         &self,
@@ -302,7 +305,7 @@ impl KeyCodec {
         Ok(())
     }
 
-    /// As [`KeyCodec::encode`], from a row of the stream.
+    /// Like [`KeyCodec::encode`], for a binlog row.
     ///
     /// # Errors
     /// As [`KeyCodec::encode`].
@@ -337,7 +340,7 @@ impl KeyCodec {
         way.last.encode(&way.schema, rest, weight, out).map(drop)
     }
 
-    /// Appends the key whose parts come in key order, none of them weighed.
+    /// Appends the key that consists of `values`, in key order. No part may require weights.
     ///
     /// # Errors
     /// As [`KeyCodec::encode`].
@@ -350,7 +353,8 @@ impl KeyCodec {
         self.encode(|_| values.next(), |_, _| None, out)
     }
 
-    /// The key of a row as a bound: its order as [`KeyCodec::encode`] wrote it, and the texts that name it.
+    /// Returns a row's key as a bound: the order bytes from [`KeyCodec::encode`], plus the texts that SQL statements
+    /// need.
     pub fn bound<'v>(&self, order: &[u8], mut value: impl FnMut(usize) -> Option<ColumnValue<'v>>) -> Key {
         let mut texts = Vec::new();
         for part in self.weighed() {
@@ -365,7 +369,8 @@ impl KeyCodec {
         Key::with_text(order, &texts)
     }
 
-    /// The parts of an encoded key, in key order. One with weighed parts must be a [`bound`](Self::bound).
+    /// Decodes a key into its parts, in key order. A key with parts that are ordered by weights must be a
+    /// [`bound`](Self::bound).
     ///
     /// # Errors
     /// Bytes that this codec did not write.

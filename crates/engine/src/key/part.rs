@@ -1,4 +1,4 @@
-//! One part of a key to bytes and back.
+//! Encodes and decodes one column of a key.
 
 use millstream_binlog::{Charset, ColumnValue, Date, DateTime, Decimal, Time, Timestamp};
 
@@ -13,7 +13,7 @@ pub(crate) fn encode_weight(weight: &[u8], space: Option<SpaceWeight>, out: &mut
         Some(space) => {
             let space = space.bytes();
             if space.len() > 1 && weight.len().checked_rem(space.len()) != Some(0) {
-                return Err("has a weight of another width than its collation's");
+                return Err("has a weight whose width does not match its collation");
             }
             text::encode_padded(weight, space, out);
         }

@@ -236,7 +236,7 @@ fn a_failed_part_leaves_the_buffer_as_it_was() {
     ]);
     for (values, want) in [
         (vec![ColumnValue::Int(1), ColumnValue::Null], "key column b is NULL"),
-        (vec![ColumnValue::Int(1)], "key column b is absent"),
+        (vec![ColumnValue::Int(1)], "key column b is missing"),
         (vec![ColumnValue::Int(1), ColumnValue::UInt(256)], "key column b is outside the column's range"),
         (vec![ColumnValue::UInt(1), ColumnValue::UInt(2)], "key column a does not have the column's type"),
         (vec![ColumnValue::Int(1 << 31), ColumnValue::UInt(2)], "key column a is outside the column's range"),
@@ -262,9 +262,9 @@ fn unsupported_keys_are_named_with_their_reason() {
         (plain("k", ColumnType::Text { length_bytes: 2 }), "key column k is TEXT"),
         (
             column("k", varchar.clone(), Charset::Utf8mb4, 256),
-            "key column k is text of a collation that has no plain weights",
+            "key column k uses a collation whose sort order is not supported",
         ),
-        (column("k", varchar, Charset::Utf8mb4, 0), "key column k is text of a collation that has no plain weights"),
+        (column("k", varchar, Charset::Utf8mb4, 0), "key column k uses a collation whose sort order is not supported"),
     ] {
         let e = KeyCodec::new(&table(vec![column]), &collations()).unwrap_err();
         assert!(e.to_string().starts_with(&format!("d.t: {want}")), "{e}");
@@ -333,7 +333,7 @@ fn weighed_text_orders_by_its_weights_and_keeps_its_spelling() {
         assert!(codec.decode(&key(&bound)).is_err());
         let unweighed =
             codec.encode_parts([ColumnValue::Text { bytes: b"a", charset }, ColumnValue::UInt(1)], &mut Vec::new());
-        assert_eq!(unweighed.unwrap_err().to_string(), "key column k has no weight");
+        assert_eq!(unweighed.unwrap_err().to_string(), "key column k has no collation weight");
         assert_eq!(codec.weighed().map(|w| (w.ordinal, w.collation)).collect::<Vec<_>>(), [(0, collation)]);
     }
     assert_eq!(Collation::new("odd", Some(b"")), None);

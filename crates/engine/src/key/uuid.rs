@@ -1,7 +1,7 @@
-//! The order of MariaDB's UUIDs (`plugin/type_uuid/sql_type_uuid.h`): of versions 1 to 5 the groups are compared from the last to
-//! the first, so that what a host makes lies together; all others are compared as they are. So it is since 10.10.6, 10.11.5 and
-//! 11.0.3; servers before compared all of them from the last group, and the reader of a chunk stops where keys come in another
-//! order.
+//! Reproduces the sort order of MariaDB's UUID type (`plugin/type_uuid/sql_type_uuid.h`). For UUID versions 1 to 5, the
+//! groups are compared from last to first, so that UUIDs from one host sort together; other versions are compared byte
+//! by byte. Servers before 10.10.6, 10.11.5 and 11.0.3 compare all versions from the last group, and the chunk reader
+//! fails if keys arrive in an unexpected order.
 
 /// The bytes whose order is the server's.
 pub(crate) fn order(uuid: [u8; 16]) -> [u8; 16] {

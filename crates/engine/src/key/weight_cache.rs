@@ -1,7 +1,8 @@
-//! Weights of key text that the stream needs: what is known, and what has to be asked.
+//! Caches the collation weights of text keys for the stream, and collects the weights that must be fetched.
 //!
-//! Only the server knows the order of text in most collations. A change of a table that is still being read is judged by its
-//! key's weight, so its event waits, unjudged, until the server has answered ([`crate::snapshot::weights`]). Pure.
+//! For most collations, only the server knows the sort order. While a table's snapshot is running, the verdict for a
+//! change depends on the weight of its key, so the event waits until the server has returned it
+//! ([`crate::snapshot::weights`]). This module does no I/O.
 
 use rustc_hash::FxHashMap;
 
