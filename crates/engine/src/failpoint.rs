@@ -1,8 +1,9 @@
-//! Named places of a run where a test looks, waits, or breaks something.
+//! Named points in a run where a test can observe, pause, or inject a failure.
 //!
-//! A test gives [`Hooks`] to [`crate::pipeline::run`]; it is asked at every [`Point`], may take its time (what waits there is one task:
-//! the others go on), and says how the run goes on. Nothing but a caller of the library can set one: no configuration, no
-//! environment. Without hooks a point costs one comparison, and none lies on the way of a row.
+//! A test passes [`Hooks`] to [`crate::pipeline::run`]. The hook is called at every [`Point`] and decides how the run
+//! continues. While it waits, only the calling task is blocked. Only a caller of the library can set a hook;
+//! configuration and environment variables cannot. Without a hook, a point costs one comparison, and there are no
+//! points in the per-row path.
 
 use core::fmt;
 use core::pin::Pin;
@@ -16,63 +17,65 @@ use crate::merge::{ChunkId, KeyRange};
 
 use crate::error::RunError;
 
-/// A named place.
+/// A named point in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Point {
-    /// A chunk's range is marked, LW is not read. Waits in the chunk's reader, as all points up to `AfterHighWatermark`.
+    /// A chunk's range is marked, but LW is not read yet. This point and all up to `AfterHighWatermark` block the
+    /// chunk's reader.
     BeforeLowWatermark,
-    /// LW covers D.
+    /// LW covers the transactions that were processed before the chunk was opened.
     AfterLowWatermark,
     /// Just before the SELECT.
     BeforeSelect,
-    /// The chunk's rows are here.
+    /// The chunk's rows have been read.
     AfterSelect,
     /// Just before HW is read.
     BeforeHighWatermark,
-    /// HW is known; the driver has not heard of the chunk.
+    /// HW is known, but the driver has not received the chunk yet.
     AfterHighWatermark,
-    /// The driver has taken a chunk's rows. Waits in the driver, as all points below that are not of loads or weights.
+    /// The driver has received a chunk's rows. This point and the following ones block the driver, except those for
+    /// loads and weights.
     Read,
-    /// A chunk is due.
+    /// A chunk is ready to enter the output.
     BeforeEntry,
-    /// Every chunk that was due has entered the output.
+    /// All ready chunks have entered the output.
     AfterEntry,
-    /// A load is on its way. Waits in the load's own task.
+    /// A load is about to be sent. Blocks the load's task.
     BeforeLoad,
-    /// A load is PRECOMMITTED, and the driver does not know it.
+    /// A load is PRECOMMITTED, but the driver has not been notified.
     AfterLoad,
     /// Every load of the epoch is PRECOMMITTED.
     BeforeRecord,
-    /// The record is durable, nothing is committed.
+    /// The checkpoint is durable, but no load is committed.
     AfterRecord,
-    /// Waits in the commit's own task.
+    /// A load is about to be committed. Blocks the commit's task.
     BeforeCommit,
-    /// A load is committed, and the driver does not know it.
+    /// A load is committed, but the driver has not been notified.
     AfterCommit,
-    /// The rows of an atomic database are moved, and the transaction is not committed. Waits in its own task.
+    /// The rows of an atomic database are moved, but the transaction is not committed. Blocks the transaction's task.
     BeforeSqlCommit,
-    /// It is committed, and the driver does not know it.
+    /// That transaction is committed, but the driver has not been notified.
     AfterSqlCommit,
     /// Every load of the epoch is committed.
     BeforeMark,
-    /// The record is marked committed.
+    /// The checkpoint is marked as committed.
     AfterMark,
-    /// Weights of key text are about to be asked for. Waits in the task that asks; an event waits for the answer.
+    /// The weights of text keys are about to be fetched. Blocks the fetching task while an event waits for the result.
     BeforeWeights,
-    /// The driver is between two transactions. Comes very often.
+    /// The driver is between two transactions. This point is reached very often.
     Boundary,
-    /// Everything in front of a statement that changes tables is committed, and nothing is written of it.
+    /// Everything before a DDL statement is committed, and nothing about the statement is stored yet.
     BeforeSchemaChange,
-    /// What a table is from there on is durable, and what its targets need for it.
+    /// The table's new schema and the steps that its targets need are durable.
     AfterSchemaChange,
-    /// A target's table is about to be changed. Waits in its own task, as does the next.
+    /// A target table is about to be altered. This point and the next block the task that alters it.
     BeforeStep,
-    /// It is, and the driver does not know it.
+    /// The target table is altered, but the driver has not been notified.
     AfterStep,
 }
 
-/// What a [`Place`] is about.
+/// The object that a [`Place`] refers to.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Subject<'a> {
@@ -80,11 +83,11 @@ pub enum Subject<'a> {
     Chunk {
         /// The chunk.
         chunk: ChunkId,
-        /// Its source's database.
+        /// The source database.
         database: &'a str,
-        /// Its source table.
+        /// The source table.
         table: &'a str,
-        /// What it was asked to read; what is marked.
+        /// The requested range, which is marked as Reading.
         range: &'a KeyRange,
         /// Rows read; 0 before the SELECT.
         rows: usize,
@@ -100,68 +103,70 @@ pub enum Subject<'a> {
         /// The target table.
         table: &'a str,
     },
-    /// The record of an epoch.
+    /// The checkpoint of an epoch.
     Record {
         /// The epoch.
         epoch: u64,
     },
-    /// A target's table.
+    /// A target table.
     Target {
         /// Its database.
         database: &'a str,
         /// The table.
         table: &'a str,
     },
-    /// Texts of keys.
+    /// A request for the weights of text keys.
     Weights {
-        /// How many.
+        /// The number of texts.
         texts: usize,
     },
-    /// The stream, and what enters it.
+    /// The stream, and the chunks that enter it.
     Stream {
-        /// Where it is; `None` before its first event.
+        /// The stream's position, or `None` before its first event.
         position: Option<&'a Position>,
     },
 }
 
-/// A place that a run has reached.
+/// A point that a run has reached, with its subject.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Place<'a> {
-    /// Its name.
+    /// The point.
     pub point: Point,
-    /// What it is about.
+    /// The object that it refers to.
     pub subject: Subject<'a>,
 }
 
-/// How a run goes on from a [`Place`].
+/// How a run continues from a [`Place`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Action {
-    /// As if there were no hook.
+    /// Continue as if there were no hook.
     GoOn,
-    /// What the place is about fails, as by a lost connection (for a record: as by a full disk).
+    /// Fail the operation as if the connection were lost or, for a checkpoint, the disk were full.
     Fail,
-    /// The process dies: nothing of the run goes on, [`crate::pipeline::run`] returns an error at once. Tasks that it started end when
-    /// their runtime does.
+    /// Simulate a crash: the run stops, and [`crate::pipeline::run`] immediately returns an error. Tasks that it
+    /// started end with their runtime.
     Die,
 }
 
-/// The future of an [`Action`].
+/// A future that resolves to an [`Action`].
 pub type Pause<'a> = Pin<Box<dyn Future<Output = Action> + Send + 'a>>;
 
-/// What a test gives to a run.
+/// The callbacks that a test passes to a run.
 pub trait Hook: Send + Sync {
-    /// A place is reached; the task that reached it waits for the answer.
+    /// Called when a point is reached. The calling task waits for the result.
     fn at<'a>(&'a self, place: Place<'a>) -> Pause<'a>;
 
-    /// Whether a range may be marked and read now. Asked again and again; what may not stays Unread.
+    /// Whether a range may be opened and read now. Polled repeatedly; the range stays Unread while this returns
+    /// `false`.
     fn may_open(&self, database: &str, table: &str, range: &KeyRange) -> bool {
         let _ = (database, table, range);
         true
     }
 
-    /// Whether the stream's next events may be judged now. Asked again and again; chunks and loads go on meanwhile.
+    /// Whether the stream's next events may be processed now. Polled repeatedly; chunks and loads continue in the
+    /// meantime.
     fn may_judge(&self) -> bool {
         true
     }
@@ -175,7 +180,7 @@ pub struct Hooks {
 }
 
 impl Hooks {
-    /// A hook for one call of [`crate::pipeline::run`].
+    /// Wraps a hook for one call of [`crate::pipeline::run`].
     #[must_use]
     pub fn new(hook: Arc<dyn Hook>) -> Self {
         Self { hook: Some(hook), died: Arc::default() }
@@ -220,7 +225,7 @@ pub(crate) struct Broken(Point);
 
 impl fmt::Display for Broken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a hook broke it at {:?}", self.0)
+        write!(f, "a test hook injected a failure at {:?}", self.0)
     }
 }
 

@@ -1,62 +1,64 @@
-/// A rule of the snapshot or of the delivery that a model run can break, to show that the model notices.
+//! Rules that model tests can deliberately break.
+
+/// A snapshot or delivery rule that a model test can break, to show that the test detects the fault.
 ///
-/// Outside of the `mutants` feature nothing can be broken and every question is answered at compile time.
+/// Without the `mutants` feature, no rule can be broken and all checks are resolved at compile time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Broken {
-    /// LW is taken although it does not cover D.
+    /// LW is accepted although it does not cover D.
     LwCoversD,
     /// Changes of a Reading range are dropped instead of held.
     Normalize,
     /// A chunk enters one position before its HW.
     EntryAtHw,
-    /// A chunk covers its planned range although it was cut by rows.
+    /// A chunk covers its planned range although it stopped at the row limit.
     CoverLastRow,
-    /// A change in LW leaves older held changes of its key alone.
+    /// A change in LW does not discard older held changes of its key.
     ForgetOlder,
     /// Chunks are opened before the stream has passed P0.
     StartFence,
-    /// A checkpoint takes Reading ranges for Done.
+    /// A checkpoint stores Reading ranges as Done.
     OnlyDoneDurable,
     /// Chunks of a table that is ahead of the stream are opened.
     BehindTable,
     /// Changes in Unread and Reading ranges of a resumed upsert table are not emitted.
     KeepEmitting,
-    /// What was delivered before a restart is dropped in every range, not in Done ones alone.
+    /// Changes delivered before a restart are dropped in every range, not only in Done ranges.
     DeliveredInDoneOnly,
     /// A Reading range is cut, and its upper part is given to another worker.
     CutUnreadOnly,
-    /// Chunks are opened and enter inside a transaction that a lost connection has cut off.
+    /// Chunks are opened and enter inside a transaction that a lost connection interrupted.
     BetweenTransactions,
     /// Loads of one target are committed in any order.
     CommitInOrder,
-    /// A range counts as marked only from its LW on.
+    /// A range counts as marked only once its LW is known.
     MarkBeforeLw,
     /// LW is read after the SELECT.
     LwBeforeSelect,
     /// HW is read before the SELECT.
     HwAfterSelect,
-    /// A range that a chunk entered at once goes on dropping what is in its LW after a change that is not.
+    /// A range whose chunk had no HW keeps dropping changes in its LW after it has received a change outside LW.
     SpentWatermark,
-    /// An XA decision counts as in LW by its place, although LW says nothing about such.
+    /// An XA decision counts as part of LW because of its position, although LW does not cover XA decisions.
     XaNotInLw,
-    /// Deletes of a table that is read in one piece go to an upsert target before its rows are there.
+    /// During a full table scan, deletes are sent to an upsert target before the snapshot rows.
     DeletesWait,
-    /// The record of an epoch that goes on without a target does not say where the target stands.
+    /// The checkpoint of an epoch that continues without a target omits that target's position.
     LateHasPlace,
-    /// What comes behind something late is recorded without it.
+    /// A change that follows a late change is checkpointed without it.
     LateInOrder,
-    /// What is late and recorded is not part of the next record.
+    /// A late change in one checkpoint is omitted from the next checkpoint.
     LateStaysRecorded,
-    /// A record is marked committed although something late of it is not.
+    /// A checkpoint is marked as committed although one of its late loads is not committed.
     LateIsUnmarked,
-    /// A table that has followed a statement stands in front of it.
+    /// After a DDL statement is applied, the table's position is still before the statement.
     SchemaPlace,
-    /// How far a target's change is, is not written down.
+    /// The progress of a target's schema change is not stored.
     SchemaSteps,
-    /// A target is loaded while its table is changed.
+    /// A target is loaded while its table is being altered.
     SchemaHolds,
-    /// What is left to do for a target is not written down.
+    /// The remaining steps for a target are not stored.
     SchemaIntent,
 }
 
@@ -74,14 +76,14 @@ impl Rules {
         broken: [None; 2],
     };
 
-    /// Rules with one of them broken.
+    /// Returns rules in which `broken` does not hold.
     #[cfg(feature = "mutants")]
     #[must_use]
     pub const fn without(broken: Broken) -> Self {
         Self { broken: [Some(broken), None] }
     }
 
-    /// These rules with a second one broken (some cover for each other).
+    /// Breaks a second rule, because some rules compensate for each other.
     #[cfg(feature = "mutants")]
     #[must_use]
     pub const fn and_without(self, broken: Broken) -> Self {

@@ -1,4 +1,4 @@
-//! Random numbers that tell pipelines and sources apart.
+//! Generates random IDs for pipelines and sources.
 
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -6,7 +6,9 @@ use crate::reason::StopReason;
 /// Random bytes of the system.
 pub(crate) fn random_bits<const N: usize>() -> Result<[u8; N], RunError> {
     let mut bits = [0u8; N];
-    getrandom::fill(&mut bits).map_err(|e| StopReason::Fault.refused(format!("no random numbers: {e}")))?;
+    getrandom::fill(&mut bits).map_err(|e| {
+        StopReason::Fault.refused(format!("could not get random numbers from the operating system: {e}"))
+    })?;
     Ok(bits)
 }
 

@@ -1,4 +1,4 @@
-//! A list whose entries keep their index, and whose free places are used again.
+//! A list whose entries keep their index and whose free slots are reused.
 
 /// An index is only valid until its entry is removed: whoever keeps one must drop it then.
 #[derive(Debug)]
