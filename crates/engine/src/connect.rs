@@ -1,8 +1,8 @@
-//! Connections to the source.
+//! Opens connections to the source, and suggests a fix when the source denies access.
 
 use millstream_wire::{ConnectOptions, Connection, Error};
 
-/// Connects. Whatever the server's default is, answers come whole.
+/// Connects, and overrides the server's `sql_select_limit` so that results are never cut short.
 ///
 /// # Errors
 /// As [`Connection::connect`].
@@ -12,8 +12,7 @@ pub(crate) async fn connect(options: &ConnectOptions) -> Result<Connection, Erro
     Ok(connection)
 }
 
-/// What to do about a refusal, as the end of a message: the server's text names the right that is missing. Empty where it refused
-/// something else.
+/// The fix for a denied login or a missing privilege, to append to a message. Empty for other errors.
 pub(crate) fn way_on(e: &Error) -> String {
     if e.is_auth() {
         return "; check the user and the password in source.url".to_owned();
@@ -29,12 +28,12 @@ fn granting(code: u16, text: &str) -> String {
     let needed =
         text.split_once(") the ").and_then(|(_, rest)| rest.split_once(" privilege")).map(|(rights, _)| rights);
     match (code, command, needed) {
-        (_, Some(command), _) => format!("; GRANT {command} on it TO the user of source.url"),
-        (_, _, Some(rights)) => format!("; GRANT {} ON *.* TO the user of source.url", rights.replace(", ", " or ")),
+        (_, Some(command), _) => format!("; GRANT {command} on that table to the user in source.url"),
+        (_, _, Some(rights)) => format!("; GRANT {} ON *.* to the user in source.url", rights.replace(", ", " or ")),
         // LOCK TABLES names the database alone.
-        (1044, ..) => "; GRANT LOCK TABLES on the database TO the user of source.url".to_owned(),
+        (1044, ..) => "; GRANT LOCK TABLES on the database to the user in source.url".to_owned(),
         // A dump is refused with the text of a failed login.
-        _ => "; GRANT REPLICATION SLAVE ON *.* TO the user of source.url".to_owned(),
+        _ => "; GRANT REPLICATION SLAVE ON *.* to the user in source.url".to_owned(),
     }
 }
 
@@ -45,7 +44,7 @@ mod tests {
     #[test]
     fn the_right_that_is_missing_is_the_servers_word() {
         for (code, text, want) in [
-            (1142, "SELECT command denied to user 'u'@'h' for table 't'", "GRANT SELECT on it"),
+            (1142, "SELECT command denied to user 'u'@'h' for table 't'", "GRANT SELECT on that table"),
             (
                 1227,
                 "Access denied; you need (at least one of) the SUPER, BACKUP_ADMIN privilege(s) for this operation",

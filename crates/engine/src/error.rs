@@ -1,17 +1,19 @@
+//! The error that ends or interrupts a run, and advice that many error messages share.
+
 use core::fmt;
 
 use crate::delivery::TxnId;
 use crate::reason::StopReason;
 
-/// What spares it the next time.
+/// Advice that prevents another loss of binlogs.
 pub(crate) const KEEP_LONGER: &str =
-    "keep binlogs longer (binlog_expire_logs_seconds; on Amazon RDS and Aurora \"binlog retention hours\")";
+    "keep binlogs longer (binlog_expire_logs_seconds, or \"binlog retention hours\" on Amazon RDS and Aurora)";
 
-/// The way on from what cannot be followed or is not there any more: nothing of the source's past is needed then.
+/// How to recover when the binlog is missing or cannot be replicated. This needs no old binlogs.
 pub(crate) const RESYNC_HINT: &str =
-    "read every table again (`millstream resync -c FILE --all --truncate`, then `millstream run`)";
+    "resync all tables (`millstream resync -c FILE --all --truncate`, then `millstream run`)";
 
-/// Why a run ended before it was asked to.
+/// An error that ends or interrupts a run.
 pub struct RunError(Box<Inner>);
 
 struct Inner {
@@ -23,30 +25,30 @@ struct Inner {
     source: Option<Box<dyn core::error::Error + Send + Sync>>,
 }
 
-/// What the caller does about a [`RunError`].
+/// How the caller should handle a [`RunError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RunErrorKind {
-    /// Refused before anything was changed: configuration, rights, settings.
+    /// The run failed before it changed anything, because of its configuration, privileges or server settings.
     Refused,
-    /// Stopped for good: someone has to decide.
+    /// The run has stopped and does not retry. It may need the user's action.
     Stopped,
-    /// The source or the sink is away: begin again from the last durable record after a pause.
+    /// The source or the sink is unavailable. Wait, then retry from the last checkpoint.
     Away,
 }
 
 impl RunError {
-    /// Refused before any change.
+    /// Creates an error that occurred before anything was changed.
     pub fn refused(text: impl Into<String>) -> Self {
         Self::of(RunErrorKind::Refused, text)
     }
 
-    /// Stopped for good.
+    /// Creates an error that stops the run.
     pub fn stopped(text: impl Into<String>) -> Self {
         Self::of(RunErrorKind::Stopped, text)
     }
 
-    /// Worth another try from the last durable record.
+    /// Creates a temporary error, after which the run retries from the last checkpoint.
     pub fn away(text: impl Into<String>) -> Self {
         Self::of(RunErrorKind::Away, text)
     }
@@ -85,13 +87,13 @@ impl RunError {
         self
     }
 
-    /// Why the run ended, where it ended for good.
+    /// The reason with its error code, if there is one. Always `None` for an error that is retried.
     #[must_use]
     pub fn reason(&self) -> Option<StopReason> {
         self.0.reason.filter(|_| self.0.kind != RunErrorKind::Away)
     }
 
-    /// Whether another start may do better without anybody's help.
+    /// Whether a restart may succeed without any action by the user.
     #[must_use]
     pub fn is_passing(&self) -> bool {
         use StopReason::{Fault, OutputFile, StateDirectory, StoppedInside, Unreachable};
@@ -113,25 +115,25 @@ impl RunError {
 
     /// Adds the cause.
     #[must_use]
-    #[deprecated = "it is called `with_source`"]
+    #[deprecated = "renamed to `with_source`"]
     pub fn because(self, source: impl Into<Box<dyn core::error::Error + Send + Sync>>) -> Self {
         self.with_source(source)
     }
 
-    /// The same error as one that ends the process for good.
+    /// Turns an error that would be retried into one that stops the run.
     #[must_use]
-    #[deprecated = "it is called `into_fatal`"]
+    #[deprecated = "renamed to `into_fatal`"]
     pub fn for_good(self) -> Self {
         self.into_fatal()
     }
 
-    /// What to do about it.
+    /// How the caller should handle this error.
     #[must_use]
     pub fn kind(&self) -> RunErrorKind {
         self.0.kind
     }
 
-    /// The same error as one that ends the process for good.
+    /// Turns an error that would be retried into one that stops the run.
     #[must_use]
     pub fn into_fatal(mut self) -> Self {
         if self.0.kind == RunErrorKind::Away {
@@ -140,7 +142,7 @@ impl RunError {
         self
     }
 
-    /// The same error as a refusal (nothing was changed yet).
+    /// Marks the error as one that occurred before anything was changed.
     #[must_use]
     pub fn before_any_change(mut self) -> Self {
         self.0.kind = RunErrorKind::Refused;

@@ -1,7 +1,7 @@
-//! MySQL to Apache Doris, exactly once: the engine behind the `millstream` binary.
+//! Replicates MySQL and MariaDB into Apache Doris, exactly once. This is the library behind the `millstream` binary.
 //!
-//! One binlog stream, many chunk readers. Decisions are pure ([`merge`], [`delivery`]); sockets, clock and disk live in
-//! the drivers.
+//! A pipeline reads one binlog stream and, concurrently, many snapshot chunks. The modules that make decisions
+//! ([`merge`], [`delivery`]) do no I/O. Only the drivers use sockets, the clock and the disk.
 #![forbid(unsafe_code)]
 
 pub mod checkpoint;
@@ -35,7 +35,7 @@ pub(crate) mod topology;
 #[doc(hidden)]
 pub mod verify;
 
-// As earlier releases called them.
+// Old module names, kept for compatibility.
 #[doc(hidden)]
 pub use cli::{binlog as binlog_cmd, control as control_cmd};
 #[doc(hidden)]

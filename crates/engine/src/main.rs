@@ -8,7 +8,7 @@ use clap::Parser;
 use millstream_engine::checkpoint::MEND;
 use millstream_engine::cli::{FAILED, Failure, NEEDS_A_PERSON, Program};
 
-/// What one thread reads another one encodes and a third one sends.
+/// Buffers are often freed by another thread than the one that allocated them, which mimalloc handles well.
 #[global_allocator]
 static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -24,15 +24,19 @@ fn main() -> ExitCode {
     }
 }
 
-/// A fault of the program is told like any other error and ends the process at once: nothing durable depends on a clean
-/// end. redb takes a state file that was closed cleanly for a sound one, and trips over pages that were overwritten since.
+/// Reports a panic like any other error and exits immediately. This is safe, because no saved state depends on a clean
+/// exit. A panic in redb means a damaged state: redb trusts a file that was closed cleanly, and panics on pages that
+/// were overwritten later.
 fn panic_hook(info: &PanicHookInfo<'_>) {
     let place = info.location().map(ToString::to_string).unwrap_or_default();
     let text = info.payload_as_str().unwrap_or_default();
     let (code, message) = if place.contains("/redb-") {
         (NEEDS_A_PERSON, format!("the state is damaged (millstream.redb in the state directory; {text}); {MEND}"))
     } else {
-        (FAILED, format!("a fault of millstream itself ({text} in {place}); please report it. Starting again is safe"))
+        (
+            FAILED,
+            format!("internal error ({text} at {place}). It is safe to start millstream again. Please report this bug"),
+        )
     };
     Failure { code, message, causes: Vec::new() }.print();
     std::process::exit(code.into());

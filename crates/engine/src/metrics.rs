@@ -1,4 +1,5 @@
-//! What went in, what came out, and by which rule the rest was dropped.
+//! The counters of a run: the changes that were read, those that were sent, and the rule that dropped each of the
+//! others.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +8,16 @@ use serde::Serialize;
 use crate::checkpoint::StoredTarget;
 use crate::delivery::TargetOffset;
 
-/// A target that is left out.
+/// A quarantined target. It receives no more rows until it is resynced.
 #[derive(Clone, Debug, Serialize)]
 pub struct Quarantined {
-    /// Its source, `database.table`.
+    /// The source table, as `database.table`.
     pub source: String,
-    /// The table in Doris, `database.table`.
+    /// The Doris table, as `database.table`.
     pub target: String,
-    /// The transactions up to which its rows are true.
+    /// The binlog position recorded with the quarantine. Later changes are not in the target.
     pub at: String,
-    /// What is wrong with it.
+    /// Why the target was quarantined.
     pub reason: String,
 }
 
@@ -33,54 +34,54 @@ impl Quarantined {
     }
 }
 
-/// Counters of one run. Row changes in = emitted + dropped by each named rule.
+/// The counters of one run. Every row change that was read is either emitted or dropped by a named rule.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
-    /// What the configuration promises: `exactly-once`, or `at-least-once`.
+    /// The configured delivery guarantee: `exactly-once` or `at-least-once`.
     pub guarantee: &'static str,
-    /// Row changes of captured tables that the stream carried (a key change counts twice: d and c).
+    /// Row changes of captured tables read from the binlog. A key change counts twice: as a delete and an insert.
     pub changes_in: u64,
-    /// Of these, how many went to the sink (once, whatever the number of targets).
+    /// Row changes sent to the sink. Each counts once, even if its table has several targets.
     pub changes_emitted: u64,
-    /// Of these, how many another thread than the judging encoded.
+    /// Emitted changes that were encoded on a separate thread.
     pub changes_encoded_beside: u64,
-    /// Of all, how many were dropped, by rule.
+    /// Row changes that were dropped, by rule.
     pub changes_dropped: BTreeMap<&'static str, u64>,
-    /// Rows that chunks brought into the output.
+    /// Rows that snapshots sent to the sink.
     pub snapshot_rows: u64,
-    /// Chunks that entered, and chunks that were given up and read again.
+    /// Snapshot chunks sent to the sink.
     pub chunks: u64,
-    /// Chunks that were given up and read again.
+    /// Snapshot chunks that were abandoned and had to be read again.
     pub chunks_abandoned: u64,
     /// Rows sent to targets.
     pub rows_sent: u64,
     /// Rows that a later change of the same key replaced within one load.
     pub rows_collapsed: u64,
-    /// Times a table that appeared could not be captured.
+    /// How often a new table could not be captured.
     pub tables_refused: u64,
-    /// Loads that are committed.
+    /// Loads committed.
     pub loads: u64,
-    /// Epochs that are committed.
+    /// Epochs committed.
     pub epochs: u64,
-    /// Transactions judged.
+    /// Transactions read from the binlog.
     pub transactions: u64,
     /// Events skipped, by rule.
     pub skipped: BTreeMap<&'static str, u64>,
-    /// How often an XA transaction was reported that had been prepared, and not decided, for an hour or longer.
+    /// Warnings about XA transactions that had been prepared for an hour or more without a commit or rollback.
     pub xa_overdue: u64,
-    /// Events of tables that are not captured, skipped undecoded.
+    /// Events that were skipped without decoding, because their tables are not captured.
     pub filtered_events: u64,
-    /// Restarts from the last durable record within this process.
+    /// How often this process went back to the last checkpoint to retry.
     pub restarts: u64,
-    /// Seconds from the first chunk to the moment when every table was live; 0 if none was read.
+    /// Seconds from the first chunk until every table was live. 0 if no chunk was read.
     pub snapshot_seconds: f64,
-    /// Where the stream stands.
+    /// How far the binlog has been read.
     pub position: Option<String>,
-    /// What `sink.delivery` promises, in words.
+    /// A description of the guarantee that `sink.delivery` gives.
     pub delivery: Option<&'static str>,
-    /// Targets that are left out: what came after `at` is not in them.
+    /// The quarantined targets.
     pub quarantined: Vec<Quarantined>,
-    /// The durable set of transactions.
+    /// The transactions that the last checkpoint covers.
     pub gtids: String,
 }
 
@@ -110,7 +111,7 @@ impl Report {
         *n = n.saturating_add(1);
     }
 
-    /// Whether every change that came in is accounted for.
+    /// Whether every change that was read was either emitted or dropped by a rule.
     #[must_use]
     pub fn balances(&self) -> bool {
         let dropped = self.changes_dropped.values().fold(0u64, |a, b| a.saturating_add(*b));

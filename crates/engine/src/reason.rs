@@ -1,11 +1,11 @@
-//! Why runs end for good, and why tables are left out: each reason with a code that stays, its cause and the way on.
-//! docs/troubleshooting.md is made of them.
+//! The error codes. Each one is a reason why a run stops or a table is no longer replicated, with its cause and its
+//! fix. `millstream explain` prints these texts, and docs/troubleshooting.md is generated from them.
 
 use core::fmt;
 
 macro_rules! reasons {
     ($($name:ident $code:literal $title:literal $cause:literal $way:literal;)*) => {
-        /// Why a run ended for good, or a table is left out.
+        /// Why a run stopped, or why a table is not replicated.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum StopReason {
@@ -13,10 +13,10 @@ macro_rules! reasons {
         }
 
         impl StopReason {
-            /// All of them, by their codes.
+            /// All reasons, ordered by code.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            /// Such as `E0103`. It never means anything else.
+            /// The error code, such as `E0103`. A code never changes its meaning.
             #[must_use]
             pub const fn code(self) -> &'static str {
                 match self { $(Self::$name => $code,)* }
@@ -28,13 +28,13 @@ macro_rules! reasons {
                 match self { $(Self::$name => $title,)* }
             }
 
-            /// How it comes to that.
+            /// What causes the error.
             #[must_use]
             pub const fn cause(self) -> &'static str {
                 match self { $(Self::$name => $cause,)* }
             }
 
-            /// What to do.
+            /// How to fix the error.
             #[must_use]
             pub const fn way_on(self) -> &'static str {
                 match self { $(Self::$name => $way,)* }
@@ -44,113 +44,151 @@ macro_rules! reasons {
 }
 
 reasons! {
-    Preflight "E0001" "something is in the way of the run"
-        "A setting, a right or a table of the source or of Doris is not as the configuration needs it. Nothing was changed."
-        "Each line names its statement or setting. `millstream check` lists all of them at once.";
-    SourceRefuses "E0101" "the source refuses a login, a right or a statement"
-        "The account of `source.url` may not do what the message says, or the server has turned something off since the start."
-        "Run the GRANT that the message names, then start again. Least rights for each server: [the source](source.md).";
-    OtherSource "E0102" "the source is another server, or has lost transactions"
-        "`source.url` leads to a server without the history that was replicated: another one, a replica that is behind for good, a restored \
-         backup, or a log that was reset. Nothing was written from it."
-        "Point `source.url` at the right server. Where the old history is gone: `millstream resync -c FILE --all --truncate`, then run.";
-    LogPurged "E0103" "binlogs that are needed are gone"
-        "The pipeline stood still for longer than the source keeps its logs, or a transaction stayed prepared for longer than that."
-        "`millstream resync -c FILE --all --truncate`, then run: every table is read again. Keep logs for longer \
-         (`binlog_expire_logs_seconds`; on managed servers their own setting).";
-    GtidsTurnedOff "E0104" "the source has turned GTIDs off"
-        "The pipeline began with `gtid_mode = ON`, and knows its place by GTIDs alone."
-        "Set `gtid_mode = ON` again, or have every table read again: `millstream resync -c FILE --all --truncate`, then run.";
-    StartPosition "E0105" "a position cannot be used"
-        "`source.start` or `--until` names a place that the source does not have, or in a form that it does not know."
-        "Name a GTID set where `gtid_mode = ON`, and a file with an offset elsewhere.";
-    PreparedXa "E0106" "an XA transaction was not seen whole"
-        "Rows of an XA transaction come at its commit. It was prepared before the pipeline could see it, or cannot be listed or kept."
-        "Commit or roll back what `XA RECOVER` lists, and `GRANT XA_RECOVER_ADMIN`. If the run stopped in the stream, have every table read again: \
-         `millstream resync -c FILE --all --truncate`, then run.";
-    UnreadableLog "E0107" "the binlog has an event that cannot be followed"
-        "An event is damaged, of a kind that has no rows to follow, or does not fit its table. The message names file, offset and reason."
-        "Look at it with `millstream binlog FILE --start-position OFFSET`. To go on from today: `millstream resync -c FILE --all --truncate`, then run. \
-         Where the log is sound, please report it.";
-    Statement "E0108" "a statement changed a table in a way that is not followed"
-        "A change that a session logged as a statement (`binlog_format` other than ROW), or a schema change that may not be followed by itself \
-         ([which](schema-changes.md)). Everything before it is delivered."
-        "Run the `millstream resync` command that `millstream status` shows for a quarantined target, or that the message names. Let no \
-         session log statements.";
-    PartialRows "E0109" "a row was logged without columns that are needed"
-        "`binlog_row_image` is not FULL, or the server leaves generated columns out, and the target needs whole rows."
-        "Set `binlog_row_image = FULL` for every session, or exclude the generated column; then have the table read again.";
-    KeyOrder "E0110" "the order of a table's keys is not what it was"
-        "The source orders text by another version of a collation than when the table's snapshot began, or does not tell."
-        "`millstream resync -c FILE DB.TABLE`, with `--truncate` for append targets.";
-    SnapshotRow "E0111" "a row of a snapshot cannot be read"
-        "The source sent a value that does not fit its column, or its session was changed under the run."
-        "Read the row that the message names with the `mysql` client. Where it is sound, please report it.";
-    DorisRefuses "E0201" "Doris refuses a login, a right or a request"
-        "The account of `sink.user` may not do what the message says, or Doris does not take the request for good."
-        "Run the GRANT that the message names, then start again: [the account](sink-doris.md#the-account).";
-    TargetChanged "E0202" "a target table is not what it must be"
-        "It is gone, has other columns or another mode than its source needs, or no route leads to it any more."
-        "For a quarantined target, run the command that `millstream status` shows. If the run has stopped, alter the table as the message \
-         says, or run `millstream resync -c FILE --truncate DB.TABLE`.";
-    TargetHasRows "E0203" "a target table has rows, and the pipeline is new"
-        "Nobody said what should become of them."
-        "`sink.on_existing = \"truncate\"` empties such tables, `\"keep\"` writes on top of them.";
-    LoadRefused "E0204" "Doris does not take a table's loads"
-        "It refuses rows or the table again and again, or has not taken a load for a quarter of an hour while it takes those of others."
-        "The reason quotes Doris. Fix that. Then start the run again if it has stopped, or run the command that `millstream status` shows \
-         for a quarantined target.";
-    ValueRefused "E0205" "a value has no faithful form in Doris"
-        "An impossible date, a text above the limit of STRING, or one that is no text in its character set."
-        "`sink.on_invalid_date`, `sink.string_limit` ([types](types.md)), or `exclude` for the column, and start again. Or fix the row in the \
-         source; if the run has stopped, `millstream resync -c FILE --truncate DB.TABLE` then skips its old value. For a quarantined target, \
-         run the command that `millstream status` shows.";
-    Quarantined "E0206" "too many targets are quarantined to go on"
-        "Every target is quarantined, or one of an atomic database, which needs all of its tables."
+    Preflight "E0001" "a startup check failed"
+        "A setting, a privilege or a table in the source or in Doris does not meet the requirements of the \
+         configuration. Nothing was changed."
+        "Run the statement or change the setting that each line of the error names. `millstream check` lists all \
+         problems at once.";
+    SourceRefuses "E0101" "the source denied a login, a privilege or a statement"
+        "The user in `source.url` is not allowed to do what the message describes, or a server feature was disabled \
+         after the run started."
+        "Run the GRANT that the message names, then start millstream again. docs/source.md lists the minimum \
+         privileges for each server.";
+    OtherSource "E0102" "the source is a different server, or has lost transactions"
+        "The server at `source.url` lacks transactions that were already replicated. It may be a different server, a \
+         replica that does not catch up, or a restored backup, or its binlog was reset. No data from it was written."
+        "Point `source.url` at the correct server. If the old transactions no longer exist, run `millstream resync -c \
+         FILE --all --truncate`, then start millstream again.";
+    LogPurged "E0103" "required binlogs were purged"
+        "The pipeline was stopped or lagging for longer than the source keeps its binlogs, or an XA transaction \
+         stayed prepared for that long."
+        "To copy every table again, run `millstream resync -c FILE --all --truncate`, then start millstream again. To \
+         prevent this error, increase `binlog_expire_logs_seconds`, or the binlog retention setting of your managed \
+         service.";
+    GtidsTurnedOff "E0104" "GTIDs were turned off on the source"
+        "The pipeline started with `gtid_mode = ON`, and tracks its position only by GTIDs."
+        "Set `gtid_mode = ON` again. Or, to copy every table again, run `millstream resync -c FILE --all --truncate`, \
+         then start millstream again.";
+    StartPosition "E0105" "a binlog position cannot be used"
+        "`source.start` or `--until` names a position that the source does not have, or uses a format that the source \
+         does not support."
+        "Use a GTID set if the source has `gtid_mode = ON`. Otherwise use a file name and an offset.";
+    PreparedXa "E0106" "the rows of an XA transaction are not available"
+        "millstream loads the rows of an XA transaction when it commits. This transaction was prepared before the \
+         pipeline started reading, or millstream could not list prepared transactions or store their rows."
+        "Commit or roll back the transactions that `XA RECOVER` lists, and grant `XA_RECOVER_ADMIN` to the user in \
+         `source.url`. If the run stopped while it was reading the binlog, run `millstream resync -c FILE --all \
+         --truncate`, then start millstream again.";
+    UnreadableLog "E0107" "a binlog event cannot be replicated"
+        "An event is damaged, has an unsupported type, or does not match its table. The message names the file, the \
+         offset and the reason."
+        "Inspect the event with `millstream binlog BINLOG --start-pos OFFSET`. To copy every table again and continue \
+         from the current position, run `millstream resync -c FILE --all --truncate`, then start millstream again. If \
+         the binlog is valid, please report a bug.";
+    Statement "E0108" "a statement changed a table in a way that cannot be replicated"
+        "Either a session logged a change as a statement (its `binlog_format` was not ROW), or millstream cannot or \
+         may not apply a schema change automatically (see docs/schema-changes.md). All earlier changes were \
+         delivered."
+        "If the run has stopped, follow the advice in the error message. For a quarantined target, run the \
+         `millstream resync` command that `millstream status` shows. If the change was logged as a statement, first \
+         set `binlog_format = ROW` for all sessions.";
+    PartialRows "E0109" "a row in the binlog lacks required columns"
+        "The target needs complete rows, but `binlog_row_image` is not FULL, or the server does not log generated \
+         columns."
+        "Set `binlog_row_image = FULL` for all sessions, or exclude the generated column. Then resync the table.";
+    KeyOrder "E0110" "the sort order of a table's keys has changed"
+        "The source sorts text with a different collation version than when the table's snapshot started, or does not \
+         report its sort order."
+        "Run `millstream resync -c FILE DB.TABLE`. Add `--truncate` if the table has an append target.";
+    SnapshotRow "E0111" "a snapshot row cannot be read"
+        "The source sent a value that is not valid for its column, or the settings of the snapshot's session were \
+         changed during the run."
+        "Select the row that the message names with the `mysql` client. If the row is valid, please report a bug.";
+    DorisRefuses "E0201" "Doris denied a login, a privilege or a request"
+        "The user in `sink.user` is not allowed to do what the message describes, or Doris rejected the request with \
+         a permanent error."
+        "Run the GRANT that the message names, then start millstream again. docs/sink-doris.md lists the required \
+         privileges.";
+    TargetChanged "E0202" "a target table is missing or incompatible"
+        "The Doris table was dropped, its columns or its mode do not match what the source table needs, or no route \
+         leads to it any more."
+        "For a quarantined target, run the command that `millstream status` shows. If the run has stopped, alter the \
+         table as the message says, or run `millstream resync -c FILE --truncate DB.TABLE`.";
+    TargetHasRows "E0203" "a target table of a new pipeline already has rows"
+        "The configuration does not say what to do with the existing rows."
+        "Set `sink.on_existing = \"truncate\"` to empty such tables, or `\"keep\"` to write over the existing rows.";
+    LoadRefused "E0204" "Doris rejects the loads of a table"
+        "Doris repeatedly rejected rows or the whole table, or accepted no load for this table for 15 minutes while \
+         it accepted loads for other tables."
+        "Fix the Doris error that the message quotes. If the run has stopped, start millstream again. For a \
+         quarantined target, run the command that `millstream status` shows.";
+    ValueRefused "E0205" "a value cannot be stored in Doris unchanged"
+        "The value is an invalid date, a text that exceeds the size limit of STRING, or a text that is not valid in \
+         its character set."
+        "Set `sink.on_invalid_date` or `sink.string_limit` (see docs/types.md), or add the column to `exclude`, then \
+         start millstream again. You can also fix the row in the source. If the run has stopped, then run `millstream \
+         resync -c FILE --truncate DB.TABLE` to skip the old value. For a quarantined target, run the command that \
+         `millstream status` shows.";
+    Quarantined "E0206" "replication cannot continue because of quarantined targets"
+        "Either every target is quarantined, or a target in an atomic database is. An atomic database needs all of \
+         its tables."
         "Fix the cause, then run the `millstream resync` command that `millstream status` shows.";
-    TransactionsChanged "E0207" "somebody changed Doris' transactions by hand"
-        "A later load of a table is visible, and an earlier one is not."
-        "`millstream resync -c FILE --all --truncate`, then run.";
-    TooManyLoads "E0208" "one transaction needs too many loads"
-        "A transaction of the source is larger than 65,536 loads of the configured size."
-        "Raise `sink.flush.bytes` and `memory`.";
+    TransactionsChanged "E0207" "Doris transactions were changed manually"
+        "A later load of a table is visible in Doris, but an earlier one is not."
+        "To copy every table again, run `millstream resync -c FILE --all --truncate`, then start millstream again.";
+    TooManyLoads "E0208" "a transaction needs too many loads"
+        "One source transaction is larger than 65,536 loads of the configured size."
+        "Increase `sink.flush.bytes` and `memory`, then start millstream again.";
     OldState "E0301" "the state directory is an old copy"
-        "An earlier copy was put back, or the state file was lost, and the targets hold rows that it does not know of."
-        "Put the latest copy back. Where there is none: `millstream resync -c FILE --all --truncate`, then run.";
-    TakenOver "E0302" "another millstream has taken the pipeline over"
-        "Two engines run the same pipeline, on copies of its state directory."
-        "Run one of them alone.";
+        "The targets contain rows that are newer than the state. An old copy of the state was restored, or the state \
+         file was lost."
+        "Restore the latest copy of the state directory. If you do not have it, run `millstream resync -c FILE --all \
+         --truncate`, then start millstream again.";
+    TakenOver "E0302" "another millstream process has taken over the pipeline"
+        "Two processes are running the same pipeline, each with its own copy of the state directory."
+        "Run only one of them.";
     OtherPipeline "E0303" "the state directory belongs to another pipeline"
-        "`name` and `state.dir` do not go together."
-        "Use another `state.dir`, or the old name.";
+        "The state in `state.dir` was created with a different `name` than the one in the configuration."
+        "Use another `state.dir`, or change `name` back.";
     StateDirectory "E0304" "the state directory cannot be used"
-        "The disk is full, the directory belongs to somebody else, or another process runs on it."
-        "Make room, or put the owner right; then start again. Nothing is lost.";
+        "The disk is full, the directory belongs to another user, or another process is using it."
+        "Free some disk space, correct the directory's owner, or stop the other process. Then start millstream again. \
+         No data is lost.";
     StateDamaged "E0305" "the state is damaged"
-        "The disk lost what was written, or somebody edited a file there."
-        "Put the latest copy of the directory back, or remove it and start with `sink.on_existing = \"truncate\"`.";
-    OutputFile "E0306" "the output of JSON lines cannot be used"
-        "Nobody reads standard output any more, the disk is full, or the file is not the one that the state knows."
-        "Bring the file back or name an empty one; then start again.";
-    StateStore "E0307" "the state is not to be had where the configuration says"
-        "The store of `state.url` refuses the keys or does not keep its conditions, a later release wrote the state, or the state was moved."
-        "The message names the setting. `millstream check` tries the store; `millstream state move` carries a state there and back.";
-    TableRefused "E0401" "a table cannot be captured"
-        "It has no key that its targets need, a type that is not taken, or settings in `[[table]]` that do not fit it."
-        "The message names the setting. `!database.table` in `source.tables` leaves it out.";
-    StoppedInside "E0501" "the run was asked to stop and could not finish its epoch"
-        "The source, Doris or a long transaction did not end within `shutdown_timeout`, or a second signal came."
-        "Start again: what was not committed comes again, once.";
-    Unreachable "E0502" "a server could not be reached at the start"
-        "A run that has an end (`--until`, `snapshot.mode = \"only\"`) waits for the source and for Doris no longer than `connect_timeout`."
-        "Check the address and that the server runs, then start again; or raise `connect_timeout`.";
-    Fault "E0901" "a fault of millstream or of the system"
-        "What should not happen has happened."
-        "Start again, which is safe, and please report it.";
+        "The disk lost data, or a file in the state directory was edited."
+        "Restore the latest copy of the state directory. Or delete the directory and start with `sink.on_existing = \
+         \"truncate\"`, which copies every table again.";
+    OutputFile "E0306" "the JSON Lines output cannot be used"
+        "Standard output was closed, the disk is full, or the output file is not the one that the pipeline wrote \
+         before."
+        "Fix the output: free some disk space, restore the file, or set `sink.path` to an empty file. Then start \
+         millstream again.";
+    StateStore "E0307" "the state is not available at the configured location"
+        "The object store in `state.url` rejects the credentials or does not support conditional writes, a newer \
+         version of millstream wrote the state, or the state was moved."
+        "Correct the setting that the message names. `millstream check` tests the object store, and `millstream state \
+         move` moves the state to it or back.";
+    TableRefused "E0401" "a table cannot be replicated"
+        "The table lacks the key that its targets need, has an unsupported column type, or does not match its \
+         settings in `[[table]]`."
+        "Change the setting that the message names, or exclude the table by adding `!database.table` to \
+         `source.tables`.";
+    StoppedInside "E0501" "the run was stopped before it could commit its last loads"
+        "The source, Doris or a long transaction did not finish within `shutdown_timeout`, or millstream received a \
+         second signal."
+        "Start millstream again. It resumes from the last checkpoint, and delivers the uncommitted changes.";
+    Unreachable "E0502" "a server was unreachable at startup"
+        "With `--until` or `snapshot.mode = \"only\"`, millstream waits at most `connect_timeout` for the source and \
+         for Doris."
+        "Check the address and make sure that the server is running, or increase `connect_timeout`. Then start \
+         millstream again.";
+    Fault "E0901" "an internal or system error occurred"
+        "millstream reached a condition that should never occur."
+        "Start millstream again, which is safe, and please report a bug.";
 }
 
 impl StopReason {
-    /// The reason of a code, whatever the case of its letter.
+    /// Looks up a reason by its code, ignoring case.
     #[must_use]
     pub fn parse(code: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|reason| reason.code().eq_ignore_ascii_case(code))
@@ -192,12 +230,14 @@ mod tests {
         assert_eq!(StopReason::parse("0103"), None);
     }
 
-    /// `MILLSTREAM_BLESS=1` writes the page anew.
+    /// `MILLSTREAM_BLESS=1` regenerates the page.
     #[test]
     fn the_page_has_a_section_for_each() {
-        let mut page = "# Troubleshooting\n\nWhat ends a run for good, or leaves a table out, has a code at its end. `millstream explain E0103` prints its section, \
-                        too.\nA connection that is lost, and a cluster that is busy, end nothing: the run tries again by itself.\n"
-            .to_owned();
+        let mut page =
+            "# Troubleshooting\n\nAn error that stops a run or the replication of a table ends with a code, such as \
+             E0103. `millstream explain E0103` prints the section for that code.\nA lost connection or a busy Doris \
+             cluster does not stop a run: millstream retries automatically.\n"
+                .to_owned();
         for reason in StopReason::ALL {
             write!(
                 page,

@@ -1,4 +1,4 @@
-//! Text for people: names and messages that stay on their line, and numbers that can be read.
+//! Formats text for people: escapes control characters, and prints counts, sizes and durations readably.
 
 use core::time::Duration;
 use std::borrow::Cow;
@@ -29,6 +29,11 @@ pub(crate) fn lines(texts: &[String]) -> String {
 /// `1,204,331`.
 pub(crate) fn count(n: u64) -> String {
     if n < 1000 { n.to_string() } else { format!("{},{:03}", count(n / 1000), n % 1000) }
+}
+
+/// `1 row`, `1,204 rows`. Only for nouns whose plural adds an `s`.
+pub(crate) fn plural(n: u64, noun: &str) -> String {
+    format!("{} {noun}{}", count(n), if n == 1 { "" } else { "s" })
 }
 
 /// `3.4 GiB`.
@@ -72,6 +77,7 @@ mod tests {
     #[test]
     fn numbers_can_be_read() {
         assert_eq!([0, 999, 1_004_031].map(count), ["0", "999", "1,004,031"]);
+        assert_eq!([0, 1, 1204].map(|n| plural(n, "row")), ["0 rows", "1 row", "1,204 rows"]);
         assert_eq!([1023, 1536, 3 << 30].map(bytes), ["1023 B", "1.5 KiB", "3.0 GiB"]);
         assert_eq!(
             [0.0, 1.26, 61.0, 600.0, 13_200.0, 3e5].map(span),
