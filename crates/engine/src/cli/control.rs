@@ -1,4 +1,5 @@
-//! `millstream status`, `set` and `resync`: asks the engine that runs, or works on the state when none does.
+//! Implements `millstream status`, `set` and `resync`. They send a request to the running process. If there is none,
+//! `status` and `resync` use the stored state.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -21,9 +22,9 @@ use crate::text::rounded;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "every setting must be sent")]
 pub enum Setting {
-    /// Rows in a second over all readers; 0: no limit.
+    /// Rows per second, in total for all readers. 0 means no limit.
     RowsPerSecond(u64),
-    /// Chunk readers.
+    /// The number of concurrent snapshot readers.
     Workers(usize),
 }
 
@@ -31,7 +32,7 @@ impl FromStr for Setting {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let form = "must be rows_per_second=N (0: no limit) or workers=N (1 to 64)";
+        let form = "must be rows_per_second=N (0 means no limit) or workers=N (1 to 64)";
         let (name, value) = text.split_once('=').ok_or(form)?;
         let number = value.trim().parse::<u32>().map_err(|_| form)?;
         match name.trim() {
@@ -85,10 +86,9 @@ fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), String> {
 /// Fails with the owner's name, if there is one.
 fn nobody_owns<R>(holder: &Holder<R>) -> Result<(), String> {
     let Holder::Remote(head) = holder else { return Ok(()) };
-    copy(head)?
-        .1
-        .owner
-        .map_or(Ok(()), |owner| Err(format!("no engine runs here: {owner} has the pipeline; give the command there")))
+    copy(head)?.1.owner.map_or(Ok(()), |owner| {
+        Err(format!("the pipeline is not running here. Its owner is {owner}; run the command on that host"))
+    })
 }
 
 fn hold<R: serde::de::DeserializeOwned>(config: &Config, request: &impl serde::Serialize) -> Result<Holder<R>, String> {
@@ -110,7 +110,10 @@ fn hold<R: serde::de::DeserializeOwned>(config: &Config, request: &impl serde::S
             Err(e) => return Err(e.to_string()),
         }
     }
-    Err(format!("an engine has the state in {} and does not answer; try again later", dir.display()))
+    Err(format!(
+        "another millstream process has locked the state in {} and does not answer; try again later",
+        dir.display()
+    ))
 }
 
 fn stored(config: &Config, store: &Store<impl Backend>) -> Result<StoredState, String> {
@@ -120,7 +123,7 @@ fn stored(config: &Config, store: &Store<impl Backend>) -> Result<StoredState, S
         return Ok(state);
     }
     Err(format!(
-        "the state in {} belongs to pipeline \"{}\", the configuration names \"{}\"",
+        "the state in {} belongs to pipeline \"{}\", but the configuration has name = \"{}\"",
         config.state_place(),
         state.name,
         config.name
@@ -131,14 +134,14 @@ fn unexpected(reply: Reply) -> String {
     match reply {
         Reply::Error(problem) => problem,
         Reply::Done(text) => text,
-        Reply::Status(_) => "the engine answered another question".to_owned(),
+        Reply::Status(_) => "the running process sent an unexpected reply".to_owned(),
     }
 }
 
-/// Where every table stands: of the engine that runs, or of the stored state.
+/// Returns the state of every table, from the running process or else from the stored state.
 ///
 /// # Errors
-/// Why that cannot be said.
+/// Fails if the process does not answer, or if the state is missing, unreadable or belongs to another pipeline.
 pub fn status(config: &Config) -> Result<Status, String> {
     match hold(config, &Request::Status)? {
         Holder::Engine(Reply::Status(status)) => Ok(*status),
@@ -193,14 +196,15 @@ pub(super) fn tell_engine(config: &Config, command: &Command) -> Result<String, 
     match hold(config, command)? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
         Holder::Engine(other) => Err(unexpected(other)),
-        other => nobody_owns(&other).and_then(|()| Err("no engine runs: `millstream run` starts one".to_owned())),
+        other => nobody_owns(&other)
+            .and_then(|()| Err("the pipeline is not running. Start it with `millstream run`".to_owned())),
     }
 }
 
-/// Changes the speed of a running engine; what it answers.
+/// Changes the snapshot speed of the running process, and returns its reply.
 ///
 /// # Errors
-/// None runs, or it refuses.
+/// Fails if the pipeline is not running, or if the process rejects the settings.
 pub fn set(config: &Config, settings: &[Setting]) -> Result<String, String> {
     let mut speed = Speed::default();
     for setting in settings {
@@ -214,15 +218,17 @@ pub fn set(config: &Config, settings: &[Setting]) -> Result<String, String> {
         Holder::Engine(other) => Err(unexpected(other)),
         other => {
             nobody_owns(&other)?;
-            Err("no engine runs: change snapshot.rows_per_second and snapshot.workers in the configuration".to_owned())
+            Err("the pipeline is not running. Set snapshot.rows_per_second and snapshot.workers in the \
+                 configuration instead"
+                .to_owned())
         }
     }
 }
 
-/// Asks for tables to be read again, now or when an engine starts; what will happen.
+/// Requests a resync, which starts now or with the next run. Returns a description of what will happen.
 ///
 /// # Errors
-/// Which table cannot be, and why; nothing was asked for then.
+/// Says which table cannot be resynced, and why. No table is resynced in that case.
 pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
     ask_for_resync(config, resync, false)
 }
@@ -252,7 +258,7 @@ pub(super) fn ask_for_resync(config: &Config, resync: Resync, only_quarantined: 
     }
 }
 
-/// A status for people.
+/// Formats a status as plain text.
 #[must_use]
 pub fn text(status: &Status) -> String {
     overview_of(status.clone()).text(Time::now())
@@ -297,10 +303,10 @@ mod tests {
         let text = text(&status);
         for want in [
             "pipeline shop: running",
-            "readers  4, rows in a second: no limit",
-            "undecided XA transaction 1:a:",
-            "shop.orders  resync    -> ods.t (upsert); ranges: 1 done, 2 being read, 3 to read; 7 row(s) read",
-            "shop.t       refused   -> ods.t (upsert); 7 row(s) read; it has no key",
+            "readers  4, rows per second: no limit",
+            "prepared XA transaction 1:a:",
+            "shop.orders  resync    -> ods.t (upsert); ranges: 1 done, 2 being read, 3 to read; 7 rows read",
+            "shop.t       refused   -> ods.t (upsert); 7 rows read; it has no key",
         ] {
             assert!(text.contains(want), "{want}\n{text}");
         }

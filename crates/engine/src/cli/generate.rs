@@ -1,4 +1,4 @@
-//! Man pages and completions, for packages.
+//! Generates the man pages and shell completions for the packages.
 
 use std::path::Path;
 use std::{fs, io};

@@ -1,4 +1,4 @@
-//! The log on standard error. An event is one line, whatever names and answers it quotes.
+//! Sets up logging to standard error. Control characters are escaped, so every event stays on one line.
 
 use core::fmt;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -33,7 +33,7 @@ pub(super) fn to_stderr(format: LogFormat) {
     };
     // A second subscriber in one process (a test) is no reason to fail.
     if installed.is_err() {
-        tracing::debug!("a subscriber is installed already");
+        tracing::debug!("a log subscriber is already installed");
     }
 }
 

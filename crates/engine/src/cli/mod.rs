@@ -1,4 +1,4 @@
-//! The command line: what may be typed, and the commands behind it.
+//! The command line: its arguments, and the code that runs each command.
 
 pub mod binlog;
 pub mod control;
@@ -26,12 +26,12 @@ use control::Setting;
 #[derive(Debug, Parser)]
 #[command(name = "millstream", version, about, max_term_width = 100)]
 pub struct Cli {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// The whole command line: [`Cli`], and commands that came later.
+/// The complete command line: the commands of [`Cli`] and those that were added later.
 #[derive(Debug, Parser)]
 #[command(
     name = "millstream",
@@ -46,57 +46,58 @@ pub struct Program {
 
 #[derive(Debug, Subcommand)]
 enum Commands {
-    /// Replicate: existing rows first, then changes as they happen
+    /// Copy the existing rows, then replicate changes from the binlog
     Run {
         #[command(flatten)]
         args: RunArgs,
-        /// With --until current: prove that the copy is equal before ending, with the output and exit codes of `verify`
+        /// Compare Doris with the source before exiting. Needs --until current. The output and exit codes are those of
+        /// `verify`
         #[arg(long, requires = "until")]
         verify: bool,
     },
-    /// Look at source, tables and sink without changing anything, and print what a run will do
+    /// Check settings, privileges and tables, and show what a run will do. Changes nothing
     Check(CheckArgs),
-    /// Say how a pipeline is doing: servers, lag and tables, or why it stopped
+    /// Show connections, lag and table states, or why the pipeline stopped
     Status {
         #[command(flatten)]
         args: StatusArgs,
-        /// Show it again every two seconds, until Ctrl-C
+        /// Refresh every two seconds until you press Ctrl-C
         #[arg(long)]
         watch: bool,
     },
-    /// Stop reading from the source until `resume`; what was read is still delivered
+    /// Stop reading from the source until `resume`. Rows that were already read are still loaded
     Pause(PauseArgs),
-    /// Go on after `pause`
+    /// Continue after `pause`
     Resume(PauseArgs),
-    /// Change how fast a running engine reads snapshots, until it ends
+    /// Change the snapshot speed of a running pipeline. The change lasts until the process exits
     Set(SetArgs),
-    /// Read tables again: beside the stream of the engine that runs, or when the next one starts
+    /// Take a new snapshot of tables. If the pipeline is not running, the next run does it
     Resync {
         #[command(flatten)]
         args: ResyncArgs,
-        /// Only quarantined targets: with --truncate, the other targets of their tables are not emptied
+        /// Resync only quarantined targets. With --truncate, the other targets of their tables are not emptied
         #[arg(long)]
         quarantined: bool,
     },
-    /// Prove that the tables in Doris equal their source, while both go on changing
+    /// Compare the Doris tables with the source while replication continues
     Verify(verify::VerifyArgs),
     /// Move the state between a directory and an object store
     #[command(subcommand)]
     State(state::StateCommand),
-    /// Show, filter or count the events of binlog files or of a server's log
+    /// Print, filter or count binlog events from files or a server
     Binlog(Box<BinlogArgs>),
-    /// Say what a code such as E0103 at the end of a message means, and what to do
+    /// Describe an error code, such as E0103, and how to fix the error
     Explain(ExplainArgs),
-    /// Write man pages and completions for shells
+    /// Write man pages and shell completions
     #[command(hide = true)]
     Generate { dir: PathBuf },
 }
 
 impl Program {
-    /// Runs its command to its end.
+    /// Runs the command until it finishes.
     ///
     /// # Errors
-    /// What to print and what to exit with.
+    /// Returns the message to print and the exit code.
     pub fn execute(self) -> Result<(), Failure> {
         let command = match self.command {
             Commands::Run { args, verify } => return run::run(&args, verify),
@@ -124,7 +125,7 @@ struct PauseArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE")]
     config: PathBuf,
-    /// One of the two; without it both. Snapshots wait while the stream does
+    /// What to pause or resume. The default is both. Pausing the stream also pauses snapshots
     #[arg(value_enum)]
     what: Option<Part>,
 }
@@ -143,38 +144,38 @@ impl PauseArgs {
     }
 }
 
-/// The commands.
+/// The commands of [`Cli`].
 #[derive(Debug, Subcommand)]
 #[allow(clippy::exhaustive_enums, reason = "the binary handles every command")]
 pub enum Command {
-    /// Replicate: existing rows first, then changes as they happen
+    /// Copy the existing rows, then replicate changes from the binlog
     Run(RunArgs),
-    /// Look at source, tables and sink without changing anything, and print what a run will do
+    /// Check settings, privileges and tables, and show what a run will do. Changes nothing
     Check(CheckArgs),
-    /// Say where every table of a pipeline stands, whether or not an engine runs
+    /// Show the state of every table, even if the pipeline is not running
     Status(StatusArgs),
-    /// Change how fast a running engine reads snapshots, until it ends
+    /// Change the snapshot speed of a running pipeline. The change lasts until the process exits
     Set(SetArgs),
-    /// Read tables again: beside the stream of the engine that runs, or when the next one starts
+    /// Take a new snapshot of tables. If the pipeline is not running, the next run does it
     Resync(ResyncArgs),
-    /// Show, filter or count the events of binlog files or of a server's log
+    /// Print, filter or count binlog events from files or a server
     Binlog(Box<BinlogArgs>),
 }
 
-/// `millstream run`.
+/// The arguments of `millstream run`.
 #[derive(Debug, Args)]
 pub struct RunArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE")]
     pub config: PathBuf,
-    /// End once every table is live and everything up to there is visible in the sink: current (the source's position at
-    /// start), a GTID set, or FILE:POS
+    /// Exit when every table is live and the sink has all changes up to this position: current (the source's position
+    /// at startup), a GTID set, or FILE:POS
     #[arg(long, value_name = "WHERE")]
     pub until: Option<Until>,
-    /// Print the final counts as one JSON object, the last line of stdout (of stderr when stdout is the sink)
+    /// Print the final counters as one JSON object on the last line of stdout (stderr if stdout is the sink)
     #[arg(long)]
     pub json: bool,
-    /// Form of the log on stderr
+    /// Format of the log on stderr
     #[arg(long, value_enum, default_value_t)]
     pub log_format: LogFormat,
 }
@@ -182,22 +183,22 @@ pub struct RunArgs {
 /// `millstream explain`.
 #[derive(Debug, Args)]
 struct ExplainArgs {
-    /// The code; without it all are listed
+    /// The error code. Omit it to list all codes
     code: Option<String>,
 }
 
-/// `millstream check`.
+/// The arguments of `millstream check`.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Form of the log on stderr
+    /// Format of the log on stderr
     #[arg(long, value_enum, default_value_t)]
     pub log_format: LogFormat,
 }
 
-/// `millstream status`.
+/// The arguments of `millstream status`.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     /// Configuration file (TOML)
@@ -208,63 +209,63 @@ pub struct StatusArgs {
     pub json: bool,
 }
 
-/// `millstream set`.
+/// The arguments of `millstream set`.
 #[derive(Debug, Args)]
 pub struct SetArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE")]
     pub config: PathBuf,
-    /// rows_per_second=N over all readers (0: no limit), workers=N
+    /// rows_per_second=N (total for all readers; 0 means no limit) or workers=N (1 to 64)
     #[arg(required = true, value_name = "NAME=N")]
     pub settings: Vec<Setting>,
 }
 
-/// `millstream resync`.
+/// The arguments of `millstream resync`.
 #[derive(Debug, Args)]
 pub struct ResyncArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Empty every target of the tables first. Needed for append targets; for upsert targets it also removes rows that the
-    /// source does not have, and the targets lack rows until the tables are read
+    /// Empty all targets of the tables first. Required for append targets. For upsert targets, this also removes rows
+    /// that exist only in Doris. The targets are incomplete until the snapshot finishes
     #[arg(long)]
     pub truncate: bool,
-    /// Every captured table. With --truncate, and asked for while no engine runs, the next run begins at the source's position
-    /// of then: the way on from purged binlogs and from changes that cannot be followed
+    /// Resync all captured tables. With --truncate on a stopped pipeline, the next run starts from the current binlog
+    /// position. Use this after binlogs were purged, or after a change that cannot be replicated
     #[arg(long, conflicts_with = "tables")]
     pub all: bool,
-    /// Source tables
+    /// Source tables to resync
     #[arg(required_unless_present = "all", value_name = "DB.TABLE")]
     pub tables: Vec<String>,
 }
 
-/// Form of the log on stderr.
+/// The format of the log on stderr.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 #[allow(clippy::exhaustive_enums, reason = "the binary handles every form")]
 pub enum LogFormat {
-    /// For people.
+    /// Plain text.
     #[default]
     Text,
     /// One JSON object per line.
     Json,
 }
 
-/// A command that failed: what the process exits with, and why.
+/// The exit code and error message of a command that failed.
 #[derive(Debug)]
 pub struct Failure {
     /// [`FAILED`], [`REFUSED`] or [`NEEDS_A_PERSON`].
     pub code: u8,
     /// What happened; each line is one problem.
     pub message: String,
-    /// What it came from, outermost first.
+    /// The underlying errors, outermost first.
     pub causes: Vec<String>,
 }
 
-/// Refused before any change, and no waiting mends it.
+/// Exit code for a usage, configuration or startup check error. Nothing was changed, and retrying does not help.
 pub const REFUSED: u8 = 2;
-/// A fault that passes: another start may do better.
+/// Exit code for a temporary error. A restart may succeed.
 pub const FAILED: u8 = 1;
-/// Stopped for something that a person has to put right.
+/// Exit code for an error that needs the user's action.
 pub const NEEDS_A_PERSON: u8 = 3;
 
 impl Failure {
@@ -287,15 +288,15 @@ impl Failure {
         Self { code: REFUSED, message, causes: Vec::new() }
     }
 
-    /// Writes it to standard error, in the form of the log. Where that is closed the exit code has to say it alone.
+    /// Prints the error to standard error, in the log's format. If that is closed, only the exit code reports it.
     pub fn print(&self) {
         log::last(self).ok();
     }
 
-    /// Writes it for a person.
+    /// Writes the error as plain text.
     ///
     /// # Errors
-    /// The output is closed.
+    /// Fails if `out` cannot be written.
     pub fn write_to(&self, out: &mut impl Write) -> io::Result<()> {
         for line in self.message.lines() {
             writeln!(out, "error: {}", one_line(line))?;
@@ -307,10 +308,10 @@ impl Failure {
     }
 }
 
-/// Runs a command to its end.
+/// Runs a command until it finishes.
 ///
 /// # Errors
-/// What to print and what to exit with.
+/// Returns the message to print and the exit code.
 pub fn execute(cli: &Cli) -> Result<(), Failure> {
     match &cli.command {
         Command::Run(args) => run::run(args, false),
@@ -339,7 +340,11 @@ fn explain(args: &ExplainArgs) -> Result<(), Failure> {
         None => all(),
         Some(code) => match StopReason::parse(code) {
             Some(reason) => format!("{reason}\n"),
-            None => return Err(Failure::refused(format!("there is no code {code}: `millstream explain` lists all"))),
+            None => {
+                return Err(Failure::refused(format!(
+                    "unknown error code {code}. Run `millstream explain` to list all codes"
+                )));
+            }
         },
     };
     ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e))

@@ -1,11 +1,11 @@
-//! `millstream run`.
+//! Implements `millstream run`: runs the pipeline, prints a summary and chooses the exit code.
 
 use core::error::Error as _;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use crate::checkpoint::remote::Head;
-use crate::checkpoint::{FileBackend, NotFollowed};
+use crate::checkpoint::{Backend, FileBackend, NotFollowed, Store};
 use crate::cli::{
     FAILED, Failure, LogFormat, NEEDS_A_PERSON, REFUSED, RunArgs, ignore_closed, load, log, runtime, verify,
 };
@@ -14,7 +14,7 @@ use crate::pipeline::signals::Signals;
 use crate::pipeline::{self, Report, RunError, RunErrorKind, RunOptions};
 use crate::preflight::Refused;
 use crate::reason::StopReason;
-use crate::text::one_line;
+use crate::text::{one_line, plural};
 
 /// What `run --json` ends with.
 #[derive(serde::Serialize)]
@@ -31,15 +31,22 @@ struct Skipped {
     reason: String,
 }
 
-fn skipped(config: &Config) -> Vec<Skipped> {
-    let skipped = |t: NotFollowed| Skipped { table: format!("{}.{}", t.database, t.table), reason: t.reason };
-    let tables = match config.remote_state() {
-        Some(remote) => {
-            Head::open(remote).and_then(|head| head.copy(head.read(None)?.as_ref())?.not_followed()).unwrap_or_default()
-        }
-        None => FileBackend::not_followed(&config.state_dir),
+/// Reads the state after a run: the skipped tables, and the number of Doris tables that receive rows.
+fn read_state(config: &Config) -> (Vec<Skipped>, Option<usize>) {
+    fn read(store: &Store<impl Backend>) -> (Vec<NotFollowed>, Option<usize>) {
+        let state = store.read().ok().flatten();
+        let targets = state.map(|state| state.targets.iter().filter(|target| target.quarantine.is_none()).count());
+        (store.not_followed().unwrap_or_default(), targets)
+    }
+    let dir = &config.state_dir;
+    let found = match config.remote_state() {
+        Some(remote) => Head::open(remote).and_then(|head| Ok(read(&head.copy(head.read(None)?.as_ref())?))).ok(),
+        None if FileBackend::exists(dir) => FileBackend::open(dir).ok().map(|backend| read(&Store::new(backend))),
+        None => None,
     };
-    tables.into_iter().map(skipped).collect()
+    let (tables, targets) = found.unwrap_or_default();
+    let skipped = |t: NotFollowed| Skipped { table: format!("{}.{}", t.database, t.table), reason: t.reason };
+    (tables.into_iter().map(skipped).collect(), targets.filter(|_| matches!(config.sink, Sink::Doris(_))))
 }
 
 pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
@@ -60,9 +67,13 @@ pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
     let report = ended.map_err(|e| failure(&e))?;
     let output = verify::Output { file: &args.config, dir: &config.state_dir, json: args.json, show_values: false };
     let verified = sweep.map_or(Ok(()), |id| output.finish(id, None));
-    let ended = Ended { report: &report, not_followed: skipped(&config) };
-    let text =
-        if args.json { serde_json::to_string(&ended).map_err(|e| Failure::new(FAILED, &e))? } else { summary(&report) };
+    let (not_followed, targets) = read_state(&config);
+    let ended = Ended { report: &report, not_followed };
+    let text = if args.json {
+        serde_json::to_string(&ended).map_err(|e| Failure::new(FAILED, &e))?
+    } else {
+        summary(&report, targets)
+    };
     let written = if args.json && !stdout_is_sink {
         writeln!(io::stdout().lock(), "{text}")
     } else if !args.json && args.log_format == LogFormat::Json {
@@ -78,42 +89,29 @@ pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
     let is_counted = |table: &&str| args.until.is_some() && report.quarantined.iter().all(|q| q.source != *table);
     let refused: Vec<&str> =
         ended.not_followed.iter().map(|skipped| skipped.table.as_str()).filter(is_counted).collect();
-    let kinds = [("quarantined target(s)", quarantined), ("table(s) that cannot be captured", refused)];
+    let kinds = [("quarantined target", quarantined), ("skipped table", refused)];
     let missing = kinds.iter().filter(|(_, names)| !names.is_empty());
-    let missing: Vec<String> =
-        missing.map(|(kind, names)| format!("{} {kind}: {}", names.len(), one_line(&names.join(", ")))).collect();
+    let missing: Vec<String> = missing
+        .map(|(kind, names)| format!("{}: {}", plural(names.len() as u64, kind), one_line(&names.join(", "))))
+        .collect();
     if missing.is_empty() {
         return Ok(());
     }
     let message = format!(
-        "done, but for {}. `millstream status` says why, and shows the `millstream resync` command for a quarantined target",
+        "the run ended with {}. Run `millstream status` to see why. For a quarantined target, it also shows the \
+         `millstream resync` command",
         missing.join(", and ")
     );
     Err(Failure { code: FAILED, message, causes: Vec::new() })
 }
 
-/// The counts of a run for a person: what came in, what went out, and by which rule the rest was dropped.
-fn summary(report: &Report) -> String {
-    let list = |rules: &std::collections::BTreeMap<&'static str, u64>| -> String {
-        let rules: Vec<String> = rules.iter().map(|(rule, n)| format!("{rule} {n}")).collect();
-        if rules.is_empty() { "none".to_owned() } else { rules.join(", ") }
-    };
-    format!(
-        "done, {}: {} snapshot row(s) in {} chunk(s); {} change(s) in = {} emitted + dropped ({}); {} row(s) sent, {} replaced \
-         within a load; {} load(s) in {} epoch(s); events skipped: {}; of other tables: {}",
-        report.guarantee,
-        report.snapshot_rows,
-        report.chunks,
-        report.changes_in,
-        report.changes_emitted,
-        list(&report.changes_dropped),
-        report.rows_sent,
-        report.rows_collapsed,
-        report.loads,
-        report.epochs,
-        list(&report.skipped),
-        report.filtered_events,
-    )
+/// The last line of a run. `targets` is the number of Doris tables, if known. `--json` has the other counters.
+fn summary(report: &Report, targets: Option<usize>) -> String {
+    let (rows, changes) = (plural(report.snapshot_rows, "snapshot row"), plural(report.changes_emitted, "change"));
+    match targets {
+        Some(targets) => format!("Done: {rows} and {changes} loaded into {}.", plural(targets as u64, "table")),
+        None => format!("Done: {rows} and {changes} written."),
+    }
 }
 
 fn failure(e: &RunError) -> Failure {
@@ -125,7 +123,7 @@ fn failure(e: &RunError) -> Failure {
         _ if e.is_passing() => FAILED,
         _ => NEEDS_A_PERSON,
     };
-    let more = e.reason().map(|reason| format!(" (`millstream explain {}` says more)", reason.code()));
+    let more = e.reason().map(|reason| format!(" (see `millstream explain {}`)", reason.code()));
     Failure { message: format!("{}{}", one_line(&e.to_string()), more.unwrap_or_default()), ..Failure::new(code, e) }
 }
 
@@ -133,12 +131,11 @@ fn failure(e: &RunError) -> Failure {
 async fn end_by_force(mut signals: Signals, timeout: Duration) {
     signals.next().await;
     let why = match tokio::time::timeout(timeout.saturating_sub(Duration::from_millis(100)), signals.next()).await {
-        Ok(()) => "stopped at once by a second signal",
-        Err(_) => "stopped after shutdown_timeout, while a write did not return",
+        Ok(()) => "stopped immediately after a second signal",
+        Err(_) => "stopped because a write did not finish within shutdown_timeout",
     };
-    let failure = failure(
-        &StopReason::StoppedInside.stopped(format!("{why}; the next start goes on from the last durable record")),
-    );
+    let failure =
+        failure(&StopReason::StoppedInside.stopped(format!("{why}; the next start resumes from the last checkpoint")));
     // Standard error may be what is stuck.
     tokio::time::timeout(Duration::from_secs(1), tokio::task::spawn_blocking(move || failure.print())).await.ok();
     std::process::exit(FAILED.into());
@@ -149,13 +146,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_summary_accounts_for_every_change() {
-        let mut report = Report { changes_in: 5, changes_emitted: 3, ..Report::default() };
-        report.drop_change("unread");
-        report.drop_change("held");
-        report.skip("account_statement");
-        let text = summary(&report);
-        assert!(text.contains("5 change(s) in = 3 emitted + dropped (held 1, unread 1)"), "{text}");
-        assert!(text.contains("events skipped: account_statement 1"), "{text}");
+    fn the_summary_counts_what_was_loaded() {
+        let report = Report { snapshot_rows: 82_800, changes_in: 5, changes_emitted: 1, ..Report::default() };
+        assert_eq!(summary(&report, Some(5)), "Done: 82,800 snapshot rows and 1 change loaded into 5 tables.");
+        assert_eq!(summary(&report, None), "Done: 82,800 snapshot rows and 1 change written.");
     }
 }

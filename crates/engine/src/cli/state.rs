@@ -1,4 +1,4 @@
-//! `millstream state move`.
+//! Implements `millstream state move`, which moves the state between a directory and an object store.
 
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ use crate::standby;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum StateCommand {
-    /// Carry the state from state.dir to state.url, or back. The configuration names both; no engine may run
+    /// Move the state from state.dir to state.url, or back. Set both keys and stop the pipeline first
     Move(MoveArgs),
 }
 
@@ -22,15 +22,14 @@ pub(super) struct MoveArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE")]
     pub(super) config: PathBuf,
-    /// From state.url to state.dir
+    /// Move from state.url to state.dir
     #[arg(long)]
     pub(super) back: bool,
 }
 
 /// Says what was done, or why not.
 pub(super) fn move_state(config: &Config, back: bool) -> Result<String, String> {
-    let remote =
-        config.remote_state().ok_or("the configuration must name both places: add state.url beside state.dir")?;
+    let remote = config.remote_state().ok_or("the configuration needs both state.dir and state.url. Add state.url")?;
     let (dir, url) = (std::path::absolute(&config.state_dir).map_err(|e| e.to_string())?, remote.to_string());
     let (me, head) =
         (standby::new_engine().map_err(|e| e.to_string())?, Head::open(remote).map_err(|e| e.to_string())?);
@@ -38,9 +37,12 @@ pub(super) fn move_state(config: &Config, back: bool) -> Result<String, String> 
     let (from, to) = if back { (&url, &local) } else { (&local, &url) };
     let told = |e: MoveError| match e {
         MoveError::Nothing => {
-            format!("{e} in {from}; {} --back the move goes the other way", if back { "without" } else { "with" })
+            format!(
+                "{e} in {from}. To move in the other direction, run the command {} --back",
+                if back { "without" } else { "with" }
+            )
         }
-        MoveError::Taken => format!("{e} in {to}: remove the one that is not needed, or name another place"),
+        MoveError::Taken => format!("{e} in {to}. Remove the state that you do not need, or choose another location"),
         MoveError::Store(e) => e.to_string(),
     };
     let check = || {
@@ -73,9 +75,9 @@ pub(super) fn move_state(config: &Config, back: bool) -> Result<String, String> 
         Store::new(file).clear_remark(Remark::Worker).map_err(|e| e.to_string())
     })?;
     let next = if back {
-        "remove state.url and its keys from the configuration, then start the engine"
+        "Remove state.url and its related keys from the configuration, then start millstream."
     } else {
-        "start the engines"
+        "You can now start millstream and its standbys."
     };
-    Ok(format!("the state is in {to} now: {next}"))
+    Ok(format!("The state was moved to {to}. {next}"))
 }

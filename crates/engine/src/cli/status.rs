@@ -1,4 +1,4 @@
-//! `millstream status`.
+//! Implements `millstream status`, which prints the status once or refreshes it with `--watch`.
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;

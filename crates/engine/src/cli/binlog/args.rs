@@ -1,4 +1,4 @@
-//! `millstream binlog` as it is typed.
+//! The command-line arguments of `millstream binlog`.
 
 use std::path::PathBuf;
 
@@ -10,92 +10,93 @@ use crate::cli::binlog::{
 };
 use crate::config::{Password, SourceUrl};
 
-/// `millstream binlog`.
+/// The arguments of `millstream binlog`.
 #[derive(Debug, Args)]
 pub struct BinlogArgs {
-    /// Binlog or relay log files, - for standard input, or an index file for all that it lists (the files of one log are
-    /// read in the order of their numbers); or 'mysql://user:${PASSWORD}@host:3306' for a server, in single quotes: the
-    /// variable is looked up by millstream, so that the password is in no list of processes
+    /// Binlog or relay log files, an index file, or - for standard input. Files with the same base name are read in
+    /// numeric order. For a server, pass 'mysql://user:${PASSWORD}@host:3306' in single quotes. millstream expands the
+    /// variable, so the password does not appear in the process list
     #[arg(required = true, value_name = "SOURCE")]
     pub sources: Vec<PathBuf>,
-    /// One line per event and row, one JSON object per row and event, or nothing (decodes and checks all the same)
+    /// Output format. Events are decoded and checked in every format
     #[arg(long, value_enum, default_value_t)]
     pub format: Format,
-    /// Counts at the end of what was shown: events by type, rows by table, bytes, speed, what was passed over
+    /// Print statistics at the end: events by type, rows by table, bytes, speed and skipped events
     #[arg(long)]
     pub stats: bool,
-    /// Only rows of these tables and statements that concern them: db.table with * and ?, !db.table to exclude
+    /// Show only these tables' rows and statements. Use db.table with * and ?, or !db.table to exclude
     #[arg(short, long = "table", value_name = "PATTERN", value_delimiter = ',', help_heading = "Filters")]
     pub tables: Vec<String>,
-    /// Only events of these types: insert, update, delete, or names as in the output (query, gtid, xid, ...)
+    /// Show only these event types: insert, update, delete, or a name from the output (query, gtid, xid, ...)
     #[arg(long = "type", value_name = "TYPE", value_delimiter = ',', help_heading = "Filters")]
     pub types: Vec<String>,
-    /// Only transactions committed at or after: 2026-11-30T12:00:00Z, UTC without an offset, or seconds since 1970
+    /// Show only transactions committed at or after this time: 2026-11-30T12:00:00Z (UTC if it has no offset), or Unix
+    /// seconds
     #[arg(long, value_name = "TIME", help_heading = "Filters")]
     pub start_time: Option<When>,
-    /// Only transactions committed before
+    /// Show only transactions committed before this time
     #[arg(long, value_name = "TIME", help_heading = "Filters")]
     pub stop_time: Option<When>,
-    /// Only transactions of this GTID set (of MariaDB: 0-1-42,0-1-50..60)
+    /// Show only transactions in this GTID set (MariaDB: 0-1-42,0-1-50..60)
     #[arg(long, value_name = "SET", help_heading = "Filters")]
     pub gtid: Option<GtidFilter>,
-    /// No transactions of this GTID set
+    /// Hide the transactions in this GTID set
     #[arg(long, value_name = "SET", help_heading = "Filters")]
     pub exclude_gtid: Option<GtidFilter>,
-    /// Begin at this event: an offset in the first file, or FILE:OFFSET
+    /// Start at this event: an offset in the first file, or FILE:OFFSET
     #[arg(long, value_name = "OFFSET", help_heading = "Filters")]
     pub start_pos: Option<Offset>,
-    /// End before this event: an offset in the last file, or FILE:OFFSET
+    /// Stop before this event: an offset in the last file, or FILE:OFFSET
     #[arg(long, value_name = "OFFSET", help_heading = "Filters")]
     pub stop_pos: Option<Offset>,
-    /// Where to start: current (the end of the log), earliest, FILE, or FILE:OFFSET
+    /// Where to start: current (the end of the binlog), earliest, FILE, or FILE:OFFSET
     #[arg(long, value_name = "WHERE", help_heading = "Servers")]
     pub from: Option<LiveStart>,
-    /// Start with the transactions that are not in this set (MySQL), or that follow these (MariaDB: 0-1-42,7-1-9)
+    /// Read the transactions that are not in this set (MySQL), or start after these GTIDs (MariaDB: 0-1-42,7-1-9)
     #[arg(long, value_name = "SET", conflicts_with = "from", help_heading = "Servers")]
     pub from_gtid: Option<String>,
-    /// Wait for more at the end of the log, until interrupted
+    /// Keep waiting for new events until interrupted
     #[arg(short, long, help_heading = "Servers")]
     pub follow: bool,
-    /// A file with the password as its first line
+    /// Read the password from the first line of this file
     #[arg(long, value_name = "FILE", help_heading = "Servers")]
     pub password_file: Option<PathBuf>,
-    /// How the connection is protected
+    /// Whether to use TLS, and how to check the server's certificate
     #[arg(long, value_enum, default_value_t, help_heading = "Servers")]
     pub ssl_mode: Tls,
-    /// CA certificates to believe (PEM), for verify-ca
+    /// Trusted CA certificates (PEM), for verify-ca and verify-identity
     #[arg(long, value_name = "FILE", help_heading = "Servers")]
     pub ssl_ca: Option<PathBuf>,
-    /// Believe an RSA key that the server sends on a connection without TLS
+    /// Trust the RSA public key that the server sends on a connection without TLS
     #[arg(long, help_heading = "Servers")]
     pub allow_public_key_retrieval: bool,
-    /// The number of this replica, which no other replica may have; a random one above 2^31 if not given
+    /// Server ID to connect with. No other replica may use it. The default is a random number above 2^31
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = "Servers")]
     pub server_id: Option<u32>,
 }
 
-/// Protection of a connection, as in the configuration.
+/// The TLS mode of a connection, like `source.ssl_mode` in the configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 #[allow(clippy::exhaustive_enums, reason = "the command line offers these")]
 pub enum Tls {
-    /// Never TLS.
+    /// Do not use TLS.
     Disabled,
-    /// TLS when the server offers it.
+    /// Use TLS if the server offers it.
     #[default]
     Preferred,
-    /// TLS or no connection; the certificate is not checked.
+    /// Require TLS, but do not check the certificate.
     Required,
-    /// TLS, and the certificate must come from the CA; without one, MariaDB's proof by the password counts.
+    /// Require a certificate signed by the CA. Without a CA, MariaDB can prove its identity with the password.
     VerifyCa,
-    /// As verify-ca, and the certificate must be for the host.
+    /// Like verify-ca, and the certificate must also match the host name.
     VerifyIdentity,
 }
 
 impl BinlogArgs {
-    /// What it means.
+    /// Validates the arguments and converts them to [`Options`].
     ///
     /// # Errors
-    /// A pattern or a type that is none, or an index file that cannot be read.
+    /// Fails if an argument is invalid, or if an index or password file cannot be read.
     pub fn options(&self) -> Result<Options, Error> {
         let tables = (!self.tables.is_empty()).then(|| TableFilter::parse(&self.tables)).transpose();
         let types = (!self.types.is_empty()).then(|| TypeFilter::parse(&self.types)).transpose();
@@ -125,20 +126,21 @@ impl BinlogArgs {
             let asked = self.from.is_some() || self.from_gtid.is_some() || self.follow || self.password_file.is_some();
             return if asked {
                 usage(
-                    "--from, --from-gtid, --follow and --password-file are for servers: 'mysql://user:${PASSWORD}@host'",
+                    "--from, --from-gtid, --follow and --password-file need a server as the source: \
+                     'mysql://user:${PASSWORD}@host'",
                 )
             } else {
                 Ok(None)
             };
         };
         if self.sources.len() > 1 {
-            return usage("a server is read alone, without other sources");
+            return usage("a server cannot be combined with other sources");
         }
         if self.start_pos.is_some() {
-            return usage("where to start on a server is told by --from FILE:OFFSET");
+            return usage("--start-pos is only for files. For a server, use --from FILE:OFFSET");
         }
         if self.stop_pos.as_ref().is_some_and(|stop| stop.file.is_none()) {
-            return usage("where to stop on a server is told by --stop-pos FILE:OFFSET");
+            return usage("for a server, include the file name: --stop-pos FILE:OFFSET");
         }
         let start = match (&self.from, &self.from_gtid) {
             (Some(start), _) => start.clone(),
@@ -147,8 +149,8 @@ impl BinlogArgs {
         };
         if start == LiveStart::Current && !self.follow {
             return usage(
-                "nothing is behind the end of the log: give --from earliest, --from FILE[:OFFSET] or --from-gtid SET, or \
-                 --follow to wait for more",
+                "there is nothing to read at the end of the binlog. Use --from earliest, --from FILE[:OFFSET] \
+                 or --from-gtid SET, or add --follow to wait for new events",
             );
         }
         let mut url = SourceUrl::parse(url, &|name| std::env::var(name).ok()).map_err(Error::Usage)?;

@@ -1,12 +1,14 @@
+//! The errors of `millstream binlog`.
+
 use std::io;
 
 use millstream_binlog::EventType;
 
-/// Why a log could not be read to its end.
+/// Why a binlog could not be read to its end.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// Options that contradict each other or that the source cannot honour.
+    /// The options are invalid, conflict with each other, or do not apply to this source.
     #[error("{0}")]
     Usage(String),
     /// A file cannot be opened.
@@ -14,7 +16,7 @@ pub enum Error {
     Open {
         /// The file.
         file: String,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
     /// An event cannot be decoded.
@@ -22,38 +24,38 @@ pub enum Error {
     Event {
         /// The file.
         file: String,
-        /// Where the event begins; of a compressed transaction the outer one.
+        /// The offset of the event. Inside a compressed transaction, the offset of the enclosing event.
         offset: u64,
-        /// Its type, if so much could be read.
+        /// The event type, if it could be read.
         event: Option<EventType>,
-        /// Inside a compressed transaction.
+        /// Whether the event is inside a compressed transaction.
         inner: bool,
-        /// Why.
+        /// The underlying error.
         source: millstream_binlog::Error,
     },
-    /// A row event whose table the log has not named.
-    #[error("{file}: {event} event at offset {offset}: rows of table id {table_id}, which no TABLE_MAP before it names{}",
-        if *live { "; begin at the start of a transaction" } else { "" })]
+    /// A row event has no preceding `TABLE_MAP` event for its table.
+    #[error("{file}: {event} event at offset {offset}: no earlier TABLE_MAP event defines table id {table_id}{}",
+        if *live { "; start at the beginning of a transaction" } else { "" })]
     NoTable {
         /// The file.
         file: String,
-        /// Where the event begins.
+        /// The offset of the event.
         offset: u64,
-        /// Its type.
+        /// The event type.
         event: EventType,
-        /// The id.
+        /// The table ID.
         table_id: u64,
-        /// Whether the log came from a server, by a position that the user chose.
+        /// Whether the binlog was read from a server, starting at a position that the user chose.
         live: bool,
     },
-    /// The server, or the way to it.
+    /// The server returned an error, or the connection failed.
     #[error("{at}: {doing}")]
     Server {
-        /// Which server, without the login.
+        /// The server's address, without credentials.
         at: String,
-        /// What was being done.
+        /// The operation that failed.
         doing: &'static str,
-        /// Why.
+        /// The underlying error.
         source: millstream_wire::Error,
     },
     /// The output cannot be written.
@@ -62,13 +64,13 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the reader of the output has gone away: not worth a message.
+    /// Whether the output pipe was closed. This needs no error message.
     #[must_use]
     pub fn is_broken_pipe(&self) -> bool {
         matches!(self, Self::Output(e) if e.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    /// Whether nothing was read because the options cannot be.
+    /// Whether this is a usage error.
     #[must_use]
     pub const fn is_usage(&self) -> bool {
         matches!(self, Self::Usage(_))

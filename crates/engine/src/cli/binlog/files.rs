@@ -1,4 +1,4 @@
-//! Files and standard input, in the order of the log.
+//! Reads binlog files and standard input, in binlog order.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use crate::cli::binlog::stats::add;
 use crate::cli::binlog::walk::{Flow, MAX_EVENT, Walk};
 use crate::cli::binlog::{Options, Place};
 
-/// Where a log comes from.
+/// A file or stream that contains a binlog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Input {
@@ -31,11 +31,11 @@ impl Input {
         }
     }
 
-    /// What the user typed as inputs: `-` is standard input, an index file (`binlog.index`) stands for the files that it
-    /// lists, and files of one log come in the order of their numbers, each once.
+    /// Converts command-line arguments to inputs. `-` is standard input, and an index file (`binlog.index`) stands for
+    /// the files that it lists. Files with the same base name are read once each, in numeric order.
     ///
     /// # Errors
-    /// An index that cannot be read, or standard input twice.
+    /// Fails if an index file cannot be read, or if `-` is given twice.
     pub fn expand(typed: &[PathBuf]) -> Result<Vec<Self>, Error> {
         let mut inputs = Vec::new();
         for path in typed {
@@ -107,7 +107,9 @@ pub(crate) fn read<W: Write>(options: &Options, walk: &mut Walk<'_, W>) -> Resul
     for offset in [&options.start_pos, &options.stop_pos].into_iter().flatten() {
         if !options.inputs.iter().any(|input| applies(Some(offset), input, offset.file.is_none()).is_some()) {
             let file = offset.file.as_deref().unwrap_or_default();
-            return Err(Error::Usage(format!("the offset's file {file} is not among the files to read")));
+            return Err(Error::Usage(format!(
+                "the position names the file {file}, which is not among the input files"
+            )));
         }
     }
     let named = |offset: &Option<Offset>| {
@@ -132,7 +134,7 @@ pub(crate) fn read<W: Write>(options: &Options, walk: &mut Walk<'_, W>) -> Resul
             && following.file_name().and_then(OsStr::to_str).is_some_and(|name| name != next)
         {
             let following = following.to_string_lossy();
-            walk.summary.notes.push(format!("{name} goes on in {next}, but {following} was read after it"));
+            walk.summary.notes.push(format!("{name} continues in {next}, but the next file read was {following}"));
         }
     }
     Ok(())
@@ -162,7 +164,7 @@ fn file<W: Write>(
         let is_shown = start.is_none_or(|start| offset >= start);
         if let Some(start) = start.filter(|start| !is_shown && *start < end) {
             return Err(Error::Usage(format!(
-                "{name}: no event begins at {start}: one begins at {offset}, the next at {end}"
+                "{name}: no event begins at {start}; the nearest events begin at {offset} and {end}"
             )));
         }
         let place = Place { file: name, offset, end, bytes, inner: false };

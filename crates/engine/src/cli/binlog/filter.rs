@@ -1,4 +1,4 @@
-//! Which transactions, and what of them, are shown. Pure.
+//! Filters that select the transactions and events to show. This module does no I/O.
 
 use core::str::FromStr;
 
@@ -8,7 +8,7 @@ use crate::cli::binlog::when::When;
 use crate::config::{NameCase, Pattern};
 use crate::schema::ddl::Captured;
 
-/// What is shown. The default shows everything.
+/// Selects the events to show. The default shows everything.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Filter {
@@ -18,7 +18,7 @@ pub struct Filter {
     pub start_time: Option<When>,
     /// Transactions committed before this moment.
     pub stop_time: Option<When>,
-    /// Transactions in this set; one without a GTID never is.
+    /// Transactions in this set. A transaction without a GTID is in no set.
     pub gtids: Option<GtidFilter>,
     /// Transactions that are not in this set.
     pub exclude_gtids: Option<GtidFilter>,
@@ -69,13 +69,13 @@ impl core::fmt::Display for AnyGtid {
     }
 }
 
-/// GTIDs of either kind of server.
+/// A set of MySQL or MariaDB GTIDs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GtidFilter {
     /// A MySQL set: `UUID:1-5:8,UUID:tag:1`.
     MySql(GtidSet),
-    /// MariaDB's, each with the last sequence number of its range: `0-1-42,0-1-50..60`.
+    /// MariaDB GTID ranges, each as its first GTID and its last sequence number: `0-1-42,0-1-50..60`.
     Maria(Vec<(MariaGtid, u64)>),
 }
 
@@ -107,12 +107,16 @@ impl FromStr for GtidFilter {
         };
         let list: Option<Vec<_>> = text.split(',').map(one).collect();
         list.map(Self::Maria).ok_or_else(|| {
-            format!("\"{}\" is no GTID set: UUID:1-5:8 of MySQL, or 0-1-42,0-1-50..60 of MariaDB", text.escape_debug())
+            format!(
+                "\"{}\" is not a GTID set. Examples: UUID:1-5:8 (MySQL), 0-1-42,0-1-50..60 (MariaDB)",
+                text.escape_debug()
+            )
         })
     }
 }
 
-/// `db.table` patterns; `!db.table` excludes, wherever it stands. Exclusions alone mean all other tables.
+/// A list of `db.table` patterns. `!db.table` excludes tables, regardless of its position in the list. A list with only
+/// exclusions matches all other tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableFilter {
     include: Vec<Pattern>,
@@ -123,7 +127,7 @@ impl TableFilter {
     /// Parses the patterns.
     ///
     /// # Errors
-    /// The first one that is none.
+    /// Describes the first invalid pattern.
     pub fn parse<S: AsRef<str>>(list: &[S]) -> Result<Self, String> {
         let mut filter = Self::default();
         for text in list {
@@ -153,11 +157,11 @@ impl Captured for TableFilter {
 pub struct TypeFilter([bool; 256]);
 
 impl TypeFilter {
-    /// Parses names: those of events as they are printed, in any case and with `-` for `_`, and `insert`, `update`,
-    /// `delete` for every version of those row events.
+    /// Parses event type names as they appear in the output. Case is ignored, and `-` may replace `_`. `insert`,
+    /// `update` and `delete` match all versions of those row events.
     ///
     /// # Errors
-    /// The first name that is none.
+    /// Describes the first unknown name.
     pub fn parse<S: AsRef<str>>(names: &[S]) -> Result<Self, String> {
         let mut types = [false; 256];
         for name in names {
@@ -183,7 +187,8 @@ impl TypeFilter {
             }
             if !known {
                 return Err(format!(
-                    "\"{}\" is no event type: insert, update, delete, or a name as in the output (query, gtid, xid, …)",
+                    "\"{}\" is not an event type. Use insert, update, delete, or a name from the output (query, \
+                     gtid, xid, …)",
                     name.as_ref().escape_debug()
                 ));
             }
@@ -196,10 +201,10 @@ impl TypeFilter {
     }
 }
 
-/// Where reading begins or ends: an offset, in a file that may be named.
+/// Where to start or stop reading: an offset and, optionally, a file name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offset {
-    /// The file's name without its folder; the first (for a start) or the last one (for an end) when not given.
+    /// The file name without its directory. `None` means the first file for a start, and the last file for a stop.
     pub file: Option<String>,
     /// Offset of an event.
     pub pos: u64,
@@ -214,7 +219,9 @@ impl FromStr for Offset {
             Some(_) => (None, ""),
             None => (None, text),
         };
-        let pos = pos.parse().map_err(|_| format!("\"{}\" is not an offset, or FILE:OFFSET", text.escape_debug()))?;
+        let pos = pos
+            .parse()
+            .map_err(|_| format!("\"{}\" is not a position. Use OFFSET or FILE:OFFSET", text.escape_debug()))?;
         Ok(Self { file, pos })
     }
 }

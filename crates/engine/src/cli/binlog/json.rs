@@ -1,4 +1,5 @@
-//! One JSON object per line: one for each row change, one for each other event. docs/binlog-tool.md lists the fields.
+//! Formats events as JSON Lines: one object for each row change and each other event. docs/binlog-tool.md lists the
+//! fields.
 
 use std::fmt::Display;
 

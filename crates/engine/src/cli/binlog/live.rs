@@ -1,4 +1,4 @@
-//! The log of a running server.
+//! Reads the binlog from a running server.
 
 use std::io::Write;
 
@@ -12,34 +12,35 @@ use crate::cli::binlog::error::Error;
 use crate::cli::binlog::walk::{Flow, Walk};
 use crate::cli::binlog::{Options, Place};
 
-/// A server as the source.
+/// A server to read the binlog from.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Live {
     /// How to connect.
     pub connect: ConnectOptions,
-    /// Where the server is, without the login; for messages.
+    /// The server's address without credentials, for messages.
     pub at: String,
     /// Where to start.
     pub start: LiveStart,
-    /// Wait for more at the end, until told to stop.
+    /// Whether to keep waiting for new events at the end of the binlog.
     pub follow: bool,
-    /// The number under which the server knows this replica: no other replica's.
+    /// The server ID to connect with. No other replica may use it.
     pub server_id: u32,
 }
 
-/// Where a server's log is read from.
+/// Where to start reading a server's binlog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LiveStart {
-    /// The end of the log.
+    /// The current end of the binlog.
     #[default]
     Current,
-    /// The first file that the server still has.
+    /// The oldest file that the server still has.
     Earliest,
-    /// An event of a file; 4 is the file's start.
+    /// A file and the offset of an event. Offset 4 is the start of the file.
     Position(Position),
-    /// All transactions but these (MySQL), or what comes after them (MariaDB). As text: which of both, the server decides.
+    /// The transactions that are not in this set (MySQL), or those after these GTIDs (MariaDB). The text is parsed once
+    /// the type of the server is known.
     Gtids(String),
 }
 
@@ -81,7 +82,7 @@ async fn follow<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_, W>
     };
     let mut reader = Reader::new(options);
     walk.begin(DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() });
-    let reading = failed("reading the log");
+    let reading = failed("error while reading the binlog");
     loop {
         let raw = match stream.try_next().map_err(&reading)? {
             Some(raw) => raw,
@@ -123,12 +124,14 @@ async fn open(live: &Live) -> Result<BinlogStream, Error> {
         }
         LiveStart::Current => {
             let status = connection.query_all(statement(Ask::BinlogStatus, version)).await;
-            let status = status.map_err(failed("cannot ask for the end of the log (needs REPLICATION CLIENT)"))?;
+            let status = status.map_err(failed(
+                "cannot get the current binlog position (this needs the REPLICATION CLIENT privilege)",
+            ))?;
             let file = status.text(0, "File").unwrap_or_default().to_owned();
             let position = status.text(0, "Position").and_then(|n| n.parse().ok());
             match position {
                 Some(position) => DumpStart::Position { file, position },
-                None => return Err(Error::Usage(format!("{}: the server writes no binlog (log_bin)", live.at))),
+                None => return Err(Error::Usage(format!("{}: binary logging is disabled; enable log_bin", live.at))),
             }
         }
     };
@@ -136,7 +139,7 @@ async fn open(live: &Live) -> Result<BinlogStream, Error> {
     dump.non_blocking = !live.follow;
     dump.register = false;
     dump.annotate_rows = true;
-    connection.dump(dump).await.map_err(failed("cannot read the log"))
+    connection.dump(dump).await.map_err(failed("cannot read the binlog"))
 }
 
 /// A UUID that no replica has, so that none is thrown out.

@@ -1,8 +1,9 @@
-//! `millstream binlog`: shows, filters or counts the events of binlog files, of standard input, or of a server. With
-//! [`Format::None`] and statistics it is the decoder's bench: every checksum is checked and every value is visited.
+//! Implements `millstream binlog`, which prints, filters or counts events from binlog files, standard input or a
+//! server. With [`Format::None`] and statistics it is a benchmark of the decoder: it still verifies every checksum and
+//! visits every value.
 //!
-//! Nothing is left out silently: an event is shown, or not chosen by a filter, or skipped by a rule with a name that the
-//! statistics list, or it ends the run with its file and offset.
+//! No event is dropped silently. Each one is shown, hidden by a filter, skipped by a named rule that the statistics
+//! list, or reported as an error with its file and offset.
 
 mod args;
 mod error;
@@ -35,36 +36,36 @@ pub use when::When;
 use crate::schema::ddl::{self, Classified, SkipRule};
 use walk::Walk;
 
-/// What is written.
+/// The output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 #[allow(clippy::exhaustive_enums, reason = "the command line offers these three")]
 pub enum Format {
-    /// One line per event and one per row, for people.
+    /// One line of text per event and per row.
     #[default]
     Text,
-    /// One JSON object per line: each row change, each other event.
+    /// One JSON object per line, for each row change and each other event.
     Json,
-    /// Nothing, but everything is read.
+    /// Read every event, but do not print it.
     None,
 }
 
-/// What to read and what to show of it.
+/// What to read, and which events to show.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
-    /// Where the log comes from, in order.
+    /// The inputs, in the order in which they are read.
     pub inputs: Vec<Input>,
-    /// A server to read from instead.
+    /// A server to read from instead of `inputs`.
     pub live: Option<Live>,
-    /// What is shown.
+    /// Selects the events to show.
     pub filter: Filter,
-    /// How it is shown.
+    /// The output format.
     pub format: Format,
-    /// Whether counts follow at the end.
+    /// Whether to print statistics at the end.
     pub stats: bool,
-    /// Nothing before this is shown.
+    /// Events before this offset are not shown.
     pub start_pos: Option<Offset>,
-    /// Nothing at or behind this is read.
+    /// Reading stops before this offset.
     pub stop_pos: Option<Offset>,
 }
 
@@ -92,11 +93,11 @@ impl<'a> Place<'a> {
     }
 }
 
-/// Reads everything and writes what is chosen to `out`, then the statistics if asked for. Also when it fails, what was
-/// read before is written and counted.
+/// Reads the input and writes the selected events to `out`, followed by the statistics if requested. After an error,
+/// the events that were read before it are still written and counted.
 ///
 /// # Errors
-/// Beside the counts: why the log was not read to its end.
+/// The second value says why the input could not be read to its end.
 pub fn run(options: &Options, out: &mut impl Write) -> (Summary, Result<(), Error>) {
     #[allow(clippy::disallowed_methods, reason = "the speed of reading is what the statistics show")]
     let start = Instant::now();

@@ -1,4 +1,4 @@
-//! What an event is to its transaction.
+//! Classifies events by their role in a transaction.
 
 use millstream_binlog::event::{Event, EventBody};
 

@@ -1,4 +1,4 @@
-//! What was read, and what of it was shown.
+//! Collects and prints statistics about the events that were read and shown.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -11,39 +11,39 @@ use rustc_hash::FxHashMap;
 use crate::cli::binlog::text::Escaped;
 use crate::cli::binlog::{Format, Place, json};
 
-/// What was read and shown.
+/// Statistics about the events that were read and shown.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Summary {
-    /// Everything that was read, shown or not. Its bytes are those of files and streams.
+    /// All events that were read, including hidden ones. Bytes are counted as stored in the input.
     pub read: Amount,
-    /// Transactions of which something was shown.
+    /// Transactions with at least one event shown.
     pub transactions: u64,
-    /// Events that were shown, those inside compressed transactions included. Their bytes are those in the log: what is
-    /// inside a compressed transaction counts as part of it.
+    /// Events that were shown, including those inside compressed transactions. Bytes are counted as stored in the
+    /// binlog, so a compressed transaction counts with its compressed size.
     pub shown: Amount,
-    /// Bytes of the shown events that lay inside compressed transactions.
+    /// The uncompressed size of the shown events that were inside compressed transactions.
     pub opened_bytes: u64,
-    /// CRC32 sums that were checked; each takes 4 bytes of the log.
+    /// CRC32 checksums that were verified. Each uses 4 bytes of the binlog.
     pub checksums: u64,
     /// Row changes.
     pub rows: u64,
     /// Column values; an update has two images.
     pub values: u64,
-    /// Shown events per type. Bytes are those of the event, opened.
+    /// Shown events per type. Bytes are counted after decompression.
     pub types: BTreeMap<EventType, Amount>,
     /// Shown row changes per table, in the order in which the tables appeared.
     pub tables: Vec<TableCount>,
-    /// Shown events and values that were passed over undecoded, per rule.
+    /// Shown events and values that were not decoded, per rule.
     pub skipped: BTreeMap<&'static str, u64>,
-    /// What looked wrong without being an error, such as a file of the log that is missing.
+    /// Warnings, such as a gap in the sequence of binlog files.
     pub notes: Vec<String>,
-    /// Time it took.
+    /// The elapsed time.
     pub elapsed: Duration,
     numbers: FxHashMap<(String, String), usize>,
 }
 
-/// How many, and how large.
+/// A number of events and their total size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Amount {
@@ -67,7 +67,7 @@ pub struct TableCount {
     pub updates: u64,
     /// Deleted rows.
     pub deletes: u64,
-    /// Bytes of its row events, opened.
+    /// The size of its row events, after decompression.
     pub bytes: u64,
 }
 
@@ -162,7 +162,7 @@ impl Summary {
             self.transactions,
             self.shown.events,
             self.shown.bytes,
-            if self.opened_bytes > 0 { format!(" ({} opened)", self.opened_bytes) } else { String::new() },
+            if self.opened_bytes > 0 { format!(" ({} uncompressed)", self.opened_bytes) } else { String::new() },
         )?;
         writeln!(out, "# {} rows, {} values: {rows:.0} rows/s", self.rows, self.values)?;
         for t in self.busy() {

@@ -1,4 +1,4 @@
-//! Lines for people: one per event, and one per row change under it.
+//! Formats events as text: one line per event, and below it one line per row change.
 
 use std::fmt;
 use std::io::Write;
@@ -119,7 +119,7 @@ fn details(body: &EventBody<'_>, rows: Option<(&TableSchema, u64)>, out: &mut Ve
         EventBody::TransactionPayload(payload) => {
             put!(out, "\t{:?}, {} bytes", payload.compression, payload.compressed_len());
             if let Some(size) = payload.uncompressed_size {
-                put!(out, ", {size} when opened");
+                put!(out, ", {size} uncompressed");
             }
         }
         EventBody::Heartbeat(heartbeat) => {

@@ -1,4 +1,4 @@
-//! Column values as text: the same words in both output forms, which only quote them differently.
+//! Formats column values as text. The text and JSON outputs share this code and differ only in quoting.
 
 use millstream_binlog::value::{write_double, write_float, write_inet4, write_inet6, write_uuid};
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Decimal};

@@ -1,8 +1,8 @@
-//! Event by event: which transaction it belongs to, whether it is shown, and the counts.
+//! Processes events one by one: finds each event's transaction, decides whether to show it, and counts it.
 //!
-//! A filter chooses whole transactions where it can tell at their begin (time, GTID); rows of a transaction that is not
-//! chosen are not decoded. A table filter cannot tell: what leads a transaction or a statement is held back and shown
-//! with the first thing that concerns a chosen table.
+//! Time and GTID filters select a transaction at its first event, so the rows of other transactions are not decoded. A
+//! table filter cannot decide that early. The leading events of a transaction or statement are therefore buffered, and
+//! shown with the first event that affects a selected table.
 
 use std::hint::black_box;
 use std::io::Write;

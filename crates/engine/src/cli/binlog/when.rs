@@ -1,20 +1,20 @@
-//! Times as people write them: RFC 3339, or seconds since 1970. Without an offset they are UTC, whatever the machine's
-//! zone is: a log says the same everywhere.
+//! Parses and prints times, given as RFC 3339 or as Unix seconds. A time without an offset is UTC, so the result does
+//! not depend on the machine's time zone.
 
 use core::fmt;
 use core::str::FromStr;
 
 use millstream_binlog::Timestamp;
 
-/// A moment: microseconds since 1970 UTC.
+/// A point in time, in microseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct When(pub u64);
 
-const FORM: &str = "a time: 2026-11-30T12:00:00Z (UTC without an offset), 2026-11-30, or seconds since 1970";
+const FORM: &str = "a time. Use 2026-11-30T12:00:00Z (UTC if it has no offset), 2026-11-30, or Unix seconds";
 const MICROS: u64 = 1_000_000;
 
 impl When {
-    /// From an event's header.
+    /// Converts the timestamp of an event header.
     #[must_use]
     pub const fn from_seconds(seconds: u32) -> Self {
         Self((seconds as u64).saturating_mul(MICROS))

@@ -1,4 +1,4 @@
-//! The results of a sweep as lines of JSON: one for each target, followed by one for each of its differences.
+//! Formats the results of a verification as JSON Lines: one line for each target, then one for each of its differences.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,5 @@
-//! `millstream verify`: asks the running engine for a sweep, and follows it.
+//! Implements `millstream verify`: asks the running process to verify tables, shows its progress and prints the
+//! results.
 
 mod json;
 mod progress;
@@ -30,21 +31,21 @@ const PATIENCE: Duration = Duration::from_secs(600);
 
 /// `millstream verify`.
 #[derive(Debug, Args)]
-#[command(after_help = "Exit codes: 0 equal, 1 not finished, 2 refused, 3 different (also when all was repaired).")]
+#[command(after_help = "Exit codes: 0 equal, 1 not finished, 2 could not start, 3 different (even if repaired).")]
 pub(super) struct VerifyArgs {
     /// Configuration file (TOML)
     #[arg(short, long, value_name = "FILE")]
     config: PathBuf,
-    /// Source tables, or single targets; without any, all
+    /// Source tables or individual targets. The default is all tables
     #[arg(value_name = "DB.TABLE")]
     tables: Vec<String>,
-    /// Compare a random share of each table, such as 5%
+    /// Compare only a random sample of each table, such as 5%
     #[arg(long, value_name = "PERCENT", value_parser = millionths)]
     sample: Option<u32>,
-    /// Write keys that differ to Doris again; the source is never written to
+    /// Repair the rows that differ by writing them to Doris again. The source is never changed
     #[arg(long)]
     repair: bool,
-    /// Read at most so many rows in a second (0: no limit) [default: no limit; with --continuous 5000]
+    /// Read at most N rows per second (0 means no limit) [default: no limit; 5000 with --continuous]
     #[arg(long, value_name = "N")]
     rows_per_second: Option<u64>,
     /// Print one JSON object for each target, and one for each key that differs
@@ -53,16 +54,16 @@ pub(super) struct VerifyArgs {
     /// Print the values that differ
     #[arg(long)]
     show_values: bool,
-    /// Return at once, and leave the verification running
+    /// Return immediately. The verification continues in the background
     #[arg(long)]
     detach: bool,
-    /// Have the engine verify again and again, also after restarts; `status` has the results
+    /// Verify repeatedly, also after restarts. `status` shows the results
     #[arg(long)]
     continuous: bool,
-    /// Begin a sweep at most so often, such as 7d [default: 1m]
+    /// Minimum time between the starts of two passes, such as 7d [default: 1m]
     #[arg(long, value_name = "TIME", requires = "continuous", value_parser = humantime::parse_duration)]
     every: Option<Duration>,
-    /// End every verification, the continuous one too
+    /// Stop all verification, including continuous verification
     #[arg(long, conflicts_with_all = ["tables", "sample", "repair", "rows_per_second", "detach", "continuous"])]
     stop: bool,
 }
@@ -70,7 +71,7 @@ pub(super) struct VerifyArgs {
 fn millionths(text: &str) -> Result<u32, &'static str> {
     let percent = text.trim_end_matches('%').parse::<f64>().ok().filter(|percent| *percent > 0.0 && *percent <= 100.0);
     let share = percent.and_then(|percent| u32::try_from(crate::text::rounded(percent * 10_000.0)).ok());
-    share.ok_or("must be a percentage above 0 and up to 100, such as 5%")
+    share.ok_or("must be a percentage greater than 0 and at most 100, such as 5%")
 }
 
 impl VerifyArgs {
@@ -99,7 +100,7 @@ fn ask(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
         None => Ok(None),
         Some(Answer::Verify(reply)) => serde_json::from_value(reply).map_err(|e| e.to_string()),
         Some(Answer::Error(problem)) => Err(problem),
-        Some(_) => Err("the engine has answered another question".to_owned()),
+        Some(_) => Err("the running process sent an unexpected reply".to_owned()),
     }
 }
 
@@ -116,7 +117,8 @@ fn check_sink(config: &Config) -> Result<(), Failure> {
 pub(super) fn end_run_with_sweep(config: &mut Config, until: Option<&Until>) -> Result<u64, Failure> {
     check_sink(config)?;
     if !matches!(until, Some(Until::Current)) {
-        let why = "--verify needs --until current: the source can only be read as it is now, so the stream must go on to there";
+        let why =
+            "--verify needs --until current, because Doris can only be compared with the current data of the source";
         return Err(Failure::refused(why.to_owned()));
     }
     Ok(*config.routes.added.operation.last_sweep.insert(fastrand::u64(..)))
@@ -132,11 +134,13 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
         Some(Reply::Stopped(false)) => args.say("stopped", "no verification was running"),
         Some(Reply::Started { .. }) if args.continuous => args.say(
             "continuous",
-            "verifying continuously: `millstream status` has the results, `millstream verify --stop` ends it",
+            "verifying continuously. `millstream status` shows the results, and `millstream verify --stop` \
+             stops it",
         ),
         Some(Reply::Started { .. }) if args.detach => args.say(
             "running",
-            "verifying: the same command without --detach follows it, `millstream status` has the results",
+            "verifying in the background. `millstream status` shows the results. To watch the progress, run the \
+             same command without --detach",
         ),
         Some(Reply::Started { id, joined }) => {
             let cut_off = runtime()?.block_on(follow(dir, id, joined)).err();
@@ -145,7 +149,8 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
         }
         Some(Reply::Refused(reason)) => Err(Failure::refused(reason)),
         _ => Err(Failure::refused(format!(
-            "no engine runs on {}: start it, or copy, catch up and verify in one go with `millstream run --until current --verify -c {}`",
+            "the pipeline is not running (state directory {}). Start it first, or replicate and verify in one \
+             step with `millstream run --until current --verify -c {}`",
             dir.display(),
             args.config.display()
         ))),
@@ -154,7 +159,7 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
 
 /// Shows a sweep's progress until it is over. The error says why it cannot be followed to its end.
 async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
-    let listen = |kind| signal(kind).map_err(|e| format!("signals cannot be handled: {e}"));
+    let listen = |kind| signal(kind).map_err(|e| format!("cannot install a signal handler: {e}"));
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     let (mut meter, mut answered) = (Meter::new(joined), Instant::now());
     loop {
@@ -165,7 +170,7 @@ async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
             }
             Ok(Some(Reply::Refused(reason))) => return Err(reason),
             Ok(Some(_)) => return Ok(()),
-            Ok(None) => return Err("the engine has ended; it goes on verifying when it starts again".to_owned()),
+            Ok(None) => return Err("the pipeline has stopped; verification resumes when it starts again".to_owned()),
             Err(_) if is_standby(dir) => {
                 return Err(
                     "another process has taken over the pipeline; run `millstream verify` on its host".to_owned()
@@ -196,9 +201,9 @@ impl Output<'_> {
     /// Prints what the sweep has found, and gives the exit code. `cut_off`: why targets that are still open are so.
     pub(super) fn finish(&self, id: u64, cut_off: Option<&str>) -> Result<(), Failure> {
         let failure = |code, message: &str| Failure { code, message: message.to_owned(), causes: Vec::new() };
-        let state = State::read(self.dir).map_err(|e| failure(FAILED, &format!("the results cannot be read: {e}")))?;
+        let state = State::read(self.dir).map_err(|e| failure(FAILED, &format!("cannot read the results: {e}")))?;
         let sweep = state.once.filter(|sweep| sweep.id == id);
-        let gone = "there are no results: the verification has not begun, or another one has replaced it";
+        let gone = "there are no results: the verification did not start, or a newer one replaced it";
         let mut sweep: Sweep = sweep.ok_or_else(|| failure(FAILED, gone))?;
         for report in sweep.targets.iter_mut().filter(|report| report.outcome.stage == Stage::Open) {
             report.outcome.stage = Stage::Unfinished(cut_off.unwrap_or("it was stopped").to_owned());
@@ -207,11 +212,11 @@ impl Output<'_> {
         ignore_closed(writeln!(io::stdout().lock(), "{}", lines.join("\n"))).map_err(|e| Failure::new(FAILED, &e))?;
         let outcomes = || sweep.targets.iter().map(|report| &report.outcome);
         if outcomes().any(|outcome| outcome.unrepaired() > 0 || outcome.schema_differs) {
-            Err(failure(NEEDS_A_PERSON, "the copy differs"))
+            Err(failure(NEEDS_A_PERSON, "Doris differs from the source"))
         } else if outcomes().any(|outcome| !outcome.findings.is_empty()) {
-            Err(failure(NEEDS_A_PERSON, "the copy differed, and was repaired"))
+            Err(failure(NEEDS_A_PERSON, "Doris differed from the source, and was repaired"))
         } else if outcomes().any(|outcome| outcome.stage != Stage::Done) {
-            Err(failure(FAILED, "not everything was verified"))
+            Err(failure(FAILED, "the verification is incomplete"))
         } else {
             Ok(())
         }

@@ -1,4 +1,5 @@
-//! How far a sweep is, on standard error: a line that is redrawn on a terminal, else one now and then.
+//! Shows the progress of a verification on standard error. On a terminal, it redraws one line. Otherwise it prints a
+//! line from time to time.
 
 use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
@@ -26,7 +27,7 @@ pub(super) struct Meter {
 impl Meter {
     pub(super) fn new(joined: bool) -> Self {
         if joined {
-            writeln!(io::stderr(), "going on with the verification that was begun before").ok();
+            writeln!(io::stderr(), "continuing the verification that was started earlier").ok();
         }
         let style = ProgressStyle::with_template("{wide_msg}").unwrap_or_else(|_| ProgressStyle::default_spinner());
         let (bar, now) =
@@ -48,7 +49,7 @@ impl Meter {
             None if rate > 0.0 => {
                 format!("{} rows/s   {} left", count(rounded(rate)), span(expected.saturating_sub(*read) as f64 / rate))
             }
-            None => "beginning".to_owned(),
+            None => "starting".to_owned(),
         };
         let percent = read.saturating_mul(100).checked_div(*expected).unwrap_or(0).min(99);
         let which =

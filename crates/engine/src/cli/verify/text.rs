@@ -1,8 +1,8 @@
-//! The results of a sweep, for a person.
+//! Formats the results of a verification as plain text.
 
 use crate::cli::verify::Output;
 use crate::delivery::TableMode;
-use crate::text::{count, one_line};
+use crate::text::{count, one_line, plural};
 use crate::verify::files;
 use crate::verify::report::{self, Finding, Kind, MOST_FINDINGS, Outcome, Stage, TargetReport};
 use crate::verify::state::Sweep;
@@ -17,10 +17,9 @@ pub(super) fn lines(sweep: &Sweep, output: &Output<'_>) -> Vec<String> {
         lines.push(format!("{:width$}   {}", report.name(), verdict(report)));
         let findings =
             report.outcome.findings.iter().take(LISTED).map(|found| difference(report.mode, found, output.show_values));
-        let sample = sweep
-            .options
-            .sample
-            .map(|share| format!("a sample of {} %: nothing is proved of the other rows", f64::from(share) / 10_000.0));
+        let sample = sweep.options.sample.map(|share| {
+            format!("only a sample of {} % was compared; the other rows are not verified", f64::from(share) / 10_000.0)
+        });
         let more =
             findings.chain(notes(&report.outcome)).chain(sample).chain(advice(report, sweep.options.repair, output));
         lines.extend(more.map(|line| format!("  {line}")));
@@ -29,7 +28,7 @@ pub(super) fn lines(sweep: &Sweep, output: &Output<'_>) -> Vec<String> {
 }
 
 fn rows(n: u64) -> String {
-    format!("{} {}", count(n), if n == 1 { "row" } else { "rows" })
+    plural(n, "row")
 }
 
 fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
@@ -37,10 +36,10 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
     let differ = report::count(outcome.findings.len());
     let what = if *mode == TableMode::Upsert { "key" } else { "range" };
     let found = match (differ, outcome.from.as_ref().zip(outcome.to.as_ref())) {
-        (0, _) if outcome.rows() == 0 && outcome.not_compared > 0 => "nothing proved".to_owned(),
-        (0, None) => "nothing proved".to_owned(),
+        (0, _) if outcome.rows() == 0 && outcome.not_compared > 0 => "nothing verified".to_owned(),
+        (0, None) => "nothing verified".to_owned(),
         (0, Some((from, to))) => {
-            format!("equal: {all}, each proved at or after {} ({} to {})", from.position, from.utc(), to.utc())
+            format!("equal: {all}, each verified at or after {} ({} to {})", from.position, from.utc(), to.utc())
         }
         (1, _) => format!("1 {what} differs, of {all}"),
         _ => format!("{} {what}s differ, of {all}", count(differ)),
@@ -49,7 +48,7 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
         Stage::Refused(reason) => format!("not verified: {reason}"),
         Stage::Unfinished(reason) if outcome.schema_differs => format!("the schema differs: {reason}"),
         Stage::Unfinished(reason) => {
-            format!("not finished: {reason}; until then {}", found.trim_start_matches("equal: "))
+            format!("not finished: {reason}; result so far: {}", found.trim_start_matches("equal: "))
         }
         Stage::Open | Stage::Done => found,
     }
@@ -81,25 +80,25 @@ fn difference(mode: TableMode, found: &Finding, show_values: bool) -> String {
         (TableMode::Append, _) => {
             format!("{} loaded, Doris has {}", rows(found.rows_expected), count(found.rows_found))
         }
-        (_, Kind::Missing) => "Doris has no such row".to_owned(),
-        (_, Kind::Extra) => "only Doris has this row".to_owned(),
+        (_, Kind::Missing) => "missing in Doris".to_owned(),
+        (_, Kind::Extra) => "exists only in Doris".to_owned(),
         (_, Kind::Doubled) => format!("Doris has this key {} times", found.rows_found),
         (_, Kind::Changed) => changed(found, show_values),
     };
-    let by = if found.foreign { "written by somebody else with " } else { "" };
+    let by = if found.foreign { "written by another client with " } else { "" };
     let sequence = found.sequence.map(|seq| format!(", {by}sequence {seq}")).unwrap_or_default();
     let repaired = if found.repaired { "; repaired" } else { "" };
-    format!("{:12}  {how:36}  proved at {}{sequence}{repaired}", key.join(", "), found.position)
+    format!("{:12}  {how:36}  found at {}{sequence}{repaired}", key.join(", "), found.position)
 }
 
 /// What is no difference, and not proved equal either.
 fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
     let unlisted = report::count(outcome.findings.len().saturating_sub(LISTED));
     let counts = [
-        (outcome.tally.omitted, "missing in Doris by a setting (where, snapshot.mode): no difference"),
-        (outcome.tally.kept, "kept in Doris by a setting (drops, on_existing): no difference"),
-        (outcome.only_counted, "only counted: columns were changed after the load, or this Doris cannot hash them"),
-        (outcome.not_compared, "not compared: loaded without sums, as by an earlier release"),
+        (outcome.tally.omitted, "missing in Doris, as expected from the settings (where, snapshot.mode)"),
+        (outcome.tally.kept, "kept in Doris, as expected from the settings (drops, on_existing)"),
+        (outcome.only_counted, "only counted: columns changed after the load, or this Doris version cannot hash them"),
+        (outcome.not_compared, "not compared: loaded without checksums, for example by an earlier release"),
     ];
     let counts = counts.into_iter().filter(|(n, _)| *n > 0).map(|(n, why)| format!("{} {why}", rows(n)));
     let columns =
@@ -122,16 +121,22 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
         _ if outcome.schema_differs => Some("a schema change was not replicated"),
         _ if left == 0 => return lines,
         Some(reason) => Some(reason.as_str()),
-        _ if *mode == TableMode::Append => Some("a history cannot be written again"),
+        _ if *mode == TableMode::Append => Some("an append target cannot be rewritten"),
         _ if outcome.findings.len() > MOST_FINDINGS => Some("too many keys differ"),
         _ if outcome.findings.iter().all(|found| found.repaired || found.foreign) => {
-            Some("no load wins over a greater sequence number")
+            Some("the rows in Doris have higher sequence numbers than a repair would have")
         }
-        _ => (repairs && outcome.stage == Stage::Done).then_some("writing the keys again has not helped"),
+        _ => (repairs && outcome.stage == Stage::Done).then_some("the rows still differ after being written again"),
     };
     lines.push(match why_not {
-        Some(why) => format!("no repair, as {why}: `millstream resync -c {file} --truncate {table}` empties the table's targets and copies it anew"),
-        None => format!("`millstream verify -c {file} {table} --repair` writes them again; the source is never written to"),
+        Some(why) => format!(
+            "cannot repair, because {why}. Run `millstream resync -c {file} --truncate {table}` to empty the \
+             table's targets and copy it again"
+        ),
+        None => format!(
+            "run `millstream verify -c {file} {table} --repair` to fix these rows in Doris; the source is never \
+             changed"
+        ),
     });
     lines
 }
