@@ -1,4 +1,4 @@
-//! The side that asks.
+//! The client side of the control socket.
 
 use std::io::{BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -11,10 +11,10 @@ use crate::control::{SOCKET, address};
 /// Longer than an engine needs to say that it does not answer.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Asks the engine that has the state directory `dir`; `None` when none listens there.
+/// Sends a request to the process that uses the state directory `dir`. Returns `None` if no process listens there.
 ///
 /// # Errors
-/// The socket cannot be used, or what comes is no reply.
+/// Fails if the socket cannot be used, or if the reply is missing or invalid.
 pub fn ask(dir: &Path, request: &Request) -> Result<Option<Reply>, String> {
     exchange(dir, request)
 }
@@ -24,7 +24,7 @@ pub(crate) fn exchange<R: serde::de::DeserializeOwned>(
     dir: &Path,
     request: &impl serde::Serialize,
 ) -> Result<Option<R>, String> {
-    let failed = |e: std::io::Error| format!("the control socket in {} cannot be used: {e}", dir.display());
+    let failed = |e: std::io::Error| format!("cannot use the control socket in {}: {e}", dir.display());
     let connected = address(dir, SOCKET).and_then(|(name, _open)| UnixStream::connect(name));
     let mut stream = match connected {
         Ok(stream) => stream,
@@ -40,7 +40,10 @@ pub(crate) fn exchange<R: serde::de::DeserializeOwned>(
     let limit = u64::try_from(REPLY_LIMIT).unwrap_or(u64::MAX);
     BufReader::new(stream).take(limit).read_until(b'\n', &mut reply).map_err(failed)?;
     if reply.is_empty() {
-        return Err("the engine ended before it answered; `millstream status` shows what it kept".to_owned());
+        return Err(
+            "millstream exited before it answered. Run `millstream status` to see whether the request was saved"
+                .to_owned(),
+        );
     }
-    serde_json::from_slice(&reply).map(Some).map_err(|e| format!("the engine's answer cannot be read: {e}"))
+    serde_json::from_slice(&reply).map(Some).map_err(|e| format!("cannot read the reply of the running process: {e}"))
 }

@@ -1,4 +1,5 @@
-//! Requests of the control socket beside those of [`Request`](crate::control::protocol::Request), which programs match in full.
+//! Additional requests of the control socket. They are separate from [`Request`](crate::control::protocol::Request),
+//! because other programs match that enum exhaustively.
 
 use serde::{Deserialize, Serialize};
 

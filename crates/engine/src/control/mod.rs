@@ -1,7 +1,8 @@
-//! The control socket: a unix socket in the state directory, for `millstream status` and the other commands that speak to a run.
+//! The control socket: a Unix socket in the state directory, through which `millstream status` and other commands reach
+//! the running process.
 //!
-//! One request and one reply per connection, each a line of JSON ([`protocol`]). The socket is made while the state's lock is
-//! held, is readable and writable for its owner alone from its first moment on, and replaces one that a killed engine left.
+//! Each connection carries one request and one reply, each a line of JSON ([`protocol`]). The socket is created while
+//! the state is locked, and replaces any socket left by a killed process. Only its owner can ever read or write it.
 
 mod client;
 pub(crate) mod command;
@@ -83,7 +84,7 @@ impl Control {
                 Some((dir.join(SOCKET), task))
             }
             Err(e) => {
-                tracing::warn!(reason = %e, "no control socket: status, set and resync will not reach this engine");
+                tracing::warn!(reason = %e, "no control socket; status, set and resync cannot reach this process");
                 None
             }
         };
@@ -178,7 +179,7 @@ async fn converse(mut stream: UnixStream, observer: Observer) -> io::Result<()> 
                 (_, Err(problem)) => Reply::Error(problem).line(),
             }
         }
-        Err(_) => Reply::Error("no request came".to_owned()).line(),
+        Err(_) => Reply::Error("timed out while waiting for a request".to_owned()).line(),
     };
     tokio::time::timeout(PATIENCE, writer.write_all(&reply)).await?
 }
@@ -211,7 +212,7 @@ async fn ask_loop<T>(observer: &Observer, request: impl FnOnce(oneshot::Sender<T
     };
     let answer = tokio::time::timeout(PATIENCE, asked).await.ok().flatten();
     answer.ok_or_else(|| {
-        format!("the engine does not answer: it is {}; try again later", observer.board.summary().headline())
+        format!("millstream did not answer in time (state: {}); try again later", observer.board.summary().headline())
     })
 }
 

@@ -1,4 +1,5 @@
-//! The way to a run for those who watch it: an overview that is as fresh as can be had at once.
+//! Gives `status` and the HTTP endpoint access to a run. It refreshes the status data if that is possible without a
+//! long wait, and handles `pause` and `resume`.
 
 use std::time::Duration;
 
@@ -60,13 +61,13 @@ impl Observer {
         self.refresh().await;
         let text = match now {
             Paused { stream: true, .. } => {
-                "the stream and snapshots are paused until `millstream resume` or the next start; what was read is still delivered, \
-                 and the source must keep its log meanwhile"
+                "the stream and snapshots are paused until `millstream resume` or the next start. Rows that \
+                 were already read are still loaded. The source must keep its binlogs during the pause"
             }
             Paused { snapshots: true, .. } => {
-                "snapshots are paused until `millstream resume` or the next start; the stream goes on"
+                "snapshots are paused until `millstream resume` or the next start; the stream continues"
             }
-            _ => "the stream and snapshots go on",
+            _ => "the stream and snapshots are running",
         };
         tracing::info!("{text}");
         text.to_owned()

@@ -1,4 +1,4 @@
-//! What is said and asked while no engine runs.
+//! Reads the status from the stored state and stores resync requests, for a pipeline that is not running.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,7 @@ use crate::schema::ident::QualifiedName;
 use crate::status::{Table, Tables};
 use crate::topology::{CaptureState, Policy, Topology};
 
-/// Where a pipeline stands by its stored state alone.
+/// Returns the status of a pipeline, using only its stored state.
 #[must_use]
 pub fn stored_status(state: &StoredState) -> Status {
     let mut by_source: HashMap<_, Vec<_>> = HashMap::new();
@@ -145,13 +145,14 @@ pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = TableStatu
 
 /// What a status says of a target that is quarantined.
 pub(crate) fn left_out(Quarantined { source, target, reason, .. }: &Quarantined) -> String {
-    format!("{target} (of {source}): {reason}")
+    format!("{target} (from {source}): {reason}")
 }
 
-/// Keeps a request for the next start; what will happen. The caller holds the state.
+/// Stores a resync request for the next start, and returns a description of what will happen. The caller must hold the
+/// lock on the state.
 ///
 /// # Errors
-/// Which table cannot be read again, and why; or the state cannot be written.
+/// Fails if a table cannot be resynced, or if the state cannot be written.
 pub fn request_when_stopped<B: Backend>(
     config: &Config,
     store: &mut Store<B>,

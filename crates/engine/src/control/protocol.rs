@@ -1,131 +1,131 @@
-//! What is said over the control socket: one JSON object in a line each way.
+//! The messages of the control socket. A request and its reply are each one line of JSON.
 
 use serde::{Deserialize, Serialize};
 
-/// The longest request in bytes, its line's end included.
+/// The maximum size of a request in bytes, including the newline.
 pub const REQUEST_LIMIT: usize = 64 * 1024;
-/// The longest reply that a client reads.
+/// The maximum size of a reply that a client reads, in bytes.
 pub const REPLY_LIMIT: usize = 64 << 20;
-/// Tables that one request may name.
+/// The maximum number of tables in one request.
 pub const TABLES_LIMIT: usize = 1000;
 
-/// A request.
+/// A request to the running process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "command", rename_all = "lowercase", deny_unknown_fields)]
 #[allow(clippy::exhaustive_enums, reason = "the engine must handle every request")]
 pub enum Request {
-    /// Where every table stands.
+    /// Gets the state of every table.
     Status,
-    /// Other speeds of snapshots from now on.
+    /// Changes the snapshot speed.
     Set(Speed),
-    /// Tables to be read again.
+    /// Takes a new snapshot of tables.
     Resync(Resync),
 }
 
-/// How fast snapshots read; what is absent stays.
+/// The snapshot speed. A setting that is `None` is not changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Speed {
-    /// Rows in a second over all readers; 0: no limit.
+    /// Rows per second, in total for all readers. 0 means no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rows_per_second: Option<u64>,
-    /// Chunk readers beside each other, 1 to 64.
+    /// The number of concurrent snapshot readers, from 1 to 64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workers: Option<usize>,
 }
 
-/// Tables to be read again.
+/// A request for a new snapshot of tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Resync {
     /// Source tables, `db.table`.
     pub tables: Vec<String>,
-    /// Every captured table.
+    /// Whether to resync all captured tables.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub all: bool,
-    /// Their targets are emptied first.
+    /// Whether to empty the targets first.
     #[serde(default)]
     pub truncate: bool,
 }
 
-/// A reply.
+/// The reply to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(clippy::exhaustive_enums, reason = "the client must show every reply")]
 pub enum Reply {
-    /// It is done, or will be; what that means.
+    /// The request was accepted. The text describes its effect.
     Done(String),
-    /// Where every table stands.
+    /// The state of every table.
     Status(Box<Status>),
-    /// It was not done, and why.
+    /// The request failed. The text says why.
     Error(String),
 }
 
-/// Where a pipeline stands.
+/// The status of a pipeline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     /// The pipeline's name.
     pub pipeline: String,
-    /// Whether an engine runs; without one this is the stored state.
+    /// Whether the pipeline is running. If not, the other fields come from the stored state.
     pub running: bool,
-    /// The era of the last start.
+    /// A number that increases at every start of the pipeline.
     pub era: u32,
-    /// Where the stream is, as the server that runs names it.
+    /// How far the binlog has been read, as a position on the current source server.
     pub position: Option<String>,
-    /// Transactions that are durable in the sink.
+    /// The transactions that are committed in the sink.
     pub durable: String,
-    /// XA transactions that are prepared and not decided.
+    /// XA transactions that are prepared, but not yet committed or rolled back.
     pub undecided: Vec<String>,
-    /// Rows of snapshots in a second at most; 0: no limit. Of a running engine.
+    /// The snapshot rate limit in rows per second; 0 means no limit. `None` if the pipeline is not running.
     pub rows_per_second: Option<u64>,
-    /// Chunk readers. Of a running engine.
+    /// The number of snapshot readers. `None` if the pipeline is not running.
     pub workers: Option<usize>,
-    /// Targets that are quarantined, each with its source and the reason.
+    /// The quarantined targets, each with its source table and the reason.
     pub left_out: Vec<String>,
-    /// Every table.
+    /// The status of each table.
     pub tables: Vec<TableStatus>,
 }
 
-/// Where a table stands.
+/// The status of a source table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableStatus {
     /// Source table, `db.table`.
     pub table: String,
-    /// What is going on.
+    /// The table's state.
     pub state: TableState,
     /// Target tables, `db.table (mode)`.
     pub targets: Vec<String>,
-    /// Key ranges that are done, that are being read, and that are not read yet.
+    /// The numbers of key ranges that are done, being read, and not read yet.
     pub ranges: [usize; 3],
-    /// Rows that its snapshot has brought since the engine started.
+    /// The rows that its snapshot has read since the process started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_rows: Option<u64>,
-    /// Why, where the state needs a reason.
+    /// An explanation of the state, if it needs one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
 
-/// What is going on with a table.
+/// The state of a source table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[allow(clippy::exhaustive_enums, reason = "the client must show every state")]
 pub enum TableState {
-    /// Every change is delivered as it comes.
+    /// The snapshot is complete, and changes are being replicated.
     Live,
-    /// Its rows are being read.
+    /// A snapshot into an empty or rebuilt target is running.
     Snapshot,
-    /// Its rows are being read again; its targets keep what they hold.
+    /// A snapshot over the existing rows of its targets is running.
     Resync,
-    /// A resync was asked for and has not begun.
+    /// A resync was requested and has not started yet.
     Requested,
-    /// It appeared, and will be added.
+    /// The table is new and is being added to the pipeline.
     Adding,
-    /// It appeared and cannot be captured.
+    /// The table matches `source.tables` but cannot be replicated.
     Refused,
 }
 
 impl TableState {
-    /// The word for people.
+    /// The name that `status` prints.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -140,10 +140,10 @@ impl TableState {
 }
 
 impl Request {
-    /// Reads a request's line and checks its bounds.
+    /// Parses one line as a request, and checks its limits.
     ///
     /// # Errors
-    /// What is wrong with it, for the one who asked.
+    /// Returns a message for the client that says why the request is invalid.
     pub fn parse(line: &[u8]) -> Result<Self, String> {
         if line.len() > REQUEST_LIMIT {
             return Err(format!("the request is longer than {REQUEST_LIMIT} bytes"));
@@ -152,17 +152,17 @@ impl Request {
         match &request {
             Self::Status => {}
             Self::Set(Speed { rows_per_second: None, workers: None }) => {
-                return Err("nothing to set: rows_per_second=N or workers=N".to_owned());
+                return Err("nothing to set; use rows_per_second=N or workers=N".to_owned());
             }
             Self::Set(Speed { workers: Some(n), .. }) if !(1..=64).contains(n) => {
-                return Err(format!("workers: {n} is not allowed: a whole number from 1 to 64"));
+                return Err(format!("workers: {n} is not allowed; use a whole number from 1 to 64"));
             }
             Self::Set(Speed { rows_per_second: Some(n), .. }) if u32::try_from(*n).is_err() => {
-                return Err(format!("rows_per_second: {n} is not allowed: a whole number from 0 to {}", u32::MAX));
+                return Err(format!("rows_per_second: {n} is not allowed; use a whole number from 0 to {}", u32::MAX));
             }
             Self::Set(_) => {}
             Self::Resync(resync) if !resync.all && !(1..=TABLES_LIMIT).contains(&resync.tables.len()) => {
-                return Err(format!("1 to {TABLES_LIMIT} tables can be read again at once"));
+                return Err(format!("a resync must name 1 to {TABLES_LIMIT} tables, or use --all"));
             }
             Self::Resync(_) => {}
         }
@@ -171,7 +171,7 @@ impl Request {
 }
 
 impl Reply {
-    /// Its line.
+    /// Encodes the reply as one line of JSON.
     #[must_use]
     pub fn line(&self) -> Vec<u8> {
         let mut line =
@@ -216,7 +216,7 @@ mod tests {
             ("{}", "missing field `command`"),
             (r#"{"command":"stop"}"#, "unknown variant `stop`"),
             (r#"{"command":"set"}"#, "nothing to set"),
-            (r#"{"command":"set","workers":0}"#, "workers: 0 is not allowed: a whole number from 1 to 64"),
+            (r#"{"command":"set","workers":0}"#, "workers: 0 is not allowed; use a whole number from 1 to 64"),
             (r#"{"command":"set","rows_per_second":4294967296}"#, "rows_per_second: 4294967296 is not allowed"),
             (r#"{"command":"set","rows":1}"#, "unknown field `rows`"),
             (r#"{"command":"resync","tables":[]}"#, "1 to 1000 tables"),

@@ -1,4 +1,4 @@
-//! Resync requests: which are accepted, and what the answer promises. Pure.
+//! Validates resync requests, and describes what an accepted request will do. This module does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -109,7 +109,7 @@ impl Asking<'_> {
             match known.iter().find(|k| name.match_indices('.').any(|(at, _)| is_at(k, at))) {
                 Some(k) => drop(found.insert(&k.name, k)),
                 None => problems.push(format!(
-                    "{name} is not captured; captured are: {}",
+                    "{name} is not captured. The captured tables are: {}",
                     some_of(known.iter().map(|k| k.name.to_string()))
                 )),
             }
@@ -139,8 +139,9 @@ impl Asking<'_> {
         if matches!(sink, config::Sink::Doris(_)) || is_whole && !self.running {
             return Ok(());
         }
-        Err("lines of JSON begin anew as a whole, and while no engine runs: `millstream resync -c FILE --all --truncate` then \
-             empties their file, and the next run reads every table again"
+        Err("JSON Lines output can only be resynced as a whole, while the pipeline is stopped. Stop it and run \
+             `millstream resync -c FILE --all --truncate`. The output file is then emptied, and the next run copies \
+             every table again"
             .to_owned())
     }
 
@@ -150,16 +151,18 @@ impl Asking<'_> {
             (_, false) if truncate => Ok(Request::TRUNCATE),
             (true, true) => Err(format!("{name} has no quarantined target")),
             _ if k.must_discard && !truncate => Err(format!(
-                "{name}: its target has rows that the source no longer has, and a rebuild would lose them. Copy what you want to keep, \
-                 then run the command that `millstream status` shows"
+                "{name}: its target has rows that the source no longer has, and a rebuild would lose them. Copy \
+                 the rows that you want to keep, then run the command that `millstream status` shows"
             )),
             (false, _) => Ok(Request::recover(truncate)),
             _ if !k.append.is_empty() => Err(format!(
-                "{name}: its append target {} would hold every row twice: give --truncate to empty all targets of the table first",
+                "{name}: its append target {} would contain every row twice; give --truncate to empty all \
+                 targets of the table first",
                 k.append.join(", ")
             )),
             _ if k.whole => Err(format!(
-                "{name} is read in one piece, which begins with empty targets: give --truncate to empty them first"
+                "{name} is copied with a full table scan, which needs empty targets; give --truncate to empty \
+                 them first"
             )),
             _ => Ok(Request::REFILL),
         }
@@ -170,23 +173,30 @@ impl Asking<'_> {
         let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (k, request) in requests {
             let how = match request {
-                _ if k.gone => " if the source has it again; its targets are emptied first",
-                Request { truncate: true, .. } => ", its targets are emptied first",
-                Request { discard: true, .. } => "; only its quarantined targets are emptied and filled",
-                Request { recover: true, .. } => {
-                    "; its quarantined targets are rebuilt, and show their old rows until then. An old table is kept under a dated name \
-                     if it is a history, or has values in columns that the source does not have"
+                _ if k.gone => {
+                    "This applies only if the table exists in the source again. Its targets are emptied first."
                 }
-                _ if k.waits => "; upsert targets from before are rebuilt",
-                _ => "; rows that the source has lost before stay in its targets (--truncate removes them)",
+                Request { truncate: true, .. } => "The targets are emptied first.",
+                Request { discard: true, .. } => "Only the quarantined targets are emptied and filled again.",
+                Request { recover: true, .. } => {
+                    "The quarantined targets are rebuilt, and show their old rows until that is complete. The \
+                     old table is kept under a dated name if it is an append target, or has values in columns \
+                     that the source does not have."
+                }
+                _ if k.waits => "Existing upsert targets are rebuilt.",
+                _ => "Rows already deleted in the source stay in Doris. Add --truncate to remove them.",
             };
             kinds.entry(how).or_default().push(k.name.to_string());
         }
-        let when = if self.running { "now, beside the stream" } else { "when an engine starts (none runs now)" };
+        let when = if self.running {
+            "now, while replication continues"
+        } else {
+            "at the next start (the pipeline is not running)"
+        };
         let sentences = kinds
             .into_iter()
-            .map(|(how, names)| format!("{} will be read again {when}{how}", some_of(names.into_iter())));
-        sentences.collect::<Vec<_>>().join(". ")
+            .map(|(how, names)| format!("{} will be resynced {when}. {how}", some_of(names.into_iter())));
+        sentences.collect::<Vec<_>>().join(" ")
     }
 }
 
@@ -228,7 +238,7 @@ mod tests {
         for want in ["Shop.Orders is not captured", "shop.log: its append target ods.log", "orders is not captured"] {
             assert!(message.contains(want), "{message}");
         }
-        assert!(asked(&["shop.whole"], PLAIN, CASE).unwrap_err().contains("one piece"));
+        assert!(asked(&["shop.whole"], PLAIN, CASE).unwrap_err().contains("full table scan"));
         let all = asked(&[], (true, false), CASE).unwrap();
         assert!(all.len() == 6 && all.iter().all(|(_, request)| *request == Request::TRUNCATE), "{all:?}");
     }
