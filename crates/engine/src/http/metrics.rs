@@ -1,4 +1,4 @@
-//! An overview as OpenMetrics. What is not known has no sample.
+//! Encodes the status of a pipeline in OpenMetrics format. An unknown value has no sample.
 
 use core::fmt;
 
@@ -74,17 +74,27 @@ impl Writer<'_> {
 }
 
 fn process(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
-    out.family(Gauge, "build_info", "The version of the program.", "version", [(env!("CARGO_PKG_VERSION"), 1.0)])?;
-    out.gauge("start_time_seconds", "When the process started.", of.started.map(|at| at.0))?;
+    out.family(
+        Gauge,
+        "build_info",
+        "Always 1. The label is the version of millstream.",
+        "version",
+        [(env!("CARGO_PKG_VERSION"), 1.0)],
+    )?;
+    out.gauge("start_time_seconds", "Unix time at which the process started.", of.started.map(|at| at.0))?;
     let states = [Phase::Starting, Phase::Standby, Phase::Waiting, Phase::Running, Phase::Paused, Phase::Stopping];
     out.family(
         Gauge,
         "state",
-        "1 for what the engine is doing.",
+        "1 for the current state of the process.",
         "state",
         states.map(|s| (s.name(), (s == of.state).into())),
     )?;
-    out.gauge("state_disk_free_bytes", "Room left for the state directory.", of.disk.map(|d| d.free_bytes as f64))?;
+    out.gauge(
+        "state_disk_free_bytes",
+        "Free space on the state directory's file system.",
+        of.disk.map(|d| d.free_bytes as f64),
+    )?;
     out.gauge(
         "state_disk_size_bytes",
         "Size of the state directory's file system.",
@@ -96,53 +106,59 @@ fn ownership(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     let Ownership { role, owner, silent_ms, state_write_ms, standbys } = &of.ownership;
     let seconds = |ms: &Option<u64>| ms.map(|ms| ms as f64 / 1e3);
     let roles = Role::ALL.map(|(name, is)| (name, (Some(is) == *role).into()));
-    out.family(Gauge, "role", "1 for what this engine is; alone: it works, and nobody is waiting.", "role", roles)?;
+    out.family(
+        Gauge,
+        "role",
+        "1 for the current role: active, waiting (a standby) or alone (active, with no standby).",
+        "role",
+        roles,
+    )?;
     out.family(
         Gauge,
         "owner_info",
-        "The engine that has the pipeline.",
+        "Always 1. The label names the process that runs the pipeline.",
         "owner",
         owner.as_deref().map(|owner| (owner, 1.0)),
     )?;
-    out.gauge("era", "The number of the pipeline's last start.", Some(of.detail.era.into()))?;
-    out.gauge("owner_silence_seconds", "Since the owner last wrote the state object.", seconds(silent_ms))?;
-    out.gauge("state_write_seconds", "How long the last write of the state object took.", seconds(state_write_ms))?;
-    out.gauge(
-        "standbys",
-        "Engines that are waiting and could take over.",
-        standbys.as_ref().map(|all| all.len() as f64),
-    )
+    out.gauge("era", "A number that increases at every start of the pipeline.", Some(of.detail.era.into()))?;
+    out.gauge("owner_silence_seconds", "Time since the owner last wrote the state.", seconds(silent_ms))?;
+    out.gauge("state_write_seconds", "Duration of the last write of the state.", seconds(state_write_ms))?;
+    out.gauge("standbys", "Standbys that are ready to take over.", standbys.as_ref().map(|all| all.len() as f64))
 }
 
 fn delivery(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     let links = || ["source", "doris", "store"].into_iter().zip(of.links().map(|(_, link)| link));
     let connected = links().map(|(side, link)| (side, (link.state == LinkState::Connected).into()));
-    out.family(Gauge, "connected", "1 while the server answers and takes requests.", "side", connected)?;
+    out.family(Gauge, "connected", "1 if the server is reachable and accepts requests.", "side", connected)?;
     let away = links().map(|(side, link)| (side, link.outage(Time::now()).unwrap_or(0.0)));
-    out.family(Gauge, "away_seconds", "For how long the server has been away.", "side", away)?;
+    out.family(Gauge, "away_seconds", "How long the server has been unavailable; otherwise 0.", "side", away)?;
+    out.gauge("replication_lag_seconds", "Age of the data visible in Doris; 0 when caught up.", of.lag_seconds)?;
     out.gauge(
-        "replication_lag_seconds",
-        "Age of the source's state that readers see; 0 when caught up.",
-        of.lag_seconds,
+        "backlog_bytes",
+        "Binlog bytes that are not yet committed in Doris.",
+        of.backlog_bytes.map(|n| n as f64),
     )?;
-    out.gauge("backlog_bytes", "The source's log behind what is committed.", of.backlog_bytes.map(|n| n as f64))?;
-    out.gauge("last_commit_timestamp_seconds", "When rows were last committed.", of.last_commit.map(|at| at.0))?;
+    out.gauge("last_commit_timestamp_seconds", "Unix time of the last commit of rows.", of.last_commit.map(|at| at.0))?;
     out.gauge(
         "source_log_retention_seconds",
-        "For how long the source keeps its log.",
+        "How long the source keeps its binlogs.",
         of.log_retention_seconds.map(|n| n as f64),
     )?;
-    out.gauge("undecided_xa_transactions", "XA transactions that are prepared.", Some(of.detail.undecided.len() as f64))
+    out.gauge(
+        "undecided_xa_transactions",
+        "XA transactions that are prepared, but not yet committed or rolled back.",
+        Some(of.detail.undecided.len() as f64),
+    )
 }
 
 fn counters(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     let counted = of.counters;
-    out.counter("transactions", "Transactions read from the source's log.", counted.transactions)?;
-    out.counter("changes", "Row changes of captured tables read from the log.", counted.changes)?;
+    out.counter("transactions", "Transactions read from the binlog.", counted.transactions)?;
+    out.counter("changes", "Row changes of captured tables read from the binlog.", counted.changes)?;
     out.counter("snapshot_rows", "Rows read by snapshots.", counted.snapshot_rows)?;
-    out.counter("loads", "Loads committed.", counted.loads)?;
-    out.counter("epochs", "Epochs committed.", counted.epochs)?;
-    out.counter("restarts", "Restarts from the last durable record within this process.", counted.restarts)
+    out.counter("loads", "Stream Loads committed.", counted.loads)?;
+    out.counter("epochs", "Epochs committed, one per checkpoint.", counted.epochs)?;
+    out.counter("restarts", "Times that this process went back to the last checkpoint to retry.", counted.restarts)
 }
 
 fn snapshot(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
@@ -150,7 +166,7 @@ fn snapshot(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
         of.snapshot.as_ref().map_or((None, None), |progress| (progress.percent, progress.seconds_left));
     out.gauge(
         "snapshot_progress_ratio",
-        "Share of the estimated rows that is read.",
+        "Share of the estimated rows that the snapshot has read, from 0 to 1.",
         percent.map(|n| n as f64 / 100.0),
     )?;
     out.gauge("snapshot_remaining_seconds", "Estimated time until every table is live.", left.map(|n| n as f64))
@@ -159,17 +175,17 @@ fn snapshot(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
 fn tables(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     let tables = &of.detail.tables;
     let states = Table::STATES.map(|state| (state, tables.iter().filter(|t| t.state == state).count() as f64));
-    out.family(Gauge, "tables", "Source tables by their state.", "state", states)?;
+    out.family(Gauge, "tables", "Number of source tables in each state.", "state", states)?;
     let mut by_table = |kind, name, help, value: fn(&Table) -> Option<f64>| {
         out.family(kind, name, help, "table", tables.iter().filter_map(|t| Some((t.table.as_str(), value(t)?))))
     };
-    by_table(Counter, "table_changes", "Row changes of each table that had any.", |t| {
+    by_table(Counter, "table_changes", "Row changes of each table that has had a change.", |t| {
         t.changes.filter(|n| *n > 0).map(|n| n as f64)
     })?;
-    by_table(Gauge, "table_proved_timestamp_seconds", "Every row was compared at or after this time.", |t| {
+    by_table(Gauge, "table_proved_timestamp_seconds", "Unix time at or after which verify compared every row.", |t| {
         t.verified?.proved_since.map(|time| time.0)
     })?;
-    by_table(Gauge, "table_differing_keys", "Keys that verify found to differ, and that are not repaired.", |t| {
+    by_table(Gauge, "table_differing_keys", "Keys that verify found to differ and that are not repaired.", |t| {
         Some(t.verified?.differing as f64)
     })?;
     by_table(Counter, "table_repairs", "Keys that verify has repaired.", |t| Some(t.verified?.repairs as f64))?;

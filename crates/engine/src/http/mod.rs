@@ -1,4 +1,5 @@
-//! `[http] listen`: metrics, health, the status as JSON and as a page. Nothing can be changed here.
+//! The read-only HTTP endpoint (`http.listen`). It serves metrics, health checks, the status as JSON, and the status
+//! page.
 
 mod metrics;
 
@@ -32,7 +33,10 @@ const POLICY: &str = "default-src 'none'; connect-src 'self'; img-src data:; sty
 /// Serves until it is dropped.
 pub(crate) async fn serve(address: SocketAddr, observer: Observer) {
     let listener = bind(address).await;
-    tracing::info!("status page, metrics and health at http://{}/", listener.local_addr().unwrap_or(address));
+    tracing::info!(
+        "serving the status page, metrics and health checks at http://{}/",
+        listener.local_addr().unwrap_or(address)
+    );
     let mut connections = Connections::default();
     loop {
         match listener.accept().await {
@@ -51,7 +55,8 @@ async fn bind(address: SocketAddr) -> TcpListener {
             Err(e) if !core::mem::replace(&mut warned, true) => tracing::warn!(
                 %address,
                 reason = %e,
-                "http.listen cannot be used; replication goes on, without metrics and health until the port is free"
+                "cannot listen on http.listen; retrying. Replication continues, but metrics and health checks \
+                 are unavailable"
             ),
             Err(_) => {}
         }
@@ -77,7 +82,7 @@ async fn respond(method: &Method, path: &str, observer: &Observer) -> Response<F
     };
     let (status, kind, body) = match path {
         _ if !matches!(*method, Method::GET | Method::HEAD) => {
-            (StatusCode::METHOD_NOT_ALLOWED, TEXT, "nothing can be changed here\n".to_owned())
+            (StatusCode::METHOD_NOT_ALLOWED, TEXT, "this endpoint is read-only; use GET or HEAD\n".to_owned())
         }
         "/" => (StatusCode::OK, "text/html; charset=utf-8", page()),
         "/metrics" => (StatusCode::OK, metrics::CONTENT_TYPE, metrics::encode(observer.overview().await)),
@@ -88,9 +93,11 @@ async fn respond(method: &Method, path: &str, observer: &Observer) -> Response<F
             let summary = board.summary();
             health(board.is_alive() && summary.is_ready(), &summary.headline())
         }
-        _ => {
-            (StatusCode::NOT_FOUND, TEXT, "there are /, /status, /metrics, /health/live and /health/ready\n".to_owned())
-        }
+        _ => (
+            StatusCode::NOT_FOUND,
+            TEXT,
+            "not found; try /, /status, /metrics, /health/live or /health/ready\n".to_owned(),
+        ),
     };
     let mut response = Response::new(Full::from(body));
     *response.status_mut() = status;

@@ -1,4 +1,4 @@
-// The status page: draws /status and /history. Whatever comes from there becomes text nodes, never markup.
+// The status page. It renders /status and /history, and inserts their data only as text nodes, never as markup.
 
 /**
  * @typedef {{state: string, since: ?string, reason: ?string}} Link
@@ -20,7 +20,7 @@ const MOST_TABLES = 200;
 const MOST_PROBLEMS = 10;
 /** From the most urgent to the least. */
 const TONES = {
-  bad: ["away", "waiting", "quarantined", "refused", "unreachable"],
+  bad: ["unavailable", "waiting", "quarantined", "refused", "unreachable"],
   warn: ["paused", "stopping", "unknown", "none"],
   busy: ["starting", "standby", "snapshot", "resync", "requested", "adding"],
   good: ["running", "connected", "live"],
@@ -35,6 +35,8 @@ let now = Date.now();
 const urgency = (state) => Object.values(TONES).findIndex((states) => states.includes(state));
 /** @param {string} state */
 const tone = (state) => Object.keys(TONES)[urgency(state)] ?? "";
+/** @param {Link} link */
+const linkState = (link) => (link.state === "away" ? "unavailable" : link.state);
 /** @param {string} id */
 const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 /** @param {number} n */
@@ -112,18 +114,20 @@ function problem(title, reason, wayOut) {
 function* problems(status) {
   for (const [name, link] of Object.entries({ "The source": status.source, Doris: status.doris, "The state store": status.store })) {
     if (link?.state !== "away" || !link.since) continue;
-    yield problem(`${name} has been away for ${age(link.since)}`, link.reason ?? "", "Bring it back. The pipeline goes on by itself.");
+    const fix = "Restore the server. Replication then resumes automatically.";
+    yield problem(`${name} has been unavailable for ${age(link.since)}`, link.reason ?? "", fix);
   }
   if (status.paused.stream || status.paused.snapshots) {
     const what = status.paused.stream ? "The stream is" : "Snapshots are";
-    yield problem(`${what} paused`, "Somebody ran `millstream pause`.", "`millstream resume -c FILE`.");
+    yield problem(`${what} paused`, "Someone ran `millstream pause`.", "Run `millstream resume -c FILE`.");
   }
   const { lag_seconds: lag, log_retention_seconds: kept, disk } = status;
   if (lag && kept !== null && lag > kept / 2) {
-    yield problem("The source may purge logs that are needed", `It keeps them for ${span(kept)}.`, "Have it keep them longer.");
+    const reason = `The lag is more than half of the binlog retention (${span(kept)}).`;
+    yield problem("The source may purge binlogs that are still needed", reason, "Increase the binlog retention.");
   }
   if (disk && disk.free_bytes < disk.size_bytes / 10) {
-    yield problem("The disk of the state directory is nearly full", `${bytes(disk.free_bytes)} are left.`, "Make room.");
+    yield problem("The disk of the state directory is nearly full", `Only ${bytes(disk.free_bytes)} is free.`, "Free some space.");
   }
   for (const table of status.tables) {
     for (const why of table.quarantine ?? []) yield problem(`${why.target} is quarantined`, why.reason, why.way_out);
@@ -136,8 +140,8 @@ function figures({ lag_seconds: lag, backlog_bytes: backlog, last_commit: commit
     Lag: lag === null ? "unknown" : span(lag),
     Backlog: backlog === null ? "unknown" : bytes(backlog),
     "Last commit": commit ? `${age(commit)} ago` : "none yet",
-    Source: source.state,
-    Doris: doris?.state,
+    Source: linkState(source),
+    Doris: doris && linkState(doris),
     Owner: owner,
     Standbys: standbys && String(standbys.length || "none"),
     "Free disk": disk && bytes(disk.free_bytes),
@@ -158,7 +162,7 @@ function snapshot(of) {
     read = `${count(of.rows)} of about ${count(of.estimated_rows)} rows · ${bytes(of.bytes)} of ${bytes(of.estimated_bytes)}`;
   }
   const left = of.seconds_left === null ? "" : `${span(of.seconds_left)} left`;
-  const facts = `${read} · ${count(of.rows_per_second)} rows/s · tables to go: ${of.tables_left}`;
+  const facts = `${read} · ${count(of.rows_per_second)} rows/s · tables remaining: ${of.tables_left}`;
   return [element("div", "bar", element("h2", "", title), left), bar, element("p", "dim", facts)];
 }
 
@@ -199,9 +203,12 @@ function plots(samples) {
 function row(table) {
   const behind = table.lag_seconds === undefined ? "" : `${span(table.lag_seconds)} behind`;
   const { proved_since: since, differing } = table.verified ?? {};
-  const proved = since && !differing ? `proved ${age(since)} ago` : "";
+  const proved = since && !differing ? `verified ${age(since)} ago` : "";
   const notes = [table.targets.join(", "), behind, proved, table.reason].flatMap((note) => (note ? [element("p", "dim", note)] : []));
-  if (differing) notes.push(element("span", `badge ${tone("quarantined")}`, `${count(differing)} key(s) differ`));
+  if (differing) {
+    const text = differing === 1 ? "1 key differs" : `${count(differing)} keys differ`;
+    notes.push(element("span", `badge ${tone("quarantined")}`, text));
+  }
   const state = table.snapshot_percent === undefined ? table.state : `${table.state} ${table.snapshot_percent} %`;
   const cells = Object.entries({
     read: table.snapshot_rows && count(table.snapshot_rows),
@@ -238,7 +245,7 @@ function drawState(state) {
 function draw(status, samples) {
   byId("pipeline").textContent = status.pipeline;
   byId("doing").textContent = visible(status.doing ?? "");
-  byId("place").textContent = `Read up to ${status.position ?? "–"} · committed ${status.durable || "–"}`;
+  byId("place").textContent = `Binlog read up to ${status.position ?? "–"} · applied ${status.durable || "–"}`;
   byId("snapshot").hidden = !status.snapshot;
   drawState(status.state);
   fill("problems", [...problems(status)].slice(0, MOST_PROBLEMS));
@@ -262,8 +269,8 @@ async function refresh() {
     draw(...(await Promise.all([get("status"), get("history")])));
   } catch (error) {
     drawState("unreachable");
-    const reason = `${error}. The figures below are of ${new Date(now).toLocaleTimeString()}.`;
-    fill("problems", [problem("The engine does not answer", reason, "`millstream status -c FILE` on its machine tells why it stopped.")]);
+    const reason = `${error}. The values below are from ${new Date(now).toLocaleTimeString()}.`;
+    fill("problems", [problem("millstream is not responding", reason, "Run `millstream status -c FILE` on its host to see why.")]);
   }
   setTimeout(refresh, REFRESH_MS);
 }

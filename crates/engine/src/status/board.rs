@@ -1,4 +1,5 @@
-//! What a run shares with those who watch it. It outlives attempts, and can be read whatever the loop waits for.
+//! The status data that a run shares with its observers. It survives retries within the process, and can be read even
+//! while the main loop is blocked.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -196,7 +197,7 @@ impl Board {
     pub(crate) fn connected(&self, side: Side) {
         let outage = self.notes().link(side).and_then(|link| link.connected(Time::now()));
         if let Some(seconds) = outage {
-            tracing::info!(away_seconds = rounded(seconds), "{} is back", side.name());
+            tracing::info!(away_seconds = rounded(seconds), "{} is available again", side.name());
         }
     }
 
@@ -210,7 +211,7 @@ impl Board {
     fn report(&self, side: Side, now: Time) {
         let due = self.notes().link(side).and_then(|link| link.report(now).zip(link.reason.clone()));
         if let Some((seconds, reason)) = due {
-            tracing::warn!(seconds = rounded(seconds), reason, "{} is away; retrying", side.name());
+            tracing::warn!(seconds = rounded(seconds), reason, "{} is unavailable; retrying", side.name());
         }
     }
 
@@ -245,8 +246,10 @@ impl Board {
     pub(crate) fn refusal(&self) -> Option<String> {
         let Ownership { role, owner, .. } = &self.notes().overview.ownership;
         (*role == Some(Role::Waiting)).then(|| match owner {
-            Some(owner) => format!("this engine is waiting: {owner} has the pipeline; give the command there"),
-            None => "this engine does not have the pipeline yet; `millstream status` says why".to_owned(),
+            Some(owner) => {
+                format!("this process is a standby. The pipeline's owner is {owner}; run the command on that host")
+            }
+            None => "this process does not own the pipeline yet. Run `millstream status` to see why".to_owned(),
         })
     }
 
@@ -305,7 +308,7 @@ impl Board {
     pub(crate) fn why_dead(&self) -> Option<String> {
         let notes = self.notes();
         if notes.turned.elapsed() >= STALLED {
-            return Some("the loop does not turn".to_owned());
+            return Some("the main loop is not responding".to_owned());
         }
         notes.watchdog.stall().filter(|_| notes.watchdog.has_given_up())
     }

@@ -1,4 +1,5 @@
-//! How far the targets have come: the place and the moment of the source up to which everything is committed. Pure.
+//! Tracks how up to date the targets are: the binlog position and source time up to which everything is committed. This
+//! module does no I/O.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Whether a server is there, and when the log tells of its outage.
+//! Tracks whether a server is available, and decides when to log an outage.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! How a pipeline is doing. The run writes it on one [`Board`]; `millstream status`, the log, metrics and the status page read it there.
+//! The status of a pipeline. The run writes it to a shared [`Board`], from which `millstream status`, the log, the
+//! metrics and the status page read it.
 
 mod board;
 mod freshness;

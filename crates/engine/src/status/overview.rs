@@ -1,4 +1,4 @@
-//! Everything that is told of a pipeline: the JSON of `millstream status` and of `/status`.
+//! The complete status of a pipeline, as serialized by `millstream status --json` and the `/status` endpoint.
 
 use serde::{Deserialize, Serialize};
 
@@ -69,7 +69,7 @@ pub(crate) struct Problem {
 impl Problem {
     /// A run ends now.
     pub(crate) fn stop(why: Option<StopReason>, reason: String) -> Self {
-        let way_out = why.map_or("Start again.", StopReason::way_on).to_owned();
+        let way_out = why.map_or("Start millstream again.", StopReason::way_on).to_owned();
         Self { code: why.map(|why| why.code().to_owned()), reason, way_out, target: None, at: Some(Time::now()) }
     }
 

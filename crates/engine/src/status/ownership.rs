@@ -1,4 +1,4 @@
-//! Whose pipeline it is, where several engines share its state.
+//! Describes which process owns the pipeline when several processes share its state.
 
 use serde::{Deserialize, Serialize};
 
@@ -38,10 +38,11 @@ pub(crate) struct Ownership {
 impl Ownership {
     /// For `millstream status`.
     pub(super) fn lines(&self) -> impl Iterator<Item = String> {
-        let this = if matches!(self.role, Some(Role::Active | Role::Alone)) { ", this engine" } else { "" };
+        let this = if matches!(self.role, Some(Role::Active | Role::Alone)) { " (this process)" } else { "" };
         let silence = span(self.silent_ms.unwrap_or(0) as f64 / 1e3);
-        let owner = self.owner.as_ref().map(|owner| format!("owner    {owner}{this}; wrote {silence} ago"));
-        let names = |all: &Vec<String>| if all.is_empty() { "nobody is waiting".to_owned() } else { all.join(", ") };
+        let owner =
+            self.owner.as_ref().map(|owner| format!("owner    {owner}{this}; last wrote the state {silence} ago"));
+        let names = |all: &Vec<String>| if all.is_empty() { "none".to_owned() } else { all.join(", ") };
         owner.into_iter().chain(self.standbys.as_ref().map(|all| format!("standby  {}", names(all))))
     }
 }

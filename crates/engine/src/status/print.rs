@@ -1,9 +1,9 @@
-//! An overview for people.
+//! Formats the status of a pipeline as plain text.
 
 use crate::status::link::{Link, LinkState};
 use crate::status::overview::{Overview, Phase, Table};
 use crate::status::time::Time;
-use crate::text::{bytes, count, one_line, span};
+use crate::text::{bytes, one_line, plural, span};
 
 fn ago(time: Time, now: Time) -> String {
     format!("{time} ({} ago)", span(now.since(time)))
@@ -15,11 +15,11 @@ impl Overview {
         let away = self.away();
         match (self.state, &self.doing) {
             (Phase::Stopped, _) if self.ownership.owner.is_some() => {
-                "no engine runs here; this is the stored state".to_owned()
+                "not running on this host; showing the stored state".to_owned()
             }
-            (Phase::Stopped, _) => "no engine runs; this is the stored state".to_owned(),
+            (Phase::Stopped, _) => "not running; showing the stored state".to_owned(),
             (Phase::Waiting, _) if !away.is_empty() => format!("waiting for {}", away.join(" and ")),
-            (Phase::Paused, _) => "paused; `millstream resume` lets it go on".to_owned(),
+            (Phase::Paused, _) => "paused; run `millstream resume` to continue".to_owned(),
             (Phase::Running, _) if self.paused.snapshots => {
                 "running; snapshots are paused until `millstream resume`".to_owned()
             }
@@ -39,7 +39,7 @@ impl Overview {
         if let Some(stop) = &self.stop {
             let (at, code) = (stop.at.map(|at| ago(at, now)), stop.code.as_ref().map(|code| format!(" ({code})")));
             lines.push(format!("stopped  {}: {}{}", at.unwrap_or_default(), stop.reason, code.unwrap_or_default()));
-            lines.push(format!("way out  {}", stop.way_out));
+            lines.push(format!("fix      {}", stop.way_out));
         }
         lines.extend(self.ownership.lines());
         if self.started.is_some() {
@@ -55,13 +55,13 @@ impl Overview {
         }
         lines.extend(self.snapshot.as_ref().map(|progress| format!("snapshot {progress}")));
         lines.extend(detail.position.as_ref().map(|position| format!("position {position}")));
-        lines.push(format!("durable  {}", if detail.durable.is_empty() { "nothing yet" } else { &detail.durable }));
+        lines.push(format!("applied  {}", if detail.durable.is_empty() { "nothing yet" } else { &detail.durable }));
         if let (Some(workers), Some(rows)) = (detail.workers, detail.rows_per_second) {
             let rows = if rows == 0 { "no limit".to_owned() } else { rows.to_string() };
-            lines.push(format!("readers  {workers}, rows in a second: {rows}"));
+            lines.push(format!("readers  {workers}, rows per second: {rows}"));
         }
         lines.extend(detail.left_out.iter().map(|target| format!("quarantined {target}")));
-        lines.extend(detail.undecided.iter().map(|xid| format!("undecided XA transaction {xid}")));
+        lines.extend(detail.undecided.iter().map(|xid| format!("prepared XA transaction {xid}")));
         let width = detail.tables.iter().map(|t| one_line(&t.table).chars().count()).max().unwrap_or(0);
         lines.extend(detail.tables.iter().map(|of| table(of, width, now)));
         lines.iter().flat_map(|line| [one_line(line), "\n".into()]).collect()
@@ -70,9 +70,9 @@ impl Overview {
 
 fn link(link: &Link, now: Time) -> String {
     match (link.state, link.since, &link.reason) {
-        (LinkState::Away, Some(since), Some(reason)) => format!("away since {}: {reason}", ago(since, now)),
+        (LinkState::Away, Some(since), Some(reason)) => format!("unavailable since {}: {reason}", ago(since, now)),
         (LinkState::Connected, ..) => "connected".to_owned(),
-        _ => "not asked yet".to_owned(),
+        _ => "not checked yet".to_owned(),
     }
 }
 
@@ -83,18 +83,18 @@ fn table(table: &Table, width: usize, now: Time) -> String {
         Some(format!("{:width$}  {:9}{targets}", one_line(&table.table), table.state)),
         table.snapshot_percent.map(|percent| format!("{percent} %")),
         (reading > 0 || unread > 0).then(|| format!("ranges: {done} done, {reading} being read, {unread} to read")),
-        table.snapshot_rows.filter(|n| *n > 0).map(|n| format!("{n} row(s) read")),
+        table.snapshot_rows.filter(|n| *n > 0).map(|n| format!("{} read", plural(n, "row"))),
         table
             .changes
             .zip(table.last_change)
-            .map(|(n, last)| format!("{} change(s), the last {} ago", count(n), span(now.since(last)))),
+            .map(|(n, last)| format!("{}, last change {} ago", plural(n, "change"), span(now.since(last)))),
         table.lag_seconds.map(|lag| format!("{} behind", span(lag))),
         table.verified.and_then(|verified| match verified.differing {
-            0 => verified.proved_since.map(|since| format!("proved {} ago", span(now.since(since)))),
-            keys => Some(format!("{} key(s) differ: `millstream verify` names them", count(keys))),
+            0 => verified.proved_since.map(|since| format!("verified {} ago", span(now.since(since)))),
+            keys => Some(format!("differs in {}; run `millstream verify` for details", plural(keys, "key"))),
         }),
         table.reason.clone(),
-        table.quarantine.first().map(|why| format!("{}: {}", why.code.as_deref().unwrap_or("way out"), why.way_out)),
+        table.quarantine.first().map(|why| format!("{}: {}", why.code.as_deref().unwrap_or("fix"), why.way_out)),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }

@@ -1,4 +1,5 @@
-//! How far snapshots are: rows read of the source's estimates, their rate, the time left. Pure.
+//! Computes snapshot progress: the rows read compared with the source's estimates, the rate, and the remaining time.
+//! This module does no I/O.
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -6,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use crate::status::time::Time;
-use crate::text::{bytes, count, rounded, span};
+use crate::text::{bytes, count, plural, rounded, span};
 
 /// Seconds over which the rate is taken.
 const WINDOW: f64 = 30.0;
@@ -162,7 +163,7 @@ impl fmt::Display for Progress {
             )?,
             None => f.write_str(" rows")?,
         }
-        write!(f, ", {} table(s) to go", self.tables_left)
+        write!(f, ", {} remaining", plural(self.tables_left as u64, "table"))
     }
 }
 
@@ -181,10 +182,10 @@ mod tests {
             all.set_size(&name, Size { rows: 4000, bytes: 4 << 20 });
             text.unwrap_or_default()
         };
-        assert_eq!(after(0.0, 0, false), "0 rows/s, 0 rows, 1 table(s) to go");
+        assert_eq!(after(0.0, 0, false), "0 rows/s, 0 rows, 1 table remaining");
         assert_eq!(
             after(10.0, 1000, false),
-            "25 %, 30 s left, 100 rows/s, 1,000 of ~4,000 rows, 1.0 MiB of ~4.0 MiB, 1 table(s) to go"
+            "25 %, 30 s left, 100 rows/s, 1,000 of ~4,000 rows, 1.0 MiB of ~4.0 MiB, 1 table remaining"
         );
         assert!(after(20.0, 5000, false).starts_with("99 %, 250 rows/s, 5,000 of ~5,000 rows"));
         assert_eq!(after(21.0, 5001, true), "");

@@ -1,4 +1,4 @@
-//! Moments of the wall clock.
+//! Wall-clock times, printed and serialized as RFC 3339.
 
 use core::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -1,4 +1,5 @@
-//! Notices a run that has work and makes no progress although its servers answer. Pure: it is told how much time has passed.
+//! Detects a stall: a run that has work but makes no progress although its servers answer. This module reads no clock;
+//! the caller passes the elapsed time.
 
 use std::time::Duration;
 
