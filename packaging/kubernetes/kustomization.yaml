@@ -1,4 +1,4 @@
-# The base. The Secret is not in it, so that applying it never overwrites passwords: see secret.example.yaml.
+# The base configuration. It omits the Secret, so applying it never overwrites passwords. See secret.example.yaml.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

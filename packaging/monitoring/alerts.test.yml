@@ -1,4 +1,4 @@
-# promtool test rules alerts.test.yml. In each test the pipeline `bad` has the trouble, and the others come close.
+# promtool test rules alerts.test.yml. In each test, the pipeline `bad` fires the alert and the others almost do.
 rule_files: [alerts.yml]
 tests:
   - interval: 1m
@@ -11,7 +11,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: critical }
-            exp_annotations: { summary: "No engine of bad answers" }
+            exp_annotations: { summary: "No millstream process of bad is reachable" }
   - interval: 1m
     input_series:
       - { series: 'millstream_replication_lag_seconds{pipeline="bad"}', values: 600x30 }
@@ -39,7 +39,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: critical }
-            exp_annotations: { summary: "bad is behind and commits nothing" }
+            exp_annotations: { summary: "bad is lagging and is not committing any data" }
   - interval: 1m
     input_series:
       - { series: 'millstream_away_seconds{pipeline="bad",side="doris"}', values: 0+60x30 }
@@ -49,7 +49,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning, side: doris }
-            exp_annotations: { summary: "bad: doris is away" }
+            exp_annotations: { summary: "bad: doris is unavailable" }
   - interval: 1m
     input_series:
       - { series: 'millstream_table_quarantined_targets{pipeline="bad",table="shop.orders"}', values: 1x30 }
@@ -69,7 +69,7 @@ tests:
         eval_time: 70m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning, state: refused }
-            exp_annotations: { summary: "bad does not follow 2 table(s) that its patterns name" }
+            exp_annotations: { summary: "bad cannot replicate 2 of the tables that match source.tables" }
   - interval: 1m
     input_series:
       - { series: 'millstream_replication_lag_seconds{pipeline="bad"}', values: 2000x30 }
@@ -81,7 +81,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: critical }
-            exp_annotations: { summary: "The source will soon purge logs that bad needs" }
+            exp_annotations: { summary: "The source may soon purge binlogs that bad still needs" }
   - interval: 1m
     input_series:
       - { series: 'millstream_state_disk_free_bytes{pipeline="bad"}', values: 5x30 }
@@ -93,7 +93,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning }
-            exp_annotations: { summary: "The state directory of bad has 5% of its disk left" }
+            exp_annotations: { summary: "bad: only 5% of the state directory's disk is free" }
   - interval: 1m
     input_series:
       - { series: 'millstream_table_differing_keys{pipeline="shop",table="shop.orders"}', values: 2x30 }
@@ -103,7 +103,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: shop, table: shop.orders, severity: critical }
-            exp_annotations: { summary: "shop: 2 key(s) of shop.orders differ in Doris" }
+            exp_annotations: { summary: "shop: shop.orders differs between the source and Doris (keys: 2)" }
   - interval: 1m
     input_series:
       - { series: 'millstream_standbys{pipeline="bad"}', values: 0x30 }
@@ -119,10 +119,10 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: warning }
-            exp_annotations: { summary: "Nobody is waiting to take bad over" }
+            exp_annotations: { summary: "bad has no standby that is ready to take over" }
       - alertname: MillstreamOwnerSilent
         eval_time: 30m
         exp_alerts:
           - exp_labels: { pipeline: bad, severity: critical }
-            exp_annotations: { summary: "The owner of bad is silent, and nobody takes over" }
+            exp_annotations: { summary: "The owner of bad has stopped writing the state, and no standby has taken over" }
       - { alertname: MillstreamNothingCommitted, eval_time: 30m, exp_alerts: [] }

@@ -1,4 +1,4 @@
-# Prometheus alert rules. docs/operations.md says what to do about each.
+# Prometheus alert rules. docs/operations.md explains how to respond to each alert.
 groups:
   - name: millstream
     rules:
@@ -7,7 +7,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "No engine of {{ $labels.pipeline }} answers"
+          summary: "No millstream process of {{ $labels.pipeline }} is reachable"
       - alert: MillstreamLag
         expr: millstream_replication_lag_seconds > 300
         for: 10m
@@ -15,7 +15,7 @@ groups:
         annotations:
           summary: "{{ $labels.pipeline }} is {{ $value | humanizeDuration }} behind its source"
       - alert: MillstreamNothingCommitted
-        # An idle source commits nothing either, and has no lag.
+        # An idle source also commits nothing, but has no lag.
         expr: >-
           increase(millstream_epochs_total[15m]) == 0
           unless millstream_replication_lag_seconds < 60
@@ -24,12 +24,12 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.pipeline }} is behind and commits nothing"
+          summary: "{{ $labels.pipeline }} is lagging and is not committing any data"
       - alert: MillstreamServerAway
         expr: millstream_away_seconds > 300
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.pipeline }}: {{ $labels.side }} is away"
+          summary: "{{ $labels.pipeline }}: {{ $labels.side }} is unavailable"
       - alert: MillstreamTableQuarantined
         expr: millstream_table_quarantined_targets > 0
         for: 1m
@@ -41,33 +41,33 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.pipeline }} does not follow {{ $value }} table(s) that its patterns name"
+          summary: "{{ $labels.pipeline }} cannot replicate {{ $value }} of the tables that match source.tables"
       - alert: MillstreamTableDiffers
         expr: millstream_table_differing_keys > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.pipeline }}: {{ $value }} key(s) of {{ $labels.table }} differ in Doris"
+          summary: "{{ $labels.pipeline }}: {{ $labels.table }} differs between the source and Doris (keys: {{ $value }})"
       - alert: MillstreamLogRetention
         expr: (millstream_replication_lag_seconds > 60) > millstream_source_log_retention_seconds / 2
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The source will soon purge logs that {{ $labels.pipeline }} needs"
+          summary: "The source may soon purge binlogs that {{ $labels.pipeline }} still needs"
       - alert: MillstreamDiskLow
         expr: millstream_state_disk_free_bytes / millstream_state_disk_size_bytes < 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The state directory of {{ $labels.pipeline }} has {{ $value | humanizePercentage }} of its disk left"
+          summary: "{{ $labels.pipeline }}: only {{ $value | humanizePercentage }} of the state directory's disk is free"
       - alert: MillstreamNobodyWaiting
         # Only a pipeline with state.url has this metric.
         expr: max by (pipeline) (millstream_standbys) == 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Nobody is waiting to take {{ $labels.pipeline }} over"
+          summary: "{{ $labels.pipeline }} has no standby that is ready to take over"
       - alert: MillstreamOwnerSilent
         expr: min by (pipeline) (millstream_owner_silence_seconds) > 120
         labels: { severity: critical }
         annotations:
-          summary: "The owner of {{ $labels.pipeline }} is silent, and nobody takes over"
+          summary: "The owner of {{ $labels.pipeline }} has stopped writing the state, and no standby has taken over"

@@ -1,4 +1,4 @@
-# Packs the files that .ci/package has laid out, as they are, in a form that the rpm of RHEL 7 reads.
+# Packages the files that .ci/package prepared, unchanged, in a format that rpm on RHEL 7 can read.
 %global __os_install_post %{nil}
 %global _binary_payload w2.xzdio
 %global _build_id_links none
@@ -16,8 +16,8 @@ Requires: libc.so.6(GLIBC_2.17)(64bit)
 Requires(post): /bin/sh, /usr/sbin/useradd, /usr/bin/install
 
 %description
-A snapshot beside the stream of changes, then the stream: no row lost, none
-twice. One binary, without Kafka or Flink.
+A change data capture (CDC) tool. It takes an initial snapshot, reads the
+binlog, and writes to Doris with Stream Load. It needs no Kafka, Flink or JVM.
 
 %install
 cp -a %{_topdir}/files/. %{buildroot}

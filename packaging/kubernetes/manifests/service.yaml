@@ -6,7 +6,7 @@ metadata:
     app.kubernetes.io/name: millstream
 spec:
   clusterIP: None
-  # Metrics and the status page matter most while it is not ready.
+  # Metrics and the status page must stay reachable while the pod is not ready.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: millstream

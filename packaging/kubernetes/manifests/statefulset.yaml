@@ -5,9 +5,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millstream
 spec:
-  # A pipeline has one engine. A StatefulSet ends the old pod before it starts the new one.
+  # Only one process may run a pipeline. A StatefulSet stops the old pod before it starts the new one.
   replicas: 1
-  # A pod that is not ready must not hold up the change that mends it.
+  # A pod that is not ready must not block the update that fixes it.
   podManagementPolicy: Parallel
   serviceName: millstream
   selector:
@@ -20,7 +20,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Longer than shutdown_timeout.
+      # Must be longer than shutdown_timeout.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -32,7 +32,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: millstream
-          # Name the registry that you pushed it to.
+          # Change this to the registry that you pushed the image to.
           image: localhost/millstream:0.1.0
           args: [run, -c, /etc/millstream/millstream.toml, --log-format, json]
           terminationMessagePolicy: FallbackToLogsOnError
@@ -50,7 +50,7 @@ spec:
           readinessProbe:
             httpGet: { path: /health/ready, port: http }
             timeoutSeconds: 5
-          # For the default of memory = "128MiB".
+          # Sized for the default, memory = "128MiB".
           resources:
             requests: { cpu: 250m, memory: 256Mi }
             limits: { memory: 512Mi }

@@ -1,4 +1,4 @@
-# In place of the StatefulSet, for a configuration with state.url: docs/operations.md.
+# Use this instead of the StatefulSet if the configuration has state.url. See docs/operations.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -6,10 +6,10 @@ metadata:
   labels:
     app.kubernetes.io/name: millstream
 spec:
-  # One works, one waits. A standby is ready once it could take over.
+  # One owner and one standby. A standby is ready when it is able to take over.
   replicas: 2
   strategy:
-    # So that two nodes are enough.
+    # Lets a rolling update work with only two nodes.
     rollingUpdate: { maxSurge: 0, maxUnavailable: 1 }
   selector:
     matchLabels:
@@ -21,7 +21,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Longer than shutdown_timeout.
+      # Must be longer than shutdown_timeout.
       terminationGracePeriodSeconds: 30
       affinity:
         podAntiAffinity:
@@ -40,7 +40,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: millstream
-          # Name the registry that you pushed it to.
+          # Change this to the registry that you pushed the image to.
           image: localhost/millstream:0.1.0
           args: [run, -c, /etc/millstream/millstream.toml, --log-format, json]
           terminationMessagePolicy: FallbackToLogsOnError
@@ -60,7 +60,7 @@ spec:
           readinessProbe:
             httpGet: { path: /health/ready, port: http }
             timeoutSeconds: 5
-          # For the default of memory = "128MiB".
+          # Sized for the default, memory = "128MiB".
           resources:
             requests: { cpu: 250m, memory: 256Mi }
             limits: { memory: 512Mi }
