@@ -40,7 +40,7 @@ await page.getByLabel("Filter tables").fill("quarantined");
 assert.equal(await page.locator("#shown").innerText(), "1 of 3");
 
 await page.route("**/status", (route) => route.abort());
-await page.getByText("The engine does not answer").waitFor();
+await page.getByText("millstream is not responding").waitFor();
 await page.unroute("**/status");
 await page.locator("#state", { hasText: "running" }).waitFor();
 

@@ -110,38 +110,40 @@ fn fixtures_decode_to_what_their_listings_say() {
 }
 
 /// Why columns of a table cannot be read from the log alone.
-const UNREAD: &[&str] =
-    &["of MariaDB's old format without the catalog's word on its fraction", "a table map of a 5.1 pre-release"];
+const UNREAD: &[&str] = &[
+    "in MariaDB's old format whose precision is not known from the catalog",
+    "a table map from a MySQL 5.1 pre-release",
+];
 
 /// Where logs end before their end, and why: cut off or edited on purpose, encrypted, of before 5.0 or of pre-releases.
 #[rustfmt::skip]
 const BROKEN: &[(&str, u64, &str)] = &[
     ("apecloud-binlog-connector-rust/non-binlog", 0, "offset 0: not a binlog file"),
     ("canal/tsdb-mysql-bin.000001", 0, "offset 0: not a binlog file"),
-    ("mariadb-server/binlog_before_20574.bin", 296, "offset 296: encrypted from here on (encrypt_binlog=ON); read it from the server"),
-    ("mariadb-server/bug11747416_32228_binlog.000001", 316, "offset 316: the file ends inside an event of type WRITE_ROWS_V1 (23): 7876 of its 65567 bytes are there"),
-    ("mariadb-server/bug47142_master-bin.000001", 4, "START_V3 (1) event ending at log position 4: a log of MySQL 4 is not supported"),
-    ("mariadb-server/corrupt-relay-bin.000624", 91204, "malformed QUERY (2) event ending at log position 199, at its byte 32: status variables: needs 16949 bytes, 139 left"),
-    ("mariadb-server/master-bin.000001", 4, "START_V3 (1) event ending at log position 1: a log of MySQL 4 is not supported"),
-    ("mariadb-server/mdev-39404-binlog.000001", 256, "MARIADB_GTID (162) event ending at log position 749: its CRC32 is 0x04e0a427, the log says 0x00000000"),
-    ("mariadb-server/suite-binlog/binlog_old_version_4_1.000001", 4, "START_V3 (1) event ending at log position 4: a log of MySQL 4 is not supported"),
-    ("mariadb-server/suite-binlog/bug32407.001", 242, "PRE_GA_WRITE_ROWS (20) event ending at log position 276: a row event of a 5.1 pre-release is not supported"),
-    ("mariadb-server/suite-binlog/ver_5_1-telco.001", 461, "PRE_GA_WRITE_ROWS (20) event ending at log position 508: a row event of a 5.1 pre-release is not supported"),
-    ("mariadb-server/suite-binlog/ver_5_1_17.001", 461, "PRE_GA_WRITE_ROWS (20) event ending at log position 508: a row event of a 5.1 pre-release is not supported"),
-    ("mariadb-server/trunc_binlog.000001", 4, "START_V3 (1) event ending at log position 4: a log of MySQL 4 is not supported"),
-    ("mysql-server/binlog_no_fd_event.000001", 4, "UNKNOWN (48) event ending at log position 120: unknown event type without the IGNORABLE flag"),
-    ("mysql-server/binlog_recovery/duplicate_xid.000001", 672, "XID (16) event ending at log position 703: its CRC32 is 0x17b54116, the log says 0x993a46f5"),
-    ("mysql-server/binlog_recovery/duplicate_xid_ddl.000001", 507, "QUERY (2) event ending at log position 620: its CRC32 is 0x55881253, the log says 0x129be4a8"),
-    ("mysql-server/binlog_recovery/duplicate_xid_xa_prepare.000001", 884, "XA_PREPARE (38) event ending at log position 921: its CRC32 is 0x579cd4a2, the log says 0x209be434"),
-    ("mysql-server/binlog_recovery/malformed_xid_xa_commit.000001", 889, "QUERY (2) event ending at log position 980: its CRC32 is 0x6a22714e, the log says 0x5b374397"),
-    ("mysql-server/binlog_recovery/malformed_xid_xa_rollback.000001", 889, "QUERY (2) event ending at log position 982: its CRC32 is 0xff4210cc, the log says 0xce572215"),
+    ("mariadb-server/binlog_before_20574.bin", 296, "offset 296: the rest of the file is encrypted (encrypt_binlog=ON); read it from the server"),
+    ("mariadb-server/bug11747416_32228_binlog.000001", 316, "offset 316: the file ends inside an event of type WRITE_ROWS_V1 (23), after 7876 of 65567 bytes"),
+    ("mariadb-server/bug47142_master-bin.000001", 4, "START_V3 (1) event ending at binlog position 4: the MySQL 4 binlog format is not supported"),
+    ("mariadb-server/corrupt-relay-bin.000624", 91204, "malformed QUERY (2) event ending at binlog position 199, at byte 32 of the event: status variables: needs 16949 bytes, 139 left"),
+    ("mariadb-server/master-bin.000001", 4, "START_V3 (1) event ending at binlog position 1: the MySQL 4 binlog format is not supported"),
+    ("mariadb-server/mdev-39404-binlog.000001", 256, "MARIADB_GTID (162) event ending at binlog position 749: CRC32 mismatch: computed 0x04e0a427, but the binlog has 0x00000000"),
+    ("mariadb-server/suite-binlog/binlog_old_version_4_1.000001", 4, "START_V3 (1) event ending at binlog position 4: the MySQL 4 binlog format is not supported"),
+    ("mariadb-server/suite-binlog/bug32407.001", 242, "PRE_GA_WRITE_ROWS (20) event ending at binlog position 276: a row event from a MySQL 5.1 pre-release is not supported"),
+    ("mariadb-server/suite-binlog/ver_5_1-telco.001", 461, "PRE_GA_WRITE_ROWS (20) event ending at binlog position 508: a row event from a MySQL 5.1 pre-release is not supported"),
+    ("mariadb-server/suite-binlog/ver_5_1_17.001", 461, "PRE_GA_WRITE_ROWS (20) event ending at binlog position 508: a row event from a MySQL 5.1 pre-release is not supported"),
+    ("mariadb-server/trunc_binlog.000001", 4, "START_V3 (1) event ending at binlog position 4: the MySQL 4 binlog format is not supported"),
+    ("mysql-server/binlog_no_fd_event.000001", 4, "UNKNOWN (48) event ending at binlog position 120: unknown event type without the IGNORABLE flag"),
+    ("mysql-server/binlog_recovery/duplicate_xid.000001", 672, "XID (16) event ending at binlog position 703: CRC32 mismatch: computed 0x17b54116, but the binlog has 0x993a46f5"),
+    ("mysql-server/binlog_recovery/duplicate_xid_ddl.000001", 507, "QUERY (2) event ending at binlog position 620: CRC32 mismatch: computed 0x55881253, but the binlog has 0x129be4a8"),
+    ("mysql-server/binlog_recovery/duplicate_xid_xa_prepare.000001", 884, "XA_PREPARE (38) event ending at binlog position 921: CRC32 mismatch: computed 0x579cd4a2, but the binlog has 0x209be434"),
+    ("mysql-server/binlog_recovery/malformed_xid_xa_commit.000001", 889, "QUERY (2) event ending at binlog position 980: CRC32 mismatch: computed 0x6a22714e, but the binlog has 0x5b374397"),
+    ("mysql-server/binlog_recovery/malformed_xid_xa_rollback.000001", 889, "QUERY (2) event ending at binlog position 982: CRC32 mismatch: computed 0xff4210cc, but the binlog has 0xce572215"),
     ("mysql-server/binlog_truncated_event.000001", 4, "offset 4: the file ends inside an event"),
     ("mysql-server/binlog_truncated_prev_gtid_event.000001", 120, "offset 120: the file ends inside an event"),
-    ("mysql-server/corrupt-relay-bin.000624", 91204, "malformed QUERY (2) event ending at log position 199, at its byte 32: status variables: needs 16949 bytes, 139 left"),
-    ("mysql-server/rpl_nogtid_encryption_master-bin.000002", 0, "offset 0: an encrypted binlog (binlog_encryption=ON); read it from the server"),
+    ("mysql-server/corrupt-relay-bin.000624", 91204, "malformed QUERY (2) event ending at binlog position 199, at byte 32 of the event: status variables: needs 16949 bytes, 139 left"),
+    ("mysql-server/rpl_nogtid_encryption_master-bin.000002", 0, "offset 0: the binlog file is encrypted (binlog_encryption=ON); read it from the server"),
     ("rust_mysql_common/binlog_truncated_event.000001", 4, "offset 4: the file ends inside an event"),
     ("rust_mysql_common/binlog_truncated_prev_gtid_event.000001", 120, "offset 120: the file ends inside an event"),
-    ("rust_mysql_common/corrupt-relay-bin.000624", 91204, "malformed QUERY (2) event ending at log position 199, at its byte 32: status variables: needs 16949 bytes, 139 left"),
-    ("rust_mysql_common/ver_5_1-wl2325_r.001", 4, "FORMAT_DESCRIPTION (15) event ending at log position 102: a log of a pre-release with other event numbers is not supported: a log of a pre-release with other event numbers: not supported (27 left)"),
-    ("rust_mysql_common/ver_5_1-wl2325_s.001", 4, "FORMAT_DESCRIPTION (15) event ending at log position 102: a log of a pre-release with other event numbers is not supported: a log of a pre-release with other event numbers: not supported (27 left)"),
+    ("rust_mysql_common/corrupt-relay-bin.000624", 91204, "malformed QUERY (2) event ending at binlog position 199, at byte 32 of the event: status variables: needs 16949 bytes, 139 left"),
+    ("rust_mysql_common/ver_5_1-wl2325_r.001", 4, "FORMAT_DESCRIPTION (15) event ending at binlog position 102: a binlog from a pre-release with different event type codes is not supported: a binlog from a pre-release with different event type codes: not supported (27 left)"),
+    ("rust_mysql_common/ver_5_1-wl2325_s.001", 4, "FORMAT_DESCRIPTION (15) event ending at binlog position 102: a binlog from a pre-release with different event type codes is not supported: a binlog from a pre-release with different event type codes: not supported (27 left)"),
 ];

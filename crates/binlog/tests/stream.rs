@@ -278,6 +278,9 @@ fn an_event_is_as_long_as_its_header_says_or_nothing_is_read_of_it() {
         raw[9..13].copy_from_slice(&u32::to_le_bytes(declared));
         let error = decoder(Checksum::None).decode(&raw).unwrap_err().to_string();
         // Where the length stands.
-        assert!(error.contains("STOP (3)") && error.ends_with("at its byte 9"), "{declared} of {sent}: {error}");
+        assert!(
+            error.contains("STOP (3)") && error.ends_with("at byte 9 of the event"),
+            "{declared} of {sent}: {error}"
+        );
     }
 }

@@ -285,7 +285,7 @@ async fn redirects_are_bounded_and_kept_within_the_rules() {
     let fe =
         Server::start(|request, _| redirect(&format!("http://{}{}", request.header("host"), request.target))).await;
     let error = load(&DorisClient::new(options(&fe)).unwrap()).await.unwrap_err();
-    assert!(!error.is_retryable() && error.to_string().contains("redirects without end"), "{error}");
+    assert!(!error.is_retryable() && error.to_string().contains("too many redirects"), "{error}");
     assert!(fe.requests().iter().all(|request| request.body.is_empty()) && fe.requests().len() <= 5);
 
     // A host that is not on the list.
@@ -293,7 +293,7 @@ async fn redirects_are_bounded_and_kept_within_the_rules() {
     let mut strict = options(&fe);
     strict.allow_hosts = vec!["be1.example".to_owned()];
     let error = load(&DorisClient::new(strict).unwrap()).await.unwrap_err();
-    assert!(error.to_string().contains("not an allowed host"), "{error}");
+    assert!(error.to_string().contains("not in sink.allow_hosts"), "{error}");
     assert_no_secret(&everything(&error));
     assert_eq!(be.requests().len(), 0);
 
@@ -341,7 +341,7 @@ async fn a_port_that_is_not_http_is_told_plainly() {
     // What a MySQL port says first.
     let fe = Server::start(|_, _| Act::EarlyReply("\u{4a}\0\0\0\u{a}5.7.99\0 not http".to_owned())).await;
     let error = DorisClient::new(options(&fe)).unwrap().probe().await.unwrap_err();
-    assert!(error.to_string().contains("does not speak HTTP") && error.to_string().contains("8030"), "{error}");
+    assert!(error.to_string().contains("is not an HTTP port") && error.to_string().contains("8030"), "{error}");
     assert_eq!(error.domain(), Domain::User);
 }
 

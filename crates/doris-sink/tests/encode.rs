@@ -289,7 +289,7 @@ fn rows_of_csv_have_the_order_of_their_header() {
             let mut out = b"before".to_vec();
             let values = [ColumnValue::Int(1), text(bad)];
             let error = encoder.encode(values.into_iter().enumerate(), &META, &mut out).unwrap_err().to_string();
-            assert!(error.contains("sink.format = \"json\"") && error.contains("`c`"), "{error}");
+            assert!(error.contains("sink.format to \"json\"") && error.contains("`c`"), "{error}");
             assert_eq!(out, b"before");
         }
     }

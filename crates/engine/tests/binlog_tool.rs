@@ -161,7 +161,7 @@ fn positions_bound_what_is_read() {
     let inside = run(&file, &["--start-pos", "1000"]);
     assert_eq!(inside.status.code(), Some(2));
     assert!(
-        stderr(&inside).contains("no event begins at 1000: one begins at 991, the next at 1031"),
+        stderr(&inside).contains("no event begins at 1000: the nearest events begin at 991 and 1031"),
         "{}",
         stderr(&inside)
     );
@@ -213,7 +213,8 @@ fn damage_is_named_after_everything_before_it_was_printed() {
     let path = file.to_str().unwrap();
     assert!(message.starts_with(&format!("error: {path}: WRITE_ROWS (30) event at offset 1606\n")), "{message}");
     assert!(
-        message.contains("  because: WRITE_ROWS (30) event ending at log position 1646: its CRC32 is 0x"),
+        message
+            .contains("  because: WRITE_ROWS (30) event ending at binlog position 1646: CRC32 mismatch: computed 0x"),
         "{message}"
     );
     let printed = String::from_utf8(output.stdout).unwrap();
@@ -232,7 +233,7 @@ fn damage_is_named_after_everything_before_it_was_printed() {
         assert_eq!(output.status.code(), Some(1), "{cut}");
         assert!(stderr(&output).contains(&format!("offset {offset}")), "{cut}: {}", stderr(&output));
         if cut == 1640 {
-            let reason = "the file ends inside an event of type WRITE_ROWS (30): 34 of its 40 bytes are there";
+            let reason = "the file ends inside an event of type WRITE_ROWS (30), after 34 of 40 bytes";
             assert!(stderr(&output).contains(reason), "{}", stderr(&output));
         }
     }
@@ -259,7 +260,7 @@ fn files_of_a_log_come_in_their_order_and_a_gap_is_told() {
     assert_eq!(names, ["b.999999", "b.1000000"]);
     let note = String::from_utf8(output.stderr).unwrap();
     assert!(
-        note.contains("b.999999 goes on in binlog.000045, but ") && note.contains("b.1000000 was read after it"),
+        note.contains("b.999999 continues in binlog.000045, but the next file read was ") && note.contains("b.1000000"),
         "{note}"
     );
 }
@@ -269,7 +270,7 @@ fn wrong_usage_exits_with_2() {
     let file = fixture("xa.bin");
     for (args, word) in [
         (&["--table", "orders"][..], "db.table"),
-        (&["--type", "rowz"], "no event type"),
+        (&["--type", "rowz"], "is not an event type"),
         (&["--start-time", "yesterday"], "a time"),
         (&["--gtid", "x:1"], "GTID"),
         (&["--start-pos", "x"], "offset"),

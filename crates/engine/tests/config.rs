@@ -146,37 +146,43 @@ fn each_mistake_is_named_with_its_key_and_the_way_out() {
                 "snapshot.mode: \"inital\" is not allowed: \"initial\" | \"never\" | \"only\"; did you mean \"initial\"?",
             ],
         ),
-        (change("workers = 4", "workers = 0"), &["snapshot.workers: 0 is not allowed: a whole number from 1 to 64"]),
+        (
+            change("workers = 4", "workers = 0"),
+            &["snapshot.workers: 0 is not allowed: use a whole number from 1 to 64"],
+        ),
         (
             change("workers = 4", "workers = \"4\""),
             &["snapshot.workers: must be a whole number from 1 to 64, not a string"],
         ),
         (change("\"128MiB\"", "\"128M\""), &["memory: must be a size such as \"64MiB\""]),
-        (change("\"128MiB\"", "\"1MiB\""), &["memory: 1MiB is not allowed: from 16MiB to"]),
+        (change("\"128MiB\"", "\"1MiB\""), &["memory: 1MiB is not allowed: use a size from 16MiB to"]),
         (change("\"2s\"", "\"2\""), &["sink.flush.interval: must be a duration such as \"2s\""]),
         (
             change("\"exactly-once\"", "\"at-least-once\""),
-            &["sink.delivery: \"at-least-once\" repeats rows of append targets after a failure"],
+            &["sink.delivery: \"at-least-once\" can duplicate rows in append targets after a failure"],
         ),
         (
             change("\"exactly-once\"", "\"label\"\ngroup_commit = \"sync\""),
-            &["sink.group_commit: loads without labels are not loaded once"],
+            &["sink.group_commit: requires sink.delivery = \"at-least-once\""],
         ),
         (
             change("\"exact\"", "\"skip\""),
-            &["snapshot.backfill: \"skip\" brings some changes twice, and route[0].mode = \"append\" keeps both"],
+            &["snapshot.backfill: \"skip\" can send a change twice, and route[0].mode = \"append\" keeps both"],
         ),
         (
             change("\"doris\"", "\"jsonl\""),
-            &["sink.fe: belongs to sink.type = \"doris\"", "sink.mode: belongs", "route: routes belong"],
+            &["sink.fe: is only valid with sink.type = \"doris\"", "sink.mode: is only valid", "route: is only valid"],
         ),
         (change("\"doris\"", "\"kafka\""), &["sink.type: \"kafka\" is not allowed: \"doris\" | \"jsonl\""]),
-        (change("\"shop.*\"", "\"shop\""), &["source.tables[0]: \"shop\" is not db.table"]),
-        (change("\"ods.orders_log\"", "\"{dbs}.x\""), &["route[0].to: only {db} and {table} may stand in braces"]),
+        (change("\"shop.*\"", "\"shop\""), &["source.tables[0]: \"shop\" is not of the form db.table"]),
+        (
+            change("\"ods.orders_log\"", "\"{dbs}.x\""),
+            &["route[0].to: only the placeholders {db} and {table} are supported"],
+        ),
         (change("name = \"shop\"", "name = \"my shop\""), &["name: \"my shop\" is not allowed"]),
         (
             change("tables =", "start = \"earliest\"\ntables ="),
-            &["source.start: is allowed with snapshot.mode = \"never\" only"],
+            &["source.start: is only valid with snapshot.mode = \"never\""],
         ),
         (change("tables =", "ssl_mode = \"verify-ca\"\ntables ="), &["source.ssl_ca: is missing"]),
         (
@@ -184,27 +190,27 @@ fn each_mistake_is_named_with_its_key_and_the_way_out() {
             &["source.compression: \"zst\" is not allowed: \"none\" | \"zlib\" | \"zstd\"; did you mean \"zstd\"?"],
         ),
         (change("tables =", "ssl_mode = \"verify-identity\"\ntables ="), &["source.ssl_ca: is missing"]),
-        (change("tables =", "socket = \"/x\"\ntables ="), &["source.socket: cannot stand beside source.url"]),
+        (change("tables =", "socket = \"/x\"\ntables ="), &["source.socket: cannot be used together with source.url"]),
         (change("http://127.0.0.1:8030", "127.0.0.1:8030"), &["sink.fe[0]: must be of the form http://host:8030"]),
         (change("be = []", "be = \"x\""), &["sink.be: must be an array of strings, not a string"]),
         (change("[sink]", "[sink"), &["shop.toml: line 12, column"]),
         (
             change("workers = 4", "rows_per_second = -1"),
-            &["snapshot.rows_per_second: -1 is not allowed: a whole number from 0 to 4294967295"],
+            &["snapshot.rows_per_second: -1 is not allowed: use a whole number from 0 to 4294967295"],
         ),
         (
             change("[state]", "[[table]]\nwere = \"x\"\nkey = []\n[state]"),
             &[
                 "table[0].match: is missing",
                 "table[0].were: unknown key; did you mean \"where\"?",
-                "table[0].key: must name columns",
+                "table[0].key: must list column names",
             ],
         ),
         (
             change("[state]", "[[table]]\nmatch = \"shop\"\nwhere = \"a; b\"\nmode = \"apend\"\n[state]"),
             &[
-                "table[0].match: \"shop\" is not db.table",
-                "table[0].where: must be one condition in SQL",
+                "table[0].match: \"shop\" is not of the form db.table",
+                "table[0].where: must be one SQL condition",
                 "table[0].mode: \"apend\" is not allowed: \"upsert\" | \"append\"; did you mean \"append\"?",
             ],
         ),
@@ -241,7 +247,7 @@ fn table_sections_say_what_holds_for_single_tables() {
     assert_eq!(config.routes.targets("shop", "items", case)[0].mode, TableMode::Append);
     assert_eq!(config.snapshot.rows_per_second, 0);
     let lines = SMALL.replace("[state]", "[[table]]\nmatch = \"a.b\"\nmode = \"upsert\"\n[state]");
-    assert!(refused(&lines).contains("table[0].mode: belongs to sink.type = \"doris\""));
+    assert!(refused(&lines).contains("table[0].mode: is only valid with sink.type = \"doris\""));
 }
 
 #[test]
@@ -289,25 +295,25 @@ fn one_database_may_be_atomic() {
     for (text, want) in [
         (
             format!("{EXAMPLE}\n{one}[[database]]\nname = \"dw\"\natomic = true"),
-            "database[1].atomic: \"ods\" is atomic already, and a transaction of Doris is of one database: let another pipeline \
-             fill \"dw\"",
+            "database[1].atomic: \"ods\" is already atomic, and a Doris transaction cannot span databases: use a \
+             separate pipeline for \"dw\"",
         ),
-        (format!("{EXAMPLE}\n{one}{one}"), "database[1].name: is that of another [[database]]"),
+        (format!("{EXAMPLE}\n{one}{one}"), "database[1].name: is already used by another [[database]]"),
         (format!("{EXAMPLE}\n[[database]]\natomic = true"), "database[0].name: is missing"),
         (format!("{EXAMPLE}\n[[database]]\nname = \"ods\"\natomc = true"), "did you mean \"atomic\"?"),
         (
             format!("{EXAMPLE}\n{one}").replace("exactly-once", "label"),
-            "database[0].atomic: needs sink.delivery = \"exactly-once\"",
+            "database[0].atomic: requires sink.delivery = \"exactly-once\"",
         ),
         (
             format!("{EXAMPLE}\n{one}").replace("exactly-once\"", "at-least-once\"\nallow_duplicates = true"),
-            "database[0].atomic: needs sink.delivery = \"exactly-once\"",
+            "database[0].atomic: requires sink.delivery = \"exactly-once\"",
         ),
         (
             format!("{EXAMPLE}\n{one}").replace("\"exact\"", "\"skip\"\nallow_duplicates = true"),
-            "database[0].atomic: needs snapshot.backfill = \"exact\"",
+            "database[0].atomic: requires snapshot.backfill = \"exact\"",
         ),
-        (format!("{SMALL}\n{one}"), "database[0]: belongs to sink.type = \"doris\""),
+        (format!("{SMALL}\n{one}"), "database[0]: is only valid with sink.type = \"doris\""),
     ] {
         let got = refused(&text);
         assert!(got.contains(want), "{want}\n{got}");

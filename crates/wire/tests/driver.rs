@@ -141,7 +141,7 @@ async fn a_stream_cut_at_any_byte_is_an_error_and_never_an_end() {
         let e = result.unwrap_err();
         assert!(e.is_transport() && e.is_retryable() && !e.is_connect(), "{cut}: {e}");
         assert!(!c.is_usable());
-        assert!(c.ping().await.unwrap_err().to_string().contains("open a new one"));
+        assert!(c.ping().await.unwrap_err().to_string().contains("open a new connection"));
     }
 }
 
@@ -270,7 +270,7 @@ async fn silence_is_told_after_the_read_timeout() {
     let (c, ()) = tokio::join!(Connection::login(client, &patient, false), s.login());
     let e = c.unwrap().execute("SELECT SLEEP(100)").await.unwrap_err();
     assert!(e.is_transport() && e.is_retryable(), "{e}");
-    assert!(e.to_string().contains("nothing came for 0.050 s"), "{e}");
+    assert!(e.to_string().contains("timed out after 0.050 s"), "{e}");
     drop(s);
 }
 
@@ -308,7 +308,7 @@ async fn a_row_over_the_cap_is_refused() {
         s.send_all(&server::result_set(&["b"], [[Some(vec![7; 10_001])]])).await;
     });
     let e = c.query_all("SELECT b").await.unwrap_err();
-    assert!(e.to_string().contains("over its limit of 10000 bytes"), "{e}");
+    assert!(e.to_string().contains("exceeds the limit of 10000 bytes"), "{e}");
     assert!(!c.is_usable());
     server.await.unwrap();
 }

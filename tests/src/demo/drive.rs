@@ -527,13 +527,9 @@ mod tests {
     #[test]
     fn the_log_tells_which_tables_are_live() {
         for (log, tables, all) in [
-            ("INFO running era=1 tables=3 live=2\n", &[][..], false),
-            ("INFO x: running era=1 tables=3 live=3\n", &[], true),
-            (
-                "INFO x: \u{1b}[3mrunning\u{1b}[0m era=1 \u{1b}[3mtables\u{1b}[0m\u{1b}[2m=\u{1b}[0m3 live=3\n",
-                &[],
-                true,
-            ),
+            ("INFO running tables=3 live=2\n", &[][..], false),
+            ("INFO x: running tables=3 live=3\n", &[], true),
+            ("INFO x: \u{1b}[3mrunning\u{1b}[0m \u{1b}[3mtables\u{1b}[0m\u{1b}[2m=\u{1b}[0m3 live=3\n", &[], true),
             (
                 "INFO table is live table=\"shop.stock\"\nINFO table is live table=\"shop.orders\"\n",
                 &["stock", "orders"],

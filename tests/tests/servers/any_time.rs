@@ -103,9 +103,9 @@ fn what_a_table_section_says_holds_for_snapshot_stream_and_target() {
     for (from, to, want) in [
         ("\"Secret\"", "\"id\"", "the key column \"id\" cannot be excluded"),
         ("\"Secret\"", "\"secrets\"", "has no column \"secrets\""),
-        ("\"code\", \"lang\"", "\"code\"", "is neither the primary key nor a unique index"),
-        ("\"code\", \"lang\"", "\"id\"", "was captured with the key (lang, code), and [[table]] asks for (id)"),
-        ("kept % 2", "kapt % 2", "where: the source refuses the condition"),
+        ("\"code\", \"lang\"", "\"code\"", "is neither the primary key nor a visible unique index"),
+        ("\"code\", \"lang\"", "\"id\"", "was captured with the key (lang, code), but [[table]] now specifies (id)"),
+        ("kept % 2", "kapt % 2", "where: the source rejected the condition"),
     ] {
         assert!(good.contains(from), "{from}");
         rig.top = good.replacen(from, to, 1);
@@ -138,17 +138,17 @@ fn the_speed_of_a_snapshot_changes_while_it_runs_and_status_follows() {
     wait("a row", &mut engine, || rig.row_count("log_any2", "t") > 0);
     assert_eq!(states(&rig)["any2.t"], "snapshot");
     let output = command(&rig, &["set", "workers=2", "rows_per_second=7"]);
-    assert!(output.stdout.contains("2 reader(s), 7 rows in a second"), "{}{}", output.stdout, output.stderr);
+    assert!(output.stdout.contains("2 readers, at most 7 rows/s"), "{}{}", output.stdout, output.stderr);
     let text = done(&rig, &["status"]);
-    assert!(text.contains("pipeline rig: running") && text.contains("readers  2, rows in a second: 7"), "{text}");
+    assert!(text.contains("pipeline rig: running") && text.contains("readers  2, rows per second: 7"), "{text}");
     done(&rig, &["set", "rows_per_second=0"]);
     wait("a live table", &mut engine, || states(&rig)["any2.t"] == "live");
     stop(engine);
     rig.assert_exact(&endpoint, "any2", &["t"]);
     let text = done(&rig, &["status"]);
-    assert!(text.contains("no engine runs") && text.contains("any2.t  live"), "{text}");
+    assert!(text.contains("not running; showing the stored state") && text.contains("any2.t  live"), "{text}");
     let output = command(&rig, &["set", "workers=1"]);
-    assert!(output.exit.code == 2 && output.stderr.contains("no engine runs"), "{}", output.stderr);
+    assert!(output.exit.code == 2 && output.stderr.contains("the pipeline is not running"), "{}", output.stderr);
 }
 
 #[test]
@@ -171,7 +171,10 @@ fn tables_are_read_again_beside_the_stream_and_after_it() {
     wait("an engine", &mut engine, || command(&rig, &["status"]).stdout.contains("running"));
     for (args, want) in [
         (&["resync", "any3.orders", "any3.stock"][..], "any3.stock: its append target log_any3.stock"),
-        (&["resync", "any3.order"], "any3.order is not captured; captured are: any3.events, any3.orders, any3.stock"),
+        (
+            &["resync", "any3.order"],
+            "any3.order is not captured. The captured tables are: any3.events, any3.orders, any3.stock",
+        ),
     ] {
         let output = command(&rig, args);
         assert!(output.exit.code == 2 && output.stderr.contains(want), "{}", output.stderr);
@@ -185,7 +188,7 @@ fn tables_are_read_again_beside_the_stream_and_after_it() {
     stop(engine);
     // Without an engine the request is kept.
     let text = done(&rig, &["resync", "--truncate", "any3.events"]);
-    assert!(text.contains("when an engine starts"), "{text}");
+    assert!(text.contains("at the next start"), "{text}");
     assert_eq!(states(&rig)["any3.events"], "requested");
     let output = rig.run_well();
     assert!(output.stderr.contains("emptied") && !output.stderr.contains("ERROR"), "{}", output.stderr);
@@ -236,7 +239,7 @@ fn tables_come_and_go_without_a_restart_of_the_stream() {
     // At a restart new tables are added too, and one that cannot be captured does not keep the others from running.
     server.sql("CREATE TABLE any4.while_down (id INT PRIMARY KEY); INSERT INTO any4.while_down VALUES (7)");
     let output = rig.run();
-    assert!(output.exit.code == 1 && output.stderr.contains("cannot be captured: any4.floats"), "{}", output.stderr);
+    assert!(output.exit.code == 1 && output.stderr.contains("1 skipped table: any4.floats"), "{}", output.stderr);
     rig.tables.push("!any4.floats".to_owned());
     let all = ["t", "plain", "likened", "selected", "moved", "nokey", "while_down"];
     rig.assert_exact(&endpoint, "any4", &all);
@@ -272,7 +275,7 @@ fn a_quarantined_target_is_taken_back_by_a_resync() {
     let mut engine = rig.spawn();
     engine.wait_for_log("the stream", PATIENCE, |log| log.contains("running"));
     done(&rig, &["resync", "--truncate", "any6.a"]);
-    engine.wait_for_log("the target", PATIENCE, |log| log.contains("taken back from quarantine"));
+    engine.wait_for_log("the target", PATIENCE, |log| log.contains("released from quarantine"));
     wait("live tables", &mut engine, || {
         let output = command(&rig, &["status"]);
         output.exit.success() && output.stdout.contains("any6.a  live") && !output.stdout.contains("quarantined")
@@ -330,7 +333,7 @@ fn killed_while_tables_are_added_and_read_again() {
         let log = engine.stderr();
         emptied += log.matches("emptied").count();
         added += log.matches("added").count();
-        again += log.matches("reading the table again").count();
+        again += log.matches("resync started").count();
     }
     writers.stop();
     rig.run_well();

@@ -189,7 +189,11 @@ fn a_server_without_tls_and_with_settings_that_will_not_do() {
     rig.assert_exact(&server.endpoint(), "bi_set", &["t"]);
     // A pipeline that began with GTIDs has no place in a log.
     server.sql("SET GLOBAL gtid_mode = ON_PERMISSIVE");
-    says(&run(&rig, &plain), STOPPED, &["this pipeline began with gtid_mode=ON", "resync -c FILE --all --truncate"]);
+    says(
+        &run(&rig, &plain),
+        STOPPED,
+        &["this pipeline was started with gtid_mode=ON", "resync -c FILE --all --truncate"],
+    );
     rig.begin_anew();
     server.sql("INSERT INTO bi_set.t VALUES (3, 30)");
     mended(&rig, &server, "bi_set", &["t"]);
@@ -298,7 +302,7 @@ fn tables_that_cannot_be_captured() {
     for (tables, words) in [
         (
             &["bi_tab.t", "bi_tab.tt"][..],
-            &["bi_tab.tt", "does not exist", "create it, correct the name, or GRANT SELECT"][..],
+            &["bi_tab.tt", "does not exist", "Create the table, correct the name, or GRANT SELECT"][..],
         ),
         (&["bi_tab.x*"], &["no table to capture"]),
         (&["bi_tab.t", "!bi_tab.*"], &["no table to capture", "exclusions"]),
@@ -401,7 +405,11 @@ fn doris_refuses() {
     }
     rig.sink = "on_existing = \"keep\"".to_owned();
     let output = rig.run_well();
-    assert!(output.stderr.contains("WARN") && output.stderr.contains("no longer has stay"), "{}", output.stderr);
+    assert!(
+        output.stderr.contains("WARN") && output.stderr.contains("in the source stay in Doris"),
+        "{}",
+        output.stderr
+    );
     let differences = rig.upsert_differences(&server.endpoint(), "bi_doris", "t");
     assert_eq!(differences, ["[Some(\"2\")] is too much"], "what was kept, and nothing else");
     server.sql("UPDATE bi_doris.t SET v = 31 WHERE id = 3");
@@ -519,7 +527,7 @@ fn two_engines_with_one_identity() {
     first.wait_for_log("its start", PATIENCE / 4, |log| log.contains("running"));
     let mut second = two.spawn(Some(&config), &["run"]).unwrap();
     second.wait_for_log("its start", PATIENCE / 4, |log| log.contains("running"));
-    let named = |log: &str| log.contains("another replica uses the same server_id or uuid");
+    let named = |log: &str| log.contains("another replica uses the same server_id or UUID");
     let deadline = Instant::now() + PATIENCE / 4;
     let mut id = 10;
     while !named(&first.stderr()) && !named(&second.stderr()) {

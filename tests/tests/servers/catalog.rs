@@ -62,7 +62,7 @@ async fn the_catalog_says_what_the_log_says() {
     let mut connection = connect(server).await;
     let patterns = TablePatterns::parse(&["catalog_types.*"]).unwrap();
     let found = catalog::read(&mut connection, &patterns).await.unwrap();
-    assert_eq!(found.warnings, ["\"catalog_types.*\": 1 view(s) or sequence(s) are left out"]);
+    assert_eq!(found.warnings, ["\"catalog_types.*\": skipped 1 view or sequence"]);
     let names: Vec<&str> = found.tables.iter().map(|t| t.schema.table.as_str()).collect();
     assert_eq!(names, ["gipk", "prefix", "t"]);
     for table in [&found.tables[0], &found.tables[2]] {
@@ -76,7 +76,7 @@ async fn the_catalog_says_what_the_log_says() {
     }
     assert_eq!(found.tables[0].schema.columns[0].name, "my_row_id");
     let refused = found.tables[1].key_codec(&found.collations).unwrap_err().to_string();
-    assert!(refused.starts_with("catalog_types.prefix: key column a is only in the key with"), "{refused}");
+    assert!(refused.starts_with("catalog_types.prefix: key column a is indexed only by a prefix"), "{refused}");
 }
 
 #[test]
@@ -87,7 +87,7 @@ async fn what_is_not_there_is_named() {
     let patterns = TablePatterns::parse(&["catalog_missing.a", "catalog_missing.b", "catalog_none.*"]).unwrap();
     let e = catalog::read(&mut connection, &patterns).await.unwrap_err();
     assert_eq!(e.problems().len(), 1, "{e}");
-    assert!(e.problems()[0].contains("the table catalog_missing.b does not exist"), "{e}");
+    assert!(e.problems()[0].contains("table catalog_missing.b does not exist"), "{e}");
     let none = TablePatterns::parse(&["catalog_none.*"]).unwrap();
     let e = catalog::read(&mut connection, &none).await.unwrap_err();
     assert!(e.problems()[0].contains("no table to capture"), "{e}");

@@ -56,8 +56,13 @@ fn a_good_source_is_described() {
     );
     let output = check(&jsonl(&server.url("repl"), "\"check_good.*\", \"check_none.*\""));
     assert_eq!(output.exit.code, 0, "{output:?}");
-    let wants =
-        ["MySQL 9.7", "as 'repl'@'%'", "2 table(s)", "JSON lines to stdout", "no table matches \"check_none.*\""];
+    let wants = [
+        "MySQL 9.7",
+        "as 'repl'@'%'",
+        "2 tables",
+        "JSON Lines to standard output",
+        "no table matches \"check_none.*\"",
+    ];
     for want in wants {
         assert!(output.stdout.contains(want), "{want} in {output:?}");
     }
@@ -95,10 +100,10 @@ fn what_is_written_as_other_programs_want_it_is_named() {
     );
     let (url, port) = (server.url("repl"), server.port());
     for (tables, want) in [
-        ("\"`check_habits`.`t`\"", "names are written without quotes: \"check_habits.t\""),
-        ("\"check_habits\\\\..*\"", "no regular expressions"),
-        ("\"check_habits.%\"", "patterns know * and ?, not % and _"),
-        ("\"Check_Habits.T\"", "but check_habits.t: this server's names are case-sensitive"),
+        ("\"`check_habits`.`t`\"", "write names without quotes: \"check_habits.t\""),
+        ("\"check_habits\\\\..*\"", "not regular expressions"),
+        ("\"check_habits.%\"", "patterns use the wildcards * and ?, not % and _"),
+        ("\"Check_Habits.T\"", "but check_habits.t does; table names are case-sensitive"),
     ] {
         let output = check(&jsonl(&url, tables));
         refused(&output, &[want]);
@@ -107,7 +112,7 @@ fn what_is_written_as_other_programs_want_it_is_named() {
     let login = |password: &str| {
         check(&jsonl(&format!("mysql://check_habits:{password}@127.0.0.1:{port}"), "\"check_habits.t\""))
     };
-    refused(&login("a%25b"), &["write each of its % as %25"]);
+    refused(&login("a%25b"), &["write each % as %25"]);
     refused(&login("a%2525b%0A"), &["line break"]);
     assert_eq!(login("a%2525b").exit.code, 0);
     // As a variable that holds the port is put in.
@@ -150,7 +155,7 @@ fn missing_grants_are_named_with_the_statement_to_run() {
     );
     refused(
         &check(&jsonl(&url("half"), "\"check_grants.a\", \"check_grants.b\"")),
-        &["the table check_grants.b does not exist, or this user may not see it"],
+        &["table check_grants.b does not exist, or the user has no privileges on it"],
     );
     refused(&check(&jsonl(&url("half"), "\"check_grants.a\"")), &["GRANT SELECT ON `check_grants`.`a` TO 'half'"]);
     let output = check(&jsonl(&url("rich"), "\"check_grants.*\""));
@@ -171,9 +176,9 @@ fn settings_that_will_not_do_are_named_all_at_once() {
         &[
             "SET PERSIST binlog_format = 'ROW'",
             "SET PERSIST binlog_row_image = 'FULL'",
-            "d.c is read in one piece, as no key leads through it: 'repl'@'%' lacks LOCK TABLES on `d`.*",
-            "d.m has the engine MyISAM",
-            "d.n is read in one piece",
+            "d.c has no usable key and needs a full table scan: 'repl'@'%' lacks LOCK TABLES on `d`.*",
+            "d.m uses the storage engine MyISAM",
+            "d.n has no usable key",
         ],
     );
     server.stop().unwrap();
@@ -201,13 +206,13 @@ fn what_may_surprise_is_told() {
     let output = check(&config);
     assert_eq!(output.exit.code, 0, "{output:?}");
     let wants = [
-        "log_replica_updates = OFF on the source: if it becomes a replica",
-        "1 session(s) of the source have binlog_format = MIXED",
-        "may set binlog_format for their sessions",
+        "log_replica_updates = OFF on the source: if it is or becomes a replica",
+        "1 session on the source has binlog_format = MIXED",
+        "can set binlog_format for their sessions",
         "'app'@'%'",
         "pt-online-schema-change seems to be changing d.t (pt_osc_d_t_ins)",
         "gh-ost seems to be changing d.u (_u_gho)",
-        "keeps its binary logs for 300 s only (binlog_expire_logs_seconds), and the snapshot may take longer (about 10 min",
+        "keeps binlogs for only 300 s (binlog_expire_logs_seconds), but the snapshot may take longer (about 10 min",
     ];
     for want in wants {
         assert!(output.stdout.contains(want), "{want:?} is missing in:\n{}", output.stdout);
@@ -219,9 +224,9 @@ fn what_may_surprise_is_told() {
     let output = home.finish(Some(&run), &["run", "--until", "current"], LIMIT);
     assert_eq!(output.exit.code, 0, "{output:?}");
     assert!(output.stderr.contains("gh-ost seems to be changing d.u"), "{output:?}");
-    assert!(output.stderr.contains("300 s only (binlog_expire_logs_seconds): a longer pause"), "{output:?}");
+    assert!(output.stderr.contains("only 300 s (binlog_expire_logs_seconds): after a longer pause"), "{output:?}");
     server.sql("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1");
-    refused(&check(&config), &["the source is a replica, and log_replica_updates = OFF"]);
+    refused(&check(&config), &["the source is a replica with log_replica_updates = OFF"]);
 }
 
 #[test]
@@ -277,17 +282,17 @@ async fn a_database_that_cannot_be_atomic_is_refused() {
     let none: &[&str] = &[];
     for (options, name, wants) in [
         (SimOptions::profile(Profile::V3_0), "check_atomic", none),
-        (SimOptions::profile(Profile::V3_0), "other", &["no target lies in it"]),
+        (SimOptions::profile(Profile::V3_0), "other", &["it contains no targets"]),
         (
             SimOptions::profile(Profile::V2_1),
             "check_atomic",
-            &["need Doris 3.0 or later, and this is Doris version doris-2.1"],
+            &["require Doris 3.0 or later, but this is Doris version doris-2.1"],
         ),
         // Without `atomic` the next thing would be in the way.
         (
             SimOptions::profile(Profile::Cloud),
             "check_atomic",
-            &["clusters with storage and compute apart", "set sink.delivery = \"label\""],
+            &["decoupled mode does not support transactions", "Set sink.delivery = \"label\""],
         ),
     ] {
         let sim = DorisSim::start(options).await.unwrap();

@@ -199,7 +199,7 @@ fn an_emptied_state_file_is_told_by_the_targets() {
     std::fs::write(&file, b"").unwrap();
     p.rig.sink = "on_existing = \"keep\"".to_owned();
     for _ in 0..2 {
-        p.refused(2, "had no byte");
+        p.refused(2, "was empty, but");
     }
     p.assert_right();
     p.rig.sink = "on_existing = \"truncate\"".to_owned();
@@ -242,7 +242,7 @@ fn two_engines(database: &'static str, mode: &'static str, set: impl FnOnce(&mut
         }
         let log = second.stderr();
         assert!(log.contains("taken this pipeline over") || log.contains("old copy"), "{log}");
-        while !running.stderr().contains("running era=") {
+        while !running.stderr().contains("running tables=") {
             // A successor that has stopped the other one may find that it was too late.
             if running.try_wait().unwrap().is_some() {
                 assert!(running.stderr().contains("old copy"), "{}", running.stderr());
@@ -300,7 +300,12 @@ fn without_marks_rows_tell() {
         p.sql("UPDATE t SET n = 10");
         let output = p.command(&["run", "--until", "current"]);
         assert!(output.exit.success(), "{}", output.stderr);
-        assert_eq!(output.stderr.matches("no mark says").count(), 1, "{}", output.stderr);
+        assert_eq!(
+            output.stderr.matches("cannot record which process owns the pipeline").count(),
+            1,
+            "{}",
+            output.stderr
+        );
         let old = p.copy("old");
         for n in 20..23 {
             p.sql(&format!("UPDATE t SET n = {n} WHERE id = 2"));

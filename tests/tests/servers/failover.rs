@@ -76,7 +76,7 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
     promote(&second);
     workload.run(&second.endpoint(), 100).unwrap();
     let writers = workload.start(&second.endpoint(), Some(300.0));
-    engine.wait_for_log("another server", PATIENCE / 4, |log| log.contains("the source is another server now"));
+    engine.wait_for_log("another server", PATIENCE / 4, |log| log.contains("the source is now a different server"));
     engine.wait_for_log("live tables", PATIENCE / 4, |log| log.contains("every table is live"));
     let (mut workload, _) = writers.stop();
     engine.sigterm().unwrap();
@@ -103,7 +103,7 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
     let output = rig.run();
     assert_eq!(output.exit.code, 3, "{}", output.stderr);
     for part in
-        [lost.as_str(), "lacks transactions that were replicated already", &format!("127.0.0.1:{}", first.port())]
+        [lost.as_str(), "lacks transactions that were already replicated", &format!("127.0.0.1:{}", first.port())]
     {
         assert!(output.stderr.contains(part), "{part:?} is not in\n{}", output.stderr);
     }

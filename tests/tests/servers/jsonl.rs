@@ -255,7 +255,7 @@ fn a_reader_that_goes_away_ends_the_run_cleanly() {
     let mut log = String::new();
     std::io::Read::read_to_string(&mut engine.stderr.take().unwrap(), &mut log).unwrap();
     assert!(status.code().is_some_and(|code| code <= 1), "{status}\n{log}");
-    assert!(!log.contains("panicked") && log.contains("nobody reads the output any more"), "{log}");
+    assert!(!log.contains("panicked") && log.contains("the reader closed the pipe"), "{log}");
 }
 
 /// What is wrong with the lines of a table; the replay must end at the source.
@@ -384,9 +384,7 @@ fn tables_in_one_piece_come_together() {
     let (stop, writer) = write_on(server, "jl_whole");
     for _ in 0..2 {
         let mut engine = home.spawn(Some(&slow), &["run"]).unwrap();
-        engine.wait_for_log("both tables", PATIENCE / 4, |log| {
-            log.matches("reading the table in one piece").count() == 2
-        });
+        engine.wait_for_log("both tables", PATIENCE / 4, |log| log.matches("starting a full table scan").count() == 2);
         engine.kill9().unwrap();
         let there = std::fs::read_to_string(&path).unwrap();
         assert!(!there.contains("\"table\":\"bag\"") && !there.contains("\"table\":\"pages\""), "{}", engine.stderr());
@@ -473,7 +471,11 @@ fn a_file_that_is_not_ours_is_not_touched() {
     for _ in 0..2 {
         let output = home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
         assert_eq!(output.exit.code, 2, "{}", output.stderr);
-        assert!(output.stderr.contains("out.jsonl is not empty: name another file in sink.path"), "{}", output.stderr);
+        assert!(
+            output.stderr.contains("out.jsonl is not empty: remove it, or set sink.path to another file"),
+            "{}",
+            output.stderr
+        );
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "somebody's\n");
     }
     std::fs::remove_file(&path).unwrap();
@@ -484,7 +486,7 @@ fn a_file_that_is_not_ours_is_not_touched() {
     std::fs::write(&path, "").unwrap();
     let output = home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
     assert_eq!(output.exit.code, 3, "{}", output.stderr);
-    assert!(output.stderr.contains("bring it back, or read every table again"), "{}", output.stderr);
+    assert!(output.stderr.contains("restore the file, or resync all tables"), "{}", output.stderr);
 
     // The way on that it names, which is there for all tables or none.
     let output = home.finish(Some(&config), &["resync", "--truncate", "jl_file.t"], PATIENCE);
@@ -540,6 +542,10 @@ fn an_old_copy_of_the_state_and_its_file() {
     assert!(run(&["run", "--until", "current"]).exit.success());
     copy("old", "state");
     let output = run(&["run", "--until", "current"]);
-    assert!(!output.exit.success() && output.stderr.contains("begun anew"), "{}", output.stderr);
+    assert!(
+        !output.exit.success() && output.stderr.contains("was rewritten after this state was saved"),
+        "{}",
+        output.stderr
+    );
     assert_eq!(ids(), [1, 2, 3, 4]);
 }

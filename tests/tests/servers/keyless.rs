@@ -114,7 +114,7 @@ fn replicate(server: &Server, database: &str, xa: bool) {
     let mut open = server.session().unwrap();
     open.sql(&format!("BEGIN; INSERT INTO `{database}`.bag VALUES (100, 100, 'open')")).unwrap();
     let mut engine = rig.spawn();
-    engine.wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("a transaction that stays open"));
+    engine.wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("blocks its full table scan"));
     let (up, log) = (format!("up_{database}"), format!("log_{database}"));
     wait("rows of the other tables", &mut engine, || {
         rig.row_count(&log, "keyed") > 0 && rig.row_count(&up, "pages") > 0
@@ -126,7 +126,7 @@ fn replicate(server: &Server, database: &str, xa: bool) {
             "XA START 'keyless'; INSERT INTO `{database}`.bag VALUES (101, 101, 'xa'); XA END 'keyless'; XA PREPARE 'keyless'"
         ));
         open.sql("COMMIT").unwrap();
-        let tries = |log: &str| log.matches("a transaction that stays open").count();
+        let tries = |log: &str| log.matches("blocks its full table scan").count();
         let before = tries(&engine.stderr());
         // The first of these may have begun before the COMMIT.
         engine.wait_for_log("two more tries", PATIENCE / 4, |log| tries(log) >= before + 2);
@@ -304,7 +304,7 @@ fn keys_that_cannot_be_walked() {
     let rig = rig(server, "keyless_odd", &["fl"]);
     let output = rig.run_well();
     // Two ways lead through one of them.
-    assert!(!output.stderr.contains("reading the table in one piece table=keyless_odd.better"), "{}", output.stderr);
+    assert!(!output.stderr.contains("has no usable key table=keyless_odd.better"), "{}", output.stderr);
     assert!(output.stderr.contains("keyless_odd.two"), "{}", output.stderr);
     for table in tables.iter().map(String::as_str).chain(["fl"]) {
         let other = if table.starts_with("te") || table.starts_with('u') { "CONCAT(UPPER(k), 'x')" } else { "k" };
@@ -320,7 +320,7 @@ fn keys_that_cannot_be_walked() {
     server.sql("USE keyless_odd; INSERT INTO bl VALUES (REPEAT(0xAB, 32767), 9)");
     let output = rig.run();
     assert_eq!(output.exit.code, 1, "{}", output.stderr);
-    assert!(output.stderr.contains("the value is 65534 bytes long, Doris takes 65533"), "{}", output.stderr);
+    assert!(output.stderr.contains("the value is 65534 bytes long, but the limit is 65533"), "{}", output.stderr);
 }
 
 /// Some rows and columns alone, by `[[table]]`; and a target whose rows Doris will not have, which keeps the other one from nothing.
@@ -441,7 +441,7 @@ fn a_table_that_appears_and_what_is_refused() {
     let mut other = self::rig(server, "keyless_new", &["bag", "late"]);
     other.cluster = rig.cluster;
     other.sink = "on_existing = \"keep\"".to_owned();
-    refused(&other, &["keyless_new.bag is read in one piece", "on_existing = \"truncate\""]);
+    refused(&other, &["keyless_new.bag has no usable key", "on_existing = \"truncate\""]);
     // One upsert target is enough to need a key that tells rows apart.
     other.top = String::new();
     refused(&other, &["keyless_new.bag has no primary key", "mode = \"append\""]);

@@ -103,7 +103,7 @@ fn goes_on(pair: &mut Pair<'_>, fault: Fault, killed: bool) {
         assert_eq!(pair.count("slow"), 1);
     }
     engine.wait_for_log("what is not taken", SOON, |log| {
-        log.lines().any(|line| line.contains("Doris does not take a load") && line.contains(&table))
+        log.lines().any(|line| line.contains("Doris does not take loads of this table") && line.contains(&table))
     });
     let status = pair.rig.home.finish(Some(&pair.rig.config()), &["status"], PATIENCE);
     assert!(status.stdout.contains(&format!("Doris does not take loads of {table}")), "{}", status.stdout);
@@ -112,14 +112,14 @@ fn goes_on(pair: &mut Pair<'_>, fault: Fault, killed: bool) {
         engine = pair.spawn();
         pair.write();
         pair.wait_for(&mut engine, "fast", SOON);
-        engine.wait_for_log("that it goes on", SOON, |log| log.contains("the epoch goes on without this table"));
+        engine.wait_for_log("that it goes on", SOON, |log| log.contains("closing the epoch without this table"));
     }
     // A stop does not wait for it.
     let asked = Instant::now();
     engine.sigterm().unwrap();
     let output = engine.finish(PATIENCE);
     assert!(output.exit.success() && asked.elapsed() < SOON, "{:?} {}", asked.elapsed(), output.stderr);
-    assert!(output.stderr.contains("those that are left come at the next start"), "{}", output.stderr);
+    assert!(output.stderr.contains("the next start sends the rest"), "{}", output.stderr);
     // When the trouble is over while it runs, what waited comes.
     if !killed {
         pair.rig.sim().clear_knobs();

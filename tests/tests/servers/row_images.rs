@@ -181,7 +181,7 @@ fn what_cannot_be_completed_stops_by_name() {
     let mut rig = Rig::new(server, &["ri_stop.*"]);
     let output = rig.run();
     assert_eq!(output.exit.code, 2, "{}", output.stderr);
-    assert!(output.stderr.contains("where every change is kept (ri_stop.t"), "{}", output.stderr);
+    assert!(output.stderr.contains("or JSON Lines output (ri_stop.t"), "{}", output.stderr);
     server.sql("SET GLOBAL binlog_row_image = 'FULL'");
     rig.run_well();
     server.sql("USE ri_stop; SET SESSION binlog_row_image = 'MINIMAL'; INSERT INTO t (id, v) VALUES (3, 3); DELETE FROM t WHERE id = 3");
@@ -189,10 +189,15 @@ fn what_cannot_be_completed_stops_by_name() {
     server.sql("SET GLOBAL binlog_row_image = 'MINIMAL'");
 
     for (statement, words) in [
-        ("UPDATE t SET id = 9 WHERE id = 1", &["ri_stop.t", "key was changed", "binlog_row_image = FULL"][..]),
+        ("UPDATE t SET id = 9 WHERE id = 1", &["ri_stop.t", "changed a row's key", "binlog_row_image = FULL"][..]),
         (
             "SET SESSION binlog_row_value_options = 'PARTIAL_JSON'; UPDATE t SET j = JSON_SET(j, '$.a', 2) WHERE id = 1",
-            &["ri_stop.t", "difference", "before image does not have it", "binlog_row_value_options = ''"],
+            &[
+                "ri_stop.t",
+                "partial JSON update",
+                "before image does not contain the column",
+                "binlog_row_value_options = ''",
+            ],
         ),
     ] {
         rig = Rig::new(server, &["ri_stop.*"]);
@@ -236,10 +241,7 @@ fn large_transactions() {
         "USE ri_big; BEGIN; {}; UPDATE t SET a = 'f' WHERE id BETWEEN 20000 AND 20010; COMMIT",
         insert(20_000)
     ));
-    stops(
-        &run(&rig, &config),
-        &["ri_big.t", "one transaction inserts rows and changes rows in part", "sink.flush.bytes"],
-    );
+    stops(&run(&rig, &config), &["ri_big.t", "a transaction with both inserts and partial rows", "sink.flush.bytes"]);
 }
 
 /// MariaDB keeps a unique key over long values as hashes, in a column that its log has and its catalog does not.

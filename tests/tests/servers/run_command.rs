@@ -39,7 +39,7 @@ fn a_run_until_now_ends_with_its_counts() {
     server.sql("UPDATE run_command.t SET v = 'c' WHERE id = 2; DELETE FROM run_command.t WHERE id = 3");
     let output = home.finish(Some(&config), &["run", "--until", "current"], LIMIT);
     assert_eq!(output.exit.code, 0, "{output:?}");
-    assert!(output.stderr.contains("2 change(s) in = 2 emitted"), "{output:?}");
+    assert!(output.stderr.contains("Done: 0 snapshot rows and 2 changes written."), "{output:?}");
     assert_eq!(output.stdout, "");
     let written = std::fs::read_to_string(home.path().join("out.jsonl")).unwrap();
     let ops: Vec<String> = written
@@ -64,7 +64,7 @@ fn what_is_refused_before_any_change_exits_with_2() {
     assert!(
         output
             .stderr
-            .contains("run_refused.t is read in one piece, as no key leads through it: 'repl'@'%' lacks LOCK TABLES"),
+            .contains("run_refused.t has no usable key and needs a full table scan: 'repl'@'%' lacks LOCK TABLES"),
         "{output:?}"
     );
     assert!(!home.path().join("state").exists(), "nothing was changed");
@@ -90,12 +90,15 @@ fn binlog_files_are_counted_and_faults_are_named() {
 fn a_code_is_explained() {
     let home = Home::new().unwrap();
     let one = home.finish(None, &["explain", "E0103"], LIMIT);
-    assert!(one.exit.success() && one.stdout.contains("What to do: `millstream resync"), "{one:?}");
+    assert!(
+        one.exit.success() && one.stdout.contains("What to do: To copy every table again, run `millstream resync"),
+        "{one:?}"
+    );
     let all = home.finish(None, &["explain"], LIMIT);
     assert!(all.exit.success() && all.stdout.lines().count() > 20, "{all:?}");
     let none = home.finish(None, &["explain", "E9999"], LIMIT);
     assert_eq!(
         (none.exit.code, none.stderr.as_str()),
-        (2, "error: there is no code E9999: `millstream explain` lists all\n")
+        (2, "error: unknown error code E9999. Run `millstream explain` to list all codes\n")
     );
 }

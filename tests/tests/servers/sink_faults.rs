@@ -72,7 +72,7 @@ fn a_poisoned_table_is_left_out_and_the_others_go_on() {
     let out = quarantined(&output);
     let names: Vec<&str> = out.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["log_sf_q.dates", "log_sf_q.filtered", "up_sf_q.dates", "up_sf_q.dropped"]);
-    for (word, (name, reason)) in ["id=777", "Reason", "id=777", "gone from Doris"].iter().zip(&out) {
+    for (word, (name, reason)) in ["id=777", "Reason", "id=777", "no longer exists in Doris"].iter().zip(&out) {
         assert!(reason.contains(word), "{name}: {reason}");
         assert!(output.stderr.contains("quarantined") && output.stderr.contains(name), "{}", output.stderr);
     }
@@ -224,7 +224,7 @@ fn versions_are_waited_for_and_segments_halved() {
     sim.set(Knob::always(Fault::TabletError { err: -238, above_rows: 200 }).table("up_sf_v.wide"));
     sim.set(Knob::once(Fault::TabletError { err: -235, above_rows: 0 }).table("log_sf_v.other"));
     let output = rig.run_well();
-    assert!(output.stderr.contains("sending loads of at most"), "{}", output.stderr);
+    assert!(output.stderr.contains("retrying with loads of at most"), "{}", output.stderr);
     rig.assert_exact(&endpoint, "sf_v", &["wide", "other"]);
     // By the stream too: one transaction that is more than such a load takes.
     server.sql("UPDATE sf_v.wide SET v = REPEAT('w', 500)");
@@ -267,7 +267,7 @@ fn delivery_by_label_is_exact_where_two_phases_are_refused() {
     killed_again_and_again(&rig, 5, 5);
     writers.stop();
     let output = rig.run_well();
-    assert!(output.stderr.contains("every load once") && !output.stderr.contains("exactly once"), "{}", output.stderr);
+    assert!(output.stderr.contains("each load once") && !output.stderr.contains("exactly once"), "{}", output.stderr);
     rig.assert_exact(&endpoint, "sf_l", &Workload::TABLES);
     assert_nothing_pending(&rig, &["up_sf_l", "log_sf_l"]);
     let kept = std::fs::read_dir(rig.home.path().join("state/loads")).map_or(0, Iterator::count);
@@ -331,7 +331,7 @@ fn a_column_that_somebody_drops_is_noticed_before_rows_are_shown_without_it() {
         for (table, column) in
             [(format!("up_{database}.dropped"), "`v` INT"), (format!("log_{database}.renamed"), "`v` INT")]
         {
-            let text = format!("{table} has lost the column {column}");
+            let text = format!("{table} is missing the column {column}");
             assert!(output.stderr.contains(&text), "{text}\n{}", output.stderr);
         }
         assert!(output.stderr.contains(&format!("resync -c FILE {database}.renamed")), "{}", output.stderr);

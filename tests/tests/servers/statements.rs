@@ -52,7 +52,7 @@ fn a_schema_change_that_may_not_be_followed_leaves_out_its_own_table_until_that_
     );
     let output = leaves_out(&rig, &[]);
     assert!(
-        output.stderr.contains("st_ddl.scratch") && output.stderr.contains("stay as they are"),
+        output.stderr.contains("st_ddl.scratch") && output.stderr.contains("Its targets are kept"),
         "{}",
         output.stderr
     );
@@ -104,7 +104,7 @@ fn a_table_that_is_dropped_or_altered_while_it_is_read_stops_no_other() {
     rig.wait_for_rows(&mut engine, "log_st_read", "a", 9001);
     engine.sigterm().unwrap();
     let output = engine.finish(PATIENCE);
-    assert!(output.stderr.contains("st_read.b") && output.stderr.contains("stay as they are"), "{}", output.stderr);
+    assert!(output.stderr.contains("st_read.b") && output.stderr.contains("Its targets are kept"), "{}", output.stderr);
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "st_read", &["a"]);
     rig.assert_upsert_equal(&server.endpoint(), "st_read", &["c"]);
@@ -130,7 +130,7 @@ fn statements_elsewhere(server: &Server, database: &str) {
     ));
     server.sql(&format!("INSERT INTO {database}.a VALUES (2, 2)"));
     let output = leaves_out(&rig, &[]);
-    assert!(!output.stderr.contains("may not see"), "{}", output.stderr);
+    assert!(!output.stderr.contains("cannot see"), "{}", output.stderr);
     rig.assert_exact(&endpoint, database, &["a", "b"]);
     session("INSERT INTO jobs VALUES (7)");
     server.sql(&format!("INSERT INTO {database}.a VALUES (3, 3)"));
@@ -218,7 +218,7 @@ fn tables_that_are_there_and_not_followed_are_named() {
     assert_eq!(output.exit.code, 1, "{}", output.stderr);
     for words in [
         "GRANT SELECT ON `st_seen`.`hidden`",
-        "st_seen.kept is SYSTEM VERSIONED, and its history is kept by transactions",
+        "st_seen.kept is SYSTEM VERSIONED and cannot be replicated: it uses transaction-based versioning",
     ] {
         assert!(output.stderr.contains(words), "{words}: {}", output.stderr);
     }
@@ -254,7 +254,7 @@ fn a_snapshot_goes_on_with_few_connections_and_where_few_rows_are_wanted() {
     rig.top = "[[table]]\nmatch = \"st_few.c\"\nwhere = \"v = 19999 OR v < 3\"".to_owned();
     let output = rig.run_well();
     assert!(output.stderr.contains("the source allows no more connections"), "{}", output.stderr);
-    assert!(output.stderr.matches("read again later").count() < 5, "{}", output.stderr);
+    assert!(output.stderr.matches("cannot read a snapshot chunk").count() < 5, "{}", output.stderr);
     for (table, rows) in [("a", 20000), ("b", 20000), ("c", 3)] {
         assert_eq!(rig.row_count("up_st_few", table), rows, "{table}");
     }

@@ -652,7 +652,7 @@ fn tables_without_a_primary_key() {
     // The index goes: nothing may be matched by it any more.
     session.sql("DROP INDEX `c``ode` ON u").unwrap();
     let output = rig.run_well();
-    assert!(output.stderr.contains("up_va_unique.u is filled anew"), "{}", output.stderr);
+    assert!(output.stderr.contains("up_va_unique.u is being rebuilt"), "{}", output.stderr);
     assert_eq!(rig.row_count("up_va_unique", "u").to_string(), server.value("SELECT COUNT(*) FROM va_unique.u"));
 
     session

@@ -80,7 +80,7 @@ async fn tls_is_verified_when_asked_for_and_never_given_up() {
     // A server without TLS.
     let Some(other) = server::or_skip(Server::start(ServerOptions::new().flag("--tls-version="))) else { return };
     let e = refused(&other.connect_options("admin").ssl_mode(SslMode::Required)).await;
-    assert!(e.is_tls() && e.to_string().contains("offers none"), "{e}");
+    assert!(e.is_tls() && e.to_string().contains("does not support TLS"), "{e}");
     let plain = other.connect_options("admin").allow_public_key_retrieval(true);
     assert!(!Connection::connect(&plain).await.unwrap().tls());
     let ca = other.data_dir().join("ca.pem");

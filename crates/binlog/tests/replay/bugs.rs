@@ -182,7 +182,7 @@ fn rows_need_the_table_as_it_was() {
 fn types_that_are_not_read_are_named() {
     for (ty, meta, name) in [
         (20, &[15, 10, 0][..], "TYPED_ARRAY column"),
-        (0, &[5, 2], "DECIMAL column of before MySQL 5.0"),
+        (0, &[5, 2], "DECIMAL column in the format from before MySQL 5.0"),
         (243, &[], "column type"),
         (200, &[], "column type"),
     ] {

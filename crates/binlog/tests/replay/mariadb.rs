@@ -202,7 +202,7 @@ fn full_metadata_of_mariadb_is_the_catalogs() {
             ("plain", schema) => assert_eq!(schema.unwrap(), catalog("plain")),
             ("old", schema) => {
                 let e = schema.unwrap_err();
-                assert!(e.is_unsupported() && e.to_string().contains("old format without the catalog's word"), "{e}");
+                assert!(e.is_unsupported() && e.to_string().contains("old format whose precision is not known"), "{e}");
             }
             ("packed", schema) => {
                 let schema = schema.unwrap();

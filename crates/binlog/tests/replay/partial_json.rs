@@ -122,7 +122,7 @@ fn without_the_document_the_column_is_named() {
         if after.is_partial() {
             let e = after.complete(&before, &mut Vec::new()).unwrap_err();
             assert!(matches!(e, CompleteError::Absent { column: 1 | 2 }), "{e}");
-            assert!(e.to_string().contains("the before image does not have it"), "{e}");
+            assert!(e.to_string().contains("the before image does not contain the column"), "{e}");
             refused += 1;
         }
     });

@@ -267,7 +267,7 @@ fn the_start_of_encryption_says_nothing_in_a_stream_and_fragments_are_refused_by
     assert!(error.is_unsupported());
     assert_eq!(
         error.to_string(),
-        "PARTIAL_ROW_DATA (172) event ending at log position 0: a row event in fragments \
+        "PARTIAL_ROW_DATA (172) event ending at binlog position 0: a fragmented row event \
          (binlog_row_event_fragment_threshold) is not supported"
     );
 }

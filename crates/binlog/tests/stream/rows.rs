@@ -95,6 +95,6 @@ fn rows_of_5_1_pre_releases_are_refused_by_name() {
     for ty in [20, 21, 22] {
         let error = decode(ty, &[5, 0, 0, 0, 0, 0, 1, 0, 1, 1, 0, 1, 2, 3, 4], |_| ()).unwrap_err();
         assert!(error.is_unsupported());
-        assert!(error.to_string().ends_with("a row event of a 5.1 pre-release is not supported"), "{error}");
+        assert!(error.to_string().ends_with("a row event from a MySQL 5.1 pre-release is not supported"), "{error}");
     }
 }

@@ -88,9 +88,9 @@ fn every_type_code_becomes_its_own_event_or_an_error_with_its_name() {
             (done, expected) => panic!("{name} ({ty}): {done:?}, not {expected:?}"),
         }
     }
-    let old = "a log of MySQL 4 is not supported";
-    let pre_release = "a row event of a 5.1 pre-release is not supported";
-    let fragments = "a row event in fragments (binlog_row_event_fragment_threshold) is not supported";
+    let old = "the MySQL 4 binlog format is not supported";
+    let pre_release = "a row event from a MySQL 5.1 pre-release is not supported";
+    let fragments = "a fragmented row event (binlog_row_event_fragment_threshold) is not supported";
     let expected = [(1, old), (6, old), (7, old), (8, old), (10, old), (12, old)];
     let expected = expected.into_iter().chain([20, 21, 22].map(|ty| (ty, pre_release))).chain([(172, fragments)]);
     assert_eq!(refused, expected.map(|(ty, why)| (ty, why.to_owned())).collect::<Vec<_>>());
@@ -127,7 +127,7 @@ fn events_that_are_left_out_are_so_by_a_rule_with_a_name() {
     for ty in [43, 50, 98, 101, 159, 173, 255] {
         assert_eq!(rule(ty, 0x80, &[1, 2, 3]), Ok("unknown-ignorable"));
         let text =
-            format!("UNKNOWN ({ty}) event ending at log position 0: unknown event type without the IGNORABLE flag");
+            format!("UNKNOWN ({ty}) event ending at binlog position 0: unknown event type without the IGNORABLE flag");
         assert_eq!(rule(ty, 0, &[1, 2, 3]), Err(text));
     }
 }

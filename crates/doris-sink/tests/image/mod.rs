@@ -107,8 +107,11 @@ impl Table {
                 &RowMeta { op: *op, seq: first.seq + i64::from(n), row: first.row + n, ..*first },
             )
         });
-        let absent = "the row image lacks the column; set binlog_row_image = FULL";
-        (self.batch(lines), result.err().map(|e| e.to_string().replace(absent, "the packed value is malformed")))
+        let absent = "the column is missing from the row image; set binlog_row_image = FULL";
+        (
+            self.batch(lines),
+            result.err().map(|e| e.to_string().replace(absent, "the value's binary encoding is malformed")),
+        )
     }
 
     /// Compares a row that is written in pieces, and converted in pieces.

@@ -87,17 +87,17 @@ mod tests {
     }
 
     fn table() -> String {
-        let mut text = "| the transaction of the last record | its label | the position row | all staged rows are there | they are not |\n\
+        let mut text = "| the transaction of the last checkpoint | its label | the position row | all staged rows are there | they are not |\n\
                         |---|---|---|---|---|\n"
             .to_owned();
         for (state, label, other, shown) in [
             ("never began", "free", None, false),
             ("was rolled back, or its session ended", "free", None, false),
-            ("is open: the session of a dead engine is not over", "Prepare", Some(TxnFact::Prepare), false),
+            ("is open: the session of a dead process has not ended", "Prepare", Some(TxnFact::Prepare), false),
             ("is committed, and not visible", "Committed", Some(TxnFact::Committed), false),
             ("is visible", "Visible", Some(TxnFact::Visible), true),
             ("is visible, and its label forgotten", "free", None, true),
-            ("was aborted while we looked", "Aborted", Some(TxnFact::Aborted), false),
+            ("was aborted during the check", "Aborted", Some(TxnFact::Aborted), false),
         ] {
             let row = if shown { "shows the epoch" } else { "shows an earlier one" };
             let [all, wrong] = [Waiting::All, Waiting::Wrong].map(|waiting| way(other, shown, waiting));

@@ -321,7 +321,7 @@ mod tests {
                 for b in &fates {
                     let names = format!("| {mode:?} | {} | {} |", fate_name(*a), fate_name(*b));
                     match planned(mode, [*a, *b]) {
-                        Err(_) => writeln!(text, "{names} stop | stop | (Doris broke its word) | |").unwrap(),
+                        Err(_) => writeln!(text, "{names} stop | stop | (committed out of order) | |").unwrap(),
                         Ok(plan) => {
                             let at = match plan.resume.ahead {
                                 Some(at) if at == place(1) => "the previous state",
@@ -346,10 +346,10 @@ mod tests {
         text
     }
 
-    /// What becomes of a transaction, by the last durable record.
+    /// What becomes of a transaction, depending on the last checkpoint.
     fn restarts() -> String {
         let mut text =
-            "| last durable record | the load | Visible | Committed | PreCommitted | Prepare | Aborted | Gone |\n\
+            "| last checkpoint | the load | Visible | Committed | PreCommitted | Prepare | Aborted | Gone |\n\
              |---|---|---|---|---|---|---|---|\n"
                 .to_owned();
         let mut line = |record: &str, load: &str, decide: &dyn Fn(TxnFact) -> String| {
@@ -374,7 +374,7 @@ mod tests {
         line("not marked", "in it, its table is dropped", &|fact| {
             // The target leaves the record, so its open transactions are leftovers like any other.
             let swept = if is_leftover(fact, true, false) { "abort, " } else { "" };
-            format!("{swept}table left out")
+            format!("{swept}quarantined")
         });
         line("not marked", "of an earlier run, not in it", &swept(false));
         line("any", "of this run", &|fact| if is_leftover(fact, false, false) { "abort" } else { "-" }.to_owned());

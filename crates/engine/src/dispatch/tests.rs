@@ -143,8 +143,12 @@ fn what_the_engine_cannot_follow_stops_it_by_name() {
     for (ty, body, text) in [
         (162, &maria_gtid[..], "a MARIADB_GTID (162) event is not supported"),
         (166, &rows, "WRITE_ROWS_COMPRESSED_V1 (166)"),
-        (20, &rows, "PRE_GA_WRITE_ROWS (20) event ending at log position 200: a row event of a 5.1 pre-release"),
-        (172, &rows, "a row event in fragments (binlog_row_event_fragment_threshold) is not supported"),
+        (
+            20,
+            &rows,
+            "PRE_GA_WRITE_ROWS (20) event ending at binlog position 200: a row event from a MySQL 5.1 pre-release",
+        ),
+        (172, &rows, "a fragmented row event (binlog_row_event_fragment_threshold) is not supported"),
         (60, &rows, "unknown event type without the IGNORABLE flag"),
         (26, &[1, 0, 1, b'x'], "the source reports that events are missing from its binlog (incident 1: \"x\")"),
         (34, &[0; 25], "a transaction without a GTID"),

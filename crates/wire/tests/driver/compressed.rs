@@ -150,6 +150,6 @@ async fn a_server_without_it_is_refused_by_name() {
     });
     let options = options().compression(Compression::Zstd { level: 3 });
     let e = Connection::login(client, &options, false).await.unwrap_err();
-    assert!(e.to_string().contains("offers no zstd"), "{e}");
+    assert!(e.to_string().contains("does not support zstd"), "{e}");
     server.await.unwrap();
 }

@@ -154,7 +154,7 @@ async fn a_cursor_fetches_some_rows_at_a_time() {
     assert!(cursor.next().await.unwrap().is_none());
 
     let mut cursor = c.open_cursor(&statement, &[], 2).await.unwrap();
-    assert!(cursor.next().await.unwrap_err().to_string().contains("neither rows nor their end"));
+    assert!(cursor.next().await.unwrap_err().to_string().contains("neither rows nor an end-of-rows packet"));
 
     let mut cursor = c.open_cursor(&statement, &[], 2).await.unwrap();
     assert_eq!(cursor.next().await.unwrap_err().server_error().unwrap().code, 1317);

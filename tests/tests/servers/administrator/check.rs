@@ -33,18 +33,18 @@ fn the_state_directory_and_its_lock_are_looked_at() {
 fn the_output_file_is_looked_at() {
     let Some((_, rig)) = shop("ad_output") else { return };
     let (config, out) = (to_file(&rig, "out"), rig.home.path().join("out"));
-    refused(&rig, &to_file(&rig, "/dev/null"), &["is no regular file"]);
+    refused(&rig, &to_file(&rig, "/dev/null"), &["is not a regular file"]);
     fs::write(&out, "somebody else's\n").unwrap();
     refused(&rig, &config, &["out is not empty"]);
     fs::remove_file(&out).unwrap();
     says(&rig, &config, RUN, 0, &[]);
-    says(&rig, &config, CHECK, 0, &["is continued"]);
+    says(&rig, &config, CHECK, 0, &["will be resumed"]);
     let held = fs::File::open(&out).unwrap();
     held.lock().unwrap();
-    refused(&rig, &config, &["another millstream writes to it"]);
+    refused(&rig, &config, &["another millstream process is writing to"]);
     held.unlock().unwrap();
     fs::write(&out, "").unwrap();
-    says(&rig, &config, CHECK, 2, &["has 0 bytes", "bring it back"]);
+    says(&rig, &config, CHECK, 2, &["has 0 bytes", "restore the file"]);
 }
 
 /// On MariaDB, where the right to read the log is proven by a dump that would end the engine's.
@@ -63,13 +63,13 @@ fn it_passes_beside_its_own_engine_and_finds_a_log_that_is_gone() {
     rig.wait_for_rows(&mut engine, "up_ad_beside", "t", 3);
     let dump = || server.value("SELECT MAX(id) FROM information_schema.processlist WHERE command = 'Binlog Dump'");
     let before = dump();
-    says(&rig, &rig.config(), CHECK, 0, &["this pipeline's engine is running"]);
+    says(&rig, &rig.config(), CHECK, 0, &["this pipeline is running"]);
     says(&rig, &rig.config().replace("\"rig\"", "\"other\""), CHECK, 2, &["belongs to pipeline \"rig\""]);
     assert_eq!(dump(), before);
     engine.sigterm().unwrap();
     engine.finish(PATIENCE);
 
-    says(&rig, &rig.config(), CHECK, 0, &["is continued"]);
+    says(&rig, &rig.config(), CHECK, 0, &["will be resumed"]);
     server.end_dumps();
     server.sql("RESET MASTER TO 100");
     says(&rig, &rig.config(), CHECK, 2, &["purged", "resync"]);

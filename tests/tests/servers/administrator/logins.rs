@@ -35,7 +35,7 @@ fn passwords_come_from_files_and_one_in_an_open_configuration_is_warned_of() {
     says(&rig, &from("mysql"), CHECK, 0, &[]);
     refused(&rig, &from("gone"), &["source.password_file", "/gone", "No such file"]);
     refused(&rig, &from("/dev/zero"), &["larger than 64KiB"]);
-    refused(&rig, &in_source(&from("mysql"), "password = \"x\""), &["give one of them"]);
+    refused(&rig, &in_source(&from("mysql"), "password = \"x\""), &["set only one of them"]);
 }
 
 #[test]
@@ -54,8 +54,8 @@ fn the_source_is_shown_a_certificate() {
         let with = |cert, key| in_source(&rig.config(), &certificate("ssl", cert, key));
         refused(&rig, &rig.config(), &["REQUIRE X509", "source.ssl_cert"]);
         refused(&rig, &with("stranger.pem", "stranger.key"), &["source.ssl_cert"]);
-        refused(&rig, &with("client.pem", "server.key"), &["is not the key of"]);
-        refused(&rig, &with("client.pem", "client.pem"), &["holds no key"]);
+        refused(&rig, &with("client.pem", "server.key"), &["the key does not match the certificate"]);
+        refused(&rig, &with("client.pem", "client.pem"), &["contains no unencrypted PEM key"]);
         for cert in ["client.pem", "client-v1.pem"] {
             server.sql("UPDATE ad_x509.t SET v = v + 1");
             says(&rig, &with(cert, "client.key"), RUN, 0, &[]);
@@ -79,7 +79,7 @@ fn doris_is_reached_over_https_or_refused_before_a_target_is_emptied() {
     let allowed = "allow_plain_be = true";
     refused(&rig, &with(&[]), &["set sink.tls_ca"]);
     refused(&rig, &with(&[ca]), &["sink.tls_cert"]);
-    refused(&rig, &with(&[]).replace("https:", "http:"), &["speaks TLS", &fe]);
+    refused(&rig, &with(&[]).replace("https:", "http:"), &["uses TLS", &fe]);
     assert!(!refused(&rig, &with(&[ca, own]), &["sink.allow_plain_be"]).contains("2.1 or later"));
     refused(&rig, &with(&[ca, own, allowed, "allow_hosts = [\"localhost\"]"]), &["sink.allow_hosts"]);
     assert_eq!(rig.row_count("up_ad_https", "t"), 2);

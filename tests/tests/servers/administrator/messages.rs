@@ -39,10 +39,10 @@ fn wrong_ports_and_schemes_are_refused_and_not_waited_for() {
         (sql, fe, "is the HTTP port of an FE"),
         (sql, be, "is the HTTP port of a BE"),
         (fe, be, "this is a BE"),
-        (fe, sql, "does not speak HTTP"),
-        ("http://", "https://", "speaks plain HTTP"),
-        (&rig.cluster.fe_url, &format!("https://{sql}"), "does not speak TLS"),
-        ("[sink]", &format!("[sink]\nbe = [\"https://{be}\"]"), "speaks plain HTTP"),
+        (fe, sql, "is not an HTTP port"),
+        ("http://", "https://", "uses plain HTTP"),
+        (&rig.cluster.fe_url, &format!("https://{sql}"), "does not use TLS"),
+        ("[sink]", &format!("[sink]\nbe = [\"https://{be}\"]"), "uses plain HTTP"),
     ] {
         refused(&rig, &rig.config().replace(right, wrong), &[words]);
     }

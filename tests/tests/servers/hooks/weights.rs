@@ -147,7 +147,7 @@ fn a_refusal_while_an_event_waits_stops_by_name_and_loses_nothing() {
     run.script.open(at, Action::GoOn);
     let error = run.finish().unwrap_err();
     assert_eq!(error.kind(), RunErrorKind::Stopped);
-    assert!(error.to_string().contains("the weights of keys"), "{error}");
+    assert!(error.to_string().contains("the collation weights of text keys"), "{error}");
     weighed.server.sql("ALTER USER weigh_lock ACCOUNT UNLOCK");
     weighed.exact();
 }
@@ -188,7 +188,7 @@ fn bounds_that_the_source_orders_otherwise_stop_by_name() {
     let error = Run::start(&weighed.rig).finish().unwrap_err();
     assert_eq!(error.kind(), RunErrorKind::Stopped);
     let text = error.to_string();
-    assert!(text.contains("weigh_bounds.t") && text.contains("orders the key"), "{text}");
+    assert!(text.contains("weigh_bounds.t") && text.contains("sorts the key"), "{text}");
     // As it was: the same bounds are good.
     FileBackend::open(&weighed.rig.home.path().join("state")).unwrap().write(&before).unwrap();
     weighed.exact();

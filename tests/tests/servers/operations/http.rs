@@ -27,7 +27,7 @@ fn metrics_health_and_the_page_tell_what_status_tells() {
     shop.rig.snapshot = "chunk_rows = 100\nrows_per_second = 300".to_owned();
     shop.source.refuse();
     let mut engine = shop.rig.spawn();
-    logged(&mut engine, "http.listen cannot be used");
+    logged(&mut engine, "cannot listen on http.listen");
     drop(taken);
     logged(&mut engine, "status page");
     shop.status_when(&engine, |s| s["state"] == "waiting");

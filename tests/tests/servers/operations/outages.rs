@@ -12,7 +12,7 @@ fn what_doris_refuses_or_does_not_show_is_not_called_done() {
     let gtid = shop.insert(2);
     let status = shop.status_when(&engine, |s| s["doris"]["state"] == "away" && s["backlog_bytes"].as_u64() > Some(0));
     assert!(!is_durable(&status, &gtid) && lag(&status) > 2.0 && status["state"] == "waiting", "{status:#}");
-    logged(&mut engine, "Doris is away");
+    logged(&mut engine, "Doris is unavailable");
 
     // Committed, and not visible.
     shop.rig.sim().hold_publish();

@@ -78,7 +78,7 @@ fn many_tables_share_connections_and_a_restart_describes_only_those_that_changed
         .replace(&shop.rig.source_url, &format!("mysql://ops_many:p@127.0.0.1:{}", shop.server.port()));
     let output = shop.rig.home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
     shop.sql("SET GLOBAL general_log = OFF");
-    assert_ended(&output, 1, "up_ops_many.t7 is not what it was");
+    assert_ended(&output, 1, "up_ops_many.t7 was changed in Doris");
     assert!(output.stderr.contains("unchanged=123"), "{}", output.stderr);
     assert!((10..80).contains(&asked().parse::<u32>().unwrap()), "{} statements for 62 tables", asked());
 }

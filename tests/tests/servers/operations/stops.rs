@@ -39,8 +39,8 @@ fn a_stop_that_needs_a_person_is_remembered_until_a_run_goes_on() {
     let lines: Vec<serde_json::Value> = output.stderr.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines.last().unwrap()["fields"]["exit_code"], 3);
     assert_eq!(shop.status()["stop"]["code"], "E0108");
-    assert!(shop.command(&["status"]).stdout.contains("\nway out  "));
-    assert_ended(&shop.command(&["pause"]), 2, "no engine runs");
+    assert!(shop.command(&["status"]).stdout.contains("\nfix      "));
+    assert_ended(&shop.command(&["pause"]), 2, "the pipeline is not running");
 
     shop.rig.top.clear();
     shop.rig.run_well();

@@ -13,7 +13,7 @@ fn columns_are_added_under_load() {
         });
         let report = report(&output);
         assert!(report["snapshot_rows"] == 0 && report["skipped"]["schema_change_followed"] == 4, "{report}");
-        assert_says(&bed.status(), &["ADD d INT DEFAULT 4", "up_sc_add.t gets the same columns"]);
+        assert_says(&bed.status(), &["ADD d INT DEFAULT 4", "up_sc_add.t gets the same column changes"]);
     }
 }
 

@@ -74,7 +74,9 @@ fn rows_that_doris_does_not_take_come_before_the_change() {
         wait_until(&mut engine, "refused load", || bed.rig.sim().knobs_fired() > 0);
         if is_long() {
             // It is said after ten seconds, and again much later.
-            engine.wait_for_log("a long wait", PATIENCE, |log| log.matches("does not take a load").count() > 1);
+            engine.wait_for_log("a long wait", PATIENCE, |log| {
+                log.matches("does not take loads of this table").count() > 1
+            });
         }
         assert_eq!(bed.columns("t"), "id v w");
         bed.rig.sim().clear_knobs();
@@ -95,7 +97,7 @@ fn a_rename_that_doris_refuses_is_a_rebuild_in_the_targets_shape() {
     let before = shape();
     bed.rig.run_well();
     bed.sql("ALTER TABLE t RENAME COLUMN v TO x; INSERT INTO t VALUES (3, 3, 3); DELETE FROM t WHERE id = 3");
-    assert_says(&bed.ends_equal(&["t"]).stderr, &["Doris refuses a schema change"]);
+    assert_says(&bed.ends_equal(&["t"]).stderr, &["Doris rejected a schema change"]);
     bed.sql("TRUNCATE t");
     bed.ends_equal(&["t"]);
     assert_eq!(shape(), before.replace("`v`", "`x`"));

@@ -14,7 +14,7 @@ fn drops_are_kept_or_followed() {
         assert_eq!([bed.columns("t"), bed.columns("f")], ["id v w", "id w"]);
         assert_eq!(bed.history_of("f", &["v"]).concat(), [Some("10".to_owned()), Some("20".to_owned()), None]);
         assert_eq!((bed.rig.row_count(&bed.up, "f2"), bed.history("f2")), (0, "r1 r2".to_owned()));
-        assert_says(&bed.status(), &["keep columns that the source has dropped: v"]);
+        assert_says(&bed.status(), &["keep columns that were dropped in the source: v"]);
         bed.sql("ALTER TABLE t ADD v VARCHAR(5); INSERT INTO t VALUES (4, 4, 'x'); ALTER TABLE f DROP w, ADD w INT");
         bed.ends_equal(&["t", "f"]);
         assert_eq!([bed.columns("t"), bed.columns("f")], ["id v_until_1 w v", "id w"]);
@@ -75,12 +75,13 @@ fn a_dropped_column_does_not_stop_a_rebuild_and_keeps_its_values() {
             let [old] = &bed.old_tables(&bed.up, table)[..] else { panic!("no old table of {table}\n{log}") };
             let values: Vec<_> = bed.rig.rows(&bed.up, old).into_iter().filter_map(|row| row[2].clone()).collect();
             assert_eq!(values, ["100", "200"]);
-            [&log, &bed.status()].into_iter().for_each(|text| assert_says(text, &[old, "can be dropped"]));
+            assert_says(&log, &[old, "drop it when you no longer need them"]);
+            assert_says(&bed.status(), &[old, "which you can drop"]);
             bed.rig.sql(&format!("DROP TABLE up_sc_kept.{old}")).unwrap();
         }
         bed.sql("ALTER TABLE earlier MODIFY v TEXT");
         bed.ends_equal(&TABLES);
-        assert!(bed.old_tables(&bed.up, "earlier").is_empty() && !bed.status().contains("can be dropped"));
+        assert!(bed.old_tables(&bed.up, "earlier").is_empty() && !bed.status().contains("which you can drop"));
     }
 }
 

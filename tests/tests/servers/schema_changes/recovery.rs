@@ -43,16 +43,16 @@ fn recovery_ends_equal_whatever_happened_meanwhile_and_restarts_nothing() {
         bed.sql(&format!("GRANT LOCK TABLES ON rc_equal.* TO repl@'%'; CREATE TABLE bag (i INT); {rows}"));
         bed.rig.snapshot = "rows_per_second = 5".to_owned();
         let mut engine = bed.start();
-        engine.wait_for_log("a full scan", PATIENCE, |log| log.contains("reading the table in one piece"));
+        engine.wait_for_log("a full scan", PATIENCE, |log| log.contains("starting a full table scan"));
         assert_eq!(bed.follow_advice("t"), ["resync rc_equal.t"]);
-        engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("taken back from quarantine"));
+        engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("released from quarantine"));
         bed.command(&["set", "rows_per_second=0"]);
         engine.wait_for_log("both swaps", PATIENCE, |log| log.matches("rebuild done").count() == 2);
         bed.sql("INSERT INTO t (id, z) VALUES (3, 'paid')");
         bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 2);
         let output = bed.stop_when_equal(engine, &["t"]);
         assert_eq!(
-            (report(&output)["restarts"].as_u64(), output.stderr.matches("reading the table in one piece").count()),
+            (report(&output)["restarts"].as_u64(), output.stderr.matches("starting a full table scan").count()),
             (Some(0), 1)
         );
         assert_eq!(bed.history("t"), "r2 c3");

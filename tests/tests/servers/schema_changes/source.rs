@@ -51,7 +51,7 @@ fn a_failover_to_a_server_that_is_behind_the_statement() {
     closed.refuse();
     bed.rig.source_url = bed.rig.source_url.replace(&format!(":{},", first.port()), &format!(":{},", closed.port()));
     let mut engine = bed.rig.spawn();
-    engine.wait_for_log("the other server", PATIENCE, |log| log.contains("the source is another server now"));
+    engine.wait_for_log("the other server", PATIENCE, |log| log.contains("the source is now a different server"));
     second.sql(&format!("START REPLICA; DO WAIT_FOR_EXECUTED_GTID_SET('{all}', 60); STOP REPLICA; RESET REPLICA ALL"));
     bed.server = &second;
     bed.sql("INSERT INTO t VALUES (3, 30, 300)");
@@ -87,7 +87,7 @@ fn an_alter_that_is_not_logged_is_a_rebuild() {
         );
         let log = bed.rig.run().stderr;
         assert!(bed.differences("t").is_empty(), "{log}");
-        assert_says(&bed.status(), &["log_sc_gap.t", "its history would lack them"]);
+        assert_says(&bed.status(), &["log_sc_gap.t", "its history would have a gap"]);
         bed.command(&["resync", "--truncate", "sc_gap.t"]);
         bed.ends_equal(&["t"]);
         assert_eq!(bed.history("t"), "r2");

@@ -14,10 +14,10 @@ const PARTS: &str = "ALTER TABLE $ PARTITION BY RANGE (id) (PARTITION p1 VALUES 
 /// What the log says of the upsert target.
 const NOTHING: &str = "needs no change";
 const SILENT: &str = "";
-const STEPS: &str = "gets the same columns";
+const STEPS: &str = "gets the same column changes";
 const KEEPS: &str = "keeps the old columns";
-const REFILL: &str = "has the new columns, and every row is read again";
-const REBUILD: &str = "is filled anew";
+const REFILL: &str = "gets the new columns and is resynced";
+const REBUILD: &str = "is being rebuilt";
 
 /// The history of a table whose rows stay.
 const WHOLE: &str = "r1 r12 c13 c14";
@@ -76,7 +76,7 @@ const FORTY: [Case; 40] = [
     case(PARTS, "a = 1", SILENT),
     Case { before: PARTS, ..case("REORGANIZE PARTITION pmax INTO (PARTITION p2 VALUES LESS THAN (20), PARTITION pmax VALUES LESS THAN MAXVALUE)", "a = 1", SILENT) },
     Case { before: PARTS, kept: 1, ..case("DROP PARTITION p1", "a = 1", "keeps the rows") },
-    Case { before: PARTS, kept: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "keeps the rows that left") },
+    Case { before: PARTS, kept: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "keeps the rows that were exchanged out") },
     case("TRUNCATE TABLE `$`", "a = 1", "is emptied"),
     // 31
     Case { history: "r1 r12 c13 r14", ..case("DROP TABLE $; CREATE TABLE $ (id INT PRIMARY KEY, a INT)", "a = 1", SILENT) },
@@ -151,7 +151,7 @@ fn all_statements(server: &Server) {
     bed.sql(&each(Case::script));
     let log = bed.rig.run_well().stderr;
     let faults: Vec<String> = cases.iter().flat_map(|(table, case)| case.faults(&bed, table, &log)).collect();
-    assert!(faults.is_empty() && !log.contains("looked at again"), "{}\n{log}", faults.join("\n"));
+    assert!(faults.is_empty() && !log.contains("reloading the table's schema"), "{}\n{log}", faults.join("\n"));
     // The next start finds every target as it expects it.
     bed.ends_equal(&[]);
 }

@@ -58,7 +58,7 @@ fn an_interrupted_full_scan_keeps_the_history_of_the_table_before() {
         bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 3);
         engine.kill9().unwrap();
         bed.rig.snapshot.clear();
-        assert_says(&bed.ends_equal(&[]).stderr, &["emptied, but for the history"]);
+        assert_says(&bed.ends_equal(&[]).stderr, &["emptied the table, except for the history"]);
         assert_eq!(bed.history("t"), format!("r1 c2{}", " r3".repeat(1000)));
         bed.command(&["resync", "--truncate", "sc_history.t"]);
         bed.ends_equal(&[]);
@@ -91,7 +91,7 @@ fn partitions_come_and_go() {
         assert_eq!(bed.history("f"), "r1 c11 c21 c31");
         assert_says(
             &bed.status(),
-            &["keep rows that the source has not", "lack rows that came with an exchanged partition"],
+            &["keep rows that are not in the source", "lack rows that EXCHANGE PARTITION added"],
         );
     }
 }

@@ -245,7 +245,11 @@ fn mariadb_11_8() {
     assert!(check(&rig).contains(exclude), "{}", check(&rig));
     server.sql("UPDATE e2e_generated.g SET a = a + 1 WHERE id < 3");
     let output = rig.run();
-    assert!(!output.exit.success() && output.stderr.contains("lacks the generated column v"), "{}", output.stderr);
+    assert!(
+        !output.exit.success() && output.stderr.contains("does not write the generated column v"),
+        "{}",
+        output.stderr
+    );
 
     // The way on that it names, from new targets.
     rig.top = "[[table]]\nmatch = \"e2e_generated.g\"\nexclude = [\"v\", \"s\"]".to_owned();

@@ -220,13 +220,13 @@ fn mysql_8_0_early_lists_xa_before_it_is_visible() {
     let rig = table(&server, "unseen");
     let check = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
     for words in
-        ["may read tables such as unseen.t and not lock their rows", "GRANT XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'"]
+        ["can read tables such as unseen.t, but cannot lock their rows", "GRANT XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'"]
     {
         assert!(check.stderr.contains(words), "{words}: {check:?}");
     }
     server.sql("GRANT LOCK TABLES ON *.* TO 'repl'@'%'");
     let check = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
-    for words in ["locking reads", "with shared row locks", "GRANT XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'"] {
+    for words in ["locking reads (shared", "take shared row locks", "GRANT XA_RECOVER_ADMIN ON *.* TO 'repl'@'%'"] {
         assert!(check.stdout.contains(words) || check.stderr.contains(words), "{words}: {check:?}");
     }
     listed_before_it_is_visible(&server, "locked", Some(ChunkReadMode::LockingRead));
@@ -303,8 +303,11 @@ fn mysql_5_7_logs_xa_behind_what_came_later() {
             rig.assert_exact(&server.endpoint(), "behind", &["t"]);
             continue;
         }
-        for words in ["behind.t: XA COMMIT X'", "is logged behind a change of the same row", "resync -c FILE behind.t"]
-        {
+        for words in [
+            "behind.t: the binlog has changes of one row in the wrong order: XA COMMIT X'",
+            "comes after a later change",
+            "resync -c FILE behind.t",
+        ] {
             assert!(output.stderr.contains(words), "{words}: {}", output.stderr);
         }
         rig.begin_anew();

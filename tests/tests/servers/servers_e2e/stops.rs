@@ -93,7 +93,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
         server,
         &purged,
         "purged",
-        &["has purged binlogs", "missing: what follows", "resync -c FILE --all --truncate"],
+        &["has purged binlogs", "missing events after", "resync -c FILE --all --truncate"],
     );
 
     let reset = rig(server, "reset_short");
@@ -102,7 +102,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
         server,
         &reset,
         "reset_short",
-        &["the source's log ends at", "the log was reset", "resync -c FILE --all --truncate"],
+        &["the source's binlog ends at", "The binlog was reset", "resync -c FILE --all --truncate"],
     );
 
     let replaced = rig(server, "replaced");
@@ -119,7 +119,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
         server,
         &replaced,
         "replaced",
-        &["is another file than before", "log was reset", "resync -c FILE --all --truncate"],
+        &["is not the one that this pipeline read", "log was reset", "resync -c FILE --all --truncate"],
     );
 }
 
@@ -135,7 +135,7 @@ fn mysql_9_7() {
         other,
         &elsewhere,
         "elsewhere",
-        &["the source is another server", "without GTIDs", "resync -c FILE --all --truncate"],
+        &["is not the server that this pipeline replicated from", "Without GTIDs", "resync -c FILE --all --truncate"],
     );
 }
 

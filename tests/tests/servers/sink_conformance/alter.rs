@@ -46,7 +46,7 @@ async fn t26_schema_changes_are_waited_for_and_hold_nothing_up() {
     bed.set(Knob::always(Fault::HeavyJob { ms: 300 }));
     let wider = ColumnChange::Modify { name: "n".into(), doris_type: DorisType::BigInt };
     let error = alter(&wider, PATIENCE).await.unwrap_err();
-    assert!(error.is_retryable() && error.to_string().contains("commit it first"), "{error}");
+    assert!(error.is_retryable() && error.to_string().contains("must be committed first"), "{error}");
     assert_eq!(newest().await.as_deref(), Some("FINISHED"), "nothing was begun");
     bed.commit(open).await;
     assert_eq!(select().await, [[text("1"), None, text("7"), None]]);

@@ -240,7 +240,7 @@ fn a_table_is_dropped_while_its_load_waits() {
     for _ in 0..2 {
         let output = life.rig.run();
         assert_eq!(output.exit.code, 1, "{}", output.stderr);
-        assert!(output.stderr.contains("log_conf_drop.stock is gone from Doris"), "{}", output.stderr);
+        assert!(output.stderr.contains("log_conf_drop.stock no longer exists in Doris"), "{}", output.stderr);
         assert_eq!((life.ids(TxnState::Prepare), life.ids(TxnState::PreCommitted)), (vec![], vec![]));
     }
     life.rig.assert_exact(&life.endpoint, life.database, &["orders", "events"]);

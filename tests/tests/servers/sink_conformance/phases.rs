@@ -42,7 +42,7 @@ async fn t17_what_passes_is_waited_for() {
         let loaded =
             t.load(&bed.client, &body, label(part), TwoPhase::Yes).await.unwrap_or_else(|e| panic!("{fault:?}: {e}"));
         let log = log_ends();
-        assert!(log.matches("load is tried again").count() >= 4, "{fault:?}: {log}");
+        assert!(log.matches("retrying the load").count() >= 4, "{fault:?}: {log}");
         bed.commit(loaded).await;
     }
     // The second phase waits as well.

@@ -27,11 +27,11 @@ async fn t01_probes_the_cluster_and_skips_what_is_dead() {
     let mut wrong = bed.options();
     wrong.fe = vec![format!("http://{}", wrong.sql)];
     let error = DorisClient::new(wrong).unwrap().probe().await.unwrap_err();
-    assert!(error.to_string().contains("does not speak HTTP") && error.domain() == Domain::User, "{error:?}");
+    assert!(error.to_string().contains("is not an HTTP port") && error.domain() == Domain::User, "{error:?}");
     let mut wrong = bed.options();
     wrong.be = vec![format!("http://{}", wrong.sql)];
     let error = DorisClient::new(wrong).unwrap().probe().await.unwrap_err();
-    assert!(error.to_string().contains("sink.be needs the BE's webserver_port"), "{error}");
+    assert!(error.to_string().contains("set sink.be to the BE's webserver_port"), "{error}");
 
     let Some(bed) = Bed::simulated("t01").await else { return };
     let mut t = bed.log().await;
@@ -39,7 +39,11 @@ async fn t01_probes_the_cluster_and_skips_what_is_dead() {
     bed.set(Knob::once(Fault::DeadBackend).times(3));
     let probe = bed.client.probe().await.unwrap();
     assert_eq!(probe.backends.len(), 2, "the FE takes the dead one for alive");
-    assert!(probe.warnings.iter().any(|w| w.contains("is its address reachable from here?")), "{:?}", probe.warnings);
+    assert!(
+        probe.warnings.iter().any(|w| w.contains("check that the BE is reachable from this host")),
+        "{:?}",
+        probe.warnings
+    );
     let loaded = t.load(&bed.client, &body, label(0), TwoPhase::Yes).await.unwrap();
     bed.commit(loaded).await;
     assert_eq!(bed.loads().0.len(), 4, "three redirects led to the dead one");
@@ -84,7 +88,7 @@ async fn t02_a_load_is_two_steps() {
     assert!(back.iter().all(|r| r.header("expect").is_none()), "{back:?}");
     assert_eq!((bed.sim().fe_body_bytes(), bed.sequences("log").await.len()), (0, 20));
     let text = log_ends();
-    assert!(text.contains("load is tried again"), "the log is taken down: {text}");
+    assert!(text.contains("retrying the load"), "the log is taken down: {text}");
     for secret in ["hunter2", bed.sim().password(), "sim%3A", "Basic "] {
         assert!(!text.contains(secret), "{secret} in the log:\n{text}");
     }
@@ -225,7 +229,7 @@ async fn t05_credentials_and_redirects() {
         bed.set(Knob::always(Fault::RedirectAgain { at }));
         bed.sim().clear_requests();
         let error = t.load(&bed.client, &body, label(5), TwoPhase::Yes).await.unwrap_err();
-        assert!(!error.is_retryable() && error.to_string().contains("without end"), "{error}");
+        assert!(!error.is_retryable() && error.to_string().contains("too many redirects"), "{error}");
         assert!(bed.sim().requests().len() < 10);
         bed.sim().clear_knobs();
     }
@@ -233,7 +237,7 @@ async fn t05_credentials_and_redirects() {
     let mut listed = bed.options();
     listed.allow_hosts = vec!["be1.example".into()];
     let error = t.load(&DorisClient::new(listed.clone()).unwrap(), &body, label(6), TwoPhase::Yes).await.unwrap_err();
-    assert!(!error.is_retryable() && error.to_string().contains("not an allowed host"), "{error}");
+    assert!(!error.is_retryable() && error.to_string().contains("not in sink.allow_hosts"), "{error}");
     listed.allow_hosts.push("127.0.0.1".into());
     t.load(&DorisClient::new(listed).unwrap(), &body, label(6), TwoPhase::Yes).await.unwrap();
     // TLS: the front end names back ends by http, whatever it speaks itself.

@@ -53,7 +53,7 @@ async fn tls_to_the_sql_port() {
         hello(&secret, &with(mode, "ca.pem")).await.unwrap();
         let error = hello(&secret, &with(mode, "stranger.pem")).await.unwrap_err();
         let text = whole(&error);
-        assert!(!error.is_retryable() && text.contains("does not come from a CA"), "{mode}: {text}");
+        assert!(!error.is_retryable() && text.contains("is not signed by a CA"), "{mode}: {text}");
     }
     // A server without TLS, or somebody in between who says so: no password is sent.
     hello(&plain, "sql_ssl_mode = \"preferred\"").await.unwrap();

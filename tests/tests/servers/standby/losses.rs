@@ -19,7 +19,7 @@ fn a_standby_goes_on_after_each_loss_and_the_owner_becomes_one() {
     let [mut owner, mut standby] = [site.machine(), site.machine()];
     owner.start();
     owner.becomes("alone", "running");
-    owner.says(&["status"], 0, "nobody is waiting");
+    owner.says(&["status"], 0, "standby  none");
     standby.start();
     let losses: [(&str, Act, Act); 8] = [
         ("SIGTERM", Machine::stop, Machine::start),
@@ -81,7 +81,7 @@ fn commands_name_the_owner_and_nobody_waits_out_a_lease_for_nothing() {
     site.flows();
     let name = format!("(pid {})", owner.engine().pid());
     standby.start();
-    standby.logs(&format!("{name} has this pipeline"));
+    standby.logs(&format!("{name} owns this pipeline"));
     for command in [&["pause"][..], &["set", "workers=1"], &["resync", "--all", "--truncate"], &["verify"]] {
         standby.says(command, 2, &name);
     }
@@ -92,12 +92,12 @@ fn commands_name_the_owner_and_nobody_waits_out_a_lease_for_nothing() {
     // A second engine with the same directory.
     let mut first = owner.engine.take().unwrap();
     owner.start();
-    owner.logs("has this pipeline");
+    owner.logs("owns this pipeline");
     first.sigterm().unwrap();
-    owner.logs("which has let go");
+    owner.logs("which released its lease");
     owner.becomes("alone", "running");
     owner.stop();
-    elsewhere.says(&["resync", "--all", "--truncate"], 0, "when an engine starts");
+    elsewhere.says(&["resync", "--all", "--truncate"], 0, "at the next start");
     site.ends_exact(&elsewhere);
 }
 
@@ -110,13 +110,13 @@ fn without_the_store_nothing_is_committed_and_nobody_ends() {
     owner.store.refuse();
     owner.store.cut_now();
     site.sql("INSERT INTO t (v) VALUES (8)");
-    owner.logs("the state store is away");
+    owner.logs("the state store is unavailable");
     assert_eq!(owner.status()["store"]["state"], "away");
     assert_eq!(site.rig.row_count("up_sb_outage", "t"), 3);
     owner.store.pass().unwrap();
     site.flows();
     let objects = std::mem::take(&mut site.store.inside().objects);
-    owner.logs("the object is gone");
+    owner.logs("the state object was deleted");
     site.store.inside().objects = objects;
     site.flows();
     owner.stop();

@@ -28,7 +28,7 @@ fn a_pipeline_moves_there_and_back_with_the_loads_of_its_last_record() {
     site.rig.sink = "delivery = \"label\"".to_owned();
     let [mut first, mut second] = [site.machine(), site.machine()];
     let both = std::mem::replace(&mut first.config, site.rig.config());
-    moves(&first, &[], 2, "must name both");
+    moves(&first, &[], 2, "needs both state.dir and state.url");
     moves(&second, &[], 2, "no state to move");
     first.start();
     site.flows();
@@ -36,14 +36,14 @@ fn a_pipeline_moves_there_and_back_with_the_loads_of_its_last_record() {
     moves(&first, &[], 2, "in use");
     killed_before_its_loads(&site, &mut first);
     first.says(&["run"], 2, "millstream state move");
-    moves(&first, &[], 0, "the state is in s3://states/shop now");
+    moves(&first, &[], 0, "The state was moved to s3://states/shop.");
     first.config = site.rig.config();
     first.says(&["run"], 2, "was moved to s3://states/shop");
 
     first.config = both;
     second.start();
     site.flows();
-    moves(&first, &["--back"], 2, "has the pipeline");
+    moves(&first, &["--back"], 2, "owns the pipeline");
     until("an empty load log", || !site.store.inside().objects.keys().any(|path| path.contains("/loads/")));
     killed_before_its_loads(&site, &mut second);
     moves(&first, &["--back"], 0, "remove state.url");

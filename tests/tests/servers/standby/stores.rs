@@ -14,12 +14,12 @@ fn a_real_store_that_loses_races_is_refused_and_its_mended_version_works() {
     // In its first seconds SeaweedFS may leave racing writers without an answer for 15 s; patience grows with the lease.
     (site.store.port, site.lease) = (bad.port(), "60s");
     for command in ["check", "run"] {
-        site.machine().says(&[command], 2, "does not keep its conditions");
+        site.machine().says(&[command], 2, "does not enforce conditional writes");
     }
     drop(bad);
     let Some(good) = or_skip(Seaweed::start("4.18")) else { return };
     site.store.port = good.port();
-    site.machine().says(&["check"], 0, "held in 16 races");
+    site.machine().says(&["check"], 0, "verified in 16 concurrent tests");
     site.lease = "5s";
     let mut machine = site.machine();
     machine.start();
@@ -28,7 +28,7 @@ fn a_real_store_that_loses_races_is_refused_and_its_mended_version_works() {
     site.sql("UPDATE t SET v = v + 1");
     site.ends_exact(&site.machine());
     machine.config += "access_key = \"millstream\"\nsecret_key = \"wrong\"";
-    machine.says(&["run"], 2, "403 SignatureDoesNotMatch; check the keys");
+    machine.says(&["run"], 2, "403 SignatureDoesNotMatch; check the credentials");
 }
 
 #[test]
@@ -52,9 +52,9 @@ fn what_will_not_do_is_refused_by_name() {
     let config = machine.config.clone();
     for (from, to, words) in [
         ("s3://states", "s3://others", "create the bucket"),
-        ("s3://", "s3://key:store-secret@", "state.url: must be like"),
-        ("endpoint = \"http://", "endpoint = \"", "state.endpoint: must be like"),
-        ("url = \"s3:", "# ", "state.lease: belongs to state.url"),
+        ("s3://", "s3://key:store-secret@", "state.url: must be of the form"),
+        ("endpoint = \"http://", "endpoint = \"", "state.endpoint: must be of the form"),
+        ("url = \"s3:", "# ", "state.lease: is only valid with state.url"),
         ("\"rig\"", "\"other\"", "belongs to pipeline \"rig\""),
         ("[sink]", "[sink]\ndelivery = \"at-least-once\"", "cannot be used with state.url"),
     ] {
@@ -64,9 +64,9 @@ fn what_will_not_do_is_refused_by_name() {
     }
     machine.config = config;
     site.store.inside().habit = Habit::IgnoresConditions;
-    machine.says(&["run"], 2, "does not keep its conditions");
+    machine.says(&["run"], 2, "does not enforce conditional writes");
     site.store.inside().habit = Habit::Denies;
-    assert!(!machine.says(&["run"], 2, "check the keys").contains("Credential="));
+    assert!(!machine.says(&["run"], 2, "check the credentials").contains("Credential="));
     site.store.inside().habit = Habit::Good;
     for (body, words) in
         [(r#"{"version":"9.1.0","oldest_version":"9.0.0"}"#, "only 9.0.0 or later may take over"), ("", "damaged")]
@@ -76,7 +76,7 @@ fn what_will_not_do_is_refused_by_name() {
     }
     machine.store.refuse();
     machine.config.insert_str(0, "connect_timeout = \"1s\"");
-    machine.says(&["run", "--until", "current"], 1, "cannot be reached");
+    machine.says(&["run", "--until", "current"], 1, "is unreachable");
     machine.home =
         Home::new().unwrap().env("AWS_ACCESS_KEY_ID", "").env("AWS_SECRET_ACCESS_KEY", "").env("AWS_ROLE_ARN", "");
     machine.says(&["check"], 2, "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");

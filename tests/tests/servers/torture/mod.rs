@@ -164,7 +164,7 @@ fn one_round(server: &Server, round: u64, rng: &mut Rng, sum: &mut Sum) -> bool 
 fn live(engine: &mut Engine, proxy: &Proxy, rng: &mut Rng) {
     let began = Instant::now();
     let is_there =
-        |engine: &mut Engine| engine.try_wait().unwrap().is_some() || engine.stderr().contains("running era");
+        |engine: &mut Engine| engine.try_wait().unwrap().is_some() || engine.stderr().contains("running tables");
     while !is_there(engine) {
         assert!(began.elapsed() < PATIENCE / 4, "it does not begin\n{}", engine.stderr());
         std::thread::sleep(Duration::from_millis(5));

@@ -25,7 +25,7 @@ fn each_kind_of_damage_is_named_and_repaired() {
     server.sql("UPDATE kinds.t SET v = 'newer' WHERE id = 1500");
     assert_has(
         &bed.says("verify", 0),
-        &["up_kinds.t    equal: 3,000 rows, each proved at or after ", "equal: 3,001 rows"],
+        &["up_kinds.t    equal: 3,000 rows, each verified at or after ", "equal: 3,001 rows"],
     );
     bed.damage("up_kinds.t", "id = 7", &Damage::Lose);
     bed.damage("up_kinds.t", "id = 800", &Damage::Double);
@@ -33,9 +33,12 @@ fn each_kind_of_damage_is_named_and_repaired() {
     bed.damage("up_kinds.t", "id = 2999", &Damage::alter("v", "by\nhand"));
     bed.damage("up_kinds.t", "id = 1", &Damage::add("id", "90210"));
     let text = bed.says("verify kinds.t", 3);
-    assert_has(&text, &["5 keys differ, of 3,000 rows", "id=7 ", "no such row", "2 times", "v differs", "--repair"]);
+    assert_has(
+        &text,
+        &["5 keys differ, of 3,000 rows", "id=7 ", "missing in Doris", "2 times", "v differs", "--repair"],
+    );
     assert!(!text.contains("secret"));
-    assert_has(&bed.says("status", 0), &["5 key(s) differ"]);
+    assert_has(&bed.says("status", 0), &["differs in 5 keys"]);
     assert_has(&bed.says("verify kinds.t --show-values", 3), &["source secret2999, Doris \"by\\nhand\""]);
     let repaired = bed.verify("--repair", 3);
     assert_eq!(repaired.ids(), ["7 missing", "800 doubled", "1500 changed", "2999 changed", "90210 extra"]);
@@ -56,9 +59,9 @@ fn each_kind_of_damage_is_named_and_repaired() {
 
     bed.damage("up_kinds.t", "id = 5", &Damage::alter("v", "theirs"));
     bed.damage("up_kinds.t", "id = 5", &Damage::alter(SEQUENCE_COL, "9000000000000000000"));
-    assert_has(&bed.says("verify up_kinds.t --repair", 3), &["written by somebody else", "resync"]);
+    assert_has(&bed.says("verify up_kinds.t --repair", 3), &["written by another client", "resync"]);
     bed.damage("up_kinds.t", "id > 2800", &Damage::Lose);
-    assert_has(&bed.says("verify up_kinds.t --repair", 3), &["201 keys differ", "more than 1 %", "and 101 more"]);
+    assert_has(&bed.says("verify up_kinds.t --repair", 3), &["201 keys differ", "more than 1%", "and 101 more"]);
     assert_eq!(bed.rig.row_count("up_kinds", "t"), 2800);
 }
 
@@ -170,7 +173,7 @@ fn a_kill_costs_only_the_cells_under_way() {
     assert_has(&bed.says("verify --repair", 2), &["another verification"]);
     wait_until("settled cell", || settled(&bed) > 0);
     bed.engine.kill9().unwrap();
-    assert_has(&bed.ends(first, 1).stdout, &["not finished: the engine has ended", "each proved at or after"]);
+    assert_has(&bed.ends(first, 1).stdout, &["not finished: the pipeline has stopped", "each verified at or after"]);
     // The first row is settled, and is not looked at again.
     bed.damage("up_killed.t", "id IN (1, 6000)", &Damage::Lose);
     bed.engine = bed.spawn("run");
@@ -270,8 +273,8 @@ fn a_sweep_waits_for_a_rebuild_or_a_replacement_of_its_table() {
         let mut sweep = bed.spawn("verify --json rebuilt.t --rows-per-second 2");
         sweep.wait_for_log("progress", PATIENCE, |log| log.contains("0 differ"));
         server.sql(&format!("USE rebuilt; {statements}"));
-        sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: it is being read again"));
-        assert_has(&bed.says("verify up_rebuilt.t", 2), &["rebuilt.t -> up_rebuilt.t", "still being read"]);
+        sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: the table is being resynced"));
+        assert_has(&bed.says("verify up_rebuilt.t", 2), &["rebuilt.t -> up_rebuilt.t", "its snapshot is not complete"]);
         bed.says("set rows_per_second=0", 0);
         // Lifts the sweep's limit, as soon as the table can be verified.
         wait_until("new table", || bed.spawn("verify rebuilt.t --detach").finish(PATIENCE).exit.success());

@@ -46,7 +46,7 @@ fn a_stream_that_is_behind_an_alter_is_waited_for() {
     bed.says("pause", 0);
     server.sql("SET NAMES utf8mb4; ALTER TABLE lagging.t DROP v, ADD e ENUM('a', '🌱') FIRST");
     let mut sweep = bed.spawn("verify --json");
-    sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: the stream is behind"));
+    sweep.wait_for_log("the wait", PATIENCE, |log| log.contains("waiting: replication is lagging"));
     bed.says("resume", 0);
     assert_eq!(Results::of(&bed.ends(sweep, 0)).target("up_lagging.t")["equal"], 3);
 }

@@ -15,7 +15,7 @@ fn rows_outside_of_where_are_no_difference_and_those_inside_are() {
     server.sql("UPDATE filtered.t SET v = 'came later' WHERE id = 1");
     assert_has(
         &bed.says("verify --repair", 0),
-        &["equal: 501 rows", "499 rows missing in Doris by a setting", "column hidden"],
+        &["equal: 501 rows", "499 rows missing in Doris, as expected", "column hidden"],
     );
     bed.damage("up_filtered.t", "id = 1", &Damage::alter("v", "x"));
     bed.damage("up_filtered.t", "id = 2", &Damage::Lose);
@@ -65,7 +65,7 @@ fn a_table_that_is_being_read_is_refused_by_name() {
     engine.wait_for_log("its start", PATIENCE, |log| log.contains("running era"));
     let output = rig.home.finish(Some(&rig.config()), &["verify"], PATIENCE);
     assert_eq!(output.exit.code, 2);
-    assert_has(&output.stderr, &["unread.t", "still being read"]);
+    assert_has(&output.stderr, &["unread.t", "its snapshot is not complete"]);
 }
 
 #[test]

@@ -170,7 +170,7 @@ fn with_a_failover(mut rng: Rng) {
     assert_eq!(second.value(&format!("SELECT WAIT_FOR_EXECUTED_GTID_SET('{executed}', 100)")), "0");
     first.kill().unwrap();
     second.sql("STOP REPLICA; RESET REPLICA ALL");
-    bed.engine.wait_for_log("the failover", PATIENCE, |log| log.matches("running era").count() > 1);
+    bed.engine.wait_for_log("the failover", PATIENCE, |log| log.matches("running tables").count() > 1);
     bed.says("verify --detach", 0);
     bed.ends(slow, 0);
     round(&mut bed, &second, &mut rng, || ());

@@ -89,7 +89,7 @@ impl Way {
         let tls = match self {
             Self::Socket | Self::Plain | Self::PlainRetrieval | Self::PlainPinned => false,
             Self::Preferred => flavor.has_tls(),
-            _ if !flavor.has_tls() => return Err("the server offers none"),
+            _ if !flavor.has_tls() => return Err("the server does not support TLS"),
             _ => true,
         };
         let whole_password = matches!(plugin, "caching_sha2_password" | "sha256_password");
@@ -101,7 +101,7 @@ impl Way {
             }
             Self::Proof => return Err("ssl_ca"),
             // The certificates that MySQL makes for itself name no host.
-            Self::VerifyIdentity if flavor.is_mysql() => return Err("verify-ca does not compare"),
+            Self::VerifyIdentity if flavor.is_mysql() => return Err("verify-ca to skip the host name check"),
             Self::VerifyCa | Self::VerifyIdentity => return Ok((true, Identity::Certificate)),
             // Nobody asked, and yet the server proved itself.
             _ if tls && flavor.proves_certificate() => return Ok((true, Identity::Password)),
@@ -226,7 +226,10 @@ async fn mysql_5_6() {
          SET PASSWORD FOR w_old = PASSWORD('pw')",
     );
     let error = refused(&Way::Plain.options(server, "w_old")).await;
-    assert!(error.is_auth() && error.to_string().contains("mysql_old_password: the password is stored"), "{error}");
+    assert!(
+        error.is_auth() && error.to_string().contains("mysql_old_password: the password uses the insecure hash"),
+        "{error}"
+    );
     server.sql("SET GLOBAL secure_auth = 1");
     let error = refused(&Way::Plain.options(server, "w_old")).await;
     assert!(error.is_auth() && !error.is_retryable(), "{error}");
@@ -272,7 +275,10 @@ async fn mariadb(flavor: Flavor, ed25519_and: &[&str]) {
     server.sql("CREATE USER w_old IDENTIFIED VIA mysql_old_password USING '077fdc814925fa67'");
     server.sql("SET GLOBAL secure_auth = 0");
     let error = refused(&Way::Plain.options(server, "w_old")).await;
-    assert!(error.is_auth() && error.to_string().contains("mysql_old_password: the password is stored"), "{error}");
+    assert!(
+        error.is_auth() && error.to_string().contains("mysql_old_password: the password uses the insecure hash"),
+        "{error}"
+    );
     server.sql("SET GLOBAL secure_auth = 1");
     let error = refused(&Way::Plain.options(server, "w_old")).await;
     assert!(error.is_auth() && !error.is_retryable(), "{error}");

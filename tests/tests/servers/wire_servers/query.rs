@@ -170,7 +170,7 @@ async fn cursors_give_the_rows_in_batches() {
         drop(c.open_cursor(&select, &[Value::Int(0)], 10).await.unwrap());
         // Without a cursor MySQL 9.7 would answer in a way that no client can follow.
         let e = c.execute_statement(&select, &[Value::Int(0)]).await.unwrap_err();
-        assert!(e.to_string().contains("had a cursor") && e.is_connection_usable(), "{e}");
+        assert!(e.to_string().contains("was used with a cursor") && e.is_connection_usable(), "{e}");
         c.close_statement(select).await.unwrap();
         // First without one, then with one.
         let select = c.prepare("SELECT id FROM t WHERE id > ? ORDER BY id").await.unwrap();

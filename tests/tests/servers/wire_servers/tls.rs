@@ -33,7 +33,7 @@ async fn names_are_compared_when_asked_for() {
     }
     for host in ["db.example", "127.0.0.2", "ost", "localhost.example"] {
         let error = as_host(host, SslMode::VerifyIdentity).await.map(drop).unwrap_err();
-        assert!(error.is_tls() && error.to_string().contains("another host"), "{host}: {error}");
+        assert!(error.is_tls() && error.to_string().contains("does not match the host name"), "{host}: {error}");
         as_host(host, SslMode::VerifyCa).await.unwrap();
     }
     let error = as_host("no name", SslMode::VerifyIdentity).await.map(drop).unwrap_err();
@@ -72,7 +72,7 @@ async fn somebody_in_between_is_refused() {
         // Also where nobody asked: the server itself says that the certificate is not its own.
         for mode in [SslMode::VerifyCa, SslMode::VerifyIdentity, SslMode::Required, SslMode::Preferred] {
             let error = refused(&at(port).ssl_mode(mode)).await;
-            assert!(error.is_tls() && error.to_string().contains("in between"), "{plugin}, {mode:?}: {error}");
+            assert!(error.is_tls() && error.to_string().contains("may be intercepted"), "{plugin}, {mode:?}: {error}");
         }
     }
 

@@ -155,13 +155,13 @@ fn passwords_stay_out_of_sight_and_refusals_are_told() {
     let at = format!("127.0.0.1:{}", server.port());
     let run = |args: &[&str]| home().env("WRONG", "hunter2").finish(None, &[&["binlog"], args].concat(), LIMIT);
     for (args, code, words) in [
-        (&["mysql://repl:hunter2@127.0.0.1", "--follow"][..], 2, "everybody on this machine"),
+        (&["mysql://repl:hunter2@127.0.0.1", "--follow"][..], 2, "all users of this machine"),
         (&["mysql://repl:${NO_SUCH}@127.0.0.1", "--follow"], 2, "NO_SUCH is not set"),
         (&[&url(server)], 2, "--follow"),
         (&[&url(server), "--from", "now"], 2, "earliest"),
         (&[&url(server), "x", "--follow"], 2, "alone"),
         (&[&url(server), "--follow", "--stop-pos", "7"], 2, "FILE:OFFSET"),
-        (&["binlog.000001", "--follow"], 2, "for servers"),
+        (&["binlog.000001", "--follow"], 2, "need a server as the source"),
         (&[&format!("mysql://repl:${{WRONG}}@{at}"), "--from", "earliest"], 1, "Access denied"),
         (&[&url(server), "--from", "binlog.999999"], 1, "Could not find first log file name"),
         (&["mysql://repl:${WRONG}@127.0.0.1:1", "--from", "earliest"], 1, "127.0.0.1:1: cannot connect"),

@@ -183,14 +183,16 @@ fn what_was_prepared_before_the_start_is_waited_for() {
     server.sql("SET sql_log_bin = 0; XA START 'xa3-no'; UPDATE xa3.t SET v = 0 WHERE id = 9; XA END 'xa3-no'; XA PREPARE 'xa3-no'");
     let rig = Rig::new(server, &["xa3.*"]);
     let mut engine = rig.spawn();
-    engine.wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline began"));
+    engine
+        .wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline started"));
     server.sql("XA COMMIT 'xa3-commit'");
     prepare(server, "'xa3-later'", "UPDATE xa3.t SET v = 300 WHERE id = 3");
     // Known by nothing but its xid: a restart waits for it too.
     engine.kill9().unwrap();
     assert_eq!(rig.row_count("up_xa3", "t"), 0);
     let mut engine = rig.spawn();
-    engine.wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline began"));
+    engine
+        .wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline started"));
     server.sql("XA ROLLBACK 'xa3-back'; XA ROLLBACK 'xa3-no'");
     engine.wait_for_log("the snapshot", PATIENCE / 4, |log| log.contains("every table is live"));
     wait_for(&mut engine, "its rows", || value(&rig, "xa3", "3").is_some());
@@ -247,7 +249,7 @@ fn a_restart_needs_the_log_from_the_oldest_prepare_on_and_old_ones_are_reported(
     prepare(server, "'xa5'", "SET timestamp = UNIX_TIMESTAMP() - 7200; UPDATE xa5.t SET v = 100 WHERE id = 1");
     let mut engine = rig.spawn();
     engine.wait_for_log("the report", PATIENCE / 4, |log| {
-        log.contains("an XA transaction stays prepared") && log.contains("X'786135',X'',1")
+        log.contains("an XA transaction is still prepared") && log.contains("X'786135',X'',1")
     });
     pass(&rig, server, &mut engine, "xa5", 1);
     ended(&mut engine);

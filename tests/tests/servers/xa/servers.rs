@@ -11,7 +11,8 @@ fn own(options: ServerOptions) -> Option<Server> {
 }
 
 fn waits_for_prepared(engine: &mut Engine) {
-    engine.wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline began"));
+    engine
+        .wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline started"));
 }
 
 /// Every way that a transaction can go, in one pipeline: prepared before its start, decided while it runs and while it is
@@ -81,7 +82,7 @@ fn every_way(server: &Server, database: &str, fence: &str) {
 fn mysql_9_7_without_gtids() {
     let Some(server) = own(ServerOptions::new().gtid_mode(false).flag("--performance-schema=ON")) else { return };
     server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
-    every_way(&server, "locked", "locking reads");
+    every_way(&server, "locked", "locking reads (shared");
     server.sql("GRANT BACKUP_ADMIN ON *.* TO repl@'%'");
     every_way(&server, "status", "performance_schema.log_status");
     prepared_while_chunks_are_read(&server, "mixed", "utf8mb4_0900_ai_ci", 30);

@@ -229,11 +229,12 @@ impl<'r, B: Backend> Driver<'r, B> {
 
     /// Runs to its end, however that comes.
     pub(crate) async fn run(mut self) -> Ended {
-        tracing::debug!(era = self.era, chunks = self.preparer.dialect.describe(), "attempt started");
+        tracing::debug!(era = self.era, "attempt started");
         tracing::info!(
             tables = self.dispatcher.tables().count(),
             live = self.dispatcher.live_tables(),
             begins_at = %self.dispatcher.merge().judged(),
+            chunks = self.preparer.dialect.describe(),
             "running"
         );
         self.session.began_to_run(&self.plan.connect);

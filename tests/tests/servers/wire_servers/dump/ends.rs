@@ -42,9 +42,12 @@ async fn the_same_replica_twice(flavor: Flavor) {
             assert!(e.is_retryable() && !e.is_position_lost(), "{flavor}: {e}");
             if flavor == Flavor::Mysql56 {
                 // It says nothing, and ends the stream in good order.
-                assert!(e.to_string().contains("another replica has the same uuid or server id"), "{flavor}: {e}");
+                assert!(e.to_string().contains("another replica has the same UUID or server id"), "{flavor}: {e}");
             } else {
-                assert!(e.is_duplicate_replica() && e.to_string().contains("a UUID of its own"), "{flavor}: {e}");
+                assert!(
+                    e.is_duplicate_replica() && e.to_string().contains("a unique server id and UUID"),
+                    "{flavor}: {e}"
+                );
             }
         } else {
             old.until(|s| s.is_heartbeat()).await;

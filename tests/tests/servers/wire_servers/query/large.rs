@@ -106,7 +106,7 @@ async fn compressed_sessions_carry_what_plain_ones_do() {
         if !flavor.is_mysql_since((8, 0)) {
             let options = server.connect_options("root").compression(Compression::Zstd { level: 3 });
             let e = Connection::connect(&options).await.unwrap_err();
-            assert!(e.to_string().contains("offers no zstd"), "{flavor}: {e}");
+            assert!(e.to_string().contains("does not support zstd"), "{flavor}: {e}");
         }
     })
     .await;
