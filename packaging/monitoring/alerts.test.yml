@@ -53,7 +53,7 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'millstream_table_quarantined_targets{pipeline="bad",table="shop.orders"}', values: 1x30 }
-      - { series: 'millstream_table_quarantined_targets{pipeline="healed",table="shop.orders"}', values: 1x20 stale }
+      - { series: 'millstream_table_quarantined_targets{pipeline="recovered",table="shop.orders"}', values: 1x20 stale }
     alert_rule_test:
       - alertname: MillstreamTableQuarantined
         eval_time: 30m

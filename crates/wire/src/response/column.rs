@@ -8,7 +8,7 @@ pub struct ColumnType(pub u8);
 
 macro_rules! column_types {
     ($($name:ident = $code:literal,)*) => {
-        #[allow(missing_docs, reason = "the names are MySQL's own, MYSQL_TYPE_ left out")]
+        #[allow(missing_docs, reason = "the names are MySQL's own, without MYSQL_TYPE_")]
         impl ColumnType {
             $(pub const $name: Self = Self($code);)*
         }

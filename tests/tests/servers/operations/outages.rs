@@ -23,7 +23,7 @@ fn what_doris_refuses_or_does_not_show_is_not_called_done() {
     let status = shop.caught_up(&engine, &gtid);
     assert!(status["backlog_bytes"] == 0 && status["last_commit"].is_string(), "{status:#}");
     assert!(status["tables"][0]["changes"] == 1 && status["tables"][0]["last_change"].is_string(), "{status:#}");
-    logged(&mut engine, "Doris is back");
+    logged(&mut engine, "Doris is available again");
     shop.assert_exact();
 
     // One table's commit alone: its record is in the state.
@@ -52,7 +52,7 @@ fn servers_are_waited_for_at_the_start_and_their_silence_is_told() {
     shop.source.pass().unwrap();
     shop.front.pass().unwrap();
     shop.caught_up(&engine, "");
-    logged(&mut engine, "the source is back");
+    logged(&mut engine, "the source is available again");
 
     shop.source.freeze();
     shop.front.freeze();

@@ -83,7 +83,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
     engine.signal("CONT").unwrap();
     let output = engine.finish(PATIENCE);
     assert_eq!(output.exit.code, STOPPED, "{}", output.stderr);
-    for word in ["has purged binlogs", "(missing what follows ", "resync -c FILE --all --truncate"] {
+    for word in ["has purged binlogs", "(missing events after ", "resync -c FILE --all --truncate"] {
         assert!(output.stderr.contains(word), "{word:?} is missing in {}", output.stderr);
     }
     purged.begin_anew();

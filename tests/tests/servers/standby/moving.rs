@@ -46,7 +46,7 @@ fn a_pipeline_moves_there_and_back_with_the_loads_of_its_last_record() {
     moves(&first, &["--back"], 2, "owns the pipeline");
     until("an empty load log", || !site.store.inside().objects.keys().any(|path| path.contains("/loads/")));
     killed_before_its_loads(&site, &mut second);
-    moves(&first, &["--back"], 0, "remove state.url");
+    moves(&first, &["--back"], 0, "Remove state.url");
     second.says(&["run"], 2, "was moved to /");
     first.config = site.rig.config();
     site.ends_exact(&first);

@@ -27,7 +27,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Whether transactions are chosen: what stands outside of any is then left out.
+    /// Whether the filter selects transactions. If so, events outside any transaction are omitted.
     pub(crate) const fn chooses_transactions(&self) -> bool {
         self.tables.is_some()
             || self.start_time.is_some()

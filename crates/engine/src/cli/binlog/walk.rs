@@ -29,7 +29,7 @@ const MAX_PAYLOAD: u64 = 1 << 40;
 /// Tables kept at a time. Logs with more only parse some of their maps again.
 const MAX_TABLES: usize = 10_000;
 
-/// Whether to go on.
+/// Whether to continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flow {
     Next,

@@ -78,7 +78,7 @@ pub(crate) struct Marks {
 fn superseded(database: &str, mark: Option<&Mark>) -> RunError {
     tracing::debug!(database, era = ?mark.map(|mark| mark.era), "found the ownership mark of another process");
     StopReason::TakenOver.stopped(format!(
-        "another millstream process has taken over this pipeline, using another copy of the state directory \
+        "another millstream process has taken this pipeline over, using another copy of the state directory \
          (detected in Doris database {database}). This process is stopping. Run only one of them"
     ))
 }
