@@ -269,7 +269,7 @@ fn a_quarantined_target_is_taken_back_by_a_resync() {
     server.sql("INSERT INTO any6.a VALUES (3); INSERT INTO any6.b VALUES (3)");
     assert_eq!(rig.run().exit.code, 1);
     let text = done(&rig, &["status"]);
-    assert!(text.contains("quarantined log_any6.a (of any6.a)"), "{text}");
+    assert!(text.contains("quarantined log_any6.a (from any6.a)"), "{text}");
     rig.sim().clear_knobs();
     server.sql("INSERT INTO any6.a VALUES (4); DELETE FROM any6.a WHERE id = 1");
     let mut engine = rig.spawn();

@@ -111,7 +111,7 @@ fn a_password_goes_as_it_is_to_a_verified_server_alone_and_only_if_allowed() {
         let allowed = "allow_cleartext_password = true";
         says(&rig, &config, RUN, 2, &[&format!("{section}.{prefix}_cert")]);
         says(&rig, &with(&[&verified("ca.pem")]), RUN, 2, &[&format!("{section}.{allowed}")]);
-        says(&rig, &with(&[allowed]), RUN, 2, &[&format!("needs {section}.{mode}")]);
+        says(&rig, &with(&[allowed]), RUN, 2, &[&format!("requires {section}.{mode}")]);
         says(&rig, &with(&[allowed, &verified("client-ca.pem")]), RUN, 2, &[&format!("{section}.{prefix}_ca")]);
         assert!(passwords.try_recv().is_err());
         says(&rig, &with(&[allowed, &verified("ca.pem")]), RUN, 2, &["Access denied"]);

@@ -65,7 +65,7 @@ fn cascades_are_told_of(server: &Server) {
     );
     let rig = Rig::new(server, &["e2e_keys.*"]);
     let output = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
-    let want = "the foreign key of_p of e2e_keys.c is ON DELETE CASCADE: this server does not log";
+    let want = "the foreign key of_p of e2e_keys.c is ON DELETE CASCADE. This server does not write cascaded changes";
     assert!(output.stdout.contains(want), "{output:?}");
 }
 

@@ -46,7 +46,7 @@ fn each_kind_of_damage_is_named_and_repaired() {
     bed.rig.assert_exact(&server.endpoint(), "kinds", &["t"]);
     assert_eq!(bed.rig.row_count("up_kinds", "t"), 3000);
     bed.verify("", 0);
-    assert_has(&bed.says("status", 0), &["; proved "]);
+    assert_has(&bed.says("status", 0), &["; verified "]);
 
     let state = bed.rig.home.path().join("state");
     let kept = std::fs::read_to_string(state.join("repairs.jsonl")).unwrap();
