@@ -126,7 +126,7 @@ impl Bed {
 
 fn running(rig: &Rig, config: &str) -> Engine {
     let mut engine = rig.home.spawn(Some(config), &["run"]).unwrap();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running era"));
+    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running tables"));
     engine
 }
 

@@ -177,7 +177,7 @@ fn a_kill_costs_only_the_cells_under_way() {
     // The first row is settled, and is not looked at again.
     bed.damage("up_killed.t", "id IN (1, 6000)", &Damage::Lose);
     bed.engine = bed.spawn("run");
-    bed.engine.wait_for_log("its start", PATIENCE, |log| log.contains("running era"));
+    bed.engine.wait_for_log("its start", PATIENCE, |log| log.contains("running tables"));
     let resumed = bed.verify("up_killed.t", 3);
     assert_eq!(
         (resumed.ids(), &resumed.target("up_killed.t")["rows"]),

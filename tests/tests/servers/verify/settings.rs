@@ -62,7 +62,7 @@ fn a_table_that_is_being_read_is_refused_by_name() {
     let Some((_, mut rig)) = rig("unread", 1000) else { return };
     rig.snapshot = "rows_per_second = 1".to_owned();
     let mut engine = rig.spawn();
-    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running era"));
+    engine.wait_for_log("its start", PATIENCE, |log| log.contains("running tables"));
     let output = rig.home.finish(Some(&rig.config()), &["verify"], PATIENCE);
     assert_eq!(output.exit.code, 2);
     assert_has(&output.stderr, &["unread.t", "its snapshot is not complete"]);
