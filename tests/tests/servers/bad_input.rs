@@ -595,7 +595,7 @@ fn doris_goes_bad_while_the_engine_runs() {
     server.sql("INSERT INTO bi_quota.t VALUES (4, 40)");
     let output = rig.run();
     says(&output, AGAIN, &["quarantined", "up_bi_quota.t", "millstream resync"]);
-    assert!(output.stderr.contains("gone"), "{}", output.stderr);
+    assert!(output.stderr.contains("up_bi_quota.t no longer exists in Doris"), "{}", output.stderr);
     assert!(rig.sim().schema("up_bi_quota", "t").is_none());
     assert_eq!(rig.sim().row_count("log_bi_quota", "t"), 4, "the other goes on");
 }

@@ -472,7 +472,7 @@ fn a_file_that_is_not_ours_is_not_touched() {
         let output = home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
         assert_eq!(output.exit.code, 2, "{}", output.stderr);
         assert!(
-            output.stderr.contains("out.jsonl is not empty: remove it, or set sink.path to another file"),
+            output.stderr.contains("out.jsonl is not empty. Remove it, or set sink.path to a different file"),
             "{}",
             output.stderr
         );
@@ -486,7 +486,7 @@ fn a_file_that_is_not_ours_is_not_touched() {
     std::fs::write(&path, "").unwrap();
     let output = home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
     assert_eq!(output.exit.code, 3, "{}", output.stderr);
-    assert!(output.stderr.contains("restore the file, or resync all tables"), "{}", output.stderr);
+    assert!(output.stderr.contains("Restore the file, or resync all tables"), "{}", output.stderr);
 
     // The way on that it names, which is there for all tables or none.
     let output = home.finish(Some(&config), &["resync", "--truncate", "jl_file.t"], PATIENCE);
