@@ -304,7 +304,7 @@ fn keys_that_cannot_be_walked() {
     let rig = rig(server, "keyless_odd", &["fl"]);
     let output = rig.run_well();
     // Two ways lead through one of them.
-    assert!(!output.stderr.contains("has no usable key table=keyless_odd.better"), "{}", output.stderr);
+    assert!(!output.stderr.contains("has no usable key table=\"keyless_odd.better\""), "{}", output.stderr);
     assert!(output.stderr.contains("keyless_odd.two"), "{}", output.stderr);
     for table in tables.iter().map(String::as_str).chain(["fl"]) {
         let other = if table.starts_with("te") || table.starts_with('u') { "CONCAT(UPPER(k), 'x')" } else { "k" };

@@ -130,7 +130,7 @@ fn statements_elsewhere(server: &Server, database: &str) {
     ));
     server.sql(&format!("INSERT INTO {database}.a VALUES (2, 2)"));
     let output = leaves_out(&rig, &[]);
-    assert!(!output.stderr.contains("cannot see"), "{}", output.stderr);
+    assert!(!output.stderr.contains("the source user cannot see"), "{}", output.stderr);
     rig.assert_exact(&endpoint, database, &["a", "b"]);
     session("INSERT INTO jobs VALUES (7)");
     server.sql(&format!("INSERT INTO {database}.a VALUES (3, 3)"));

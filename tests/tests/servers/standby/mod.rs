@@ -84,7 +84,7 @@ impl<'s> Site<'s> {
     /// No engine may run.
     #[track_caller]
     fn ends_exact(&self, machine: &Machine) {
-        machine.says(&["run", "--until", "current"], 0, "done, exactly-once");
+        machine.says(&["run", "--until", "current", "--json"], 0, r#""guarantee":"exactly-once""#);
         self.rig.assert_exact(&self.server.endpoint(), self.database, &["t"]);
         assert_eq!(self.store.inside().unconditional_writes, 0);
     }
