@@ -18,6 +18,7 @@ pub(crate) enum After {
 pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>, index: usize) {
     let mut conn = Conn::new(stream);
     while let Ok(Some(head)) = conn.read_head().await {
+        let head = shared.misread_head(head);
         conn.exchange = shared.is_journaling().then(Default::default);
         let after = Box::pin(request(&mut conn, &head, &shared, index)).await;
         if let Some(exchange) = conn.exchange.take() {

@@ -53,6 +53,18 @@ pub enum Garbage {
     NoStatus,
 }
 
+/// A part of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Part {
+    /// An SQL statement.
+    Statement,
+    /// A header at a BE, written as `name: value`.
+    Header,
+    /// The body of a load.
+    Body,
+}
+
 const fn load() -> Op {
     Op::Load
 }
@@ -61,6 +73,22 @@ const fn load() -> Op {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "knob")]
 pub enum Fault {
+    /// The cluster reads one text of a request as another.
+    #[serde(rename = "misread")]
+    Misread {
+        /// Where.
+        part: Part,
+        /// What the client sends.
+        from: String,
+        /// What the cluster reads.
+        to: String,
+    },
+    /// A statement is answered with OK and has no effect.
+    #[serde(rename = "ignore_statement")]
+    IgnoreStatement {
+        /// A part of its text.
+        containing: String,
+    },
     /// F1: the front end waits before its 307.
     #[serde(rename = "F1")]
     SlowRedirect {

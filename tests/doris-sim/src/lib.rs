@@ -34,6 +34,7 @@ mod json;
 mod knob;
 mod load;
 mod loads;
+mod misread;
 mod options;
 mod parted;
 mod partial;
@@ -59,7 +60,7 @@ mod world;
 
 pub use damage::Damage;
 pub use journal::JournalEntry;
-pub use knob::{Fault, Garbage, Knob, LostAt, Op, Side};
+pub use knob::{Fault, Garbage, Knob, LostAt, Op, Part, Side};
 pub use load::sum;
 pub use options::{Dialect, Profile, Release, SimOptions};
 pub use scan::{Row, Visible};

@@ -74,6 +74,9 @@ pub(crate) async fn serve(
     }
     let late = stream.knob(|f| if let Fault::LateBegin { ms } = f { Some(*ms) } else { None });
     let parked = match late {
+        None if shared.misreads_bodies(&stream.name) => {
+            Some(shared.misread_body(&stream.name, conn.whole_body().await?))
+        }
         None => None,
         Some(ms) => {
             let body = conn.whole_body().await?;

@@ -222,7 +222,10 @@ async fn answered(shared: &Shared, session: &mut Session, text: &str) -> Result<
     if let Some((before, _)) = slow {
         shared.clock.sleep(before).await;
     }
-    let outcome = exec::run(shared, session, text);
+    let outcome = match shared.ignores_statement(text) {
+        true => Ok(Outcome::Ok(0)),
+        false => exec::run(shared, session, shared.misread_statement(text).as_deref().unwrap_or(text)),
+    };
     if outcome.is_ok() {
         shared.journal_statement(text);
     }
