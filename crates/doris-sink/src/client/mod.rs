@@ -60,6 +60,8 @@ pub struct DorisClient {
     compute_group: Option<HeaderValue>,
     /// Column names with a dot are written whole: the FE has refused them in parts.
     whole_names: AtomicBool,
+    /// The name of the position table.
+    positions: String,
     /// Errors may quote rows.
     quotes_rows: bool,
     /// The account may not list transactions.
@@ -122,6 +124,7 @@ impl DorisClient {
             backend: AtomicUsize::new(0),
             options,
             compute_group: None,
+            positions: POSITIONS.to_owned(),
             quotes_rows: true,
             whole_names: AtomicBool::new(false),
             unlisted: AtomicBool::new(false),
@@ -148,6 +151,12 @@ impl DorisClient {
     #[must_use]
     pub fn quoting_rows(self, quotes_rows: bool) -> Self {
         Self { quotes_rows, ..self }
+    }
+
+    /// Records the positions of multi-table transactions in this table instead of [`POSITIONS`].
+    #[must_use]
+    pub fn with_positions_table(self, positions: String) -> Self {
+        Self { positions, ..self }
     }
 
     /// Sets a client certificate for HTTPS and the SQL port.

@@ -115,11 +115,11 @@ fn insert(database: &str, rows: &StagedRows, staged: &[String]) -> String {
 
 /// One row whatever the staging table holds. It is selected from a table because Doris takes constants alone for VALUES, which
 /// may not stand beside INSERT … SELECT.
-fn insert_position(database: &str, row: &PositionRow<'_>, last: &StagedRows) -> String {
+fn insert_position(database: &str, positions: &str, row: &PositionRow<'_>, last: &StagedRows) -> String {
     let place = if row.place.len() <= PLACE_LIMIT { literal(row.place) } else { "NULL".to_owned() };
     format!(
         "INSERT INTO {} (`pipeline`, `epoch`, `place`, `seq`) SELECT '{:016x}', {}, {place}, MAX({}) FROM {} WHERE {}",
-        name(database, POSITIONS),
+        name(database, positions),
         row.pipeline,
         row.epoch,
         quote_name(APPEND_SEQ),
@@ -173,7 +173,7 @@ impl DorisClient {
         for statement in begin {
             session.execute(&statement).await.map_err(|e| refused(what(), e, |what, e| self.sql.error(what, e)))?;
         }
-        match session.execute(&insert_position(database, &row, last)).await {
+        match session.execute(&insert_position(database, &self.positions, &row, last)).await {
             Ok(ok) => {
                 let txn_id = txn_id(&ok.info);
                 Ok(Begun::Open(SqlTransaction { session, database: database.to_owned(), label, txn_id }))
@@ -190,7 +190,7 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn shown_epoch(&self, database: &str, pipeline: u64) -> Result<Option<u64>, SinkError> {
-        let positions = name(database, POSITIONS);
+        let positions = name(database, &self.positions);
         let sql = format!("SELECT MAX(`epoch`) FROM {positions} WHERE `pipeline` = '{pipeline:016x}'");
         let result = self.sql.query_if_there("reading the last committed epoch", &sql).await?;
         Ok(result.and_then(|result| result.scalar()?.parse().ok()))
@@ -205,9 +205,9 @@ impl DorisClient {
             "CREATE TABLE IF NOT EXISTS {} (\n  `pipeline` VARCHAR(16) NOT NULL,\n  `epoch` BIGINT NOT NULL,\n  `place` STRING \
              NULL,\n  `seq` BIGINT NULL\n) UNIQUE KEY(`pipeline`)\nDISTRIBUTED BY HASH(`pipeline`) BUCKETS 1\nPROPERTIES (\n  \
              \"replication_num\" = \"{replication_num}\",\n  \"enable_unique_key_merge_on_write\" = \"true\"\n)",
-            name(database, POSITIONS)
+            name(database, &self.positions)
         );
-        self.sql.query(&format!("creating {database}.{POSITIONS}"), &sql).await.map(drop)
+        self.sql.query(&format!("creating {database}.{}", self.positions), &sql).await.map(drop)
     }
 
     /// Creates an empty staging table as defined by `table`, replacing any existing table with that name.
@@ -337,7 +337,7 @@ mod tests {
     #[test]
     fn the_position_is_one_row() {
         let row = PositionRow { pipeline: 255, epoch: 7, place: "it's" };
-        let sql = insert_position("d", &row, &rows(Mode::Append));
+        let sql = insert_position("d", POSITIONS, &row, &rows(Mode::Append));
         assert_eq!(
             sql,
             "INSERT INTO `d`.`ms_positions` (`pipeline`, `epoch`, `place`, `seq`) SELECT '00000000000000ff', 7, 'it''s', \
@@ -345,7 +345,8 @@ mod tests {
         );
         let long = "x".repeat(PLACE_LIMIT + 1);
         assert!(
-            insert_position("d", &PositionRow { place: &long, ..row }, &rows(Mode::Append)).contains(", NULL, MAX")
+            insert_position("d", POSITIONS, &PositionRow { place: &long, ..row }, &rows(Mode::Append))
+                .contains(", NULL, MAX")
         );
     }
 

@@ -132,8 +132,13 @@ impl Session {
     /// What a back end makes of expressions over a `number` that is 0.
     pub(super) async fn evaluate(&mut self, expressions: &[String]) -> Result<Vec<Option<String>>, SinkError> {
         let sql = format!("SELECT {} FROM numbers(\"number\"=\"1\")", expressions.join(", "));
+        self.texts(&sql).await?.pop().ok_or_else(unreadable)
+    }
+
+    /// Runs any statement, and returns its rows as text.
+    pub async fn texts(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, SinkError> {
         let text = |field: &Option<&[u8]>| field.map(|text| String::from_utf8_lossy(text).into_owned());
-        self.select(&sql, |row| Some(row.iter().map(text).collect())).await?.pop().ok_or_else(unreadable)
+        self.select(sql, |row| Some(row.iter().map(text).collect())).await
     }
 
     /// Counts the rows in a key range.
