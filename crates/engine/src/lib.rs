@@ -24,6 +24,8 @@ pub mod preflight;
 pub(crate) mod random;
 pub mod reason;
 pub mod schema;
+#[doc(hidden)]
+pub mod selftest;
 pub(crate) mod sink;
 pub(crate) mod slots;
 pub mod snapshot;

@@ -9,4 +9,5 @@ mod model;
 mod outsider;
 mod public_api;
 mod rooms;
+mod selftest;
 mod wording;

@@ -32,6 +32,7 @@ mod row_images;
 mod run_command;
 mod runner;
 mod schema_changes;
+mod selftest;
 mod server;
 mod servers_e2e;
 mod sink_conformance;

@@ -5,6 +5,7 @@ pub mod control;
 mod generate;
 mod log;
 mod run;
+mod selftest;
 mod state;
 mod status;
 mod verify;
@@ -81,6 +82,8 @@ enum Commands {
     },
     /// Compare the Doris tables with the source while replication continues
     Verify(verify::VerifyArgs),
+    /// Test the Doris features that replication relies on, in scratch tables. Does not need the source
+    Selftest(selftest::SelftestArgs),
     /// Move the state between a directory and an object store
     #[command(subcommand)]
     State(state::StateCommand),
@@ -105,6 +108,7 @@ impl Program {
             Commands::Check(args) => Command::Check(args),
             Commands::Set(args) => Command::Set(args),
             Commands::Resync { args, quarantined } => return resync(&args, quarantined),
+            Commands::Selftest(args) => return selftest::selftest(&args),
             Commands::Binlog(args) => Command::Binlog(args),
             Commands::Status { args, watch } => return status::show(&args, watch),
             Commands::Pause(args) => return args.send(control::Command::Pause),

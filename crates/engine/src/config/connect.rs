@@ -1,6 +1,7 @@
 //! Converts the configuration into connection options for the MySQL and Doris clients.
 
-use millstream_doris_sink::{ClientOptions, DorisClient, SinkError};
+use millstream_doris_sink::encode::STRING_LIMIT;
+use millstream_doris_sink::{ClientOptions, Cluster, DorisClient, SinkError};
 use millstream_wire::ConnectOptions;
 
 use crate::config::{Address, Config, Doris, Sink, Source, SslMode};
@@ -62,20 +63,30 @@ impl Config {
     /// A connection setting is invalid.
     pub fn doris_client(&self) -> Result<Option<DorisClient>, SinkError> {
         let Sink::Doris(doris) = &self.sink else { return Ok(None) };
+        self.doris_client_with(doris, doris.client_options()).map(Some)
+    }
+
+    /// The same with other addresses or time limits.
+    pub(crate) fn doris_client_with(&self, doris: &Doris, options: ClientOptions) -> Result<DorisClient, SinkError> {
         let login = doris.password.login();
-        let mut client = DorisClient::new(doris.client_options())?.allow_cleartext_password(login.allow_cleartext);
+        let mut client = DorisClient::new(options)?.allow_cleartext_password(login.allow_cleartext);
         if let Some(certificate) = &login.certificate {
             client = client.with_client_certificate(certificate)?;
         }
         let client = client.quoting_rows(self.operation().log_values);
         match self.routes.compute_group() {
-            Some(group) => client.in_compute_group(group).map(Some),
-            None => Ok(Some(client)),
+            Some(group) => client.in_compute_group(group),
+            None => Ok(client),
         }
     }
 }
 
 impl Doris {
+    /// `sink.string_limit`. Its default depends on the cluster's version.
+    pub(crate) fn string_limit_on(&self, cluster: Cluster) -> u32 {
+        if self.string_limit == STRING_LIMIT { cluster.string_limit() } else { self.string_limit }
+    }
+
     /// The connection options for the Doris cluster.
     #[must_use]
     pub fn client_options(&self) -> ClientOptions {

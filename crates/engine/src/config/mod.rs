@@ -19,6 +19,7 @@ mod resolve;
 mod route;
 mod schema;
 mod section;
+mod sink_only;
 mod source_url;
 pub(crate) mod state_dir;
 mod table;

@@ -32,7 +32,7 @@ pub(super) fn source(source: &Source, address: &Address, e: &Error) -> String {
     format!("cannot connect to the source {address}: {text}{hint}")
 }
 
-pub(super) fn doris(doris: &Doris, e: &SinkError) -> String {
+pub(crate) fn doris(doris: &Doris, e: &SinkError) -> String {
     let text = chain(e);
     let of_sql_port = core::error::Error::source(e).and_then(|cause| cause.downcast_ref::<Error>());
     let hint = if e.is_auth() {

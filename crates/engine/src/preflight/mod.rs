@@ -9,7 +9,7 @@ mod environment;
 mod files;
 mod full_scan;
 mod generated;
-mod login;
+pub(crate) mod login;
 pub(crate) mod probe;
 mod retention;
 mod settings;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use millstream_doris_sink::client::DorisClient;
-use millstream_doris_sink::encode::STRING_LIMIT;
 
 use crate::source::identity::{SourceFacts, source_facts, unavailable, unread};
 use millstream_binlog::Position;
@@ -136,10 +135,8 @@ fn doris_client(config: &Config, lease: Option<&Lease>) -> Result<Option<Arc<Dor
 /// The configuration with what follows from the cluster's version where nothing else is said.
 async fn as_the_cluster_is(config: &Config, client: Option<&DorisClient>) -> Result<Config, RunError> {
     let mut config = config.clone();
-    if let (config::Sink::Doris(doris), Some(client)) = (&mut config.sink, client)
-        && doris.string_limit == STRING_LIMIT
-    {
-        doris.string_limit = client.cluster().await.map_err(sink::unanswered)?.string_limit();
+    if let (config::Sink::Doris(doris), Some(client)) = (&mut config.sink, client) {
+        doris.string_limit = doris.string_limit_on(client.cluster().await.map_err(sink::unanswered)?);
     }
     Ok(config)
 }

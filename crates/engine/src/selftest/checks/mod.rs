@@ -1,0 +1,15 @@
+//! All checks, one file for each group.
+
+mod alter;
+mod atomic;
+mod delivery;
+mod tables;
+mod types;
+mod upsert;
+mod verify;
+
+use super::check::Check;
+
+/// In the order of the report.
+pub(super) const GROUPS: &[&[Check]] =
+    &[types::CHECKS, delivery::CHECKS, upsert::CHECKS, alter::CHECKS, tables::CHECKS, atomic::CHECKS, verify::CHECKS];

@@ -1,0 +1,85 @@
+//! Checks the features of merge-on-write tables that keep an upsert target equal to its source.
+
+use millstream_binlog::ColumnValue::{Int, Null};
+use millstream_doris_sink::{Mode, Op};
+
+use crate::selftest::check::Check;
+use crate::selftest::context::Context;
+use crate::selftest::table::{Change, Encoding, INT, SHORT_TEXT, Table, column, text};
+use crate::selftest::verdict::{Verdict, expect_rejection};
+
+pub(super) const CHECKS: &[Check] = &[
+    Check::new(
+        "upsert.delete",
+        "the delete sign removes a row, and the key can be inserted again",
+        "rows that are deleted in the source stay in Doris",
+        |cx| Box::pin(delete(cx)),
+    ),
+    Check::new(
+        "upsert.sequence",
+        "the change with the highest sequence number wins, in any order of loads",
+        "an old change can overwrite a newer one, or restore a deleted row",
+        |cx| Box::pin(sequence(cx)),
+    ),
+    Check::new(
+        "upsert.partial",
+        "a partial update changes its own columns and keeps the others",
+        "updates are lost or erase other columns, unless the source has binlog_row_image = FULL",
+        |cx| Box::pin(partial(cx)),
+    ),
+    Check::new(
+        "upsert.missing_key",
+        "a partial update of a missing key is rejected",
+        "rows with made-up NULLs can appear, unless the source has binlog_row_image = FULL",
+        |cx| Box::pin(missing_key(cx)),
+    ),
+];
+
+async fn delete(cx: &Context<'_>) -> Verdict {
+    let table = Table::simple(cx, Mode::Upsert).await?;
+    table.load(&[1, 2, 3].map(|id| Change::simple(Op::Create, id, id, "a"))).await?;
+    table.load_as(Encoding::Csv, &[Change::simple(Op::Delete, 4, 1, "a")]).await?;
+    // A minimal row image has only the key.
+    table
+        .load_as(Encoding::Json, &[Change::new(Op::Delete, 5, [Int(2)]), Change::new(Op::Delete, 6, [Int(9)])])
+        .await?;
+    table.expect("the rows after deletes", &["3|a"]).await?;
+    table.load(&[Change::simple(Op::Create, 7, 1, "b")]).await?;
+    table.expect("the rows after a deleted key was inserted again", &["1|b", "3|a"]).await
+}
+
+async fn sequence(cx: &Context<'_>) -> Verdict {
+    // Neighbours that only a 64-bit integer can tell apart.
+    const OLD: i64 = i64::MAX - 2;
+    const NEW: i64 = i64::MAX - 1;
+    let table = Table::simple(cx, Mode::Upsert).await?;
+    let old = [(Op::Update, 1), (Op::Update, 2), (Op::Delete, 3)].map(|(op, id)| Change::simple(op, OLD, id, "old"));
+    let new = [(Op::Update, 1), (Op::Delete, 2), (Op::Update, 3)].map(|(op, id)| Change::simple(op, NEW, id, "new"));
+    table.load(&new).await?;
+    for encoding in [Encoding::Csv, Encoding::Json] {
+        table.load_as(encoding, &old).await?;
+        table.expect("the rows after older changes arrived late", &["1|new", "3|new"]).await?;
+    }
+    table.load(&[Change::simple(Op::Update, i64::MAX, 1, "newest")]).await?;
+    table.expect("the rows after a newer change", &["1|newest", "3|new"]).await
+}
+
+async fn partial(cx: &Context<'_>) -> Verdict {
+    let table = Table::with(cx, Mode::Upsert, &[column("v", SHORT_TEXT), column("Count", INT)]).await?;
+    table.load(&[1, 2].map(|id| Change::new(Op::Create, id, [Int(id), text("a"), Int(7)]))).await?;
+    let set = |seq, id, ordinal, value| Change { op: Op::Update, seq, values: vec![(0, Int(id)), (ordinal, value)] };
+    table.load_as(Encoding::Auto, &[set(10, 1, 2, Int(8))]).await?;
+    table.load_as(Encoding::Json, &[set(11, 2, 1, Null)]).await?;
+    table.expect("the rows after partial updates", &["1|a|8", "2|NULL|7"]).await?;
+    table.load(&[set(9, 1, 2, Int(0))]).await?;
+    table.expect("the rows after an older partial update arrived late", &["1|a|8", "2|NULL|7"]).await
+}
+
+async fn missing_key(cx: &Context<'_>) -> Verdict {
+    let table = Table::with(cx, Mode::Upsert, &[column("v", SHORT_TEXT), column("n", INT)]).await?;
+    table.load(&[Change::new(Op::Create, 1, [Int(1), text("a"), Int(7)])]).await?;
+    table.load(&[Change::simple(Op::Update, 2, 1, "b")]).await?;
+    let missing = table.load(&[Change::simple(Op::Update, 3, 2, "c")]).await;
+    expect_rejection(missing, "Doris accepted a partial update of a key that is not in the table")?;
+    table.expect("the rows after the rejected update", &["1|b|7"]).await
+}

@@ -1,0 +1,115 @@
+//! Each check fails on a cluster that has the fault which it looks for.
+
+use std::collections::BTreeSet;
+
+use millstream_engine::selftest::Status;
+use millstream_tests::doris::Part::{Body, Header, Statement};
+use millstream_tests::doris::{Fault, Knob, LostAt, Part, Profile};
+
+use super::{Cluster, assert_ok};
+
+fn misread(part: Part, from: &str, to: &str) -> Fault {
+    Fault::Misread { part, from: from.to_owned(), to: to.to_owned() }
+}
+
+fn ignore(containing: &str) -> Fault {
+    Fault::IgnoreStatement { containing: containing.to_owned() }
+}
+
+/// A check, a fault, and a part of what the check must report.
+#[rustfmt::skip]
+fn faults() -> Vec<(&'static str, Fault, &'static str)> {
+    vec![
+        ("types.numbers.csv", misread(Body, "9007199254740993", "9007199254740992"), "c_bigint: sent \"9007199254740993\""),
+        ("types.numbers.csv", misread(Body, "718.71", "718.7101"), "c_float"),
+        ("types.numbers.json", misread(Body, "0.30000000000000004", "0.3"), "c_double"),
+        ("types.times.csv", misread(Body, "02:30:00", "03:30:00"), "c_datetime"),
+        ("types.times.json", misread(Body, ".999999", ".999"), "c_datetime6"),
+        ("types.texts.csv", misread(Body, " a ", "a"), "c_varchar: sent \" a \", read \"a\""),
+        ("types.texts.json", misread(Body, "\"null\"", "null"), "sent \"null\", read NULL"),
+        ("types.converted", misread(Body, "a\\u0001b", "ab"), "c_separators"),
+        ("types.long_text", misread(Body, "x>", "x"), "the lengths and hashes"),
+        ("types.keys", misread(Body, "\u{1}A\u{1}", "\u{1}a\u{1}"), "the number of rows"),
+        ("types.strict", misread(Header, "strict_mode: true", "strict_mode: false"), "accepted 300"),
+        ("types.strict", misread(Body, "too long", "too "), "accepted 8 bytes"),
+        ("types.column_names", misread(Header, "`订单`", "`??`"), "1|7|NULL"),
+        ("types.dotted_name", misread(Header, "`a`.`b`", "`a.b`"), "1|NULL|8"),
+        ("types.history", misread(Body, "4294967296", "0"), "the changes"),
+        ("delivery.label", Fault::Purge { after: LostAt::Visible }, "found Unknown"),
+        ("delivery.commit", misread(Header, "two_phase_commit: true", "two_phase_commit: false"), "http://"),
+        ("delivery.commit", misread(Header, "txn_operation: commit", "txn_operation: abort"), "found Aborted"),
+        ("delivery.commit", Fault::PublishDelay { ms: None }, "found Committed"),
+        ("delivery.abort", misread(Header, "txn_operation: abort", "txn_operation: commit"), "after the abort"),
+        ("delivery.upsert", Fault::Cloud, "sink.delivery is \"exactly-once\""),
+        ("delivery.recovery", ignore("show_hidden_columns = true"), "found Some(10)"),
+        ("upsert.delete", misread(Body, "\"__DORIS_DELETE_SIGN__\":1", "\"__DORIS_DELETE_SIGN__\":0"), "after deletes"),
+        ("upsert.sequence", misread(Body, "9223372036854775805", "9223372036854775806"), "1|old"),
+        ("upsert.partial", misread(Header, "partial_columns: true", "partial_columns: false"), "upsert.partial"),
+        ("upsert.missing_key", misread(Header, "behavior: ERROR", "behavior: APPEND"), "accepted a partial update"),
+        ("alter.add", misread(Statement, "-7", "-8"), "after adding columns"),
+        ("alter.drop", ignore("DROP COLUMN `n`"), "does not show the change"),
+        ("alter.rename.append", ignore("RENAME COLUMN `v`"), "does not show the change"),
+        ("alter.rename.upsert", ignore("RENAME COLUMN `v`"), "does not show the change"),
+        ("alter.varchar", ignore("MODIFY COLUMN"), "does not show the change"),
+        ("alter.string", ignore("MODIFY COLUMN"), "does not show the change"),
+        ("alter.integer", Fault::HeavyJob { ms: 3_600_000 }, "is still in state"),
+        ("alter.decimal", misread(Body, "-9999999.99", "-9999999.9"), "after the change"),
+        ("alter.datetime", misread(Statement, "DATETIME(6)", "DATETIME(5)"), "does not show the change"),
+        ("alter.nullable", ignore("MODIFY COLUMN"), "does not show the change"),
+        ("tables.sql_port", ignore("ADD COLUMN"), "does not show the change"),
+        ("tables.swap", misread(Statement, "\"swap\" = \"false\"", "\"swap\" = \"true\""), "still exists"),
+        ("tables.rename", ignore("` RENAME `"), "still exists"),
+        ("tables.empty", ignore("REPLACE WITH TABLE"), "1|a"),
+        ("tables.empty", ignore("TRUNCATE TABLE"), "after TRUNCATE"),
+        ("tables.column_check", misread(Statement, "MURMUR_HASH3_32(COLUMN_NAME)", "LENGTH(COLUMN_NAME)"), "checksum"),
+        ("tables.ownership", ignore("RENAME COLUMN `initial`"), "twice"),
+        ("atomic.transaction", ignore("COMMIT"), "the state of a committed load"),
+        ("verify.formats", misread(Statement, "numbers(", "no_such_function("), "no_such_function"),
+        ("verify.rows", misread(Statement, "CAST(`c_date` AS STRING)", "CAST(`c_datetime` AS STRING)"), "the text of c_date"),
+        ("verify.rows", misread(Statement, "MD5(CONCAT(", "MD5(CONCAT('x',"), "MD5"),
+        ("verify.rows", misread(Statement, "SUBSTR(h,17,15)", "SUBSTR(h,17,14)"), "the checksum"),
+        ("verify.ranges", misread(Statement, "`c_varchar` > ", "`c_varchar` >= "), "the rows in the range"),
+        ("verify.ranges", ignore("DELETE FROM"), "after deleting"),
+        ("verify.history", misread(Statement, "CONCAT_WS('\u{1}'", "CONCAT_WS(','"), "the checksum"),
+        ("cleanup", ignore("DROP TABLE"), "could not remove ms_selftest_"),
+    ]
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_check_fails_on_its_fault() {
+    let mut missed = Vec::new();
+    for (name, fault, text) in faults() {
+        let cluster = Cluster::new(Profile::V4_0);
+        cluster.allow_drop();
+        cluster.sim.set(Knob::always(fault.clone()));
+        let report = cluster.run(&[if name == "cleanup" { "upsert.delete" } else { name }]).await;
+        let outcome = report.checks.iter().find(|check| check.name == name).unwrap();
+        let line = outcome.to_string();
+        if report.ok || outcome.status != Status::Failed || !line.contains(text) || !line.contains(outcome.consequence)
+        {
+            missed.push(format!("{fault:?}: {line}"));
+        }
+    }
+    assert!(missed.is_empty(), "{}", missed.join("\n"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_check_has_a_fault_and_passes_without_it() {
+    let cluster = Cluster::new(Profile::V4_0);
+    cluster.allow_drop();
+    let report = cluster.run(&[]).await;
+    assert_ok(&report);
+    let checks: BTreeSet<&str> = report.checks.iter().map(|check| check.name).collect();
+    assert_eq!(checks, faults().into_iter().map(|(name, ..)| name).collect());
+    assert!(report.overview.warnings.is_empty() && cluster.sim.tables("ods").is_empty(), "{report:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unknown_number_format_is_reported_with_its_fallback() {
+    let cluster = Cluster::new(Profile::V4_0);
+    cluster.sim.set(Knob::always(misread(Statement, "'-1e-1'", "'-2e-1'")));
+    let report = cluster.run(&["verify"]).await;
+    assert_ok(&report);
+    let line = report.checks[0].to_string();
+    assert!(line.contains("not supported by this version: DOUBLE") && line.contains("verify skips"), "{line}");
+}
