@@ -1,0 +1,60 @@
+# Tests millstream against a real Doris FE and BE, started from the quickstart. Run it from the Actions tab.
+name: Real Doris
+
+on:
+  workflow_dispatch:
+    inputs:
+      doris:
+        description: The version of the apache/doris images, 2.1.8 or later
+        required: true
+        default: 4.0.1
+
+permissions:
+  contents: read
+
+jobs:
+  doris:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    env:
+      COMPOSE_FILE: packaging/compose/compose.yaml
+      DORIS_VERSION: ${{ inputs.doris }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Prepare the host for Doris
+        run: |
+          sudo sysctl -w vm.max_map_count=2000000
+          sudo swapoff -a
+          # The images and two builds need the disk space of these preinstalled SDKs.
+          sudo rm -rf /usr/local/lib/android /usr/share/dotnet
+      - name: Start MySQL, Doris and the pipeline
+        id: start
+        run: docker compose up --build --detach
+      - name: Run the self-test
+        run: docker compose run --rm --no-deps -T millstream selftest -c millstream.toml --json > selftest.json
+      - name: Verify the pipeline
+        if: ${{ !cancelled() && steps.start.outcome == 'success' }}
+        run: docker compose exec -T millstream millstream verify -c millstream.toml
+      # The tests unpack their own MySQL servers from Debian's packages, so they run in a Debian container.
+      - name: Run the tests that support a real cluster
+        if: ${{ !cancelled() && steps.start.outcome == 'success' }}
+        run: |
+          docker run --rm --init --network host \
+            --volume "$PWD:/src" --workdir /src --volume "$MAMBA_EXE:/usr/local/bin/micromamba:ro" \
+            --env MILLSTREAM_DORIS_FE=http://127.0.0.1:8030 --env CARGO_PROFILE_DEV_DEBUG=0 \
+            rust:1.95-bookworm bash -ec 'apt-get update -q; apt-get install -yq --no-install-recommends npm; .ci/long cluster'
+      - name: Collect the logs
+        if: ${{ !cancelled() }}
+        run: docker compose logs --no-color > compose.log
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: doris
+          path: |
+            selftest.json
+            compose.log

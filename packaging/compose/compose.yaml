@@ -1,0 +1,77 @@
+# MySQL, Doris and millstream on one machine, for trying millstream. See docs/getting-started.md.
+# Not for production: the root users have no password, and `docker compose down` deletes all data.
+name: millstream
+
+services:
+  mysql:
+    image: mysql:8.4
+    command: [--gtid-mode=ON, --enforce-gtid-consistency=ON]
+    environment:
+      MYSQL_ALLOW_EMPTY_PASSWORD: "yes"
+    volumes:
+      - ./mysql.sql:/docker-entrypoint-initdb.d/shop.sql:ro
+    healthcheck:
+      # The server accepts TCP connections only after it has run the SQL file.
+      test: [CMD, mysql, --host=127.0.0.1, --user=root, --execute=SELECT 1]
+      interval: 3s
+      retries: 100
+
+  # The Doris images identify nodes by IP address, so these two have fixed addresses.
+  fe:
+    image: apache/doris:fe-${DORIS_VERSION:-4.0.1}
+    hostname: fe
+    environment:
+      FE_SERVERS: fe1:172.20.80.2:9010
+      FE_ID: "1"
+    ports:
+      - 127.0.0.1:8030:8030
+      - 127.0.0.1:9030:9030
+    networks:
+      default:
+        ipv4_address: 172.20.80.2
+
+  be:
+    image: apache/doris:be-${DORIS_VERSION:-4.0.1}
+    hostname: be
+    environment:
+      FE_SERVERS: fe1:172.20.80.2:9010
+      BE_ADDR: 172.20.80.3:9050
+    depends_on: [fe]
+    networks:
+      default:
+        ipv4_address: 172.20.80.3
+
+  # Waits until Doris can store a table, creates the user, and exits. The MySQL image provides the client.
+  doris-setup:
+    image: mysql:8.4
+    entrypoint: [bash, /doris-setup.sh]
+    volumes:
+      - ./doris-setup.sh:/doris-setup.sh:ro
+    depends_on: [be]
+
+  millstream:
+    build:
+      context: ../..
+      dockerfile: packaging/compose/Dockerfile
+    environment:
+      MYSQL_PASSWORD: quickstart
+      DORIS_PASSWORD: quickstart
+    volumes:
+      - ./millstream.toml:/millstream/millstream.toml:ro
+    ports:
+      - 127.0.0.1:9870:9870
+    stop_grace_period: 30s
+    depends_on:
+      mysql:
+        condition: service_healthy
+      doris-setup:
+        condition: service_completed_successfully
+
+networks:
+  default:
+    ipam:
+      config:
+        # The other containers get addresses from the upper half, so they cannot take the fixed ones.
+        - subnet: 172.20.80.0/24
+          ip_range: 172.20.80.128/25
+          gateway: 172.20.80.1
