@@ -40,7 +40,8 @@ impl Cluster {
         sim.sql(&format!("CREATE USER 'millstream' IDENTIFIED BY '{PASSWORD}'")).unwrap();
         let grants = ["GRANT SELECT_PRIV", "GRANT USAGE_PRIV"];
         for start in &grants[..if profile == Profile::Cloud { 2 } else { 1 }] {
-            sim.sql(SECURITY.lines().find(|line| line.starts_with(start)).unwrap().trim_end_matches(';')).unwrap();
+            let grant = SECURITY.lines().find(|line| line.starts_with(start)).unwrap();
+            sim.sql(&grant.trim_end_matches(';').replace("internal.shop.", "internal.ods.")).unwrap();
         }
         let (fe, sql) = (vec![sim.fe_url()], vec![sim.sql_addr().to_string()]);
         Self { sim, fe, sql, rest: "string_limit = '64KiB'\n".to_owned() }
