@@ -187,10 +187,7 @@ impl fmt::Display for FatalCause {
                 "the load exceeds the BE's size limit; reduce sink.flush.bytes or increase streaming_load_max_mb on \
                  the BEs"
             }
-            Self::Auth => {
-                "check sink.user and sink.password; the user needs SELECT_PRIV, LOAD_PRIV, CREATE_PRIV, ALTER_PRIV \
-                 and DROP_PRIV on its databases"
-            }
+            Self::Auth => "check sink.user and sink.password, and the privileges of that user",
             Self::UnknownTable => "the database or table does not exist; check whether it was dropped",
             Self::UnknownColumn => {
                 "the table's columns do not match the load; check whether the table was altered in Doris"

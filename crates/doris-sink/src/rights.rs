@@ -67,6 +67,7 @@ pub(crate) fn missing(text: &str) -> Option<Missing<'_>> {
 }
 
 /// The statement that gives `user` what `text` says is missing. `database` is the one that was asked for, if that is known.
+/// Without a database, the result is a description instead of a statement.
 pub(crate) fn grant(text: &str, user: &str, database: Option<&str>) -> Option<String> {
     if let Some(group) = between(text, " for cloud cluster '", "'").filter(|_| text.contains("USAGE denied")) {
         return Some(format!("GRANT USAGE_PRIV ON COMPUTE GROUP '{group}' TO '{user}'"));
@@ -75,7 +76,7 @@ pub(crate) fn grant(text: &str, user: &str, database: Option<&str>) -> Option<St
     let place = match (missing.right, missing.database.or(database)) {
         ("ADMIN_PRIV", _) => "*.*.*".to_owned(),
         (_, Some(database)) => format!("internal.{database}.*"),
-        (_, None) => "its database".to_owned(),
+        (right, None) => return Some(format!("the user '{user}' needs {right} on each target database")),
     };
     Some(format!("GRANT {} ON {place} TO '{user}'", missing.right))
 }
@@ -115,6 +116,6 @@ mod tests {
         let group = "USAGE denied to user ms'@'127.0.0.1' for cloud cluster 'cdc'";
         assert!(is_denied(group));
         assert_eq!(grant(group, "ms", None).unwrap(), "GRANT USAGE_PRIV ON COMPUTE GROUP 'cdc' TO 'ms'");
-        assert!(grant(text, "ms", None).unwrap().starts_with("GRANT DROP_PRIV ON its database"));
+        assert_eq!(grant(text, "ms", None).unwrap(), "the user 'ms' needs DROP_PRIV on each target database");
     }
 }
