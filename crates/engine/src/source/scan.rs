@@ -20,8 +20,8 @@ pub enum ScanError {
     /// The file has no valid `PREVIOUS_GTIDS` event.
     #[error("{0} has no valid PREVIOUS_GTIDS event, so the transactions before it are unknown")]
     NoPrevious(String),
-    /// The position is not the end of a transaction.
-    #[error("{0} is inside a transaction; use a position between two transactions")]
+    /// The position is not the end of a transaction. The second value is the position at which that transaction begins.
+    #[error("{0} is inside a transaction; use a position between two transactions, such as {1}")]
     Inside(String, String),
     /// The file ends before the position.
     #[error("the binlog file ends at {0}")]
@@ -66,7 +66,7 @@ pub async fn gtids_at(connect: &ConnectOptions, server_id: u32, at: &Position) -
     let mut set: Option<GtidSet> = None;
     let mut open = None;
     let mut place = PositionTracker::new(Position { file: Arc::clone(&at.file), offset: 4 });
-    let mut offset = 4u64;
+    let (mut offset, mut began) = (4u64, 4u64);
     while let Some(raw) = stream.next().await? {
         let event = decoder.decode(&raw)?;
         let boundary = matches!(event.body, EventBody::Gtid(_) | EventBody::Rotate(_) | EventBody::Stop);
@@ -85,14 +85,14 @@ pub async fn gtids_at(connect: &ConnectOptions, server_id: u32, at: &Position) -
                 if let (Some(set), Some(done)) = (&mut set, open.take()) {
                     let _: bool = set.insert(done);
                 }
-                open = gtid.gtid;
+                (open, began) = (gtid.gtid, offset);
             }
             _ => {}
         }
         place.follow(&event);
         offset = place.position().offset;
         if offset > at.offset && open.is_some() {
-            return Err(ScanError::Inside(at.to_string(), format!("{}:{}", at.file, at.offset)));
+            return Err(ScanError::Inside(at.to_string(), format!("{}:{began}", at.file)));
         }
     }
     let mut set = set.ok_or_else(|| ScanError::NoPrevious(at.file.to_string()))?;
