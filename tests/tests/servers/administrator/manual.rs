@@ -16,10 +16,13 @@ fn the_migrated_pipeline_runs_with_the_least_rights_and_needs_each() {
     let Some(server) = server::shared() else { return };
     let Some(rig) = Rig::simulated(server, &["shop.*"]) else { return };
     let [source, doris] = &blocks("security.md", "sql")[..] else { panic!("a block for each side") };
+    assert!(blocks("getting-started.md", "sql").contains(doris));
     // Each of those is taken away in rights.rs.
     assert!(blocks("source.md", "sql").contains(source));
     server.sql("CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE tmp_1 LIKE t; INSERT INTO t VALUES (1)");
     server.sql(source.trim().trim_end_matches(';'));
+    // The migrated pipeline routes its tables to another database.
+    let doris = doris.replace("internal.shop.*", "internal.ods.*");
     let administer = |statement: &str| drop(rig.sim().sql(statement.trim_end_matches(';')).unwrap());
     doris.lines().for_each(administer);
     for file in ["mysql-password", "doris-password"] {
