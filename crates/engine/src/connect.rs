@@ -7,7 +7,11 @@ use millstream_wire::{ConnectOptions, Connection, Error};
 /// # Errors
 /// As [`Connection::connect`].
 pub(crate) async fn connect(options: &ConnectOptions) -> Result<Connection, Error> {
-    let mut connection = Connection::connect(options).await?;
+    prepare(Connection::connect(options).await?).await
+}
+
+/// The second half of [`connect`].
+pub(crate) async fn prepare(mut connection: Connection) -> Result<Connection, Error> {
     connection.execute("SET SESSION sql_select_limit = 18446744073709551615").await?;
     Ok(connection)
 }

@@ -1,5 +1,8 @@
 //! Formats text for people: escapes control characters, and prints counts, sizes and durations readably.
 
+pub(crate) mod advice;
+pub(crate) mod width;
+
 use core::time::Duration;
 use std::borrow::Cow;
 

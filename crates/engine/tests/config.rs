@@ -216,7 +216,7 @@ fn each_mistake_is_named_with_its_key_and_the_way_out() {
         ),
         (
             change("[state]", "[[table]]\nmatch = \"shop.t\"\nexclude = [\"a\", \"A\"]\n[state]"),
-            &["table[0].exclude: names \"A\" twice"],
+            &["table[0].exclude: lists \"A\" twice"],
         ),
         (change("[state]", "[table]\n[state]"), &["table: must be an array of tables ([[table]])"]),
     ] {

@@ -458,7 +458,7 @@ impl News {
     }
 }
 
-/// `running era=2 tables=3 live=3`: nothing is left of the snapshot.
+/// `running tables=3 live=3`: nothing is left of the snapshot.
 fn is_resumed_live(line: &str) -> bool {
     let field = |name: &str| line.split_whitespace().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
     line.contains(" running ") && field("live").is_some() && field("live") == field("tables")

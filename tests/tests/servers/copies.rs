@@ -142,7 +142,7 @@ fn an_append_target_refuses_an_old_copy_each_time() {
     p.assert_right();
     // The other one begins anew.
     p.put_back(&old);
-    p.refused(2, "resync -c FILE --all --truncate");
+    p.refused(2, "resync -c millstream.toml --all --truncate");
     assert!(p.command(&["resync", "--all", "--truncate"]).exit.success());
     p.sql("DELETE FROM t WHERE id = 1");
     p.run();

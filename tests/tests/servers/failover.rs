@@ -128,7 +128,9 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
     let known = rows(&rig);
     let output = rig.run();
     assert_eq!(output.exit.code, 3, "{}", output.stderr);
-    for part in [&*format!("(missing transactions: {missing})"), "millstream resync -c FILE --all --truncate"] {
+    for part in
+        [&*format!("(missing transactions: {missing})"), "millstream resync -c millstream.toml --all --truncate"]
+    {
         assert!(output.stderr.contains(part), "{part:?} is not in\n{}", output.stderr);
     }
     assert_eq!(rows(&rig), known, "nothing was written");

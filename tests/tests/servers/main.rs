@@ -16,6 +16,7 @@ mod copies;
 mod cuts;
 mod demo_small;
 mod failover;
+mod first_hour;
 mod getting_started;
 mod hooks;
 mod jsonl;

@@ -334,7 +334,7 @@ fn a_column_that_somebody_drops_is_noticed_before_rows_are_shown_without_it() {
             let text = format!("{table} is missing the column {column}");
             assert!(output.stderr.contains(&text), "{text}\n{}", output.stderr);
         }
-        assert!(output.stderr.contains(&format!("resync -c FILE {database}.renamed")), "{}", output.stderr);
+        assert!(output.stderr.contains(&format!("resync -c millstream.toml {database}.renamed")), "{}", output.stderr);
         // With at least once they are there when it can be noticed.
         let shown = if delivery == "at-least-once" { 2 } else { 1 };
         assert_eq!(rig.row_count(&format!("up_{database}"), "dropped"), shown, "{delivery}");

@@ -23,7 +23,7 @@ fn leaves_out(rig: &Rig, tables: &[(&str, &str)]) -> Output {
     let out = left_out(&output);
     assert_eq!(out.iter().map(|(t, _)| t.as_str()).collect::<Vec<_>>(), tables.iter().map(|t| t.0).collect::<Vec<_>>());
     for ((table, reason), (_, words)) in out.iter().zip(tables) {
-        let way = format!("`millstream resync -c FILE {table}`");
+        let way = format!("`millstream resync -c millstream.toml {table}`");
         assert!(reason.contains(words) && output.stderr.contains(&way), "{words}: {}", output.stderr);
     }
     output

@@ -16,12 +16,15 @@ pub(crate) enum Remark {
     CheckedTargets,
     /// With `state.url`: the engine that ran the pipeline last.
     Worker,
+    /// The tables that `exclude` rules named at the last start. Such a rule stays valid if its table disappears.
+    ProtectedTables,
 }
 
 impl Remark {
     pub(super) const fn key(self) -> &'static str {
         match self {
             Self::Worker => "remark/worker",
+            Self::ProtectedTables => "remark/protected_tables",
             Self::LastStop => "remark/last_stop",
             Self::CheckedTargets => "remark/checked_targets",
             Self::SnapshotRows => "remark/snapshot_rows",

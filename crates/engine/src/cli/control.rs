@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use crate::checkpoint::remote::Head;
 use crate::checkpoint::{Backend, FileBackend, MemoryBackend, Remark, Store, StoreError, StoredState};
-use crate::config::Config;
 use crate::config::state_dir::SEAT;
+use crate::config::{Config, Locator};
 use crate::control::command::Answer;
 pub(super) use crate::control::command::Command;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status};
 use crate::control::resync::Asking;
 use crate::control::{exchange, store_request, stored_tables, whole_status};
 use crate::standby;
-use crate::status::{Overview, Ownership, Phase, Role, Time};
+use crate::status::{Overview, Ownership, Phase, Role, Time, View};
 use crate::text::rounded;
 
 /// One `NAME=N` of `millstream set`.
@@ -60,14 +60,14 @@ enum Holder<R> {
 }
 
 /// The directory of the engine to ask: of several on this machine the owner's.
-pub(super) fn engine_dir(config: &Config) -> PathBuf {
-    let seats: Vec<PathBuf> = standby::seats(&config.state_dir).filter(|dir| dir.join(SEAT).exists()).collect();
+pub(super) fn engine_dir(pipeline: &Locator) -> PathBuf {
+    let seats: Vec<PathBuf> = standby::seats(&pipeline.state_dir).filter(|dir| dir.join(SEAT).exists()).collect();
     let works = |dir: &PathBuf| match exchange(dir, &Command::Overview) {
         Ok(Some(Answer::Overview(overview))) => Some(overview.ownership.role != Some(Role::Waiting)),
         _ => None,
     };
-    let are_several = config.remote_state().is_some() && seats.len() > 1;
-    seats.into_iter().rev().filter(|_| are_several).max_by_key(works).unwrap_or_else(|| config.state_dir.clone())
+    let are_several = pipeline.remote.is_some() && seats.len() > 1;
+    seats.into_iter().rev().filter(|_| are_several).max_by_key(works).unwrap_or_else(|| pipeline.state_dir.clone())
 }
 
 /// A copy of a state in an object store, and whose it is.
@@ -91,18 +91,20 @@ fn nobody_owns<R>(holder: &Holder<R>) -> Result<(), String> {
     })
 }
 
-fn hold<R: serde::de::DeserializeOwned>(config: &Config, request: &impl serde::Serialize) -> Result<Holder<R>, String> {
-    let dir = &engine_dir(config);
+fn hold<R: serde::de::DeserializeOwned>(
+    pipeline: &Locator,
+    request: &impl serde::Serialize,
+) -> Result<Holder<R>, String> {
+    let dir = &engine_dir(pipeline);
     for _ in 0..TRIES {
         if let Some(reply) = exchange(dir, request)? {
             return Ok(Holder::Engine(reply));
         }
-        if let Some(remote) = config.remote_state() {
-            return Head::open(remote).map(Holder::Remote).map_err(|e| e.to_string());
+        if let Some(remote) = &pipeline.remote {
+            return Head::open(remote.as_ref().map_err(Clone::clone)?).map(Holder::Remote).map_err(|e| e.to_string());
         }
         if !FileBackend::exists(dir) {
-            let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.clone());
-            return Err(format!("there is no state in {}: this pipeline has not run yet", dir.display()));
+            return Err(pipeline.no_state());
         }
         match FileBackend::open(dir) {
             Ok(backend) => return Ok(Holder::Nobody(Box::new(Store::new(backend)))),
@@ -116,17 +118,17 @@ fn hold<R: serde::de::DeserializeOwned>(config: &Config, request: &impl serde::S
     ))
 }
 
-fn stored(config: &Config, store: &Store<impl Backend>) -> Result<StoredState, String> {
+fn stored(pipeline: &Locator, store: &Store<impl Backend>) -> Result<StoredState, String> {
     let state = store.read().map_err(|e| e.to_string())?;
-    let state = state.ok_or_else(|| format!("the state in {} is empty", config.state_place()))?;
-    if state.name == config.name {
+    let state = state.ok_or_else(|| format!("the state in {} is empty", pipeline.state_place()))?;
+    if state.name == pipeline.name {
         return Ok(state);
     }
     Err(format!(
         "the state in {} belongs to pipeline \"{}\", but the configuration has name = \"{}\"",
-        config.state_place(),
+        pipeline.state_place(),
         state.name,
-        config.name
+        pipeline.name
     ))
 }
 
@@ -143,41 +145,50 @@ fn unexpected(reply: Reply) -> String {
 /// # Errors
 /// Fails if the process does not answer, or if the state is missing, unreadable or belongs to another pipeline.
 pub fn status(config: &Config) -> Result<Status, String> {
-    match hold(config, &Request::Status)? {
+    table_states(&config.into())
+}
+
+fn table_states(pipeline: &Locator) -> Result<Status, String> {
+    match hold(pipeline, &Request::Status)? {
         Holder::Engine(Reply::Status(status)) => Ok(*status),
         Holder::Engine(other) => Err(unexpected(other)),
         Holder::Remote(head) => {
             let (store, _) = copy(&head)?;
-            whole_status(&store, &stored(config, &store)?).map_err(|e| e.to_string())
+            whole_status(&store, &stored(pipeline, &store)?).map_err(|e| e.to_string())
         }
-        Holder::Nobody(store) => whole_status(&store, &stored(config, &store)?).map_err(|e| e.to_string()),
+        Holder::Nobody(store) => whole_status(&store, &stored(pipeline, &store)?).map_err(|e| e.to_string()),
     }
 }
 
 /// The same with servers, lag, and why the last run ended.
-pub(super) fn overview(config: &Config) -> Result<Overview, String> {
-    match hold(config, &Command::Overview)? {
+pub(super) fn overview(pipeline: &Locator) -> Result<Overview, String> {
+    match hold(pipeline, &Command::Overview)? {
         Holder::Engine(Answer::Overview(overview)) => Ok(*overview),
         // An engine of an earlier release.
-        Holder::Engine(_) => status(config).map(overview_of),
+        Holder::Engine(_) => table_states(pipeline).map(overview_of),
         Holder::Nobody(store) => {
-            let mut overview = stored_overview(config, &store)?;
+            let mut overview = stored_overview(pipeline, &store)?;
             // What cannot be read proves nothing.
             overview
                 .detail
-                .verified(crate::verify::state::State::read(&config.state_dir).unwrap_or_default().summaries());
+                .verified(crate::verify::state::State::read(&pipeline.state_dir).unwrap_or_default().summaries());
             Ok(overview)
         }
         Holder::Remote(head) => {
             let (store, ownership) = copy(&head)?;
-            Ok(Overview { ownership, ..stored_overview(config, &store)? })
+            Ok(Overview { ownership, ..stored_overview(pipeline, &store)? })
         }
     }
 }
 
-fn stored_overview(config: &Config, store: &Store<impl Backend>) -> Result<Overview, String> {
-    let detail = stored_tables(store, &stored(config, store)?).map_err(|e| e.to_string())?;
-    Ok(Overview { pipeline: config.name.clone(), stop: store.remark(Remark::LastStop), detail, ..Overview::default() })
+fn stored_overview(pipeline: &Locator, store: &Store<impl Backend>) -> Result<Overview, String> {
+    let detail = stored_tables(store, &stored(pipeline, store)?).map_err(|e| e.to_string())?;
+    Ok(Overview {
+        pipeline: pipeline.name.clone(),
+        stop: store.remark(Remark::LastStop),
+        detail,
+        ..Overview::default()
+    })
 }
 
 fn overview_of(status: Status) -> Overview {
@@ -192,12 +203,12 @@ fn overview_of(status: Status) -> Overview {
 }
 
 /// Has the engine that runs carry a command out; what it answers.
-pub(super) fn tell_engine(config: &Config, command: &Command) -> Result<String, String> {
-    match hold(config, command)? {
+pub(super) fn tell_engine(pipeline: &Locator, command: &Command) -> Result<String, String> {
+    match hold(pipeline, command)? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
         Holder::Engine(other) => Err(unexpected(other)),
         other => nobody_owns(&other)
-            .and_then(|()| Err("the pipeline is not running. Start it with `millstream run`".to_owned())),
+            .and_then(|()| Err("the pipeline is not running. Start it with `millstream run -c FILE`".to_owned())),
     }
 }
 
@@ -206,6 +217,10 @@ pub(super) fn tell_engine(config: &Config, command: &Command) -> Result<String, 
 /// # Errors
 /// Fails if the pipeline is not running, or if the process rejects the settings.
 pub fn set(config: &Config, settings: &[Setting]) -> Result<String, String> {
+    set_speed(&config.into(), settings)
+}
+
+pub(super) fn set_speed(pipeline: &Locator, settings: &[Setting]) -> Result<String, String> {
     let mut speed = Speed::default();
     for setting in settings {
         match setting {
@@ -213,7 +228,7 @@ pub fn set(config: &Config, settings: &[Setting]) -> Result<String, String> {
             Setting::Workers(workers) => speed.workers = Some(*workers),
         }
     }
-    match hold(config, &Request::Set(speed))? {
+    match hold(pipeline, &Request::Set(speed))? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
         Holder::Engine(other) => Err(unexpected(other)),
         other => {
@@ -230,16 +245,16 @@ pub fn set(config: &Config, settings: &[Setting]) -> Result<String, String> {
 /// # Errors
 /// Says which table cannot be resynced, and why. No table is resynced in that case.
 pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
-    ask_for_resync(config, resync, false)
+    ask_for_resync(&config.into(), resync, false)
 }
 
 /// The same, perhaps for quarantined targets only.
-pub(super) fn ask_for_resync(config: &Config, resync: Resync, only_quarantined: bool) -> Result<String, String> {
+pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, only_quarantined: bool) -> Result<String, String> {
     let asking = Asking { resync: &resync.clone(), only_quarantined, running: false };
     match if only_quarantined {
-        hold(config, &Command::Recover(resync))
+        hold(pipeline, &Command::Recover(resync))
     } else {
-        hold(config, &Request::Resync(resync))
+        hold(pipeline, &Request::Resync(resync))
     }? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
         Holder::Engine(other) => Err(unexpected(other)),
@@ -247,13 +262,13 @@ pub(super) fn ask_for_resync(config: &Config, resync: Resync, only_quarantined: 
             copy(&head)?;
             standby::borrow(&head, |lease| {
                 let mut store = Store::new(lease);
-                let state = stored(config, &store)?;
-                store_request(config, &mut store, &state, asking)
+                let state = stored(pipeline, &store)?;
+                store_request(pipeline.is_doris, &mut store, &state, asking)
             })
         }
         Holder::Nobody(mut store) => {
-            let state = stored(config, &store)?;
-            store_request(config, &mut store, &state, asking)
+            let state = stored(pipeline, &store)?;
+            store_request(pipeline.is_doris, &mut store, &state, asking)
         }
     }
 }
@@ -261,7 +276,7 @@ pub(super) fn ask_for_resync(config: &Config, resync: Resync, only_quarantined: 
 /// Formats a status as plain text.
 #[must_use]
 pub fn text(status: &Status) -> String {
-    overview_of(status.clone()).text(Time::now())
+    overview_of(status.clone()).text(Time::now(), View::default())
 }
 
 #[cfg(test)]
@@ -306,7 +321,8 @@ mod tests {
             "readers  4, rows per second: no limit",
             "prepared XA transaction 1:a:",
             "shop.orders  resync    -> ods.t (upsert); ranges: 1 done, 2 being read, 3 to read; 7 rows read",
-            "shop.t       refused   -> ods.t (upsert); 7 rows read; it has no key",
+            "shop.t       refused   -> ods.t (upsert); 7 rows read",
+            "problem  shop.t is not replicated: it has no key",
         ] {
             assert!(text.contains(want), "{want}\n{text}");
         }

@@ -10,7 +10,8 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::MakeExt as _;
 use tracing_subscriber::fmt::format::{Writer, debug_fn};
 
-use crate::cli::{Failure, LogFormat};
+use crate::cli::{Failure, LogFormat, file};
+use crate::text::advice::with_file;
 use crate::text::one_line;
 
 /// The form of this process' log.
@@ -20,6 +21,8 @@ static FORMAT: OnceLock<LogFormat> = OnceLock::new();
 pub(super) fn to_stderr(format: LogFormat) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_target(false);
+    // After a hangup, the terminal is gone. Reporting that on standard error would panic.
+    let builder = builder.log_internal_errors(false);
     let installed = match FORMAT.get_or_init(|| format) {
         LogFormat::Text => {
             let colours = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
@@ -29,7 +32,7 @@ pub(super) fn to_stderr(format: LogFormat) {
                 .fmt_fields(debug_fn(field).delimited(" "))
                 .try_init()
         }
-        LogFormat::Json => builder.with_writer(io::stderr).json().try_init(),
+        LogFormat::Json => builder.with_writer(|| JsonLines).json().try_init(),
     };
     // A second subscriber in one process (a test) is no reason to fail.
     if installed.is_err() {
@@ -41,7 +44,23 @@ fn field(out: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Re
     if field.name() != "message" {
         write!(out, "{field}=")?;
     }
-    out.write_str(&one_line(&format!("{value:?}")))
+    out.write_str(&with_file(&one_line(&format!("{value:?}")), file::name().as_deref()))
+}
+
+/// Standard error for a log in JSON. Each write is one whole line.
+struct JsonLines;
+
+impl io::Write for JsonLines {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        // The name has no control characters, so these are all the escapes that JSON needs.
+        let file = file::name().map(|name| name.replace('\\', r"\\").replace('"', "\\\""));
+        io::stderr().write_all(with_file(&String::from_utf8_lossy(line), file.as_deref()).as_bytes())?;
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
 }
 
 /// Standard error, without the line of progress that a terminal may show. That is drawn again below.
@@ -63,5 +82,5 @@ pub(super) fn last(failure: &Failure) -> io::Result<()> {
         "level": "ERROR",
         "fields": { "message": failure.message, "causes": failure.causes, "exit_code": failure.code },
     });
-    io::stderr().write_all(format!("{line}\n").as_bytes())
+    JsonLines.write_all(format!("{line}\n").as_bytes())
 }

@@ -1,7 +1,9 @@
 //! The command line: its arguments, and the code that runs each command.
 
 pub mod binlog;
+mod check;
 pub mod control;
+mod file;
 mod generate;
 mod log;
 mod run;
@@ -11,17 +13,19 @@ mod status;
 mod verify;
 
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::config::{Config, Until};
+use crate::config::Until;
 use crate::control::protocol::Resync;
 use crate::reason::StopReason;
 use crate::status::Paused;
+use crate::text::advice::with_file;
 use crate::text::one_line;
 use binlog::BinlogArgs;
 use control::Setting;
+use file::{DEFAULT, load, locate};
 
 /// Replicates MySQL into Apache Doris, exactly once.
 #[derive(Debug, Parser)]
@@ -38,6 +42,11 @@ pub struct Cli {
     name = "millstream",
     version,
     about = "Replicates MySQL into Apache Doris, exactly once",
+    after_help = "Examples:
+  millstream check                check the setup in ./millstream.toml
+  millstream run -c shop.toml     replicate until stopped
+  millstream status --watch       show lag, progress and problems
+  millstream verify 'shop.*'      compare Doris with the source",
     max_term_width = 100
 )]
 pub struct Program {
@@ -48,6 +57,9 @@ pub struct Program {
 #[derive(Debug, Subcommand)]
 enum Commands {
     /// Copy the existing rows, then replicate changes from the binlog
+    #[command(after_help = "Examples:
+  millstream run -c shop.toml                 replicate until stopped
+  millstream run --until current --verify     catch up, compare Doris with the source, and exit")]
     Run {
         #[command(flatten)]
         args: RunArgs,
@@ -57,22 +69,39 @@ enum Commands {
         verify: bool,
     },
     /// Check settings, privileges and tables, and show what a run will do. Changes nothing
-    Check(CheckArgs),
+    #[command(after_help = "Examples:
+  millstream check -c shop.toml
+  millstream check --ddl > tables.sql")]
+    Check {
+        #[command(flatten)]
+        args: CheckArgs,
+        /// Also print the CREATE TABLE statements of the targets. The rest of the output becomes SQL comments
+        #[arg(long)]
+        ddl: bool,
+    },
     /// Show connections, lag and table states, or why the pipeline stopped
+    #[command(after_help = "Examples:
+  millstream status --watch 'shop.order*'
+  millstream status --exit-code > /dev/null || echo unhealthy")]
     Status {
         #[command(flatten)]
         args: StatusArgs,
-        /// Refresh every two seconds until you press Ctrl-C
-        #[arg(long)]
-        watch: bool,
+        #[command(flatten)]
+        options: status::Options,
     },
     /// Stop reading from the source until `resume`. Rows that were already read are still loaded
     Pause(PauseArgs),
     /// Continue after `pause`
     Resume(PauseArgs),
     /// Change the snapshot speed of a running pipeline. The change lasts until the process exits
+    #[command(after_help = "Example:
+  millstream set rows_per_second=20000 workers=2")]
     Set(SetArgs),
     /// Take a new snapshot of tables. If the pipeline is not running, the next run does it
+    #[command(after_help = "Examples:
+  millstream resync shop.orders
+  millstream resync --truncate 'shop.*' '!shop.audit_log'
+  millstream resync --all --quarantined")]
     Resync {
         #[command(flatten)]
         args: ResyncArgs,
@@ -105,16 +134,16 @@ impl Program {
         let command = match self.command {
             Commands::Run { args, verify } => return run::run(&args, verify),
             Commands::Verify(args) => return verify::verify(&args),
-            Commands::Check(args) => Command::Check(args),
+            Commands::Check { args, ddl } => return check::check(&args, ddl),
             Commands::Set(args) => Command::Set(args),
             Commands::Resync { args, quarantined } => return resync(&args, quarantined),
             Commands::Selftest(args) => return selftest::selftest(&args),
             Commands::Binlog(args) => Command::Binlog(args),
-            Commands::Status { args, watch } => return status::show(&args, watch),
+            Commands::Status { args, options } => return status::show(&args, &options),
             Commands::Pause(args) => return args.send(control::Command::Pause),
             Commands::Resume(args) => return args.send(control::Command::Resume),
             Commands::State(state::StateCommand::Move(args)) => {
-                return print_reply(state::move_state(&load(&args.config)?, args.back));
+                return print_reply(state::move_state(&locate(&args.config)?, args.back));
             }
             Commands::Explain(args) => return explain(&args),
             Commands::Generate { dir } => return generate::write(&dir).map_err(|e| Failure::new(FAILED, &e)),
@@ -127,7 +156,7 @@ impl Program {
 #[derive(Debug, Args)]
 struct PauseArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     config: PathBuf,
     /// What to pause or resume. The default is both. Pausing the stream also pauses snapshots
     #[arg(value_enum)]
@@ -144,7 +173,7 @@ enum Part {
 impl PauseArgs {
     fn send(&self, command: fn(Paused) -> control::Command) -> Result<(), Failure> {
         let what = Paused { stream: self.what != Some(Part::Snapshots), snapshots: self.what != Some(Part::Stream) };
-        print_reply(control::tell_engine(&load(&self.config)?, &command(what)))
+        print_reply(control::tell_engine(&locate(&self.config)?, &command(what)))
     }
 }
 
@@ -170,7 +199,7 @@ pub enum Command {
 #[derive(Debug, Args)]
 pub struct RunArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     pub config: PathBuf,
     /// Exit when every table is live and the sink has all changes up to this position: current (the source's position
     /// at startup), a GTID set, or FILE:POS
@@ -195,7 +224,7 @@ struct ExplainArgs {
 #[derive(Debug, Args)]
 pub struct CheckArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     pub config: PathBuf,
     /// Format of the log on stderr
     #[arg(long, value_enum, default_value_t)]
@@ -206,7 +235,7 @@ pub struct CheckArgs {
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     pub config: PathBuf,
     /// Print one JSON object
     #[arg(long)]
@@ -217,7 +246,7 @@ pub struct StatusArgs {
 #[derive(Debug, Args)]
 pub struct SetArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     pub config: PathBuf,
     /// rows_per_second=N (total for all readers; 0 means no limit) or workers=N (1 to 64)
     #[arg(required = true, value_name = "NAME=N")]
@@ -228,7 +257,7 @@ pub struct SetArgs {
 #[derive(Debug, Args)]
 pub struct ResyncArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     pub config: PathBuf,
     /// Empty all targets of the tables first. Required for append targets. For upsert targets, this also removes rows
     /// that exist only in Doris. The targets are incomplete until the snapshot finishes
@@ -238,7 +267,7 @@ pub struct ResyncArgs {
     /// position. Use this after binlogs were purged, or after a change that cannot be replicated
     #[arg(long, conflicts_with = "tables")]
     pub all: bool,
-    /// Source tables to resync
+    /// Source tables to resync, as names or as patterns like those of source.tables. Quote patterns for the shell
     #[arg(required_unless_present = "all", value_name = "DB.TABLE")]
     pub tables: Vec<String>,
 }
@@ -272,6 +301,9 @@ pub const FAILED: u8 = 1;
 /// Exit code for an error that needs the user's action.
 pub const NEEDS_A_PERSON: u8 = 3;
 
+/// How the last line of a failed `check` begins. It sums up the errors, so it is not printed as another error.
+const VERDICT: &str = "FAILED: ";
+
 impl Failure {
     fn new(code: u8, error: &dyn core::error::Error) -> Self {
         let message = error.to_string();
@@ -302,11 +334,13 @@ impl Failure {
     /// # Errors
     /// Fails if `out` cannot be written.
     pub fn write_to(&self, out: &mut impl Write) -> io::Result<()> {
+        let file = file::name();
         for line in self.message.lines() {
-            writeln!(out, "error: {}", one_line(line))?;
+            let prefix = if line.starts_with(VERDICT) { "" } else { "error: " };
+            writeln!(out, "{prefix}{}", with_file(&one_line(line), file.as_deref()))?;
         }
         for cause in &self.causes {
-            writeln!(out, "  because: {}", one_line(cause))?;
+            writeln!(out, "  because: {}", with_file(&one_line(cause), file.as_deref()))?;
         }
         Ok(())
     }
@@ -319,9 +353,9 @@ impl Failure {
 pub fn execute(cli: &Cli) -> Result<(), Failure> {
     match &cli.command {
         Command::Run(args) => run::run(args, false),
-        Command::Check(args) => check(args),
-        Command::Status(args) => status::show(args, false),
-        Command::Set(args) => print_reply(control::set(&load(&args.config)?, &args.settings)),
+        Command::Check(args) => check::check(args, false),
+        Command::Status(args) => status::show(args, &status::Options::default()),
+        Command::Set(args) => print_reply(control::set_speed(&locate(&args.config)?, &args.settings)),
         Command::Resync(args) => resync(args, false),
         Command::Binlog(args) => binlog(args),
     }
@@ -329,13 +363,14 @@ pub fn execute(cli: &Cli) -> Result<(), Failure> {
 
 fn resync(args: &ResyncArgs, only_quarantined: bool) -> Result<(), Failure> {
     let resync = Resync { tables: args.tables.clone(), all: args.all, truncate: args.truncate };
-    print_reply(control::ask_for_resync(&load(&args.config)?, resync, only_quarantined))
+    print_reply(control::ask_for_resync(&locate(&args.config)?, resync, only_quarantined))
 }
 
 /// Prints what a request came to.
 fn print_reply(result: Result<String, String>) -> Result<(), Failure> {
     let text = result.map_err(Failure::refused)?;
-    ignore_closed(writeln!(io::stdout().lock(), "{}", one_line(&text))).map_err(|e| Failure::new(FAILED, &e))
+    ignore_closed(writeln!(io::stdout().lock(), "{}", with_file(&one_line(&text), file::name().as_deref())))
+        .map_err(|e| Failure::new(FAILED, &e))
 }
 
 fn explain(args: &ExplainArgs) -> Result<(), Failure> {
@@ -352,13 +387,6 @@ fn explain(args: &ExplainArgs) -> Result<(), Failure> {
         },
     };
     ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e))
-}
-
-fn check(args: &CheckArgs) -> Result<(), Failure> {
-    log::to_stderr(args.log_format);
-    let config = load(&args.config)?;
-    let checked = runtime()?.block_on(crate::pipeline::check(&config)).map_err(|e| Failure::new(REFUSED, &e))?;
-    ignore_closed(write!(io::stdout().lock(), "{checked}")).map_err(|e| Failure::new(FAILED, &e))
 }
 
 fn binlog(args: &BinlogArgs) -> Result<(), Failure> {
@@ -380,10 +408,6 @@ fn binlog(args: &BinlogArgs) -> Result<(), Failure> {
     }
 }
 
-fn load(file: &Path) -> Result<Config, Failure> {
-    Config::load(file).map_err(|e| Failure::new(REFUSED, &e))
-}
-
 fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(|e| Failure::new(REFUSED, &e))
 }
@@ -398,9 +422,30 @@ fn ignore_closed(result: io::Result<()>) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use clap::CommandFactory;
 
     use super::*;
+    use crate::config::Config;
+
+    #[test]
+    fn help_is_wrapped_and_its_examples_are_valid() {
+        let mut program = Program::command();
+        program.build();
+        let mut examples = 0;
+        for command in [&program].into_iter().chain(program.get_subcommands()) {
+            let help = command.clone().render_long_help().to_string();
+            assert!(help.lines().all(|line| line.chars().count() <= 100), "{help}");
+            let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            for line in after.lines().filter(|line| line.starts_with("  millstream ")) {
+                let words = line.trim().split("  ").next().unwrap().split(" >").next().unwrap().replace('\'', "");
+                Program::try_parse_from(words.split(' ')).unwrap();
+                examples += 1;
+            }
+        }
+        assert!(examples > 10);
+    }
 
     #[test]
     fn the_command_line_is_sound() {
@@ -408,6 +453,8 @@ mod tests {
         Program::command().debug_assert();
         let cli = Cli::try_parse_from(["millstream", "check", "-c", "a.toml"]).unwrap();
         assert!(matches!(cli.command, Command::Check(args) if args.config == Path::new("a.toml")));
+        let cli = Cli::try_parse_from(["millstream", "status"]).unwrap();
+        assert!(matches!(cli.command, Command::Status(args) if args.config == Path::new("millstream.toml")));
         let cli =
             Cli::try_parse_from(["millstream", "run", "-c", "a.toml", "--until", "binlog.000007:4", "--json"]).unwrap();
         assert!(
@@ -426,11 +473,10 @@ mod tests {
             &["millstream", "set", "-c", "a.toml"][..],
             &["millstream", "set", "-c", "a.toml", "workers=0"],
             &["millstream", "resync", "-c", "a.toml"],
-            &["millstream", "status"],
         ] {
             assert_eq!(Cli::try_parse_from(bad).unwrap_err().exit_code(), 2, "{bad:?}");
         }
-        for bad in [&["millstream"][..], &["millstream", "binlog"], &["millstream", "check"], &["millstream", "x"]] {
+        for bad in [&["millstream"][..], &["millstream", "binlog"], &["millstream", "x"]] {
             assert_eq!(Cli::try_parse_from(bad).unwrap_err().exit_code(), 2, "{bad:?}");
         }
     }

@@ -10,7 +10,7 @@ use crate::cli::{
     FAILED, Failure, LogFormat, NEEDS_A_PERSON, REFUSED, RunArgs, ignore_closed, load, log, runtime, verify,
 };
 use crate::config::{Config, Sink};
-use crate::pipeline::signals::Signals;
+use crate::pipeline::signals::{Signals, survive_hangups};
 use crate::pipeline::{self, Report, RunError, RunErrorKind, RunOptions};
 use crate::preflight::Refused;
 use crate::reason::StopReason;
@@ -59,13 +59,14 @@ pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
     let terminal = args.log_format == LogFormat::Text && io::stderr().is_terminal() && !shares_terminal;
     let runtime = runtime()?;
     let ended = runtime.block_on(async {
+        tokio::spawn(survive_hangups()?);
         tokio::spawn(end_by_force(Signals::listen()?, config.operation().shutdown_timeout));
         Box::pin(pipeline::check_and_run(&mut config, &options, terminal)).await
     });
     // A name that is being looked up is not waited for.
     runtime.shutdown_timeout(Duration::from_millis(100));
     let report = ended.map_err(|e| failure(&e))?;
-    let output = verify::Output { file: &args.config, dir: &config.state_dir, json: args.json, show_values: false };
+    let output = verify::Output { dir: &config.state_dir, json: args.json, show_values: false };
     let verified = sweep.map_or(Ok(()), |id| output.finish(id, None));
     let (not_followed, targets) = read_state(&config);
     let ended = Ended { report: &report, not_followed };
@@ -98,7 +99,7 @@ pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
         return Ok(());
     }
     let message = format!(
-        "the run ended with {}. Run `millstream status` to see why. For a quarantined target, it also shows the \
+        "the run ended with {}. Run `millstream status -c FILE` to see why. For a quarantined target, it also shows the \
          `millstream resync` command",
         missing.join(", and ")
     );

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::{FAILED, Failure, LogFormat, REFUSED, ignore_closed, log, runtime};
+use crate::cli::file::{self, DEFAULT};
+use crate::cli::{FAILED, Failure, LogFormat, ignore_closed, log, runtime};
 use crate::config::Config;
 use crate::pipeline::signals::Signals;
 use crate::selftest::{Options, Report, SelfTest};
@@ -15,7 +16,7 @@ use crate::selftest::{Options, Report, SelfTest};
 #[derive(Debug, Args)]
 pub(super) struct SelftestArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     config: PathBuf,
     /// Print the report as JSON, for a bug report. It contains no passwords
     #[arg(long)]
@@ -30,7 +31,7 @@ pub(super) struct SelftestArgs {
 
 pub(super) fn selftest(args: &SelftestArgs) -> Result<(), Failure> {
     log::to_stderr(LogFormat::Text);
-    let config = Config::load_sink_only(&args.config).map_err(|e| Failure::new(REFUSED, &e))?;
+    let config = file::read(&args.config, Config::load_sink_only)?;
     let report = runtime()?.block_on(Box::pin(run(&config, args)))?;
     let last = match args.json {
         true => serde_json::to_string_pretty(&report).map_err(|e| Failure::new(FAILED, &e))?,

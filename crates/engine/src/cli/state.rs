@@ -7,7 +7,8 @@ use clap::{Args, Subcommand};
 use crate::checkpoint::moving::{MoveError, carry};
 use crate::checkpoint::remote::Head;
 use crate::checkpoint::{FileBackend, Remark, Store, StoreError};
-use crate::config::Config;
+use crate::cli::file::DEFAULT;
+use crate::config::Locator;
 use crate::sink::doris::load_log::LoadLog;
 use crate::standby;
 
@@ -20,7 +21,7 @@ pub(super) enum StateCommand {
 #[derive(Debug, Args)]
 pub(super) struct MoveArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     pub(super) config: PathBuf,
     /// Move from state.url to state.dir
     #[arg(long)]
@@ -28,9 +29,11 @@ pub(super) struct MoveArgs {
 }
 
 /// Says what was done, or why not.
-pub(super) fn move_state(config: &Config, back: bool) -> Result<String, String> {
-    let remote = config.remote_state().ok_or("the configuration needs both state.dir and state.url. Add state.url")?;
-    let (dir, url) = (std::path::absolute(&config.state_dir).map_err(|e| e.to_string())?, remote.to_string());
+pub(super) fn move_state(pipeline: &Locator, back: bool) -> Result<String, String> {
+    let remote =
+        pipeline.remote.as_ref().ok_or("the configuration needs both state.dir and state.url. Add state.url")?;
+    let remote = remote.as_ref().map_err(Clone::clone)?;
+    let (dir, url) = (std::path::absolute(&pipeline.state_dir).map_err(|e| e.to_string())?, remote.to_string());
     let (me, head) =
         (standby::new_engine().map_err(|e| e.to_string())?, Head::open(remote).map_err(|e| e.to_string())?);
     let local = format!("{} on {}", dir.display(), me.name.split(' ').next().unwrap_or_default());

@@ -1,31 +1,89 @@
 //! Implements `millstream status`, which prints the status once or refreshes it with `--watch`.
 
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, Write as _};
 use std::time::Duration;
 
-use crate::cli::{FAILED, Failure, StatusArgs, control, ignore_closed, load};
-use crate::status::Time;
+use clap::Args;
+
+use crate::cli::{FAILED, Failure, NEEDS_A_PERSON, StatusArgs, control, file, ignore_closed};
+use crate::config::Locator;
+use crate::status::{Health, Overview, Screen, Time, View};
 
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Prints it once; with `watch` until nobody reads it any more, through stops and starts of the engine.
-pub(super) fn show(args: &StatusArgs, watch: bool) -> Result<(), Failure> {
-    let config = load(&args.config)?;
-    let redraws = watch && !args.json && io::stdout().is_terminal();
+/// The arguments of `millstream status` that are not in [`StatusArgs`].
+#[derive(Debug, Default, Args)]
+pub(super) struct Options {
+    /// Refresh every two seconds until you press Ctrl-C. The output is shortened to fit the terminal
+    #[arg(long)]
+    watch: bool,
+    /// Exit with 0 if the pipeline is healthy, 1 if it is not replicating, and 3 if a table is quarantined, refused or
+    /// different from the source
+    #[arg(long, conflicts_with = "watch")]
+    exit_code: bool,
+    /// List only these tables (names or patterns). The summary and the problems still cover all tables
+    #[arg(value_name = "DB.TABLE", conflicts_with = "json")]
+    tables: Vec<String>,
+}
+
+pub(super) fn show(args: &StatusArgs, options: &Options) -> Result<(), Failure> {
+    let pipeline = file::locate(&args.config)?;
+    if options.watch {
+        return watch(&pipeline, args, options);
+    }
+    let overview = control::overview(&pipeline).map_err(Failure::refused)?;
+    let text = render(&overview, args, options, None)?;
+    ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e))?;
+    if !overview.running && overview.ownership.owner.is_some() && pipeline.is_missing_here() {
+        writeln!(io::stderr(), "note: state.dir is relative, so a process in another directory is not found").ok();
+    }
+    let (code, message) = match overview.health() {
+        Health::NotReplicating if options.exit_code => (FAILED, "the pipeline is not replicating"),
+        Health::NeedsAction if options.exit_code => {
+            (NEEDS_A_PERSON, "a table is quarantined, refused or different from the source")
+        }
+        _ => return Ok(()),
+    };
+    Err(Failure { code, message: message.to_owned(), causes: Vec::new() })
+}
+
+/// Continues through stops and starts of the pipeline, until standard output is closed.
+fn watch(pipeline: &Locator, args: &StatusArgs, options: &Options) -> Result<(), Failure> {
     loop {
-        let text = match control::overview(&config) {
-            Ok(overview) if args.json => {
-                format!("{}\n", serde_json::to_string(&overview).map_err(|e| Failure::new(FAILED, &e))?)
-            }
-            Ok(overview) => overview.text(Time::now()),
-            Err(problem) if !watch => return Err(Failure::refused(problem)),
+        let screen = screen().filter(|_| !args.json);
+        let text = match control::overview(pipeline) {
+            Ok(overview) => render(&overview, args, options, screen)?,
             Err(problem) if args.json => format!("{}\n", serde_json::json!({ "error": problem })),
-            Err(problem) => format!("error: {problem}\n"),
+            Err(problem) => {
+                let mut text = Vec::new();
+                Failure::refused(problem).write_to(&mut text).map_err(|e| Failure::new(FAILED, &e))?;
+                String::from_utf8_lossy(&text).into_owned()
+            }
         };
-        let written = write!(io::stdout().lock(), "{}{text}", if redraws { "\x1b[H\x1b[2J" } else { "" });
-        if !watch || written.is_err() {
+        let written = write!(io::stdout().lock(), "{}{text}", if screen.is_some() { "\x1b[H\x1b[2J" } else { "" });
+        if written.is_err() {
             return ignore_closed(written).map_err(|e| Failure::new(FAILED, &e));
         }
         std::thread::sleep(PAUSE);
     }
+}
+
+fn render(
+    overview: &Overview,
+    args: &StatusArgs,
+    options: &Options,
+    screen: Option<Screen>,
+) -> Result<String, Failure> {
+    if args.json {
+        return serde_json::to_string(overview).map(|json| json + "\n").map_err(|e| Failure::new(FAILED, &e));
+    }
+    Ok(overview.text(Time::now(), View { file: file::name().as_deref(), tables: &options.tables, screen }))
+}
+
+/// The size of the terminal, without the line of the cursor. `None` if standard output is not a terminal.
+fn screen() -> Option<Screen> {
+    let size = rustix::termios::tcgetwinsize(io::stdout()).ok()?;
+    // A serial line or a new pseudo-terminal reports 0.
+    let or = |n: u16, default| if n == 0 { default } else { usize::from(n) };
+    Some(Screen { columns: or(size.ws_col, 80), rows: or(size.ws_row, 24).saturating_sub(1) })
 }

@@ -175,14 +175,19 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     }
     let databases = top.sections(r, "database").into_iter().map(|s| database(r, s)).collect();
     let mut state = top.section(r, "state");
-    let is_remote = state.typed("url").is_some();
-    let state_dir = state.string(r, "dir").or_else(|| remote::default_dir(r, name.as_deref()?).filter(|_| is_remote));
+    let state_dir = state_dir(r, &mut state, name.as_deref());
     let remote = remote::read(r, &mut state);
     state.finish(r);
     let auto_format = if let Sink::Doris(doris) = &sink { doris.format.map(|format| format.is_none()) } else { None };
     let added = Added { auto_format, operation: operation::read(r, &mut top), pacing, remote, warnings: Vec::new() };
     top.finish(r);
     RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }
+}
+
+/// `state.dir`, which has a default only with `state.url`.
+pub(super) fn state_dir(r: &mut Reading<'_>, state: &mut Section, name: Option<&str>) -> Option<String> {
+    let is_remote = state.typed("url").is_some();
+    state.path(r, "dir").or_else(|| remote::default_dir(r, name?).filter(|_| is_remote))
 }
 
 fn schema(mut s: Section, r: &mut Reading<'_>) -> SchemaRules {
@@ -222,7 +227,7 @@ fn source(mut s: Section, r: &mut Reading<'_>) -> Source {
         }
         Some(url)
     });
-    let socket = s.string(r, "socket");
+    let socket = s.path(r, "socket");
     let user = s.string(r, "user");
     let password = login::password(r, &mut s);
     let login = login::read(r, &mut s, ["ssl_cert", "ssl_key"]);
@@ -237,9 +242,9 @@ fn source(mut s: Section, r: &mut Reading<'_>) -> Source {
     });
     let start = s.string(r, "start").and_then(|text| noted(r, s.key("start"), text.parse::<Start>()));
     let ssl_mode = s.choice(r, "ssl_mode", &SSL_MODES);
-    let ssl_ca = s.string(r, "ssl_ca");
+    let ssl_ca = s.path(r, "ssl_ca");
     let server_id = s.integer(r, "server_id", 1, i64::from(u32::MAX)).and_then(|n| u32::try_from(n).ok());
-    let server_public_key = s.string(r, "server_public_key");
+    let server_public_key = s.path(r, "server_public_key");
     let allow_public_key_retrieval = s.boolean(r, "allow_public_key_retrieval");
     let compression = s.choice(
         r,
@@ -288,7 +293,7 @@ fn sink(mut s: Section, r: &mut Reading<'_>) -> Sink {
         }
         Some("jsonl") => {
             s.elsewhere(r, &DORIS_KEYS, "is only valid with sink.type = \"doris\"");
-            Sink::Jsonl(Jsonl { path: s.string(r, "path"), flush: flush(r, &mut s) })
+            Sink::Jsonl(Jsonl { path: s.path(r, "path"), flush: flush(r, &mut s) })
         }
         other => {
             let message = match other {
@@ -333,7 +338,7 @@ fn doris(r: &mut Reading<'_>, s: &mut Section) -> Doris {
         be,
         sql,
         sql_ssl_mode: s.choice(r, "sql_ssl_mode", &SSL_MODES),
-        tls_ca: s.string(r, "tls_ca"),
+        tls_ca: s.path(r, "tls_ca"),
         allow_plain_be: s.boolean(r, "allow_plain_be"),
         allow_hosts: s.strings(r, "allow_hosts", Context::Plain),
         user: s.string(r, "user"),

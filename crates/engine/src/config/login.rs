@@ -13,7 +13,7 @@ use crate::config::{Address, Doris, Source, SslMode, address, text_file};
 
 /// `password` or `password_file`.
 pub(super) fn password(r: &mut Reading<'_>, s: &mut Section) -> Option<Password> {
-    let text = match (s.string(r, "password"), s.string(r, "password_file")) {
+    let text = match (s.string(r, "password"), s.path(r, "password_file")) {
         (text, None) => return text.map(Password::new),
         (None, Some(path)) => text_file::secret(&path),
         (Some(_), Some(_)) => Err(format!("cannot be used together with {}: set only one of them", s.key("password"))),
@@ -23,7 +23,7 @@ pub(super) fn password(r: &mut Reading<'_>, s: &mut Section) -> Option<Password>
 
 /// The keys of a certificate, which have these names, and `allow_cleartext_password`.
 pub(super) fn read(r: &mut Reading<'_>, s: &mut Section, [cert, key]: [&'static str; 2]) -> Login {
-    let certificate = match (s.string(r, cert), s.string(r, key)) {
+    let certificate = match (s.path(r, cert), s.path(r, key)) {
         (Some(chain), Some(key)) => Some(ClientCertificate::new(chain, key)),
         (None, None) => None,
         (chain, _) => {

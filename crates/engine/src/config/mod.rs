@@ -7,7 +7,9 @@ mod error;
 mod expand;
 mod file;
 mod foreign;
+mod locator;
 mod login;
+mod misplaced;
 mod operation;
 mod pacing;
 mod password;
@@ -19,9 +21,11 @@ mod resolve;
 mod route;
 mod schema;
 mod section;
+pub(crate) mod selection;
 mod sink_only;
 mod source_url;
 pub(crate) mod state_dir;
+mod syntax;
 mod table;
 mod text_file;
 mod units;
@@ -34,6 +38,7 @@ use millstream_wire::{Compression, Dialer};
 
 pub use address::{HostPort, HttpEndpoint};
 pub use error::{ConfigError, Problem};
+pub(crate) use locator::Locator;
 pub use operation::Operation;
 pub use password::Password;
 pub use pattern::{NameCase, Pattern, TablePatterns};
@@ -286,6 +291,11 @@ impl Doris {
     pub fn is_atomic(&self, database: &str) -> bool {
         self.atomic.as_deref() == Some(database)
     }
+
+    /// The number of replicas for new tables.
+    pub(crate) fn replicas(&self, live_backends: usize) -> u16 {
+        self.replication_num.unwrap_or_else(|| u16::try_from(live_backends.clamp(1, 3)).unwrap_or(1))
+    }
 }
 
 /// The effective `sink.flush` settings.
@@ -367,11 +377,6 @@ impl Config {
         self.routes.added.remote.as_ref()
     }
 
-    /// Where the state is, for messages.
-    pub(crate) fn state_place(&self) -> String {
-        self.remote_state().map_or_else(|| self.state_dir.display().to_string(), ToString::to_string)
-    }
-
     /// What the file allows and hardly means, one sentence each.
     pub(crate) fn warnings(&self) -> &[String] {
         &self.routes.added.warnings
@@ -433,27 +438,12 @@ impl Config {
     /// # Errors
     /// The text is invalid. The error lists every problem found.
     pub fn parse(path: &Path, text: &str, env: &dyn Fn(&str) -> Option<String>) -> Result<Self, ConfigError> {
-        let table = match text.parse::<toml::Table>() {
-            Ok(table) => table,
-            Err(e) => return Err(ConfigError::new(path, vec![syntax_problem(text, &e)])),
-        };
+        let table = syntax::parse(path, text)?;
         let mut reading = section::Reading { env, problems: error::Problems::default() };
         let exposed = login::exposed(path, &table);
         let mut typed = file::read(&mut reading, table);
         typed.added.warnings.extend(exposed);
         resolve::resolve(path, typed, reading.problems)
-    }
-}
-
-/// Names line and column; never quotes the text, which may hold a password.
-fn syntax_problem(text: &str, e: &toml::de::Error) -> Problem {
-    let before = e.span().and_then(|span| text.get(..span.start)).unwrap_or("");
-    let line = before.matches('\n').count().saturating_add(1);
-    let column = before.rsplit('\n').next().unwrap_or("").chars().count().saturating_add(1);
-    let hint = foreign::in_other_format(text).unwrap_or_default();
-    Problem {
-        key: String::new(),
-        message: format!("line {line}, column {column}: not valid TOML: {}{hint}", e.message()),
     }
 }
 

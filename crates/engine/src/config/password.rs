@@ -5,6 +5,8 @@ use core::fmt;
 use millstream_wire::ClientCertificate;
 use zeroize::Zeroizing;
 
+use crate::config::expand::is_name;
+
 /// A password. It is erased from memory when dropped, and never printed. Only [`Password::reveal`] returns the text.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Password {
@@ -52,6 +54,11 @@ impl Password {
                  file: remove it if it is not part of the password",
             );
         }
+        if self.text.strip_prefix('$').is_some_and(is_name) {
+            doubts.push_str(
+                "; the password looks like a variable without braces: write ${NAME}, because $NAME is not expanded",
+            );
+        }
         if self.escaped {
             doubts.push_str(
                 "; a password in a URL is percent-decoded (%25 becomes %, %41 becomes A): if your password contains \
@@ -93,9 +100,11 @@ mod tests {
     #[test]
     fn what_may_be_wrong_is_told_without_it() {
         assert_eq!(Password::new("hunter2").doubts(), "");
-        for (password, words) in
-            [(Password::new("hunter2\n"), "line break"), (Password::new("hunter2%").escaped(), "write each % as %25")]
-        {
+        for (password, words) in [
+            (Password::new("$hunter2"), "write ${NAME}"),
+            (Password::new("hunter2\n"), "line break"),
+            (Password::new("hunter2%").escaped(), "write each % as %25"),
+        ] {
             let doubts = password.doubts();
             assert!(doubts.contains(words) && !doubts.contains("hunter2"), "{doubts}");
         }

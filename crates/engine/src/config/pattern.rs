@@ -79,6 +79,21 @@ impl Pattern {
         self.matches_database(database, case) && glob(&self.table, table, case)
     }
 
+    /// Whether the pattern matches `db.table`. Both parts may contain dots.
+    pub(crate) fn matches_name(&self, name: &str, case: NameCase) -> bool {
+        let split = |(at, _): (usize, _)| name.get(..at).zip(name.get(at.saturating_add(1)..));
+        name.match_indices('.').filter_map(split).any(|(database, table)| self.matches(database, table, case))
+    }
+
+    /// For a name that matches none of `tables`: the most similar one, as the end of a message.
+    pub(crate) fn suggestion<'t>(&self, tables: impl Iterator<Item = (&'t str, &'t str)>) -> String {
+        let typed = self.to_string().to_lowercase();
+        let names = tables.map(|(database, table)| format!("{database}.{table}"));
+        let distances = names.map(|name| (strsim::osa_distance(&typed, &name.to_lowercase()), name));
+        let nearest = distances.filter(|(distance, _)| *distance <= 2).min();
+        nearest.map(|(_, name)| format!(" (did you mean {name}?)")).unwrap_or_default()
+    }
+
     /// Why it may match nothing: it is written as other programs want it. The end of a message.
     pub(crate) fn doubt(&self) -> Option<String> {
         let parts = [self.database.as_str(), self.table.as_str()];

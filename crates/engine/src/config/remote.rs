@@ -95,7 +95,7 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section) -> Option<RemoteState> 
     if region.as_deref().is_some_and(|region| !is_plain(region)) {
         r.problems.push("state.region", "must be a region name, such as \"eu-central-1\"");
     }
-    let (keys, tls_ca) = (keys(r, s, provider), s.string(r, "tls_ca"));
+    let (keys, tls_ca) = (keys(r, s, provider), s.path(r, "tls_ca"));
     let lease =
         s.duration(r, "lease", Duration::from_secs(1), Duration::from_secs(3600)).unwrap_or(Duration::from_secs(15));
     place.map(|(provider, bucket, prefix)| RemoteState {
@@ -113,7 +113,7 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section) -> Option<RemoteState> 
 fn keys(r: &mut Reading<'_>, s: &mut Section, provider: Provider) -> Option<(String, Password)> {
     let name = s.string(r, "access_key");
     let has_role = s.choice(r, "credentials", &[("keys", false), ("instance", true)]) == Some(true);
-    let secret = match (s.string(r, "secret_key"), s.string(r, "secret_key_file")) {
+    let secret = match (s.string(r, "secret_key"), s.path(r, "secret_key_file")) {
         (text, None) => Ok(text),
         (None, Some(path)) => text_file::secret(&path).map(Some),
         (Some(_), Some(_)) => Err("cannot be used together with state.secret_key: set only one of them".to_owned()),

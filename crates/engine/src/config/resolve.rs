@@ -91,17 +91,7 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
     if let (Some(sink), Some(_)) = (&sink, &typed.added.remote) {
         typed.added.warnings.extend(can_be_taken_over(p, sink));
     }
-    let state_dir = match typed.state_dir {
-        Some(dir) if dir.is_empty() => {
-            p.push("state.dir", "must not be empty: set it to a directory, such as \"./state\"");
-            PathBuf::new()
-        }
-        Some(dir) => state_dir::working_folder(Path::new(&dir)),
-        None => {
-            p.push("state.dir", "is missing: set it to a directory for checkpoints, such as \"./state\"");
-            PathBuf::new()
-        }
-    };
+    let state_dir = working_dir(p, typed.state_dir);
     match (source, sink) {
         (Some(source), Some(sink)) if problems.is_empty() => Ok(Config {
             file: path.to_owned(),
@@ -149,7 +139,18 @@ fn can_be_taken_over(p: &mut Problems, sink: &Sink) -> Option<String> {
     None
 }
 
-fn name(p: &mut Problems, name: Option<String>) -> String {
+pub(super) fn working_dir(p: &mut Problems, dir: Option<String>) -> PathBuf {
+    match dir {
+        Some(dir) if dir.is_empty() => {
+            p.push("state.dir", "must not be empty: set it to a directory, such as \"./state\"");
+        }
+        Some(dir) => return state_dir::working_folder(Path::new(&dir)),
+        None => p.push("state.dir", "is missing: set it to a directory for checkpoints, such as \"./state\""),
+    }
+    PathBuf::new()
+}
+
+pub(super) fn name(p: &mut Problems, name: Option<String>) -> String {
     let form = "1 to 64 ASCII letters, digits, _ or -";
     match name {
         Some(name)

@@ -1,12 +1,13 @@
 //! Reads one TOML table key by key. Keys that are never requested are reported as unknown, with a suggestion.
 
 use core::time::Duration;
+use std::path::Path;
 
 use toml::{Table, Value};
 
 use crate::config::error::Problems;
 use crate::config::expand::{self, Context};
-use crate::config::{foreign, units};
+use crate::config::{foreign, misplaced, units};
 
 /// The environment and the problems found so far.
 pub(crate) struct Reading<'e> {
@@ -39,6 +40,18 @@ impl Section {
     pub(crate) fn string(&mut self, r: &mut Reading<'_>, key: &'static str) -> Option<String> {
         let value = self.take(key)?;
         string_of(r, &self.key(key), value, Context::Plain)
+    }
+
+    /// A string that is a path. Only a shell expands `~`, so it is rejected, unless a directory of that name exists:
+    /// earlier versions created one.
+    pub(crate) fn path(&mut self, r: &mut Reading<'_>, key: &'static str) -> Option<String> {
+        let path = self.string(r, key)?;
+        if path.split('/').next() == Some("~") && !Path::new("~").exists() {
+            let message = "\"~\" is not expanded: write \"${HOME}\" instead, or use an absolute path";
+            r.problems.push_unread(&self.key(key), message.to_owned());
+            return None;
+        }
+        Some(path)
     }
 
     /// A string that is a URL: variables are percent-encoded.
@@ -220,6 +233,10 @@ impl Section {
     /// Ends the section: keys nobody asked for are unknown.
     pub(crate) fn finish(self, r: &mut Reading<'_>) {
         for (key, value) in &self.table {
+            if let Some(advice) = misplaced::advice(&self.path, key) {
+                r.problems.push_unknown(self.key(key), advice);
+                continue;
+            }
             if self.note_foreign(r, key, value) {
                 continue;
             }

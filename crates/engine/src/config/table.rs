@@ -20,6 +20,15 @@ pub struct TableRule {
     pub mode: Option<TableMode>,
 }
 
+impl TableRule {
+    /// The key by which this section keeps data out of the sink, if it has one. A typo in the `match` of such a section
+    /// would expose that data, so preflight treats it as an error. `where` is not such a key: it limits only the
+    /// snapshot.
+    pub(crate) fn hiding_key(&self) -> Option<&'static str> {
+        self.exclude.as_ref().map(|_| "exclude")
+    }
+}
+
 /// All `[[table]]` sections, in the order written. Each setting of a table comes from the first matching section that
 /// has the setting.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,6 +41,12 @@ impl TableRules {
         setting: impl Fn(&'c TableRule) -> Option<T>,
     ) -> Option<T> {
         self.0.iter().filter(|rule| rule.pattern.matches(database, table, case)).find_map(setting)
+    }
+
+    /// The tables that sections with a [hiding key](TableRule::hiding_key) name without wildcards.
+    pub(crate) fn protected_tables(&self) -> Vec<String> {
+        let hiding = self.0.iter().filter(|rule| rule.hiding_key().is_some() && rule.pattern.is_exact());
+        hiding.map(|rule| rule.pattern.to_string()).collect()
     }
 
     /// What a statement that changes the table leads to.

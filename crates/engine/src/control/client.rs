@@ -41,7 +41,7 @@ pub(crate) fn exchange<R: serde::de::DeserializeOwned>(
     BufReader::new(stream).take(limit).read_until(b'\n', &mut reply).map_err(failed)?;
     if reply.is_empty() {
         return Err(
-            "millstream exited before it answered. Run `millstream status` to see whether the request was saved"
+            "millstream exited before it answered. Run `millstream status -c FILE` to see whether the request was saved"
                 .to_owned(),
         );
     }

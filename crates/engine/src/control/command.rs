@@ -15,6 +15,8 @@ pub(crate) enum Command {
     Resume(Paused),
     /// `resync --quarantined`.
     Recover(Resync),
+    /// The tables that the process's `exclude` rules name. `check` cannot read them from a locked state.
+    Protected,
     /// As `verify::protocol` has it.
     Verify {
         request: serde_json::Value,
@@ -27,6 +29,7 @@ pub(crate) enum Command {
 pub(crate) enum Answer {
     Done(String),
     Overview(Box<Overview>),
+    Protected(Vec<String>),
     Verify(serde_json::Value),
     Error(String),
 }

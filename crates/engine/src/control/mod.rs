@@ -190,6 +190,7 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
     }
     match command {
         Command::Overview => Answer::Overview(Box::new(observer.overview().await)),
+        Command::Protected => Answer::Protected(observer.board.protected_tables()),
         Command::Verify { request } => {
             ask_loop(observer, |reply| Asked::Verify(request, reply)).await.map_or_else(Answer::Error, Answer::Verify)
         }

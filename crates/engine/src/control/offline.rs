@@ -159,11 +159,12 @@ pub fn request_when_stopped<B: Backend>(
     state: &StoredState,
     resync: &Resync,
 ) -> Result<String, String> {
-    store_request(config, store, state, Asking { resync, only_quarantined: false, running: false })
+    let is_doris = matches!(config.sink, Sink::Doris(_));
+    store_request(is_doris, store, state, Asking { resync, only_quarantined: false, running: false })
 }
 
 pub(crate) fn store_request<B: Backend>(
-    config: &Config,
+    is_doris: bool,
     store: &mut Store<B>,
     state: &StoredState,
     asking: Asking<'_>,
@@ -171,14 +172,15 @@ pub(crate) fn store_request<B: Backend>(
     let pending = store.pending_changes().map_err(|e| e.to_string())?;
     let known = resync::known(&stored_topology(state, &pending), &pending.renewals);
     // How the server compares names is not known here.
-    let (requests, answer) = asking.accept(&config.sink, &known, NameCase::Sensitive)?;
+    let (requests, answer) = asking.accept(is_doris, &known, NameCase::Sensitive)?;
     let whole = |(name, _): &(QualifiedName, _)| {
         let (database, table) = name.pair();
         ResyncRequest { database, table, truncate: true }
     };
-    match config.sink {
-        Sink::Jsonl(_) => store.request_new_file(&requests.iter().map(whole).collect::<Vec<_>>()),
-        Sink::Doris(_) => store.write_table(state.era, &TableWrite::Requests(requests)),
+    if is_doris {
+        store.write_table(state.era, &TableWrite::Requests(requests))
+    } else {
+        store.request_new_file(&requests.iter().map(whole).collect::<Vec<_>>())
     }
     .map_err(|e| e.to_string())?;
     Ok(answer)

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::checkpoint::{Renewal, Request};
-use crate::config::{self, NameCase};
+use crate::config::NameCase;
+use crate::config::selection::{Selected, select};
 use crate::control::protocol::Resync;
 use crate::delivery::TableMode;
 use crate::schema::ident::QualifiedName;
@@ -86,34 +87,29 @@ impl Asking<'_> {
     /// What to store for each table and what to answer; or why nothing is stored.
     pub(crate) fn accept(
         self,
-        sink: &config::Sink,
+        is_doris: bool,
         known: &[Known],
         case: NameCase,
     ) -> Result<(Vec<(QualifiedName, Request)>, String), String> {
-        self.check_sink(sink)?;
+        self.check_sink(is_doris)?;
         self.requests(known, case)
     }
 
     fn requests(self, known: &[Known], case: NameCase) -> Result<(Vec<(QualifiedName, Request)>, String), String> {
         let Resync { tables, all, truncate } = self.resync;
-        let is_meant =
-            |k: &&Known| *all && (!k.gone || *truncate) && !(self.only_quarantined && k.quarantined.is_empty());
-        let mut found: BTreeMap<&QualifiedName, &Known> = known.iter().filter(is_meant).map(|k| (&k.name, k)).collect();
-        let mut problems = Vec::new();
-        for name in tables {
-            // A database's name may have dots too.
-            let is_at = |k: &Known, at: usize| {
-                let (database, table) = (name.get(..at), name.get(at.saturating_add(1)..));
-                database.zip(table).is_some_and(|(d, t)| case.same(d, &k.name.database) && case.same(t, &k.name.table))
-            };
-            match known.iter().find(|k| name.match_indices('.').any(|(at, _)| is_at(k, at))) {
-                Some(k) => drop(found.insert(&k.name, k)),
-                None => problems.push(format!(
-                    "{name} is not captured. The captured tables are: {}",
-                    some_of(known.iter().map(|k| k.name.to_string()))
-                )),
-            }
-        }
+        let names: Vec<String> = known.iter().map(|k| k.name.to_string()).collect();
+        let (selected, unmatched) = select(tables, &Vec::from_iter(names.iter().map(|name| [name.as_str()])), case);
+        let applies = |k: &Known| (!k.gone || *truncate) && !(self.only_quarantined && k.quarantined.is_empty());
+        let is_meant = |(k, how): &(&Known, Selected)| {
+            *how == Selected::ByName || (*all || *how == Selected::ByPattern) && applies(k)
+        };
+        let found: BTreeMap<&QualifiedName, &Known> =
+            known.iter().zip(selected).filter(is_meant).map(|(k, _)| (&k.name, k)).collect();
+        let unknown = |name: &str| {
+            let what = if name.contains(['*', '?', '!']) { "matches no captured table" } else { "is not captured" };
+            format!("{name} {what}. The captured tables are: {}", some_of(names.iter().cloned()))
+        };
+        let mut problems: Vec<String> = unmatched.into_iter().map(unknown).collect();
         let mut requests = Vec::new();
         for k in found.into_values() {
             match self.request(k) {
@@ -122,9 +118,13 @@ impl Asking<'_> {
             }
         }
         if problems.is_empty() && requests.is_empty() {
-            problems.push(
-                if self.only_quarantined { "no target is quarantined" } else { "no table is captured" }.to_owned(),
-            );
+            let problem = match (self.only_quarantined, all) {
+                (true, true) => "no target is quarantined",
+                (true, false) => "none of these tables has a quarantined target",
+                (false, true) => "no table is captured",
+                (false, false) => "these patterns select no table; an exclusion needs a pattern such as 'shop.*' too",
+            };
+            problems.push(problem.to_owned());
         }
         if !problems.is_empty() {
             return Err(crate::text::lines(&problems));
@@ -134,9 +134,9 @@ impl Asking<'_> {
     }
 
     /// Lines that are written cannot be taken back one table at a time, nor under an engine that writes to them.
-    fn check_sink(self, sink: &config::Sink) -> Result<(), String> {
+    fn check_sink(self, is_doris: bool) -> Result<(), String> {
         let is_whole = self.resync.all && self.resync.truncate && !self.only_quarantined;
-        if matches!(sink, config::Sink::Doris(_)) || is_whole && !self.running {
+        if is_doris || is_whole && !self.running {
             return Ok(());
         }
         Err("JSON Lines output can only be resynced as a whole, while the pipeline is stopped. Stop it and run \
@@ -244,6 +244,19 @@ mod tests {
     }
 
     #[test]
+    fn a_pattern_selects_the_tables_that_the_request_applies_to() {
+        let names = |tables: &[&str], flags| {
+            asked(tables, flags, CASE).map(|all| all.into_iter().map(|(name, _)| name).collect::<Vec<_>>())
+        };
+        assert_eq!(names(&["shop.???", "!shop.bad"], (true, false)).unwrap(), ["shop.log"]);
+        assert_eq!(names(&["shop.*"], (true, true)).unwrap(), ["shop.bad", "shop.kept"]);
+        assert!(names(&["shop.*"], PLAIN).unwrap_err().contains("would contain every row twice"));
+        let misspelled = names(&["shop.*", "!shop.ordrs"], (true, false)).unwrap_err();
+        assert!(misspelled.contains("!shop.ordrs matches no captured table"), "{misspelled}");
+        assert!(names(&["!shop.log"], (true, false)).unwrap_err().contains("select no table"));
+    }
+
+    #[test]
     fn a_recovery_touches_only_quarantined_targets() {
         let recover = |name: &str, discard| (name.to_owned(), Request::recover(discard));
         assert_eq!(asked(&["shop.bad"], PLAIN, CASE).unwrap(), [recover("shop.bad", false)]);
@@ -254,8 +267,6 @@ mod tests {
 
     #[test]
     fn lines_begin_anew_as_a_whole_or_not_at_all() {
-        let flush = config::Flush { interval: core::time::Duration::ZERO, bytes: 1 };
-        let lines = config::Sink::Jsonl(config::Jsonl { path: None, flush });
         for (all, truncate, running, may) in [
             (true, true, false, true),
             (true, true, true, false),
@@ -263,7 +274,7 @@ mod tests {
             (false, true, false, false),
         ] {
             let resync = &Resync { tables: Vec::new(), all, truncate };
-            let suits = Asking { resync, only_quarantined: false, running }.check_sink(&lines);
+            let suits = Asking { resync, only_quarantined: false, running }.check_sink(false);
             assert_eq!(suits.is_ok(), may, "{all} {truncate} {running}: {suits:?}");
         }
     }

@@ -1,4 +1,4 @@
-//! Handles SIGTERM and SIGINT, and limits how long a run may take to stop after one.
+//! Handles SIGTERM, SIGINT and SIGHUP, and limits how long a run may take to stop.
 
 use std::time::Duration;
 
@@ -13,6 +13,24 @@ use crate::status::{Board, Phase};
 /// How long a start may go on after a signal. It has nothing to finish, and ends more cleanly from its loop.
 const START_PATIENCE: Duration = Duration::from_secs(5);
 
+fn listen(kind: SignalKind) -> Result<Signal, RunError> {
+    signal(kind).map_err(|e| StopReason::Fault.refused(format!("cannot install signal handlers: {e}")))
+}
+
+/// Keeps SIGHUP from ending the process. Operators send it to reload the configuration, so the task logs what to do
+/// instead. Only the binary calls this: a program that embeds a pipeline may have its own use for the signal.
+pub(crate) fn survive_hangups() -> Result<impl Future<Output = ()>, RunError> {
+    let mut hangup = listen(SignalKind::hangup())?;
+    Ok(async move {
+        while hangup.recv().await.is_some() {
+            tracing::warn!(
+                "ignoring SIGHUP: reload is not supported. To apply a changed configuration, run `millstream check \
+                 -c FILE`, then restart millstream"
+            );
+        }
+    })
+}
+
 /// The signals that ask for a stop.
 pub(crate) struct Signals {
     term: Signal,
@@ -21,9 +39,7 @@ pub(crate) struct Signals {
 
 impl Signals {
     pub(crate) fn listen() -> Result<Self, RunError> {
-        let of =
-            |kind| signal(kind).map_err(|e| StopReason::Fault.refused(format!("cannot install signal handlers: {e}")));
-        Ok(Self { term: of(SignalKind::terminate())?, int: of(SignalKind::interrupt())? })
+        Ok(Self { term: listen(SignalKind::terminate())?, int: listen(SignalKind::interrupt())? })
     }
 
     pub(crate) async fn next(&mut self) {

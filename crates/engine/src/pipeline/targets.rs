@@ -426,7 +426,7 @@ pub(crate) async fn prepare_targets(
     };
     let replicas = match doris.replication_num {
         Some(n) => n,
-        None => u16::try_from(client.backends().await.map_err(unavailable)?.len().clamp(1, 3)).unwrap_or(1),
+        None => doris.replicas(client.backends().await.map_err(unavailable)?.len()),
     };
     let (mut floor, mut unfit) = (0, Vec::new());
     let by_name = by_name(tables);

@@ -3,12 +3,25 @@
 use millstream_doris_sink::SinkError;
 use millstream_wire::Error;
 
-use crate::config::{Address, Doris, Source};
+use crate::config::{Address, Config, Doris, Sink};
 use crate::error::chain;
 
-pub(super) fn source(source: &Source, address: &Address, e: &Error) -> String {
-    let text = chain(e);
-    let hint = if e.is_auth() && e.server_error().is_some() {
+/// The version in the greeting of every Doris FE. No MySQL release has it.
+pub(super) const DORIS_VERSION: &str = "5.7.99";
+
+pub(super) fn source_is_doris(address: &Address) -> String {
+    format!(
+        "source.url: the server at {address} is Doris, not MySQL. Set source.url to the MySQL or MariaDB server; the \
+         address of Doris belongs in sink.sql"
+    )
+}
+
+pub(super) fn source(config: &Config, address: &Address, e: &Error) -> String {
+    let (source, text) = (&config.source, chain(e));
+    let is_sink = matches!((&config.sink, address), (Sink::Doris(doris), Address::Tcp(at)) if doris.sql.contains(at));
+    let hint = if is_sink {
+        "; this is the address of Doris (sink.sql). Set source.url to the MySQL or MariaDB server"
+    } else if e.is_auth() && e.server_error().is_some() {
         // Servers refuse a missing certificate in the words of a wrong password.
         let certificate = match source.password.login().certificate {
             Some(_) => "; source.ssl_cert must satisfy the account's REQUIRE clause",
@@ -36,7 +49,8 @@ pub(crate) fn doris(doris: &Doris, e: &SinkError) -> String {
     let text = chain(e);
     let of_sql_port = core::error::Error::source(e).and_then(|cause| cause.downcast_ref::<Error>());
     let hint = if e.is_auth() {
-        &format!("; check sink.user and sink.password{}", doris.password.doubts())
+        let advice = if text.contains("sink.password") { "" } else { "; check sink.user and sink.password" };
+        &format!("{advice}{}", doris.password.doubts())
     } else if of_sql_port.is_some_and(Error::is_tls) {
         "; check sink.sql_ssl_mode and sink.tls_ca, and also sink.tls_cert and sink.tls_key if you use a client \
          certificate"

@@ -12,6 +12,7 @@ mod generated;
 pub(crate) mod login;
 pub(crate) mod probe;
 mod retention;
+mod rules;
 mod settings;
 mod sink;
 mod state;
@@ -24,9 +25,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
-use crate::checkpoint::{Backend, MemoryBackend, Store, TableNotes};
+use crate::checkpoint::{Backend, MemoryBackend, Remark, Store, TableNotes};
 use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, TableMode, Target};
-use crate::connect::connect;
+use crate::connect::prepare;
 use crate::delivery::SourceKind;
 use crate::error::chain;
 use crate::schema::catalog::{self, Catalog};
@@ -46,6 +47,8 @@ const ONE_BY_ONE: usize = 16;
 pub struct Checked {
     lines: Vec<String>,
     warnings: Vec<String>,
+    /// The statements that create the targets.
+    pub(crate) ddl: Vec<String>,
 }
 
 impl Checked {
@@ -73,11 +76,13 @@ impl fmt::Display for Checked {
 pub struct Refused {
     problems: Vec<String>,
     away: Vec<(Side, String)>,
+    /// The statements that create the targets, if the check got that far.
+    pub(crate) ddl: Vec<String>,
 }
 
 impl Refused {
     pub(crate) fn by(problem: String) -> Self {
-        Self { problems: vec![problem], away: Vec::new() }
+        Self { problems: vec![problem], away: Vec::new(), ddl: Vec::new() }
     }
 
     /// The servers that cannot be reached, each with the reason, if nothing else is in the way: waiting may mend that.
@@ -125,6 +130,11 @@ struct Findings {
     notes: BTreeMap<(String, String), TableNotes>,
     /// Their columns as the state has them.
     columns: BTreeMap<(String, String), Vec<String>>,
+    /// Names that are known to be correct, as `db.table`: the tables in the state, including dropped ones, and those that
+    /// `exclude` rules named at the last start.
+    seen: Vec<String>,
+    /// The statements that create the targets.
+    ddl: Vec<String>,
     /// A column that no table has.
     unnamed: [String; 1],
 }
@@ -135,13 +145,18 @@ impl Findings {
         let state = store.read();
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
         let tables = state.iter().flatten().flat_map(|state| &state.tables);
-        let columns = tables.map(|t| ((t.schema.database.clone(), t.schema.table.clone()), t.column_names())).collect();
+        let columns: BTreeMap<_, _> =
+            tables.map(|t| ((t.schema.database.clone(), t.schema.table.clone()), t.column_names())).collect();
         let known = state.ok().flatten().filter(|state| state.source.is_some()).map(|state| {
             let left_out = state.left_out();
             let followed = state.tables.iter().filter(|t| !left_out.contains(&(&*t.schema.database, &*t.schema.table)));
             followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect()
         });
-        Self { fresh, known, columns, notes: store.pending_changes().unwrap_or_default().notes, ..Self::default() }
+        let pending = store.pending_changes().unwrap_or_default();
+        let mut seen: Vec<String> = store.remark(Remark::ProtectedTables).unwrap_or_default();
+        seen.extend(columns.keys().map(|(database, table)| format!("{database}.{table}")));
+        seen.extend(pending.renewals.iter().map(|renewal| format!("{}.{}", renewal.database, renewal.table)));
+        Self { fresh, known, columns, seen, notes: pending.notes, ..Self::default() }
     }
 
     /// A server has failed; `passes`: it may be back soon.
@@ -243,9 +258,10 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
     }
     if let Some(catalog) = &catalog {
         images(config, catalog, &plans, &mut found);
+        rules::describe(config, catalog, &mut found);
     }
-    let Findings { lines, warnings, problems, away, .. } = found;
-    if problems.is_empty() { Ok(Checked { lines, warnings }) } else { Err(Refused { problems, away }) }
+    let Findings { lines, warnings, problems, away, ddl, .. } = found;
+    if problems.is_empty() { Ok(Checked { lines, warnings, ddl }) } else { Err(Refused { problems, away, ddl }) }
 }
 
 /// One captured table (its place in the catalog) and where it goes.
@@ -262,17 +278,27 @@ struct Plan {
 pub(crate) async fn another_server(config: &Config, connection: &mut Connection) -> Result<Result<(), Refused>, Error> {
     let mut found = Findings::default();
     let _: Option<Catalog> = examine(config, &config.source.address, connection, &mut found).await?;
-    Ok(if found.problems.is_empty() { Ok(()) } else { Err(Refused { problems: found.problems, away: found.away }) })
+    let Findings { problems, away, ddl, .. } = found;
+    Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, away, ddl }) })
 }
 
 /// Examines the first host that can be reached.
 async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
     let mut unreached = Vec::new();
     for address in config.source.addresses() {
-        let mut connection = match connect(&config.source.connect_options_to(&address)).await {
+        let connected = match Connection::connect(&config.source.connect_options_to(&address)).await {
+            Ok(connection) if connection.server_version() == login::DORIS_VERSION => {
+                connection.close().await;
+                found.problems.push(login::source_is_doris(&address));
+                return None;
+            }
+            Ok(connection) => prepare(connection).await,
+            Err(e) => Err(e),
+        };
+        let mut connection = match connected {
             Ok(connection) => connection,
             Err(e) => {
-                let problem = login::source(&config.source, &address, &e);
+                let problem = login::source(config, &address, &e);
                 found.away.extend(passes(&e).then(|| (Side::Source, problem.clone())));
                 unreached.push(problem);
                 continue;
@@ -528,9 +554,7 @@ fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan
         let list = if late { &mut found.warnings } else { &mut found.problems };
         list.push(clash.to_string());
     }
-    for pattern in config.table_rules.unused(&names, catalog.case) {
-        found.warnings.push(format!("table: no captured table matches \"{pattern}\"{}", catalog::doubt(pattern)));
-    }
+    rules::check(config, catalog, found);
     for route in config.routes.unused(&names, catalog.case) {
         found.warnings.push(format!(
             "route: no captured table matches \"{}\"{}",

@@ -6,7 +6,7 @@ use std::path::Path;
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::Right;
-use millstream_doris_sink::table::Partitions;
+use millstream_doris_sink::table::{Partitions, quote_name};
 use millstream_doris_sink::{Cluster, DorisClient, Mode, SinkError, TargetTable};
 
 use crate::config::{Config, Delivery, Doris, Jsonl, OnExisting, TableMode};
@@ -117,6 +117,7 @@ pub(crate) async fn doris(
             }
             found.lines.push(format!("delivery {}", doris.delivery.describe()));
             found.warnings.extend(probe.warnings);
+            found.ddl = ddl(doris, alive, &targets);
             if let Some(Planned { target, .. }) = targets.first().filter(|_| !doris.allow_hosts.is_empty())
                 && let Some(e) = refused_redirect(&client, target, alive).await
             {
@@ -174,6 +175,19 @@ pub(crate) async fn doris(
             }
         }
     }
+}
+
+/// The statements that a run uses to create the databases and the targets.
+fn ddl(doris: &Doris, live_backends: usize, targets: &[Planned<'_>]) -> Vec<String> {
+    let (replicas, buckets) = (doris.replicas(live_backends), doris.buckets.map(u32::from));
+    let databases: BTreeSet<&str> = targets.iter().map(|t| t.target.database.as_str()).collect();
+    let mut statements: Vec<String> =
+        databases.into_iter().map(|name| format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(name))).collect();
+    statements.extend(targets.iter().map(|t| t.target.create_table_sql(Some(replicas), buckets)));
+    if !statements.iter().all(|statement| statement.is_ascii()) {
+        statements.insert(0, "SET enable_unicode_name_support = true".to_owned());
+    }
+    statements
 }
 
 /// An FE names its BEs in turn, so one redirect that may be followed says little of the next.

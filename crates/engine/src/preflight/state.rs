@@ -8,8 +8,9 @@ use crate::checkpoint::remote::{Head, RACES};
 use crate::checkpoint::{Backend as _, FileBackend, MemoryBackend, Store, StoreError};
 use crate::config::Config;
 use crate::config::remote::RemoteState;
-use crate::control::ask;
+use crate::control::command::{Answer, Command};
 use crate::control::protocol::{Reply, Request, Status, TableState};
+use crate::control::{ask, exchange};
 use crate::preflight::{Findings, files};
 use crate::standby;
 
@@ -21,8 +22,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 enum Holder {
     /// Nobody. This is a copy, so that an engine can start while servers are asked.
     Nobody(Store<MemoryBackend>),
-    /// An engine, with what it answered.
-    Engine(Reply),
+    /// A running process, with its status and the tables that its `exclude` rules name.
+    Engine(Reply, Vec<String>),
 }
 
 /// What the state says, and a copy of it where no engine has it.
@@ -38,7 +39,7 @@ pub(super) async fn look(config: &Config) -> (Findings, Option<Store<MemoryBacke
     let asked = dir.clone();
     match tokio::task::spawn_blocking(move || holder(&asked)).await.unwrap_or_else(|e| Err(e.to_string())) {
         Ok(Holder::Nobody(store)) => (at_rest(config, &dir, &store), Some(store)),
-        Ok(Holder::Engine(reply)) => (in_use(config, &dir, reply), None),
+        Ok(Holder::Engine(reply, seen)) => (Findings { seen, ..in_use(config, &dir, reply) }, None),
         Err(problem) => (Findings { problems: vec![problem], ..Findings::default() }, None),
     }
 }
@@ -67,13 +68,21 @@ fn holder(dir: &Path) -> Result<Holder, String> {
     for _ in 0..TRIES {
         match copy(dir) {
             Err(StoreError::Locked { .. }) => match ask(dir, &Request::Status)? {
-                Some(reply) => return Ok(Holder::Engine(reply)),
+                Some(reply) => return Ok(Holder::Engine(reply, protected_tables(dir))),
                 None => std::thread::sleep(PAUSE),
             },
             copied => return copied.map(Holder::Nobody).map_err(|e| e.to_string()),
         }
     }
     Err(StoreError::Locked { path: dir.display().to_string() }.to_string())
+}
+
+/// An older version does not know the request.
+fn protected_tables(dir: &Path) -> Vec<String> {
+    match exchange(dir, &Command::Protected) {
+        Ok(Some(Answer::Protected(tables))) => tables,
+        _ => Vec::new(),
+    }
 }
 
 fn copy(dir: &Path) -> Result<Store<MemoryBackend>, StoreError> {

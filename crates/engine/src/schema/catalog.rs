@@ -430,8 +430,17 @@ fn select<'a>(patterns: &TablePatterns, case: NameCase, listed: &'a [Listed], be
         }
     }
     for pattern in patterns.exclude() {
-        if pattern.doubt().is_some() && !listed.iter().any(|l| pattern.matches(&l.database, &l.table, case)) {
+        if listed.iter().any(|l| pattern.matches(&l.database, &l.table, case)) {
+            continue;
+        }
+        if pattern.doubt().is_some() {
             warnings.push(format!("source.tables: \"!{pattern}\" excludes nothing{}", doubt(pattern)));
+        } else if pattern.is_exact() {
+            warnings.push(format!(
+                "source.tables: \"!{pattern}\" excludes nothing{}. If the name is misspelled, the table that you \
+                 meant is replicated",
+                pattern.suggestion(chosen.iter().map(|l| (&*l.database, &*l.table)))
+            ));
         }
     }
     if chosen.is_empty() && problems.is_empty() {

@@ -97,6 +97,7 @@ struct Notes {
     overview: Overview,
     detail: Tables,
     state_dir: PathBuf,
+    protected_tables: Vec<String>,
     pulse: Pulse,
     log: SourceLog,
     snapshots: Snapshots,
@@ -140,6 +141,8 @@ impl Board {
         let role = Some(if config.remote_state().is_some() { Role::Waiting } else { Role::Alone });
         board.set_ownership(Ownership { role, ..Ownership::default() });
         board.notes().overview.store = config.remote_state().map(|_| Link::default());
+        board.notes().overview.config_file = config.file.to_str().map(str::to_owned);
+        board.notes().protected_tables = config.table_rules.protected_tables();
         board
     }
 
@@ -149,6 +152,8 @@ impl Board {
             running: true,
             state: Phase::Starting,
             started: Some(Time::now()),
+            host: Some(rustix::system::uname().nodename().to_string_lossy().into_owned()),
+            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             doris: has_doris.then(Link::default),
             ..Overview::default()
         };
@@ -156,6 +161,7 @@ impl Board {
             overview,
             detail: Tables::default(),
             state_dir,
+            protected_tables: Vec::new(),
             pulse: Pulse::default(),
             log: SourceLog::default(),
             snapshots: Snapshots::default(),
@@ -168,6 +174,11 @@ impl Board {
 
     fn notes(&self) -> MutexGuard<'_, Notes> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The tables that the `exclude` rules of this process name.
+    pub(crate) fn protected_tables(&self) -> Vec<String> {
+        self.notes().protected_tables.clone()
     }
 
     /// The run's own phase, whatever is away or paused.
@@ -249,7 +260,7 @@ impl Board {
             Some(owner) => {
                 format!("this process is a standby. The pipeline's owner is {owner}; run the command on that host")
             }
-            None => "this process does not own the pipeline yet. Run `millstream status` to see why".to_owned(),
+            None => "this process does not own the pipeline yet. Run `millstream status -c FILE` to see why".to_owned(),
         })
     }
 

@@ -3,6 +3,7 @@
 
 mod board;
 mod freshness;
+mod health;
 mod link;
 mod overview;
 mod ownership;
@@ -13,9 +14,11 @@ mod watchdog;
 
 pub(crate) use board::{Board, Pulse, Side};
 pub(crate) use freshness::{Freshness, Reached};
+pub(crate) use health::Health;
 pub(crate) use link::LinkState;
 pub(crate) use overview::{Overview, Paused, Phase, Problem, Table, Tables, Verified};
 pub(crate) use ownership::{Ownership, Role};
+pub(crate) use print::{Screen, View};
 pub(crate) use snapshot::Size;
 pub(crate) use time::Time;
 pub(crate) use watchdog::Wait;

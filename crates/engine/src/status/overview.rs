@@ -69,7 +69,13 @@ pub(crate) struct Problem {
 impl Problem {
     /// A run ends now.
     pub(crate) fn stop(why: Option<StopReason>, reason: String) -> Self {
-        let way_out = why.map_or("Start millstream again.", StopReason::way_on).to_owned();
+        // The fix for a statement depends on the statement, so its message ends with the fix.
+        let own = reason.rsplit_once(". ").map(|(_, last)| last).filter(|last| last.contains("`millstream resync"));
+        let way_out = match (why, own) {
+            (Some(StopReason::Statement), Some(own)) => own,
+            _ => why.map_or("Start millstream again.", StopReason::way_on),
+        };
+        let way_out = way_out.to_owned();
         Self { code: why.map(|why| why.code().to_owned()), reason, way_out, target: None, at: Some(Time::now()) }
     }
 
@@ -125,6 +131,16 @@ pub(crate) struct Verified {
 impl Table {
     pub(crate) const STATES: [&str; 7] =
         ["live", "snapshot", "resync", "requested", "adding", "refused", "quarantined"];
+
+    /// The number of keys that differ from the source and are not repaired.
+    pub(crate) fn differing(&self) -> u64 {
+        self.verified.map_or(0, |verified| verified.differing)
+    }
+
+    /// Whether its targets stay incomplete or wrong until the user acts.
+    pub(crate) fn needs_action(&self) -> bool {
+        !self.quarantine.is_empty() || self.state == "refused" || self.differing() > 0
+    }
 }
 
 /// What only the loop knows, or the stored state.
@@ -212,6 +228,10 @@ pub(crate) struct Overview {
     /// The step of a start, or what a stop waits for.
     pub(crate) doing: Option<String>,
     pub(crate) started: Option<Time>,
+    /// The host, version and `-c` argument of the running process.
+    pub(crate) host: Option<String>,
+    pub(crate) version: Option<String>,
+    pub(crate) config_file: Option<String>,
     pub(crate) paused: Paused,
     pub(crate) source: Link,
     /// `None` where the sink is not Doris.

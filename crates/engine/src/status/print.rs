@@ -1,12 +1,35 @@
-//! Formats the status of a pipeline as plain text.
+//! Formats the status of a pipeline as plain text: a summary, the problems, details, and a line for each table.
 
+use crate::config::NameCase;
+use crate::config::selection::{Selected, select};
+use crate::status::health::Finding;
 use crate::status::link::{Link, LinkState};
 use crate::status::overview::{Overview, Phase, Table};
 use crate::status::time::Time;
-use crate::text::{bytes, one_line, plural, span};
+use crate::text::advice::with_file;
+use crate::text::{bytes, count, one_line, plural, span, width};
 
-fn ago(time: Time, now: Time) -> String {
-    format!("{time} ({} ago)", span(now.since(time)))
+/// The width of the first word of a line, with its space.
+const LABEL: usize = 9;
+/// The lines that the description of one problem may take on a screen.
+const REASON_LINES: usize = 3;
+
+/// The space for a status that is redrawn.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Screen {
+    pub(crate) columns: usize,
+    pub(crate) rows: usize,
+}
+
+/// How a status is printed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct View<'v> {
+    /// The configuration file as a shell word, for advice.
+    pub(crate) file: Option<&'v str>,
+    /// Names and patterns of the tables to list. If empty, all are listed.
+    pub(crate) tables: &'v [String],
+    /// If set, the text is shortened to fit.
+    pub(crate) screen: Option<Screen>,
 }
 
 impl Overview {
@@ -33,54 +56,139 @@ impl Overview {
     }
 
     /// What `millstream status` prints.
-    pub(crate) fn text(&self, now: Time) -> String {
-        let detail = &self.detail;
-        let mut lines = vec![format!("pipeline {}: {}", self.pipeline, self.headline())];
-        if let Some(stop) = &self.stop {
-            let (at, code) = (stop.at.map(|at| ago(at, now)), stop.code.as_ref().map(|code| format!(" ({code})")));
-            lines.push(format!("stopped  {}: {}{}", at.unwrap_or_default(), stop.reason, code.unwrap_or_default()));
-            lines.push(format!("fix      {}", stop.way_out));
+    pub(crate) fn text(&self, now: Time, view: View<'_>) -> String {
+        let Screen { columns, rows } = view.screen.unwrap_or(Screen { columns: usize::MAX, rows: usize::MAX });
+        let findings = self.findings(now);
+        let mut lines = self.summary(now, findings.iter().filter(|found| found.label != "warning").count());
+        let left = |lines: &[String]| rows.saturating_sub(lines.len());
+        lines.extend(problems(&findings, view, left(&lines)));
+        // On a small screen, the tables matter more than the details.
+        let (details, tables) = (self.details(now), self.listed(view.tables));
+        if left(&lines) >= details.len().saturating_add(tables.len().min(8)).saturating_add(2) {
+            lines.extend(details);
         }
-        lines.extend(self.ownership.lines());
+        lines.extend(table_list(&tables, now, view, left(&lines)));
+        lines.iter().take(rows).map(|line| width::cut(&one_line(line), columns) + "\n").collect()
+    }
+
+    fn summary(&self, now: Time, problems: usize) -> Vec<String> {
+        let problems = if problems == 0 { String::new() } else { format!("; {}", plural(problems as u64, "problem")) };
+        let mut lines = vec![format!("pipeline {}: {}{problems}", self.pipeline, self.headline())];
+        let tables = &self.detail.tables;
+        let in_state = |state| (tables.iter().filter(|table| table.state == state).count(), state);
+        let differing = (tables.iter().filter(|table| table.differing() > 0).count(), "with differences");
+        let counts = Table::STATES.into_iter().map(in_state).chain([differing]).filter(|(n, _)| *n > 0);
+        let counts: Vec<String> = counts.map(|(n, what)| format!("{} {what}", count(n as u64))).collect();
+        lines.extend((!counts.is_empty()).then(|| format!("tables   {}", counts.join(", "))));
         if self.started.is_some() {
             lines.push(format!("source   {}", link(&self.source, now)));
             lines.extend(self.doris.as_ref().map(|doris| format!("Doris    {}", link(doris, now))));
             lines.extend(self.store.as_ref().map(|store| format!("store    {}", link(store, now))));
         }
-        if self.started.is_some() && self.state != Phase::Standby {
+        if self.is_working() {
             let backlog = self.backlog_bytes.map(|backlog| format!(", backlog {}", bytes(backlog)));
             lines.push(format!("lag      {}{}", self.lag(), backlog.unwrap_or_default()));
-            let commit = self.last_commit.map_or_else(|| "none since the start".to_owned(), |at| ago(at, now));
-            lines.push(format!("commit   {commit}"));
         }
         lines.extend(self.snapshot.as_ref().map(|progress| format!("snapshot {progress}")));
+        lines.extend(self.ownership.lines());
+        lines
+    }
+
+    fn is_working(&self) -> bool {
+        self.started.is_some() && self.state != Phase::Standby
+    }
+
+    fn details(&self, now: Time) -> Vec<String> {
+        let (detail, mut lines) = (&self.detail, vec![String::new()]);
+        if self.is_working() {
+            let commit = self.last_commit.map_or_else(|| "none since the start".to_owned(), |at| at.ago(now));
+            lines.push(format!("commit   {commit}"));
+        }
         lines.extend(detail.position.as_ref().map(|position| format!("position {position}")));
         lines.push(format!("applied  {}", if detail.durable.is_empty() { "nothing yet" } else { &detail.durable }));
         if let (Some(workers), Some(rows)) = (detail.workers, detail.rows_per_second) {
             let rows = if rows == 0 { "no limit".to_owned() } else { rows.to_string() };
             lines.push(format!("readers  {workers}, rows per second: {rows}"));
         }
-        lines.extend(detail.left_out.iter().map(|target| format!("quarantined {target}")));
         lines.extend(detail.undecided.iter().map(|xid| format!("prepared XA transaction {xid}")));
-        let width = detail.tables.iter().map(|t| one_line(&t.table).chars().count()).max().unwrap_or(0);
-        lines.extend(detail.tables.iter().map(|of| table(of, width, now)));
-        lines.iter().flat_map(|line| [one_line(line), "\n".into()]).collect()
+        lines
+    }
+
+    /// The tables to list: first those that need action, then those that are busy or behind.
+    fn listed(&self, wanted: &[String]) -> Vec<&Table> {
+        let all = &self.detail.tables;
+        let names: Vec<[&str; 1]> = all.iter().map(|table| [table.table.as_str()]).collect();
+        let (selected, _) = select(wanted, &names, NameCase::Insensitive);
+        let selected = all.iter().zip(selected).filter(|(_, how)| wanted.is_empty() || *how != Selected::No);
+        let mut tables: Vec<&Table> = selected.map(|(table, _)| table).collect();
+        tables.sort_by_key(|t| (!t.needs_action(), t.state == "live" && t.lag_seconds.is_none(), t.reason.is_none()));
+        tables
     }
 }
 
 fn link(link: &Link, now: Time) -> String {
-    match (link.state, link.since, &link.reason) {
-        (LinkState::Away, Some(since), Some(reason)) => format!("unavailable since {}: {reason}", ago(since, now)),
-        (LinkState::Connected, ..) => "connected".to_owned(),
+    match (link.state, link.since) {
+        (LinkState::Away, Some(since)) => format!("unavailable since {}", since.ago(now)),
+        (LinkState::Connected, _) => "connected".to_owned(),
         _ => "not checked yet".to_owned(),
     }
 }
 
-fn table(table: &Table, width: usize, now: Time) -> String {
-    let targets = if table.targets.is_empty() { String::new() } else { format!(" -> {}", table.targets.join(", ")) };
+/// As many problems as fit into `rows` lines. The first is always included.
+fn problems(findings: &[Finding], view: View<'_>, rows: usize) -> Vec<String> {
+    let mut lines = Vec::from_iter((!findings.is_empty()).then(String::new));
+    for (i, Finding { label, text, fix }) in findings.iter().enumerate() {
+        let mut own = paragraph(label, text, view, REASON_LINES);
+        own.extend(fix.iter().flat_map(|fix| paragraph("fix", fix, view, usize::MAX)));
+        if i > 0 && lines.len().saturating_add(own.len()) >= rows {
+            let more = findings.len().saturating_sub(i) as u64;
+            lines.push(format!("... and {} more; run without --watch to see all", count(more)));
+            break;
+        }
+        lines.extend(own);
+    }
+    lines
+}
+
+/// A labelled text. On a screen, it is wrapped into at most `most` lines.
+fn paragraph(label: &str, text: &str, view: View<'_>, most: usize) -> Vec<String> {
+    let text = with_file(&one_line(text), view.file).into_owned();
+    let columns = view.screen.map_or(usize::MAX, |screen| screen.columns.saturating_sub(LABEL));
+    let mut lines: Vec<String> = width::wrapped(&text, columns).into_iter().map(str::to_owned).collect();
+    if lines.len() > most {
+        let rest = lines.split_off(most.saturating_sub(1)).join(" ");
+        lines.push(width::cut(&rest, columns));
+    }
+    let labels = core::iter::once(label).chain(core::iter::repeat(""));
+    labels.zip(lines).map(|(label, line)| format!("{label:LABEL$}{line}")).collect()
+}
+
+/// A header and as many tables as fit into `rows` lines.
+fn table_list(tables: &[&Table], now: Time, view: View<'_>, rows: usize) -> Vec<String> {
+    if tables.is_empty() && !view.tables.is_empty() {
+        return vec![String::new(), format!("no table matches {}", view.tables.join(" "))];
+    }
+    let fits = if tables.len().saturating_add(2) <= rows { tables.len() } else { rows.saturating_sub(3) };
+    let shown = || tables.iter().take(fits);
+    let Some(names) = shown().map(|table| width::of(&one_line(&table.table))).max() else { return Vec::new() };
+    // A long name must not push the state off the screen.
+    let names = names.min(view.screen.map_or(usize::MAX, |screen| screen.columns / 2)).max("TABLE".len());
+    let states = shown().map(|table| table.state.len()).fold("requested".len(), usize::max);
+    let row = |name: &str, state: &str, details: &str| {
+        let name = width::padded(&width::cut(&one_line(name), names), names);
+        format!("{name}  {state:states$} {}", with_file(details, view.file)).trim_end().to_owned()
+    };
+    let mut lines = vec![String::new(), row("TABLE", "STATE", "DETAILS")];
+    lines.extend(shown().map(|table| row(&table.table, &table.state, &table_details(table, now))));
+    let more = tables.len().saturating_sub(fits) as u64;
+    lines.extend((more > 0).then(|| format!("... and {}", plural(more, "more table"))));
+    lines
+}
+
+fn table_details(table: &Table, now: Time) -> String {
     let [done, reading, unread] = table.ranges;
     let parts = [
-        Some(format!("{:width$}  {:9}{targets}", one_line(&table.table), table.state)),
+        (!table.targets.is_empty()).then(|| format!("-> {}", table.targets.join(", "))),
         table.snapshot_percent.map(|percent| format!("{percent} %")),
         (reading > 0 || unread > 0).then(|| format!("ranges: {done} done, {reading} being read, {unread} to read")),
         table.snapshot_rows.filter(|n| *n > 0).map(|n| format!("{} read", plural(n, "row"))),
@@ -91,10 +199,95 @@ fn table(table: &Table, width: usize, now: Time) -> String {
         table.lag_seconds.map(|lag| format!("{} behind", span(lag))),
         table.verified.and_then(|verified| match verified.differing {
             0 => verified.proved_since.map(|since| format!("verified {} ago", span(now.since(since)))),
-            keys => Some(format!("differs in {}; run `millstream verify` for details", plural(keys, "key"))),
+            keys => Some(format!("differs in {}", plural(keys, "key"))),
         }),
-        table.reason.clone(),
-        table.quarantine.first().map(|why| format!("{}: {}", why.code.as_deref().unwrap_or("fix"), why.way_out)),
+        // The reason for a refusal is listed with the problems.
+        table.reason.clone().filter(|_| table.state != "refused"),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::{Problem, Verified};
+
+    const NOW: Time = Time(0.0);
+
+    fn table(name: &str, state: &str) -> Table {
+        Table { table: name.to_owned(), state: state.to_owned(), targets: vec!["ods.t".to_owned()], ..Table::default() }
+    }
+
+    fn quarantined(name: &str, reason: &str) -> Table {
+        let way_out = format!("Fix the row. Then run `millstream resync -c FILE {name}`.");
+        let why =
+            Problem { code: None, reason: reason.to_owned(), way_out, target: Some("ods.t".to_owned()), at: None };
+        Table { quarantine: vec![why], ..table(name, "quarantined") }
+    }
+
+    fn running(tables: Vec<Table>) -> Overview {
+        let mut overview =
+            Overview { pipeline: "shop".to_owned(), state: Phase::Running, started: Some(NOW), ..Overview::default() };
+        (overview.source.state, overview.lag_seconds, overview.detail.tables) =
+            (LinkState::Connected, Some(0.0), tables);
+        overview
+    }
+
+    #[test]
+    fn summary_and_problems_come_first_and_columns_are_aligned() {
+        let verified = Some(Verified { proved_since: None, rows: 9, differing: 2, repairs: 0 });
+        let overview = running(vec![
+            table("d.a", "live"),
+            table("d.b", "snapshot"),
+            Table { verified, ..table("d.订单表", "live") },
+            quarantined("d.주문", "bad date"),
+        ]);
+        assert_eq!(
+            overview.text(NOW, View { file: Some("a.toml"), ..View::default() }),
+            "pipeline shop: running; 2 problems
+tables   2 live, 1 snapshot, 1 quarantined, 1 with differences
+source   connected
+lag      0 s
+
+problem  quarantined ods.t (from d.주문): bad date
+fix      Fix the row. Then run `millstream resync -c a.toml d.주문`.
+problem  d.订单表 differs from the source in 2 keys
+fix      Run `millstream verify -c a.toml d.订单表` to list the keys. Add --repair to fix them.
+
+commit   none since the start
+applied  nothing yet
+
+TABLE     STATE       DETAILS
+d.주문    quarantined -> ods.t
+d.订单表  live        -> ods.t; differs in 2 keys
+d.b       snapshot    -> ods.t
+d.a       live        -> ods.t
+"
+        );
+        let only = overview.text(NOW, View { tables: &["d.?".to_owned(), "!d.b".to_owned()], ..View::default() });
+        assert!(only.contains("2 problems") && only.ends_with("DETAILS\nd.a    live      -> ods.t\n"), "{only}");
+    }
+
+    #[test]
+    fn every_screen_shows_the_summary_and_the_first_fix() {
+        for broken in [1, 30] {
+            let mut tables: Vec<Table> =
+                (0..500).map(|n| table(&format!("d.{}{n}", "表".repeat(n % 50)), "live")).collect();
+            tables.extend((0..broken).map(|n| quarantined(&format!("d.z{n}"), &"a long reason ".repeat(40))));
+            let overview = running(tables);
+            for (columns, rows) in [(120, 34), (100, 23), (80, 23), (50, 12), (9, 5), (1, 1), (0, 0)] {
+                let screen = Some(Screen { columns, rows });
+                let text = overview.text(NOW, View { file: Some("a.toml"), screen, ..View::default() });
+                assert!(text.lines().count() <= rows && text.lines().all(|line| width::of(line) <= columns), "{text}");
+                if columns >= 50 {
+                    for want in ["500 live", "source   connected", "`millstream resync -c a.toml d.z0`"] {
+                        assert!(text.contains(want), "{want}\n{text}");
+                    }
+                }
+                if columns >= 80 {
+                    assert!(text.contains(if broken == 1 { " more tables\n" } else { " more; run without" }), "{text}");
+                }
+            }
+        }
+    }
 }

@@ -19,6 +19,11 @@ impl Time {
         Self(micros as f64 / 1e6)
     }
 
+    /// This time and its age.
+    pub(super) fn ago(self, now: Self) -> String {
+        format!("{self} ({} ago)", crate::text::span(now.since(self)))
+    }
+
     /// Seconds from `earlier` to this; 0 where the clock was set back.
     pub(crate) fn since(self, earlier: Self) -> f64 {
         ((self.0 - earlier.0).max(0.0) * 1e3).round() / 1e3

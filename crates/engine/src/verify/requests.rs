@@ -33,11 +33,14 @@ impl Verifier {
             _ => None,
         };
         let refused: Vec<String> = targets.iter().filter_map(refusal).collect();
+        // A pattern, like no name at all, asks for whatever can be verified.
+        let has_pattern = options.tables.is_empty() || options.tables.iter().any(|name| name.contains(['*', '?']));
         match refused.len() {
             // Sweeps that go on for ever come to these later.
             _ if options.every.is_some() => Ok(targets),
+            _ if targets.is_empty() && !options.tables.is_empty() => Err("these patterns select no table".to_owned()),
             _ if targets.is_empty() => Err("this pipeline has no captured tables".to_owned()),
-            some if some == 0 || options.tables.is_empty() && some < targets.len() => Ok(targets),
+            some if some == 0 || has_pattern && some < targets.len() => Ok(targets),
             _ => Err(refused.into_iter().take(20).collect::<Vec<_>>().join("\n")),
         }
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use millstream_doris_sink::{GroupCommit, TargetTable};
 
+use crate::config::selection::{Selected, select};
 use crate::config::{Delivery, Sink};
 use crate::delivery::{TableMode, TargetNo};
 use crate::dispatch::{Dispatcher, TableVersion};
@@ -42,7 +43,8 @@ pub(crate) fn is_stopped(report: &TargetReport) -> bool {
     matches!(&report.outcome.stage, Stage::Refused(reason) if [QUARANTINED, NOT_FOLLOWED].contains(&reason.as_str()))
 }
 
-/// The targets that have these names, or whose tables have; without names all. Also the names that are nobody's.
+/// The targets that these names and patterns select, directly or by their source table; without names, all targets. Also
+/// returns the names that match nothing.
 pub(crate) fn list<'n>(
     dispatcher: &Dispatcher,
     setup: &Setup,
@@ -64,11 +66,11 @@ pub(crate) fn list<'n>(
             all.push(report(name.to_string(), name.to_string(), TableMode::Upsert, Some(reason)));
         }
     }
-    let is = |name: &str, report: &TargetReport| setup.case.same(name, &report.table) || name == report.target;
-    let is_wanted = |report: &TargetReport| names.is_empty() || names.iter().any(|name| is(name, report));
-    all.retain(is_wanted);
+    let both: Vec<[&str; 2]> = all.iter().map(|report| [report.table.as_str(), report.target.as_str()]).collect();
+    let (selected, unknown) = select(names, &both, setup.case);
+    let mut selected = selected.into_iter();
+    all.retain(|_| selected.next() != Some(Selected::No) || names.is_empty());
     all.sort_by(|a, b| (&a.table, a.mode).cmp(&(&b.table, b.mode)));
-    let unknown = names.iter().map(String::as_str).filter(|name| !all.iter().any(|report| is(name, report))).collect();
     (all, unknown)
 }
 

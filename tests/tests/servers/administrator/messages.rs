@@ -23,7 +23,8 @@ fn mistakes_in_the_file_are_told_once() {
         ("source:\n  hostname: a\n".to_owned(), "migrating.md"),
     ] {
         let said = says(&rig, &config, CHECK, 2, &[words]);
-        assert!(said.lines().count() == 1 && !said.contains("did you mean"), "{said}");
+        let problems = said.lines().filter(|line| !line.starts_with("FAILED: "));
+        assert!(problems.count() == 1 && !said.contains("did you mean"), "{said}");
     }
     let endless = rig.home.finish(None, &["check", "-c", "/dev/zero"], PATIENCE);
     assert!(endless.exit.code == 2 && endless.stderr.contains("larger than"), "{endless:?}");

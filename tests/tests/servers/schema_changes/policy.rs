@@ -92,7 +92,7 @@ fn the_last_target_waits_without_ending_the_run() {
         bed.rig.run_well();
         let mut engine = bed.start();
         bed.sql("ALTER TABLE t MODIFY v TEXT; UPDATE t SET v = 'x'");
-        wait_until(&mut engine, "word of it", || bed.status().contains("resync -c FILE sc_ask.t"));
+        wait_until(&mut engine, "word of it", || bed.status().contains("resync -c millstream.toml sc_ask.t"));
         bed.follow_advice("t");
         bed.stop_when_equal(engine, &["t"]);
     }

@@ -306,7 +306,7 @@ fn mysql_5_7_logs_xa_behind_what_came_later() {
         for words in [
             "behind.t: the binlog has changes of one row in the wrong order: XA COMMIT X'",
             "comes after a later change",
-            "resync -c FILE behind.t",
+            "resync -c millstream.toml behind.t",
         ] {
             assert!(output.stderr.contains(words), "{words}: {}", output.stderr);
         }

@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::{FAILED, Failure, NEEDS_A_PERSON, ignore_closed, load, print_reply, runtime};
-use crate::config::{Config, Sink, Until};
+use crate::cli::file::{DEFAULT, locate};
+use crate::cli::{FAILED, Failure, NEEDS_A_PERSON, ignore_closed, print_reply, runtime};
+use crate::config::{Config, Locator, Until};
 use crate::control::command::{Answer, Command};
 use crate::control::exchange;
 use crate::status::Phase;
@@ -31,12 +32,16 @@ const PATIENCE: Duration = Duration::from_secs(600);
 
 /// `millstream verify`.
 #[derive(Debug, Args)]
-#[command(after_help = "Exit codes: 0 equal, 1 not finished, 2 could not start, 3 different (even if repaired).")]
+#[command(after_help = "Examples:
+  millstream verify --sample 5% 'shop.order*'
+  millstream verify --repair shop.orders
+
+Exit codes: 0 equal, 1 not finished, 2 could not start, 3 different (even if repaired).")]
 pub(super) struct VerifyArgs {
     /// Configuration file (TOML)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
     config: PathBuf,
-    /// Source tables or individual targets. The default is all tables
+    /// Source tables or individual targets, as names or as patterns like those of source.tables. The default is all tables
     #[arg(value_name = "DB.TABLE")]
     tables: Vec<String>,
     /// Compare only a random sample of each table, such as 5%
@@ -109,13 +114,13 @@ fn is_standby(dir: &Path) -> bool {
 }
 
 /// Whether the pipeline has targets that can be verified.
-fn check_sink(config: &Config) -> Result<(), Failure> {
-    if matches!(config.sink, Sink::Doris(_)) { Ok(()) } else { Err(Failure::refused(NEEDS_DORIS.to_owned())) }
+fn check_sink(pipeline: &Locator) -> Result<(), Failure> {
+    if pipeline.is_doris { Ok(()) } else { Err(Failure::refused(NEEDS_DORIS.to_owned())) }
 }
 
 /// `run --verify`. Gives the id that the sweep will have.
 pub(super) fn end_run_with_sweep(config: &mut Config, until: Option<&Until>) -> Result<u64, Failure> {
-    check_sink(config)?;
+    check_sink(&Locator::from(&*config))?;
     if !matches!(until, Some(Until::Current)) {
         let why =
             "--verify needs --until current, because Doris can only be compared with the current data of the source";
@@ -125,34 +130,37 @@ pub(super) fn end_run_with_sweep(config: &mut Config, until: Option<&Until>) -> 
 }
 
 pub(super) fn verify(args: &VerifyArgs) -> Result<(), Failure> {
-    let config = load(&args.config)?;
-    check_sink(&config)?;
-    let dir = &crate::cli::control::engine_dir(&config);
+    let pipeline = locate(&args.config)?;
+    check_sink(&pipeline)?;
+    let dir = &crate::cli::control::engine_dir(&pipeline);
     let request = if args.stop { Request::Stop(None) } else { Request::Start(args.options()) };
     match ask(dir, &request).map_err(Failure::refused)? {
         Some(Reply::Stopped(true)) => args.say("stopped", "verification stopped"),
         Some(Reply::Stopped(false)) => args.say("stopped", "no verification was running"),
         Some(Reply::Started { .. }) if args.continuous => args.say(
             "continuous",
-            "verifying continuously. `millstream status` shows the results, and `millstream verify --stop` \
+            "verifying continuously. `millstream status -c FILE` shows the results, and `millstream verify -c FILE --stop` \
              stops it",
         ),
         Some(Reply::Started { .. }) if args.detach => args.say(
             "running",
-            "verifying in the background. `millstream status` shows the results. To watch the progress, run the \
+            "verifying in the background. `millstream status -c FILE` shows the results. To watch the progress, run the \
              same command without --detach",
         ),
         Some(Reply::Started { id, joined }) => {
             let cut_off = runtime()?.block_on(follow(dir, id, joined)).err();
-            let output = Output { file: &args.config, dir, json: args.json, show_values: args.show_values };
+            let output = Output { dir, json: args.json, show_values: args.show_values };
             output.finish(id, cut_off.as_deref())
         }
         Some(Reply::Refused(reason)) => Err(Failure::refused(reason)),
         _ => Err(Failure::refused(format!(
-            "the pipeline is not running (state directory {}). Start it first, or replicate and verify in one \
-             step with `millstream run --until current --verify -c {}`",
-            dir.display(),
-            args.config.display()
+            "{}. Verification needs a running pipeline. To replicate and verify in one step, run `millstream run \
+             --until current --verify -c FILE`",
+            if pipeline.is_missing_here() {
+                pipeline.no_state()
+            } else {
+                format!("the pipeline is not running (state directory {})", dir.display())
+            }
         ))),
     }
 }
@@ -190,8 +198,6 @@ async fn follow(dir: &Path, id: u64, joined: bool) -> Result<(), String> {
 
 /// How results are printed.
 pub(super) struct Output<'o> {
-    /// The configuration, for commands that are advised.
-    pub(super) file: &'o Path,
     pub(super) dir: &'o Path,
     pub(super) json: bool,
     pub(super) show_values: bool,

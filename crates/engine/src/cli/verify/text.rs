@@ -1,8 +1,10 @@
 //! Formats the results of a verification as plain text.
 
+use crate::cli::file;
 use crate::cli::verify::Output;
 use crate::delivery::TableMode;
-use crate::text::{count, one_line, plural};
+use crate::text::advice::argument;
+use crate::text::{count, one_line, plural, width};
 use crate::verify::files;
 use crate::verify::report::{self, Finding, Kind, MOST_FINDINGS, Outcome, Stage, TargetReport};
 use crate::verify::state::Sweep;
@@ -11,10 +13,11 @@ use crate::verify::state::Sweep;
 const LISTED: usize = 100;
 
 pub(super) fn lines(sweep: &Sweep, output: &Output<'_>) -> Vec<String> {
-    let width = sweep.targets.iter().map(|report| report.name().chars().count()).max().unwrap_or(0);
+    let name = |report: &TargetReport| one_line(&report.name()).into_owned();
+    let columns = sweep.targets.iter().map(|report| width::of(&name(report))).max().unwrap_or(0);
     let mut lines = Vec::new();
     for report in &sweep.targets {
-        lines.push(format!("{:width$}   {}", report.name(), verdict(report)));
+        lines.push(format!("{}   {}", width::padded(&name(report), columns), verdict(report)));
         let findings =
             report.outcome.findings.iter().take(LISTED).map(|found| difference(report.mode, found, output.show_values));
         let sample = sweep.options.sample.map(|share| {
@@ -88,7 +91,8 @@ fn difference(mode: TableMode, found: &Finding, show_values: bool) -> String {
     let by = if found.foreign { "written by another client with " } else { "" };
     let sequence = found.sequence.map(|seq| format!(", {by}sequence {seq}")).unwrap_or_default();
     let repaired = if found.repaired { "; repaired" } else { "" };
-    format!("{:12}  {how:36}  found at {}{sequence}{repaired}", key.join(", "), found.position)
+    let (key, how) = (width::padded(&key.join(", "), 12), width::padded(&how, 36));
+    format!("{key}  {how}  found at {}{sequence}{repaired}", found.position)
 }
 
 /// What is no difference, and not proved equal either.
@@ -111,7 +115,8 @@ fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
 }
 
 fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: bool, output: &Output<'_>) -> Vec<String> {
-    let (file, left) = (output.file.display(), outcome.unrepaired());
+    let (file, left) = (file::name().unwrap_or_else(|| "FILE".to_owned()), outcome.unrepaired());
+    let table = argument(table);
     let repaired = report::count(outcome.findings.len()).saturating_sub(left);
     let kept = files::path(output.dir, files::REPAIRS);
     let mut lines = Vec::from_iter(

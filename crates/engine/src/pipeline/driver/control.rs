@@ -77,7 +77,8 @@ impl<B: Backend> Driver<'_, B> {
         }
         let asked = Asking { resync, only_quarantined, running: true };
         let known = resync::known(self.dispatcher.topology(), &[]);
-        let (requests, answer) = match asked.accept(&self.preparer.config.sink, &known, self.preparer.case) {
+        let is_doris = matches!(self.preparer.config.sink, crate::config::Sink::Doris(_));
+        let (requests, answer) = match asked.accept(is_doris, &known, self.preparer.case) {
             Ok(accepted) => accepted,
             Err(problem) => return Ok(Err(problem)),
         };

@@ -7,7 +7,7 @@ use crate::pipeline::start::layout::Layout;
 use crate::pipeline::start::offset::Offset;
 use crate::source::identity::check_xa;
 
-use crate::checkpoint::{Backend, Store, StoredTable, StoredTarget, TableNotes};
+use crate::checkpoint::{Backend, Remark, Store, StoredTable, StoredTarget, TableNotes};
 use crate::config::{self, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
@@ -105,6 +105,10 @@ pub(crate) async fn persist<B: Backend>(
             table = format!("{database}.{table}"),
             "table dropped or no longer matched by source.tables: capture stopped, target tables kept"
         );
+    }
+    let protected = config.table_rules.protected_tables();
+    if store.remark::<Vec<String>>(Remark::ProtectedTables).unwrap_or_default() != protected {
+        store.set_remark(Remark::ProtectedTables, &protected)?;
     }
     store.forget(era, forgotten, gone)?;
     Ok(new_targets.iter().map(|target| target.target).collect())

@@ -1,0 +1,48 @@
+//! Implements `millstream check`: prints what a run will do, or what prevents it, and ends with a verdict.
+
+use std::io::{self, Write as _};
+
+use crate::cli::{CheckArgs, FAILED, Failure, VERDICT, file, ignore_closed, log, runtime};
+use crate::config::Sink;
+use crate::text::advice::with_file;
+use crate::text::{one_line, plural};
+
+/// With `ddl`, standard output is an SQL script: the report becomes comments around the statements.
+pub(super) fn check(args: &CheckArgs, ddl: bool) -> Result<(), Failure> {
+    log::to_stderr(args.log_format);
+    let config = file::load(&args.config)?;
+    if ddl && !matches!(config.sink, Sink::Doris(_)) {
+        return Err(Failure::refused("--ddl needs sink.type = \"doris\"; JSON Lines output has no tables".to_owned()));
+    }
+    let script = |statements: &[String]| if ddl { script(statements) } else { String::new() };
+    let report = |text: &str| -> String {
+        let prefix = if ddl { "-- " } else { "" };
+        with_file(text, file::name().as_deref()).lines().map(|line| format!("{prefix}{line}\n")).collect()
+    };
+    let print = |text: &str| ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e));
+    match runtime()?.block_on(crate::pipeline::check(&config)) {
+        Ok(checked) => {
+            let warnings = match checked.warnings().len() {
+                0 => String::new(),
+                n => format!(", but read {}", above(n, "warning")),
+            };
+            let verdict = format!("OK: the pipeline can run with this configuration{warnings}.");
+            print(&[report(&checked.to_string()), script(&checked.ddl), report(&verdict)].concat())
+        }
+        Err(refused) => {
+            // A user who may not create tables needs the statements most.
+            print(&script(&refused.ddl))?;
+            let problems = above(refused.problems().len(), "problem");
+            Err(Failure::refused(format!("{refused}\n{VERDICT}the pipeline cannot run until you fix {problems}.")))
+        }
+    }
+}
+
+fn above(n: usize, noun: &str) -> String {
+    format!("the {} above", if n == 1 { noun.to_owned() } else { plural(n as u64, noun) })
+}
+
+fn script(statements: &[String]) -> String {
+    let escaped = |statement: &String| statement.lines().map(one_line).collect::<Vec<_>>().join("\n");
+    statements.iter().map(|statement| format!("{};\n\n", escaped(statement))).collect()
+}

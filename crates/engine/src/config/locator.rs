@@ -1,0 +1,141 @@
+//! Reads only the part of a configuration that is needed to find a pipeline's process and its state. Commands such as
+//! `status` therefore work without the passwords, and while other parts of the file are being edited.
+
+use std::path::{Path, PathBuf};
+
+use crate::config::error::{ConfigError, Problems};
+use crate::config::remote::{self, RemoteState};
+use crate::config::section::{Reading, Section};
+use crate::config::state_dir::{self, FILE, SEAT};
+use crate::config::{Config, Sink, file, resolve, syntax, text_file};
+
+/// Where a pipeline can be found.
+#[derive(Clone, Debug)]
+pub(crate) struct Locator {
+    file: PathBuf,
+    pub(crate) name: String,
+    pub(crate) state_dir: PathBuf,
+    /// `state.url`, or why it cannot be used. That matters only if no process answers on this host.
+    pub(crate) remote: Option<Result<RemoteState, String>>,
+    pub(crate) is_doris: bool,
+}
+
+impl From<&Config> for Locator {
+    fn from(config: &Config) -> Self {
+        Self {
+            file: config.file.clone(),
+            name: config.name.clone(),
+            state_dir: config.state_dir.clone(),
+            remote: config.remote_state().cloned().map(Ok),
+            is_doris: matches!(config.sink, Sink::Doris(_)),
+        }
+    }
+}
+
+impl Locator {
+    pub(crate) fn load(path: &Path) -> Result<Self, ConfigError> {
+        let text = text_file::read(path, text_file::CONFIG_LIMIT).map_err(|e| ConfigError::unreadable(path, e))?;
+        Self::parse(path, &text, &|name| std::env::var(name).ok())
+    }
+
+    fn parse(path: &Path, text: &str, env: &dyn Fn(&str) -> Option<String>) -> Result<Self, ConfigError> {
+        let mut top = Section::new("", syntax::parse(path, text)?);
+        let mut r = Reading { env, problems: Problems::default() };
+        let name = top.string(&mut r, "name");
+        let is_doris = top.section(&mut r, "sink").choice(&mut r, "type", &[("doris", true), ("jsonl", false)]);
+        if is_doris.is_none() && !r.problems.mentions("sink") {
+            r.problems.push("sink.type", "is missing: \"doris\" | \"jsonl\"");
+        }
+        let mut state = top.section(&mut r, "state");
+        let dir = file::state_dir(&mut r, &mut state, name.as_deref());
+        let (name, state_dir) = (resolve::name(&mut r.problems, name), resolve::working_dir(&mut r.problems, dir));
+        let Some(is_doris) = is_doris.filter(|_| r.problems.is_empty()) else {
+            return Err(ConfigError::new(path, r.problems.into_vec()));
+        };
+        let remote = state.typed("url").map(|_| {
+            let remote = remote::read(&mut r, &mut state).filter(|_| r.problems.is_empty());
+            remote.ok_or_else(|| ConfigError::new(path, r.problems.into_vec()).to_string())
+        });
+        Ok(Self { file: path.to_owned(), name, state_dir, remote, is_doris })
+    }
+
+    /// Where the state is, for messages.
+    pub(crate) fn state_place(&self) -> String {
+        match &self.remote {
+            Some(Ok(remote)) => remote.to_string(),
+            _ => absolute(&self.state_dir).display().to_string(),
+        }
+    }
+
+    /// Whether `state.dir` is relative and contains no state, so that the pipeline may run in another directory.
+    pub(crate) fn is_missing_here(&self) -> bool {
+        self.state_dir.is_relative() && !has_state(&self.state_dir)
+    }
+
+    fn other_directory(&self) -> Option<String> {
+        if !self.is_missing_here() {
+            return None;
+        }
+        let file = absolute(&self.file);
+        let beside = file.parent().filter(|dir| has_state(&state_dir::working_folder(&dir.join(&self.state_dir))));
+        Some(match beside {
+            Some(dir) => format!(
+                "state.dir is relative to the working directory, and there is a state under {}. Run the command in \
+                 that directory, or make state.dir an absolute path",
+                dir.display()
+            ),
+            None => "state.dir is relative to the working directory. If millstream was started in another directory, \
+                     run the command there, or make state.dir an absolute path. Otherwise, this pipeline has not run yet"
+                .to_owned(),
+        })
+    }
+
+    /// The error for a local state directory without a state.
+    pub(crate) fn no_state(&self) -> String {
+        let why = self.other_directory().unwrap_or_else(|| "this pipeline has not run yet".to_owned());
+        format!("there is no state in {}: {why}", absolute(&self.state_dir).display())
+    }
+}
+
+fn has_state(dir: &Path) -> bool {
+    [FILE, SEAT].iter().any(|name| dir.join(name).exists())
+}
+
+fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = "name = 'shop'\nsource.url = 'mysql://u:${UNSET}@db'\nsink.type = 'doris'\n\
+                        sink.password_file = '/nonexistent'\n[state]\n";
+
+    fn parse(file: &Path, state: &str) -> Result<Locator, ConfigError> {
+        Locator::parse(file, &format!("{TEXT}{state}"), &|_| None)
+    }
+
+    #[test]
+    fn secrets_are_not_needed_until_the_object_store_is() {
+        let file = Path::new("a.toml");
+        let local = parse(file, "dir = '/nonexistent/state'").unwrap();
+        assert!(local.is_doris && local.remote.is_none() && local.name == "shop");
+        assert_eq!(local.no_state(), "there is no state in /nonexistent/state: this pipeline has not run yet");
+        let shared = parse(file, "dir = 's'\nurl = 's3://b/p'\naccess_key = 'a'\nsecret_key = '${KEY}'").unwrap();
+        assert!(shared.remote.unwrap().unwrap_err().contains("the environment variable KEY is not set"));
+        assert!(parse(file, "dir = '${DIR}'").unwrap_err().to_string().contains("DIR is not set"));
+    }
+
+    #[test]
+    fn a_state_beside_the_file_is_pointed_out() {
+        let home = tempfile::tempdir().unwrap();
+        let locator = parse(&home.path().join("a.toml"), "dir = './no-such-state'").unwrap();
+        assert!(locator.no_state().contains("If millstream was started in another directory"));
+        std::fs::create_dir(home.path().join("no-such-state")).unwrap();
+        std::fs::write(home.path().join("no-such-state").join(FILE), "").unwrap();
+        let message = locator.no_state();
+        assert!(message.contains(&format!("there is a state under {}.", home.path().display())), "{message}");
+        assert!(!message.contains("not run yet"), "{message}");
+    }
+}

@@ -1,0 +1,30 @@
+//! Recognizes keys that are in the wrong section, and keys that users expect but that are configured in another way.
+
+/// In TOML, a key that is added at the end of the file belongs to the last section.
+const TOP_LEVEL: [&str; 4] = ["memory", "shutdown_timeout", "connect_timeout", "log_values"];
+
+/// What to do instead of setting the unknown `key` in `section`. The top level is the section with the empty name.
+pub(super) fn advice(section: &str, key: &str) -> Option<&'static str> {
+    let top_level = "it is a top-level key: move it above the first [section]";
+    Some(match (section, key) {
+        (_, "log_level" | "loglevel" | "log" | "logging" | "verbose" | "debug") => {
+            "set the log level with the environment variable RUST_LOG, such as RUST_LOG=debug"
+        }
+        (_, "log_format") => "set the log format with `millstream run --log-format json`",
+        (_, _) if TOP_LEVEL.contains(&key) => top_level,
+        // Flink CDC has `name` in these two sections.
+        (_, "name") if !["source", "sink"].contains(&section) => top_level,
+        ("sink", "database" | "db" | "schema" | "table") => {
+            "a target has the database and name of its source table. To change that, add a [[route]] section with \
+             match = \"shop.*\" and to = \"ods.{table}\""
+        }
+        ("source", "database" | "databases" | "db" | "schema") => {
+            "select databases with source.tables, such as tables = [\"shop.*\"]"
+        }
+        ("source", "exclude") => {
+            "exclude tables with \"!db.table\" in source.tables, and columns with \"exclude\" in a [[table]] section"
+        }
+        (_, "exclude" | "where") => "it belongs in a [[table]] section, together with \"match\"",
+        _ => return None,
+    })
+}

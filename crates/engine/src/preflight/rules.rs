@@ -1,0 +1,118 @@
+//! Checks that the `[[table]]` sections have the intended effect, and lists that effect for each table.
+
+use std::collections::BTreeSet;
+
+use crate::config::{Config, NameCase, Pattern, SnapshotMode, TableRule};
+use crate::preflight::Findings;
+use crate::schema::catalog::{Catalog, CatalogTable, doubt};
+use crate::schema::default::ColumnDefault;
+use crate::schema::hidden::{self, is_among};
+
+pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
+    // The tables that an earlier section has given their excluded columns, by their index in the catalog.
+    let mut decided = BTreeSet::new();
+    for (i, rule) in config.table_rules.0.iter().enumerate() {
+        let pattern = &rule.pattern;
+        let matches =
+            |(_, t): &(usize, &CatalogTable)| pattern.matches(&t.schema.database, &t.schema.table, catalog.case);
+        let tables: Vec<_> = catalog.tables.iter().enumerate().filter(matches).collect();
+        if tables.is_empty() {
+            unmatched(config, catalog, i, rule, found);
+            continue;
+        }
+        if rule.filter.is_some() {
+            found.warnings.extend(where_warning(i, pattern, config.snapshot.mode));
+        }
+        let Some(columns) = &rule.exclude else { continue };
+        let (own, shadowed): (Vec<_>, Vec<_>) = tables.iter().partition(|(index, _)| !decided.contains(index));
+        decided.extend(own.iter().map(|(index, _)| *index));
+        for column in columns {
+            let has =
+                |t: &CatalogTable| t.schema.columns.iter().any(|c| is_among(&c.name, core::slice::from_ref(column)));
+            let is_replicated = |t: &&CatalogTable| {
+                has(t)
+                    && !is_among(
+                        column,
+                        config.table_rules.excluded_names(&t.schema.database, &t.schema.table, catalog.case),
+                    )
+            };
+            if let Some(CatalogTable { schema, .. }) = shadowed.iter().map(|(_, t)| *t).find(is_replicated) {
+                found.warnings.push(format!(
+                    "table[{i}].exclude: column \"{column}\" of {}.{} is replicated, because only the first matching \
+                     section with \"exclude\" applies to a table. Add the column to that section",
+                    schema.database, schema.table
+                ));
+            }
+            // Without wildcards, a missing column is reported with its table.
+            let may_have = |t: &CatalogTable| has(t) || t.defaults.contains(&ColumnDefault::Unseen);
+            if !pattern.is_exact() && !tables.iter().any(|(_, t)| may_have(t)) {
+                found.warnings.push(format!(
+                    "table[{i}].exclude: no table that matches \"{pattern}\" has a column \"{column}\". If the name is \
+                     misspelled, the column that you meant is replicated"
+                ));
+            }
+        }
+    }
+}
+
+/// A section matches no captured table. That is an error if it hides data and its name may be a typo.
+fn unmatched(config: &Config, catalog: &Catalog, i: usize, rule: &TableRule, found: &mut Findings) {
+    let (pattern, case) = (&rule.pattern, catalog.case);
+    let is_refused = catalog.left_out.iter().any(|(database, table, _)| pattern.matches(database, table, case));
+    let may_be_typo = pattern.is_exact() && !is_refused && !is_accounted_for(config, pattern, case, found);
+    match rule.hiding_key().filter(|_| may_be_typo) {
+        Some(key) => found.problems.push(format!(
+            "table[{i}].match: no captured table matches \"{pattern}\"{}{}, so \"{key}\" would hide nothing. Correct \
+             the name or remove the section. For a table that will be created later, use a wildcard: \"{pattern}*\"",
+            pattern.suggestion(catalog.tables.iter().map(|t| (&*t.schema.database, &*t.schema.table))),
+            doubt(pattern)
+        )),
+        None => found.warnings.push(format!("table: no captured table matches \"{pattern}\"{}", doubt(pattern))),
+    }
+}
+
+/// Whether the name is known to be correct although the table is not captured: the pipeline has seen the table before,
+/// or `source.tables` excludes it by name. A dropped table must not prevent an unattended restart.
+fn is_accounted_for(config: &Config, name: &Pattern, case: NameCase, found: &Findings) -> bool {
+    let is_excluded = |other: &Pattern| other.is_exact() && other.matches(name.database(), name.table(), case);
+    found.seen.iter().any(|seen| name.matches_name(seen, case))
+        || config.source.tables.exclude().iter().any(is_excluded)
+}
+
+fn where_warning(i: usize, pattern: &Pattern, mode: SnapshotMode) -> Option<String> {
+    let effect = match mode {
+        SnapshotMode::Initial => "limits only the snapshot",
+        SnapshotMode::Never => "limits only snapshots, and snapshot.mode = \"never\" takes none",
+        SnapshotMode::Only => return None,
+    };
+    Some(format!(
+        "table[{i}].where {effect}. A row of {pattern} that does not match is still replicated when it is inserted or \
+         updated. To hide rows permanently, use a view in Doris"
+    ))
+}
+
+/// Adds a line to the plan for each table that has excluded columns or a condition.
+pub(super) fn describe(config: &Config, catalog: &Catalog, found: &mut Findings) {
+    let mut label = "rules";
+    for CatalogTable { schema, defaults, .. } in &catalog.tables {
+        let (database, table) = (&schema.database, &schema.table);
+        let renamed = found.renamed(database, table);
+        let excluded = hidden::excluded(&config.table_rules, schema, defaults, renamed, catalog.case);
+        let excluded = excluded.unwrap_or_default().into_iter().filter_map(|i| schema.columns.get(i));
+        let mut columns: Vec<String> = excluded.map(|column| column.name.clone()).collect();
+        if defaults.contains(&ColumnDefault::Unseen) {
+            // The catalog does not show the columns on which the user has no privileges.
+            let configured = config.table_rules.excluded_names(database, table, catalog.case);
+            let unseen: Vec<String> = configured.iter().filter(|name| !is_among(name, &columns)).cloned().collect();
+            columns.extend(unseen);
+        }
+        let effects = [
+            (!columns.is_empty()).then(|| format!("excluded columns: {}", columns.join(", "))),
+            config.table_rules.filter(database, table, catalog.case).map(|sql| format!("snapshot only where {sql}")),
+        ];
+        let effects: Vec<String> = effects.into_iter().flatten().collect();
+        if !effects.is_empty() {
+            found.lines.push(format!("{:9}{database}.{table}: {}", core::mem::take(&mut label), effects.join("; ")));
+        }
+    }
+}
