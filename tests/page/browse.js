@@ -19,7 +19,10 @@ page.on("pageerror", (error) => faults.push(error.message));
 page.on("request", (request) => request.url().startsWith(url) || faults.push(request.url()));
 await page.goto(url);
 
-assert.match(await page.locator(".problem", { hasText: "up_ops_http.a is quarantined" }).innerText(), /E0204.*resync -c FILE ops_http\.a/s);
+assert.match(await page.locator(".problem", { hasText: "up_ops_http.a is quarantined" }).innerText(), /E0204.*resync -c millstream\.toml ops_http\.a/s);
+assert.match(await page.locator(".problem", { hasText: "is not replicated" }).innerText(), /z<img src=x/);
+assert.equal(await page.locator("#state").getAttribute("class"), "badge bad");
+assert.match(await page.locator("#process").innerText(), /. · version \d/);
 assert.match(await page.locator("#snapshot").innerText(), /Snapshot \d+ %.*of about [\d,]+ rows/s);
 assert.match(await page.locator("#tables").innerText(), /z<img src=x onerror=alert\(1\)>/);
 assert.equal(await page.locator("img").count(), 0);
@@ -43,6 +46,43 @@ await page.route("**/status", (route) => route.abort());
 await page.getByText("millstream is not responding").waitFor();
 await page.unroute("**/status");
 await page.locator("#state", { hasText: "running" }).waitFor();
+
+await page.locator("svg").nth(2).hover({ force: true });
+await page.locator("figcaption", { hasText: /Snapshot rows.* at \d+:\d+/s }).waitFor();
+const top = async (selector) => (await page.locator(selector).boundingBox()).y;
+assert.ok((await top("#tables")) < (await top("#plots")), "on a phone, the tables come before the plots");
+
+// One problem among 10,000 tables turns the page red and comes first.
+const real = await (await fetch(`${url}status`)).json();
+let mocked;
+await page.route("**/status", (route) => route.fulfill({ json: mocked }));
+async function show(name, changes) {
+  const tables = Array.from({ length: 10_000 }, (_, i) => ({ table: `shop.t_${i}`, state: "live", targets: [`ods.t_${i} (upsert)`], ...changes(i) }));
+  mocked = { ...real, pipeline: name, config_file: "my shop.toml", disk: null, doing: null, snapshot: null, tables };
+  await page.locator("#pipeline", { hasText: name }).waitFor();
+  return page.locator("#state").getAttribute("class");
+}
+const differs = { verified: { proved_since: null, differing: 1 } };
+const refused = { state: "refused", targets: [], reason: "it has no primary key" };
+const quarantine = [{ code: "E0205", reason: "a bad date", way_out: "Run `millstream resync -c FILE shop.t`.", target: "ods.t" }];
+await page.setViewportSize({ width: 1200, height: 800 });
+await page.getByLabel("Filter tables").fill("");
+assert.equal(await show("healthy", () => ({})), "badge good");
+for (const [name, change, words] of [
+  ["different", differs, /shop\.t_9400 differs.*verify -c 'my shop\.toml' shop\.t_9400/s],
+  ["refused", refused, /shop\.t_9400 is not replicated.*no primary key/s],
+  ["requested", { state: "requested", quarantine }, /ods\.t is quarantined.*already requested/s],
+]) {
+  assert.equal(await show(name, (i) => (i === 9400 ? change : {})), "badge bad", name);
+  assert.match(await page.locator("#problems").innerText(), words);
+  assert.match(await page.locator("#tables tr").first().innerText(), /t_9400/);
+}
+await show("many", (i) => (i < 5000 ? { state: "quarantined", quarantine } : i === 9400 ? differs : {}));
+assert.equal(await page.locator("#state").innerText(), "running, 5,001 problems");
+assert.match(await page.locator("#problems").innerText(), /show 4,997 more.*t_9400 differs/s);
+await page.screenshot({ path: "many.png", fullPage: true, clip: { x: 0, y: 0, width: 1200, height: 1500 } });
+await page.getByRole("button", { name: "differs 1" }).click();
+assert.equal(await page.locator("#shown").innerText(), "1 of 10,000");
 
 assert.deepEqual(faults, []);
 await browser.close();

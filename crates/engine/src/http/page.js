@@ -9,18 +9,20 @@
  * @typedef {{tables_left: number, rows: number, bytes: number, estimated_rows: number, estimated_bytes: number, percent: ?number,
  *   rows_per_second: number, seconds_left: ?number}} Snapshot
  * @typedef {{pipeline: string, state: string, doing: ?string, paused: {stream: boolean, snapshots: boolean}, source: Link, doris: ?Link,
- *   store: ?Link, owner: ?string, standbys: ?string[],
+ *   host: ?string, version: ?string, config_file: ?string, store: ?Link, owner: ?string, standbys: ?string[],
  *   lag_seconds: ?number, backlog_bytes: ?number, last_commit: ?string, log_retention_seconds: ?number, snapshot: ?Snapshot,
  *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, tables: Table[]}} Status
+ * @typedef {{title: string, reason: string, fix?: string, tone?: string, isWarning?: boolean}} Card
  * @typedef {{time: number, lag_seconds: ?number, changes: number, snapshot_rows: number, loads: number}} Sample
  */
 
 const REFRESH_MS = 2000;
 const MOST_TABLES = 200;
-const MOST_PROBLEMS = 10;
+/** Cards for each kind of table problem. */
+const MOST_CARDS = 3;
 /** From the most urgent to the least. */
 const TONES = {
-  bad: ["unavailable", "waiting", "quarantined", "refused", "unreachable"],
+  bad: ["unavailable", "waiting", "quarantined", "refused", "differs", "unreachable"],
   warn: ["paused", "stopping", "unknown", "none"],
   busy: ["starting", "standby", "snapshot", "resync", "requested", "adding"],
   good: ["running", "connected", "live"],
@@ -30,6 +32,12 @@ const TONES = {
 let tables = [];
 /** The engine's clock at the last answer, in milliseconds: the browser's may be wrong. */
 let now = Date.now();
+/** @type {Sample[]} */
+let samples = [];
+/** The configuration file as one word for a shell. */
+let configFile = "FILE";
+/** @type {?number} The pointer's position in a plot, from 0 (left) to 1 (right). */
+let pointer = null;
 
 /** @param {string} state */
 const urgency = (state) => Object.values(TONES).findIndex((states) => states.includes(state));
@@ -43,6 +51,17 @@ const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 const count = (n) => n.toLocaleString("en", { maximumFractionDigits: n < 10 ? 1 : 0 });
 /** @param {string} time */
 const age = (time) => span(Math.max(0, now - Date.parse(time)) / 1000);
+
+/** @param {number} n */
+const keysDiffer = (n) => (n === 1 ? "1 key differs" : `${count(n)} keys differ`);
+
+/**
+ * A table's state, and the problems that the state does not show.
+ * @param {Table} table
+ */
+function tags({ state, quarantine, verified }) {
+  return [...new Set([state, ...(quarantine?.length ? ["quarantined"] : []), ...(verified?.differing ? ["differs"] : [])])];
+}
 
 /** @param {number} seconds */
 function span(seconds) {
@@ -100,38 +119,101 @@ function fill(id, children) {
   });
 }
 
+/** @param {string} word */
+const shellWord = (word) => (/^[\p{L}\p{N}_\-./+:@,%]+$/u.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+
 /**
- * @param {string} title
- * @param {string} reason
- * @param {string} wayOut
+ * Shows the commands in a text as code, with the path of the configuration file. Other text is not changed.
+ * @param {string} text
  */
-function problem(title, reason, wayOut) {
-  const advice = element("p", "", element("strong", "", "What to do: "), wayOut);
-  return element("article", "card problem", element("h2", "bad", title), element("p", "", reason), advice);
+function withCommands(text) {
+  return text.split(/`(millstream [^`]*)`/).map((part, i) => {
+    if (i % 2 === 0) return part;
+    return element("code", "", part.replace(/^(millstream(?: [a-z]+){1,2} -c )FILE(?= |$)/, (_, start) => start + configFile));
+  });
 }
 
-/** @param {Status} status */
-function* problems(status) {
+/** @param {Card} card */
+function problem({ title, reason, fix, tone = "bad" }) {
+  const advice = fix ? [element("p", "", element("strong", "", "What to do: "), ...withCommands(fix))] : [];
+  return element("article", `card problem ${tone}`, element("h2", "", title), element("p", "", ...withCommands(reason)), ...advice);
+}
+
+/**
+ * The problems of the whole pipeline.
+ * @param {Status} status
+ * @returns {Generator<Card>}
+ */
+function* pipelineProblems(status) {
   for (const [name, link] of Object.entries({ "The source": status.source, Doris: status.doris, "The state store": status.store })) {
     if (link?.state !== "away" || !link.since) continue;
     const fix = "Restore the server. Replication then resumes automatically.";
-    yield problem(`${name} has been unavailable for ${age(link.since)}`, link.reason ?? "", fix);
+    yield { title: `${name} has been unavailable for ${age(link.since)}`, reason: link.reason ?? "", fix };
   }
+  if (status.state === "running" && status.doing) yield { title: "The pipeline is stalled", reason: status.doing };
   if (status.paused.stream || status.paused.snapshots) {
-    const what = status.paused.stream ? "The stream is" : "Snapshots are";
-    yield problem(`${what} paused`, "Someone ran `millstream pause`.", "Run `millstream resume -c FILE`.");
+    const title = status.paused.stream ? "The stream is paused" : "Snapshots are paused";
+    yield { title, reason: "Someone ran `millstream pause`.", fix: "Run `millstream resume -c FILE`.", tone: "warn" };
   }
   const { lag_seconds: lag, log_retention_seconds: kept, disk } = status;
   if (lag && kept !== null && lag > kept / 2) {
     const reason = `The lag is more than half of the binlog retention (${span(kept)}).`;
-    yield problem("The source may purge binlogs that are still needed", reason, "Increase the binlog retention.");
+    yield { title: "The source may purge binlogs that are still needed", reason, fix: "Increase the binlog retention." };
   }
   if (disk && disk.free_bytes < disk.size_bytes / 10) {
-    yield problem("The disk of the state directory is nearly full", `Only ${bytes(disk.free_bytes)} is free.`, "Free some space.");
+    const title = "The disk of the state directory is nearly full";
+    yield { title, reason: `Only ${bytes(disk.free_bytes)} is free.`, fix: "Free some space.", tone: "warn", isWarning: true };
   }
-  for (const table of status.tables) {
-    for (const why of table.quarantine ?? []) yield problem(`${why.target} is quarantined`, why.reason, why.way_out);
-  }
+}
+
+/** @type {Record<string, (table: Table) => Card[]>} A table's problems of each kind. */
+const TABLE_PROBLEMS = {
+  quarantined: ({ table, state, quarantine = [] }) =>
+    quarantine.map(({ target, reason, way_out }) => ({
+      title: `${target ?? table} is quarantined`,
+      reason,
+      fix: state === "requested" ? "Wait: a resync is already requested." : way_out,
+    })),
+  differs({ table, verified }) {
+    if (!verified?.differing) return [];
+    const fix = `Run \`millstream verify -c FILE ${shellWord(table)}\` to list the keys. Add --repair to fix them.`;
+    return [{ title: `${table} differs from the source`, reason: `The last verification found that ${keysDiffer(verified.differing)}.`, fix }];
+  },
+  refused({ table, state, reason = "", quarantine }) {
+    if (state !== "refused" || quarantine?.length) return [];
+    const fix = `Fix the cause and run \`millstream resync -c FILE ${shellWord(table)}\`, or exclude the table.`;
+    return [{ title: `${table} is not replicated`, reason, fix }];
+  },
+};
+
+/**
+ * A button that lists the tables with a state or a problem.
+ * @param {string} tag
+ * @param {string} text
+ */
+function filterButton(tag, text) {
+  const button = element("button", `badge ${tone(tag)}`, text);
+  button.dataset.tag = tag;
+  return button;
+}
+
+/**
+ * Shows the first problems of every kind, so that many of one kind do not hide another.
+ * @param {Status} status
+ */
+function drawProblems(status) {
+  const general = [...pipelineProblems(status)];
+  const kinds = Object.entries(TABLE_PROBLEMS).map(([tag, find]) => ({ tag, cards: status.tables.flatMap(find) }));
+  const ofTables = kinds.flatMap(({ tag, cards }) => {
+    const more = cards.length - MOST_CARDS;
+    const rest = more > 0 ? [element("p", "more", filterButton(tag, `${tag}: show ${count(more)} more`))] : [];
+    return [...cards.slice(0, MOST_CARDS).map(problem), ...rest];
+  });
+  fill("problems", [...general.map(problem), ...ofTables]);
+  const all = [...general.filter((card) => !card.isWarning), ...kinds.flatMap(({ cards }) => cards)];
+  if (!all.length) return drawState(status.state, tone(status.state));
+  const worst = tone(status.state) === "bad" || all.some((card) => card.tone !== "warn") ? "bad" : "warn";
+  drawState(`${status.state}, ${count(all.length)} ${all.length === 1 ? "problem" : "problems"}`, worst);
 }
 
 /** @param {Status} status */
@@ -179,24 +261,30 @@ function plot(title, points, show) {
   const svg = shape("svg", { viewBox: "0 0 1 1", preserveAspectRatio: "none", role: "img", "aria-label": `${title} over time` });
   const line = places.join(" ");
   svg.append(shape("polygon", { points: `${places[0]?.[0] ?? 1},1 ${line} 1,1` }), shape("polyline", { points: line }));
-  const caption = element("figcaption", "bar", element("h2", "", title), points.length ? show(last) : "no sample yet");
+  let value = points.length ? show(last) : "no sample yet";
+  if (pointer !== null && points.length) {
+    const x = pointer;
+    const nearest = places.reduce((best, [at], i) => (Math.abs(at - x) < Math.abs(places[best][0] - x) ? i : best), 0);
+    svg.append(shape("line", { x1: `${places[nearest][0]}`, x2: `${places[nearest][0]}`, y1: "0", y2: "1" }));
+    value = `${show(points[nearest][1])} at ${new Date(points[nearest][0] * 1000).toLocaleTimeString()}`;
+  }
+  const caption = element("figcaption", "bar", element("h2", "", title), value);
   const axis = element("div", "bar dim", element("span", "", `${span(seconds)} ago`), "now");
-  return element("figure", "card", caption, element("p", "dim", show(peak)), svg, axis);
+  return element("figure", "card", caption, element("p", "dim", `scale: ${show(peak)}`), svg, axis);
 }
 
-/** @param {Sample[]} samples */
-function plots(samples) {
+function drawPlots() {
   /** @type {(counter: "changes" | "snapshot_rows" | "loads") => [number, number][]} */
   const rate = (counter) =>
     samples.slice(1).map((to, i) => [to.time, Math.max(0, (to[counter] - samples[i][counter]) / (to.time - samples[i].time))]);
   /** @type {[number, number][]} */
   const lag = samples.flatMap((sample) => (sample.lag_seconds === null ? [] : [[sample.time, sample.lag_seconds]]));
-  return [
+  fill("plots", [
     plot("Lag", lag, span),
     plot("Changes", rate("changes"), (n) => `${count(n)} /s`),
     plot("Snapshot rows", rate("snapshot_rows"), (n) => `${count(n)} /s`),
     plot("Loads", rate("loads"), (n) => `${count(n * 60)} /min`),
-  ];
+  ]);
 }
 
 /** @param {Table} table */
@@ -204,11 +292,9 @@ function row(table) {
   const behind = table.lag_seconds === undefined ? "" : `${span(table.lag_seconds)} behind`;
   const { proved_since: since, differing } = table.verified ?? {};
   const proved = since && !differing ? `verified ${age(since)} ago` : "";
-  const notes = [table.targets.join(", "), behind, proved, table.reason].flatMap((note) => (note ? [element("p", "dim", note)] : []));
-  if (differing) {
-    const text = differing === 1 ? "1 key differs" : `${count(differing)} keys differ`;
-    notes.push(element("span", `badge ${tone("quarantined")}`, text));
-  }
+  const quarantines = (table.quarantine ?? []).map(({ reason, way_out }) => `${reason}. ${way_out}`);
+  const texts = [table.targets.join(", "), behind, proved, table.reason, ...quarantines];
+  const notes = texts.flatMap((note) => (note ? [element("p", "dim", ...withCommands(note))] : []));
   const state = table.snapshot_percent === undefined ? table.state : `${table.state} ${table.snapshot_percent} %`;
   const cells = Object.entries({
     read: table.snapshot_rows && count(table.snapshot_rows),
@@ -219,40 +305,59 @@ function row(table) {
     cell.dataset.label = label;
     return cell;
   });
-  const badge = element("span", `badge ${tone(table.state)}`, state);
-  return element("tr", "", element("td", "", element("strong", "", table.table), ...notes), element("td", "", badge), ...cells);
+  const badges = tags(table).map((tag) => {
+    const text = { [table.state]: state, differs: keysDiffer(differing ?? 0) }[tag] ?? tag;
+    return element("span", `badge ${tone(tag)}`, text);
+  });
+  return element("tr", "", element("td", "", element("strong", "", table.table), ...notes), element("td", "", ...badges), ...cells);
 }
+
+const filter = /** @type {HTMLInputElement} */ (byId("filter"));
 
 function drawTables() {
-  const wanted = /** @type {HTMLInputElement} */ (byId("filter")).value.toLowerCase();
-  const found = tables.filter((table) => `${table.table} ${table.state}`.toLowerCase().includes(wanted));
-  const shown = found.sort((a, b) => urgency(a.state) - urgency(b.state)).slice(0, MOST_TABLES);
+  const wanted = filter.value.trim().toLowerCase();
+  const tagged = tables.map((table) => ({ table, tags: tags(table) }));
+  /** @type {Map<string, number>} */
+  const counts = new Map();
+  for (const tag of tagged.flatMap(({ tags }) => tags)) counts.set(tag, (counts.get(tag) ?? 0) + 1);
+  const buttons = [...counts].sort(([a], [b]) => urgency(a) - urgency(b)).map(([tag, n]) => filterButton(tag, `${tag} ${count(n)}`));
+  fill("counts", buttons);
+  const found = tagged.filter(({ table, tags }) => `${table.table} ${tags.join(" ")}`.toLowerCase().includes(wanted));
+  // Among live tables, those that are behind or have a note come first.
+  const ranked = found.map(({ table, tags }) => {
+    const isQuiet = table.lag_seconds === undefined && !table.reason;
+    return { table, rank: Math.min(...tags.map(urgency)) * 2 + Number(isQuiet) };
+  });
+  const shown = ranked.sort((a, b) => a.rank - b.rank).slice(0, MOST_TABLES);
   byId("shown").textContent = shown.length < tables.length ? `${shown.length} of ${count(tables.length)}` : count(tables.length);
-  fill("tables", shown.map(row));
+  fill("tables", shown.map(({ table }) => row(table)));
 }
 
-/** @param {string} state */
-function drawState(state) {
-  Object.assign(byId("state"), { textContent: state, className: `badge ${tone(state)}` });
-  document.title = `${byId("pipeline").textContent}: ${state} · millstream`;
-  document.querySelector("main")?.classList.toggle("stale", state === "unreachable");
+/**
+ * @param {string} text
+ * @param {string} color
+ */
+function drawState(text, color) {
+  Object.assign(byId("state"), { textContent: text, className: `badge ${color}` });
+  document.title = `${byId("pipeline").textContent}: ${text} · millstream`;
+  document.querySelector("main")?.classList.toggle("stale", text === "unreachable");
 }
 
 /**
  * @param {Status} status
- * @param {Sample[]} samples
+ * @param {Sample[]} history
  */
-function draw(status, samples) {
+function draw(status, history) {
+  [tables, samples, configFile] = [status.tables, history, shellWord(status.config_file ?? "FILE")];
   byId("pipeline").textContent = status.pipeline;
   byId("doing").textContent = visible(status.doing ?? "");
+  byId("process").textContent = visible([status.host, status.version && `version ${status.version}`].filter(Boolean).join(" · "));
   byId("place").textContent = `Binlog read up to ${status.position ?? "–"} · applied ${status.durable || "–"}`;
   byId("snapshot").hidden = !status.snapshot;
-  drawState(status.state);
-  fill("problems", [...problems(status)].slice(0, MOST_PROBLEMS));
+  drawProblems(status);
   fill("figures", figures(status));
   fill("snapshot", status.snapshot ? snapshot(status.snapshot) : []);
-  fill("plots", plots(samples));
-  tables = status.tables;
+  drawPlots();
   drawTables();
 }
 
@@ -268,12 +373,29 @@ async function refresh() {
   try {
     draw(...(await Promise.all([get("status"), get("history")])));
   } catch (error) {
-    drawState("unreachable");
+    drawState("unreachable", "bad");
     const reason = `${error}. The values below are from ${new Date(now).toLocaleTimeString()}.`;
-    fill("problems", [problem("millstream is not responding", reason, "Run `millstream status -c FILE` on its host to see why.")]);
+    const fix = "Run `millstream status -c FILE` on its host to see why.";
+    fill("problems", [problem({ title: "millstream is not responding", reason, fix })]);
   }
   setTimeout(refresh, REFRESH_MS);
 }
 
-byId("filter").addEventListener("input", drawTables);
+filter.addEventListener("input", drawTables);
+document.addEventListener("click", ({ target }) => {
+  const tag = target instanceof HTMLElement && target.dataset.tag;
+  if (!tag) return;
+  filter.value = filter.value === tag ? "" : tag;
+  drawTables();
+  filter.scrollIntoView({ block: "center" });
+});
+byId("plots").addEventListener("pointermove", ({ target, clientX }) => {
+  const box = target instanceof Element ? target.closest("svg")?.getBoundingClientRect() : undefined;
+  pointer = box ? (clientX - box.left) / box.width : null;
+  drawPlots();
+});
+byId("plots").addEventListener("pointerleave", () => {
+  pointer = null;
+  drawPlots();
+});
 refresh();
