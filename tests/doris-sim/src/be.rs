@@ -104,7 +104,7 @@ async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>, index: usiz
     }
     let reply = match (head.method.as_str(), segments.as_slice()) {
         ("PUT", ["api", db, table, "_stream_load"]) => {
-            return stream_load::serve(conn, head, shared, index, db, table).await;
+            return stream_load::serve(conn, head, shared, index, db, &shared.stored_name(db, table)).await;
         }
         ("PUT", ["api", db, "_stream_load_2pc"] | ["api", db, _, "_stream_load_2pc"]) => {
             return second_phase::serve(conn, head, shared, index, db).await;

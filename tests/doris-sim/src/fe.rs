@@ -67,7 +67,7 @@ async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>) -> std::io:
     let answer = match (head.method.as_str(), segments.as_slice()) {
         ("PUT", ["api", db, table, "_stream_load"]) => match redirect::fault(shared, head) {
             Some(answer) => answer,
-            None => redirect::load(shared, head, host, db, table).await,
+            None => redirect::load(shared, head, host, db, &shared.stored_name(db, table)).await,
         },
         ("PUT", ["api", _, "_stream_load_2pc"] | ["api", _, _, "_stream_load_2pc"]) => {
             redirect::second_phase(shared, head, host).await

@@ -51,6 +51,7 @@ mod socket;
 mod sql;
 mod stream_load;
 mod table;
+mod table_case;
 mod txn;
 #[cfg(test)]
 mod txn_table;
@@ -65,6 +66,7 @@ pub use load::sum;
 pub use options::{Dialect, Profile, Release, SimOptions};
 pub use scan::{Row, Visible};
 pub use table::{Column, DELETE_SIGN, Model, SEQUENCE_COL, Schema, VERSION_COL};
+pub use table_case::TableCase;
 pub use txn::{Begin, BeginError, Limits, Selector, Step, Txn, TxnError, TxnManager, TxnState};
 pub use types::{ColType, Nested};
 
@@ -538,6 +540,12 @@ impl DorisSim {
     /// The tables of a database.
     pub fn tables(&self, db: &str) -> Vec<String> {
         self.shared.world().dbs.get(db).map(|d| d.tables.keys().cloned().collect()).unwrap_or_default()
+    }
+
+    /// The tables that scans of `information_schema.columns` have made the FE describe since the last call, as
+    /// `database.table`, each with how often.
+    pub fn take_described_tables(&self) -> std::collections::BTreeMap<String, u64> {
+        std::mem::take(&mut lock(&self.shared.world).described)
     }
 
     /// A table's definition.

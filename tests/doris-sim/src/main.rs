@@ -1,7 +1,7 @@
 //! Runs a simulated Doris cluster as a process. It prints its addresses as one JSON line and runs until it is killed.
 
 use clap::Parser;
-use millstream_doris_sim::{DorisSim, Profile, SimOptions};
+use millstream_doris_sim::{DorisSim, Profile, SimOptions, TableCase};
 use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
@@ -30,6 +30,9 @@ struct Args {
     /// environment variable MILLSTREAM_DORIS_LIKE, or 4.0.
     #[arg(long, value_parser = Profile::parse)]
     like: Option<Profile>,
+    /// The FE setting of this name: 0 (case-sensitive), 1 (stored in lower case) or 2 (compared in lower case).
+    #[arg(long, value_parser = TableCase::parse, default_value = "0")]
+    lower_case_table_names: TableCase,
     /// Count rows instead of storing them.
     #[arg(long)]
     counting: bool,
@@ -54,6 +57,7 @@ async fn main() -> anyhow::Result<()> {
         fe_port: args.fe_port,
         sql_port: args.sql_port,
         be_ports: args.be_port,
+        table_case: args.lower_case_table_names,
         counting: args.counting,
         publish_delay: Duration::from_millis(args.publish_delay_ms),
         ..args.like.map_or_else(SimOptions::default, SimOptions::profile)

@@ -1,5 +1,6 @@
 //! How a cluster is set up, and what its version makes of it.
 
+use super::table_case::TableCase;
 use super::txn::Limits;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -109,6 +110,8 @@ pub struct SimOptions {
     pub release: Release,
     /// Whether storage and compute are separated.
     pub cloud: bool,
+    /// `lower_case_table_names`.
+    pub table_case: TableCase,
     /// The version that `@@version_comment` and SHOW BACKENDS tell.
     pub version: String,
     /// Loads are counted by line and not kept.
@@ -164,6 +167,7 @@ impl SimOptions {
             sql_tls: None,
             release,
             cloud,
+            table_case: TableCase::Sensitive,
             version: match release {
                 Release::V2_1 => "doris-2.1.0",
                 Release::V3_0 => "doris-3.0.3",

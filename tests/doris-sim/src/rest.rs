@@ -224,6 +224,7 @@ fn unknown_db(db: &str) -> String {
 
 /// Tells something of a table, if there is one.
 fn with_table(shared: &Shared, db: &str, table: &str, tell: impl FnOnce(&Table) -> Answer) -> Answer {
+    let table = &shared.stored_name(db, table);
     let world = shared.world();
     let Some(entry) = world.dbs.get(db) else { return error(&unknown_db(db)) };
     match entry.tables.get(table) {

@@ -246,6 +246,8 @@ pub(crate) struct Table {
     pub(crate) history: History,
     /// Whether a key was ever doubled.
     pub(crate) doubled: bool,
+    /// The rows of SHOW CONSTRAINTS.
+    pub(crate) constraints: Vec<[String; 3]>,
 }
 
 impl Table {
@@ -262,6 +264,7 @@ impl Table {
             sequence_conflicts: 0,
             history,
             doubled: false,
+            constraints: Vec::new(),
         }
     }
 

@@ -58,6 +58,8 @@ pub(crate) struct World {
     pub(crate) connections: Connections,
     /// Tables by `db.table`, as a follower that is behind shows them.
     pub(crate) replayed: BTreeMap<String, (Arc<Schema>, Data, u64)>,
+    /// How often scans of `information_schema.columns` have described each `db.table`.
+    pub(crate) described: BTreeMap<String, u64>,
     next_id: i64,
     /// The newest transaction's number. They are counted by themselves.
     pub(crate) last_txn: i64,
@@ -72,6 +74,7 @@ impl World {
             globals: Globals::default(),
             connections: Connections::default(),
             replayed: BTreeMap::new(),
+            described: BTreeMap::new(),
             next_id: 10_000,
             last_txn: limits.txns_before,
             limits,

@@ -115,6 +115,12 @@ impl Db {
         Ok(())
     }
 
+    /// ALTER TABLE … ADD CONSTRAINT. Constraints are hints for the planner, and SHOW CREATE TABLE omits them.
+    pub(crate) fn add_constraint(&mut self, table: &str, constraint: &[String; 3]) -> Result<(), Refused> {
+        self.tables.get_mut(table).ok_or_else(|| unknown(table))?.constraints.push(constraint.clone());
+        Ok(())
+    }
+
     /// ALTER TABLE … MODIFY COMMENT.
     pub(crate) fn comment(&mut self, table: &str, text: &str) -> Result<(), Refused> {
         self.check_normal(table)?;

@@ -7,6 +7,7 @@ use super::{
     Fail, Outcome, Session, Token, ddl, delete, fail, own, show, show_transaction, transaction, union, variables,
 };
 use crate::table::Table;
+use crate::table_case::StoredNames;
 use crate::{Shared, lock};
 
 pub(super) fn detail(text: impl Into<String>) -> Fail {
@@ -75,6 +76,7 @@ pub(super) fn run(shared: &Shared, session: &mut Session, sql: &str) -> Result<O
 }
 
 fn parsed(shared: &Shared, session: &mut Session, mut p: Parser) -> Result<Outcome, Fail> {
+    p.stored = StoredNames::new(shared, session.db.as_deref());
     let statement = p.parse()?;
     execute(shared, session, statement)
 }

@@ -135,23 +135,40 @@ fn quoted(text: &str, quote: char) -> Result<(String, &str), String> {
             return Ok((out, chars.as_str()));
         }
         if c == '\\' && quote != '`' {
-            match chars.next() {
-                Some('n') => out.push('\n'),
-                Some('t') => out.push('\t'),
-                Some('r') => out.push('\r'),
-                Some('b') => out.push('\u{8}'),
-                Some('Z') => out.push('\u{1a}'),
-                Some('0') => out.push('\0'),
-                // In LIKE patterns the backslash stays.
-                Some(c @ ('%' | '_')) => out.extend(['\\', c]),
-                Some(c) => out.push(c),
-                None => break,
-            }
+            let Some(c) = chars.next() else { break };
+            push_escaped(&mut out, c);
             continue;
         }
         out.push(c);
     }
     Err("an open quote".into())
+}
+
+/// Appends what a backslash and `c` stand for.
+fn push_escaped(out: &mut String, c: char) {
+    match c {
+        'n' => out.push('\n'),
+        't' => out.push('\t'),
+        'r' => out.push('\r'),
+        'b' => out.push('\u{8}'),
+        'Z' => out.push('\u{1a}'),
+        '0' => out.push('\0'),
+        // In LIKE patterns the backslash stays.
+        '%' | '_' => out.extend(['\\', c]),
+        c => out.push(c),
+    }
+}
+
+/// Resolves backslash escapes. Doubled quotes stay.
+pub(super) fn unescaped(text: &str) -> String {
+    let (mut out, mut chars) = (String::new(), text.chars());
+    while let Some(c) = chars.next() {
+        match (c == '\\').then(|| chars.next()).flatten() {
+            Some(escaped) => push_escaped(&mut out, escaped),
+            None => out.push(c),
+        }
+    }
+    out
 }
 
 /// MySQL's LIKE, with `\` as escape.

@@ -13,6 +13,7 @@ use super::variables::{self, Assignment};
 use super::{Fail, exec, syntax};
 use crate::Release;
 use crate::reserved::is_reserved;
+use crate::table_case::StoredNames;
 
 /// A statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,18 +83,19 @@ pub(crate) struct Parser {
     /// Where the tokens stand; nothing for a prepared statement, which is put together anew.
     pub(super) places: Vec<Place>,
     source: String,
+    pub(super) stored: StoredNames,
 }
 
 impl Parser {
     /// Over a statement.
     pub(super) fn new(release: Release, sql: &str) -> Result<Self, Fail> {
         let (tokens, places) = placed(sql).map_err(|e| exec::detail(format!("{e}, in: {}", shown(sql))))?;
-        Ok(Self { tokens, at: 0, release, places, source: sql.to_owned() })
+        Ok(Self { tokens, at: 0, release, places, source: sql.to_owned(), stored: StoredNames::default() })
     }
 
     /// Over the tokens of a prepared statement; `shown` stands for it in errors.
     pub(super) fn prepared(release: Release, tokens: Vec<Token>, shown: &str) -> Self {
-        Self { tokens, at: 0, release, places: Vec::new(), source: shown.to_owned() }
+        Self { tokens, at: 0, release, places: Vec::new(), source: shown.to_owned(), stored: StoredNames::default() }
     }
 
     /// The statement; a `;` may end it.
@@ -202,6 +204,16 @@ impl Parser {
         }
     }
 
+    /// A string in a table definition. The new planner does not unescape these like other strings: `read` gets what
+    /// is between the quotes. The old one has CREATE TABLE in 2.1, and ALTER TABLE up to 3.1.
+    pub(crate) fn definition_text(&mut self, read: fn(&str) -> String) -> Result<String, String> {
+        let is_alter = matches!(self.tokens.first(), Some(Token::Word(word)) if word.eq_ignore_ascii_case("ALTER"));
+        let is_new = self.release >= if is_alter { Release::V4_0 } else { Release::V3_0 };
+        let text = self.text()?;
+        let written = self.written(self.at - 1);
+        Ok(written.get(1..written.len().saturating_sub(1)).filter(|_| is_new).map_or(text, read))
+    }
+
     pub(crate) fn number(&mut self) -> Result<String, String> {
         match self.peek() {
             Some(Token::Number(n)) => {
@@ -220,6 +232,11 @@ impl Parser {
 
     /// `table`, `database.table` or `catalog.database.table`.
     pub(crate) fn table_name(&mut self) -> Result<Name, String> {
+        let Name { db, table } = self.dotted_name()?;
+        Ok(Name { table: self.stored.resolve(db.as_deref(), &table), db })
+    }
+
+    fn dotted_name(&mut self) -> Result<Name, String> {
         let (mut db, mut table) = (None, self.name()?);
         while self.symbol(".") {
             db = Some(std::mem::replace(&mut table, self.name()?));
@@ -246,7 +263,7 @@ impl Parser {
     }
 
     pub(crate) fn optional_db(&mut self) -> Result<Option<String>, String> {
-        if self.word("FROM") || self.word("IN") { self.table_name().map(|name| Some(name.table)) } else { Ok(None) }
+        if self.word("FROM") || self.word("IN") { self.dotted_name().map(|name| Some(name.table)) } else { Ok(None) }
     }
 
     fn statement(&mut self) -> Result<Statement, String> {
@@ -300,7 +317,7 @@ impl Parser {
             if self.symbol("@") {
                 return self.name().map(|_| Statement::Nothing);
             }
-            return self.table_name().map(|name| Statement::Use(name.table));
+            return self.dotted_name().map(|name| Statement::Use(name.table));
         }
         if self.word("SYNC") {
             return Ok(Statement::Sync);

@@ -1,12 +1,14 @@
 //! information_schema: of its tables the simulator has schemata, tables and columns.
 
-use super::Session;
 use super::describe::table_comment;
+use super::errors::{Planner, told};
+use super::expr::Expr;
+use super::{Fail, Session, like};
 use crate::accounts::{On, Rights};
 use crate::row::{Batch, put_value};
 use crate::table::{Column, Data, Model, Schema};
 use crate::types::ColType;
-use crate::{Release, Shared};
+use crate::{Release, Shared, TableCase};
 use std::sync::Arc;
 
 /// Databases that every cluster has.
@@ -98,8 +100,54 @@ const OF_COLUMNS: &[(&str, ColType)] = &[
     ("SRS_ID", NUMBER),
 ];
 
+/// The conditions that the FE passes to a scan. It passes only equations, and the scan reads them as LIKE patterns.
+#[derive(Debug, Default)]
+pub(super) struct Pushed {
+    db: Option<String>,
+    table: Option<String>,
+}
+
+impl Pushed {
+    pub(super) fn of(shared: &Shared, filter: &[Expr]) -> Result<Self, Fail> {
+        let (mut pushed, mut left) = (Self::default(), Vec::from_iter(filter));
+        while let Some(condition) = left.pop() {
+            let Expr::Binary(operator, a, b) = condition else { continue };
+            match (*operator, &**a, &**b) {
+                ("AND", a, b) => left.extend([a, b]),
+                ("=", Expr::Column { name, .. }, Expr::Text(text)) => match name.to_ascii_uppercase().as_str() {
+                    "TABLE_SCHEMA" => pushed.db = Some(text.clone()),
+                    "TABLE_NAME" => pushed.table = Some(text.clone()),
+                    _ => {}
+                },
+                _ => {}
+            }
+        }
+        match pushed.table.as_ref().filter(|pattern| pattern.contains(|c| "<([{^=$!|]})?*+>@".contains(c))) {
+            Some(bad) => Err(told(shared.release(), Planner::Tables, 1105, format!("Pattern is in bad format: {bad}"))),
+            None => Ok(pushed),
+        }
+    }
+}
+
+fn passes(pattern: Option<&str>, name: &str, case: TableCase) -> bool {
+    match pattern {
+        None => true,
+        Some(pattern) if case != TableCase::Sensitive => like(&pattern.to_lowercase(), &name.to_lowercase()),
+        // `like` is too slow for thousands of tables.
+        Some(pattern) if name.is_ascii() && !pattern.contains(['%', '\\']) => {
+            pattern.len() == name.len() && pattern.bytes().zip(name.bytes()).rev().all(|(p, c)| p == c || p == b'_')
+        }
+        Some(pattern) => like(pattern, name),
+    }
+}
+
 /// A snapshot of a table of information_schema, as of one of a user's table.
-pub(super) fn table(shared: &Shared, session: &Session, name: &str) -> Option<(Arc<Schema>, Data, u64)> {
+pub(super) fn table(
+    shared: &Shared,
+    session: &Session,
+    name: &str,
+    pushed: &Pushed,
+) -> Option<(Arc<Schema>, Data, u64)> {
     let name = name.to_ascii_lowercase();
     let columns = match name.as_str() {
         "schemata" => OF_SCHEMATA,
@@ -115,13 +163,15 @@ pub(super) fn table(shared: &Shared, session: &Session, name: &str) -> Option<(A
         }
         batch.end_row();
     };
-    let world = shared.world();
-    for (db_name, db) in &world.dbs {
+    let world = &mut *shared.world();
+    for (db_name, db) in world.dbs.iter().filter(|(db, _)| passes(pushed.db.as_deref(), db, TableCase::Sensitive)) {
         if name == "schemata" {
             push(&[("CATALOG_NAME", Some("internal")), ("SCHEMA_NAME", Some(db_name))]);
             continue;
         }
-        for (table_name, t) in &db.tables {
+        for (table_name, t) in
+            db.tables.iter().filter(|(t, _)| passes(pushed.table.as_deref(), t, shared.opts.table_case))
+        {
             if !world.accounts.may(&session.who, Rights::SHOW, On::Table(db_name, table_name)) {
                 continue;
             }
@@ -141,6 +191,7 @@ pub(super) fn table(shared: &Shared, session: &Session, name: &str) -> Option<(A
                 push(&[&of[..], &more].concat());
                 continue;
             }
+            *world.described.entry(format!("{db_name}.{table_name}")).or_default() += 1;
             for (i, c) in t.schema.visible().enumerate() {
                 let facts = Facts::of(&c.ty);
                 let number = |n: Option<u64>| n.map(|n| n.to_string());

@@ -110,7 +110,7 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
                 }
             })?;
             let found = if db.eq_ignore_ascii_case("information_schema") {
-                schemata::table(shared, session, &name.table)
+                schemata::table(shared, session, &name.table, &schemata::Pushed::of(shared, &s.filter)?)
             } else {
                 shown(shared, &db, &name.table)
             };

@@ -6,6 +6,7 @@ use super::lex::{Token, like};
 use super::parse::{Name, Parser};
 use super::proto::ColumnDef;
 use super::rights::{needs, needs_database, needs_table};
+use super::schemata::Pushed;
 use super::{Fail, Outcome, Session, cluster, partitions, schemata, variables};
 use crate::accounts::{On, Rights};
 use crate::clock::format_ms;
@@ -36,6 +37,7 @@ pub(crate) enum Show {
     },
     CreateTable(Name),
     Partitions(Name),
+    Constraints(Name),
     Data(Name),
     Variables {
         like: Option<String>,
@@ -96,6 +98,9 @@ pub(super) fn statement(p: &mut Parser) -> Result<Show, String> {
     let full = p.word("FULL");
     if p.word("TABLES") {
         return Ok(Show::Tables { db: p.optional_db()?, like: pattern(p)?, full });
+    }
+    if p.words("CONSTRAINTS FROM") {
+        return p.table_name().map(Show::Constraints);
     }
     if p.word("COLUMNS") || p.word("FIELDS") {
         if !p.word("FROM") {
@@ -171,6 +176,9 @@ pub(super) fn run(shared: &Shared, session: &Session, show: &Show) -> Result<Out
             table(&["Table", "Create Table"], vec![vec![some(&t.name), Some(text)]])
         }),
         Show::Partitions(name) => with(shared, session, "SHOW PARTITIONS", name, |t| partitions::list(shared, t))?,
+        Show::Constraints(name) => with(shared, session, "SHOW CONSTRAINTS", name, |t| {
+            table(&["Name", "Type", "Definition"], t.constraints.iter().map(|c| c.clone().map(Some).into()).collect())
+        }),
         Show::Data(name) => with(shared, session, "SHOW DATA", name, |t| partitions::sizes(&t.schema)),
         Show::Variables { like, global } => Ok(variables::list(shared, session, *global, like.as_deref())),
         Show::Configuration(like) => {
@@ -233,7 +241,7 @@ fn of_table(
 ) -> Result<Outcome, Fail> {
     let system =
         database(shared, session, Planner::Commands, name.db.as_deref()).is_ok_and(|db| schemata::is_system(&db));
-    match schemata::table(shared, session, &name.table).filter(|_| system) {
+    match system.then(|| schemata::table(shared, session, &name.table, &Pushed::default())).flatten() {
         Some((schema, ..)) => Ok(f(&schema)),
         None => with(shared, session, command, name, |t| f(&t.schema)),
     }

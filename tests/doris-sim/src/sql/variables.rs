@@ -126,6 +126,9 @@ fn value(shared: &Shared, values: &HashMap<String, String>, v: &Setting) -> Stri
     if v.name == "version_comment" {
         return version_comment(shared);
     }
+    if v.name == "lower_case_table_names" {
+        return (shared.opts.table_case as u8).to_string();
+    }
     values.get(v.name).map_or_else(|| v.default.to_owned(), Clone::clone)
 }
 
@@ -267,7 +270,8 @@ pub(super) fn list(shared: &Shared, session: &Session, global: bool, pattern: Op
         .iter()
         .filter(|v| !v.is('x') && !v.is('i'))
         .map(|v| {
-            let default = value(shared, &HashMap::new(), v);
+            let is_configured = v.name == "lower_case_table_names";
+            let default = if is_configured { v.default.to_owned() } else { value(shared, &HashMap::new(), v) };
             let values = if global || v.is('g') { &globals } else { &session.variables };
             (v.shown(), value(shared, values, v), default)
         })

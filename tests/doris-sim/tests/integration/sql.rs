@@ -94,7 +94,7 @@ async fn a_table_of_many_types_is_made_again_from_its_definition() {
     let mut c = sql(&sim).await;
     assert!(sim.tables("d").is_empty());
     let all = "CREATE TABLE IF NOT EXISTS `d`.`all-1` (`k2` DECIMAL(38,10) NOT NULL, `k1` DATETIME(6) NOT NULL, \
-        `k3` VARCHAR(65533), `b` BOOLEAN, `l` LARGEINT, `f` FLOAT, `s` STRING DEFAULT 'a b' COMMENT 'it''s', \
+        `k3` VARCHAR(65533), `b` BOOLEAN, `l` LARGEINT, `f` FLOAT, `s` STRING DEFAULT 'a b' COMMENT \"it's\", \
         `at` DATETIME DEFAULT CURRENT_TIMESTAMP) ENGINE=OLAP UNIQUE KEY(`k2`, `k1`, `k3`) COMMENT 'c' \
         DISTRIBUTED BY HASH(`k2`) BUCKETS AUTO PROPERTIES(\"replication_num\" = \"1\", \
         \"enable_unique_key_merge_on_write\"=\"true\", \"light_schema_change\"=\"true\", \

@@ -118,7 +118,7 @@ impl Check<'_> {
                 let _ = swaps(properties).map_err(|text| self.said(text))?;
             }
             Written::Set(properties) => super::properties::check(self.release, properties).map_err(|e| self.said(e))?,
-            Written::Comment(_) | Written::ColumnComment(..) => {}
+            Written::Comment(_) | Written::ColumnComment(..) | Written::Constraint(_) => {}
         }
         Ok(())
     }

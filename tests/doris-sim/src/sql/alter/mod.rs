@@ -46,6 +46,8 @@ pub(crate) enum Written {
     Comment(String),
     ColumnComment(String, String),
     Set(Vec<(String, String)>),
+    /// ADD CONSTRAINT: its name, kind and definition.
+    Constraint([String; 3]),
 }
 
 impl Written {
@@ -58,6 +60,7 @@ impl Written {
             Self::Comment(_) => "MODIFY_TABLE_COMMENT",
             Self::ColumnComment(..) => "MODIFY_COLUMN_COMMENT",
             Self::Set(_) => "MODIFY_TABLE_PROPERTY",
+            Self::Constraint(_) => "ADD_CONSTRAINT",
         }
     }
 }
@@ -105,6 +108,12 @@ fn clause(p: &mut Parser) -> Result<Written, String> {
             return Ok(Written::AddAll(columns));
         }
         return Ok(Written::Add(column(p)?, position(p)?));
+    }
+    if p.words("ADD CONSTRAINT") {
+        let name = p.name()?;
+        let kind = ["PRIMARY KEY", "UNIQUE"].into_iter().find(|kind| p.words(kind));
+        let kind = kind.ok_or("the simulator does not have foreign keys")?;
+        return Ok(Written::Constraint([name, kind.to_owned(), format!("{kind} ({})", names(p)?.join(", "))]));
     }
     if p.words("DROP COLUMN") {
         return Ok(Written::Drop(p.name()?));
@@ -168,7 +177,7 @@ fn bare_name(p: &mut Parser) -> Result<String, String> {
     let name = p.name()?;
     match p.peek() {
         Some(Token::Symbol(".")) => Err(format!("\nmismatched input '.' expecting {{<EOF>, ';'}}{}\n", p.place(p.at))),
-        _ => Ok(name),
+        _ => Ok(p.stored.resolve(None, &name)),
     }
 }
 
@@ -255,6 +264,7 @@ fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Wr
             };
             db.comment_columns(table.1, clauses.iter().filter_map(comment).collect())
         }
+        Written::Constraint(constraint) => db.add_constraint(table.1, constraint),
         Written::Set(properties) => properties::set(db, asked, properties),
         _ => db.alter(checked, asked, ids),
     })

@@ -9,7 +9,7 @@ use crate::Release;
 use crate::sql::errors::{Planner, told};
 use crate::sql::names::Names;
 use crate::sql::{Fail, Session, variables};
-use crate::table::{Column, Model, Schema};
+use crate::table::{Column, Index, Model, Schema};
 use crate::types::{ColType, Form, Nested};
 
 /// What decides about definitions: the version, and some variables of the session.
@@ -109,7 +109,7 @@ impl Rules {
         if !self.is_old() {
             self.columns(d, &columns, &types)?;
         }
-        self.indexes(d)?;
+        self.indexes(d, &columns)?;
         self.auto_increment(&columns)?;
         let replicas = properties.replicas()?;
         if partitioning.is_none() && d.properties.iter().any(|(k, _)| k.starts_with("dynamic_partition.")) {
@@ -389,6 +389,10 @@ impl Rules {
             ColType::Float | ColType::Double if text.parse::<f64>().is_err() => {
                 format!("Invalid floating-point literal: {text}")
             }
+            #[allow(clippy::cast_possible_truncation, reason = "the loss is what is tested")]
+            ColType::Float if text.parse::<f64>().is_ok_and(|value| f64::from(value as f32) != value) => {
+                format!("Default value will loose precision: {text}")
+            }
             ColType::Boolean if !["true", "false", "1", "0"].contains(&text.to_ascii_lowercase().as_str()) => {
                 format!("Invalid BOOLEAN literal: {text}")
             }
@@ -458,17 +462,38 @@ impl Rules {
         Ok(())
     }
 
-    fn indexes(self, d: &Definition) -> Result<(), Fail> {
+    fn indexes(self, d: &Definition, columns: &[Column]) -> Result<(), Fail> {
         for (i, index) in d.indexes.iter().enumerate() {
             let known = |name: &&String| d.columns.iter().any(|c| c.name.eq_ignore_ascii_case(name));
             if let Some(name) = index.columns.iter().find(|name| !known(name)) {
                 return Err(self.refused(format!("Column does not exist in table. invalid column: {name}")));
+            }
+            for c in columns.iter().filter(|c| index.columns.iter().any(|name| c.name.eq_ignore_ascii_case(name))) {
+                self.indexed(index, c)?;
             }
             if d.indexes[..i].iter().any(|other| other.name.eq_ignore_ascii_case(&index.name)) {
                 return Err(self.refused("index name must be unique."));
             }
         }
         Ok(())
+    }
+
+    /// Whether an index can be built on a column of this type.
+    fn indexed(self, index: &Index, c: &Column) -> Result<(), Fail> {
+        let is_text = matches!(c.ty, ColType::Char(_) | ColType::Varchar(_) | ColType::String);
+        let (name, ty) = (&c.name, c.ty.base_name().to_uppercase());
+        let parser = index.properties.iter().find(|(key, value)| key == "parser" && value != "none");
+        Err(self.refused(match (index.kind.as_str(), parser) {
+            (kind, _) if c.ty.is_floating() && self.release < Release::V4_0 => {
+                format!("{ty} is not supported in {kind} index. invalid index: {}", index.name)
+            }
+            ("NGRAM_BF", _) if !is_text => format!("{ty} is not supported in ngram_bf index. invalid column: {name}"),
+            ("INVERTED", Some((_, parser))) if !is_text && c.ty != ColType::Variant => format!(
+                "invalid INVERTED index:errCode = 2, detailMessage = INVERTED index with parser: {parser} is not \
+                 supported for column: {name} of type {ty}"
+            ),
+            _ => return Ok(()),
+        }))
     }
 
     fn auto_increment(self, columns: &[Column]) -> Result<(), Fail> {

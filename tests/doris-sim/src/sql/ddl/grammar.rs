@@ -1,7 +1,8 @@
 //! CREATE TABLE as it is written, before anybody looks at what it means.
 
 use super::types::{WrittenType, written_type};
-use crate::sql::lex::Token;
+use crate::Release;
+use crate::sql::lex::{Token, unescaped};
 use crate::sql::parse::{Name, Parser};
 use crate::table::{Index, Model};
 
@@ -122,7 +123,7 @@ pub(crate) fn definition(p: &mut Parser) -> Result<Definition, String> {
         None
     };
     let cluster = if keys.is_some() && p.words("CLUSTER BY") { names(p)? } else { Vec::new() };
-    let comment = comment(p)?;
+    let comment = comment(p, unescaped)?;
     let partitioning = partitioning(p)?;
     let distribution = distribution(p)?;
     if p.word("ROLLUP") {
@@ -161,8 +162,8 @@ fn body(p: &mut Parser) -> Result<(Vec<WrittenColumn>, Vec<Index>), String> {
     Ok((columns, indexes))
 }
 
-fn comment(p: &mut Parser) -> Result<String, String> {
-    if p.word("COMMENT") { p.text() } else { Ok(String::new()) }
+fn comment(p: &mut Parser, read: fn(&str) -> String) -> Result<String, String> {
+    if p.word("COMMENT") { p.definition_text(read) } else { Ok(String::new()) }
 }
 
 /// A column, as CREATE TABLE and ALTER TABLE have it.
@@ -198,12 +199,13 @@ pub(crate) fn column(p: &mut Parser) -> Result<WrittenColumn, String> {
     } else {
         None
     };
-    Ok(WrittenColumn { name, ty, key, nullable, auto_increment, default, on_update, comment: comment(p)? })
+    let comment = comment(p, |text| text.replace('\\', ""))?;
+    Ok(WrittenColumn { name, ty, key, nullable, auto_increment, default, on_update, comment })
 }
 
 fn default(p: &mut Parser) -> Result<Default, String> {
     if let Some(Token::Text(_)) = p.peek() {
-        return p.text().map(Default::Text);
+        return p.definition_text(str::to_owned).map(Default::Text);
     }
     if p.word("NULL") {
         return Ok(Default::Null);
@@ -235,8 +237,15 @@ fn index(p: &mut Parser) -> Result<Index, String> {
     let (name, columns) = (p.name()?, names(p)?);
     let kind = if p.word("USING") { p.name()?.to_ascii_uppercase() } else { String::new() };
     let mut properties = if p.word("PROPERTIES") { properties(p)? } else { Vec::new() };
+    if kind == "INVERTED" && p.release >= Release::V4_0 && properties.iter().any(|(key, _)| key == "parser") {
+        for implied in ["lower_case", "support_phrase"] {
+            if properties.iter().all(|(key, _)| key != implied) {
+                properties.push((implied.to_owned(), "true".to_owned()));
+            }
+        }
+    }
     properties.sort();
-    Ok(Index { name, columns, kind, properties, comment: comment(p)? })
+    Ok(Index { name, columns, kind, properties, comment: comment(p, unescaped)? })
 }
 
 /// Names in brackets.
@@ -383,6 +392,9 @@ fn values(p: &mut Parser) -> Result<Vec<Option<String>>, String> {
 fn value(p: &mut Parser) -> Result<Option<String>, String> {
     if p.word("MAXVALUE") {
         return Ok(None);
+    }
+    if let Some(Token::Text(_)) = p.peek() {
+        return p.definition_text(str::to_owned).map(Some);
     }
     p.literal()?.map(Some).ok_or_else(|| "the simulator does not have partitions of NULL".into())
 }

@@ -1,6 +1,7 @@
 //! CREATE and DROP of databases and tables.
 
 mod check;
+mod colocation;
 mod dynamic;
 mod grammar;
 mod partition;
@@ -74,6 +75,9 @@ pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -
                  available backend num is {backends}"
             ),
         );
+    }
+    if let Some(db) = world.dbs.get(&db) {
+        colocation::check(rules, &schema, db.tables.values().map(|table| &*table.schema))?;
     }
     dynamic::begin(rules, &mut schema, shared.clock.now_ms())?;
     if let Some(db) = world.dbs.get_mut(&db) {

@@ -46,7 +46,11 @@ pub(crate) struct Asker {
 
 impl Asker {
     pub(crate) async fn new(profile: Profile) -> Self {
-        let options = SimOptions { user: "root".into(), password: String::new(), ..SimOptions::profile(profile) };
+        Self::with(SimOptions::profile(profile)).await
+    }
+
+    pub(crate) async fn with(options: SimOptions) -> Self {
+        let options = SimOptions { user: "root".into(), password: String::new(), ..options };
         let sim = DorisSim::start(options).await.unwrap();
         Self { sim, sessions: HashMap::new(), ids: HashMap::new() }
     }
