@@ -26,6 +26,8 @@ pub mod classify;
 pub mod client;
 pub mod cluster;
 mod columns;
+#[doc(hidden)]
+pub mod definition;
 pub mod encode;
 mod error;
 mod fields;

@@ -96,6 +96,13 @@ impl DorisType {
         parse_described(text)
     }
 
+    /// Whether Doris accepts `text`, which is a value of this type, as a column's default. It rejects a FLOAT default
+    /// that a FLOAT cannot represent exactly, such as 0.1.
+    #[must_use]
+    pub fn takes_default(self, text: &str) -> bool {
+        self != Self::Float || text.parse::<f32>().map(f64::from) == text.parse::<f64>()
+    }
+
     /// The greatest number of digits of an integer type.
     const fn digits(self) -> Option<u8> {
         match self {

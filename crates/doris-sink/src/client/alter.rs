@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::sql::literal;
 use super::{DorisClient, Scope, TableStatement};
 use crate::classify::FatalCause;
+use crate::definition::{Column, DefaultValue};
 use crate::error::{Kind, SinkError};
 use crate::retry::Backoff;
 use crate::table::{ExistingColumn, ExistingTable, quote_name};
@@ -155,22 +156,21 @@ impl SchemaStep {
         }
     }
 
-    fn statement(&self, name: &str, table: &ExistingTable) -> String {
+    /// `old` is the column's present definition, which only MODIFY needs.
+    fn statement(&self, name: &str, old: Column) -> String {
         let column = quote_name(self.name());
         match self {
-            Self::Add { doris_type, default, .. } => {
-                let default = default.as_ref().map_or_else(String::new, |text| format!(" DEFAULT {}", literal(text)));
-                format!("ALTER TABLE {name} ADD COLUMN {column} {doris_type} NULL{default}")
+            Self::Add { name: column, doris_type, default } => {
+                let (ty, default) = (doris_type.to_string(), default.clone().map(DefaultValue::Text));
+                let new = Column { name: column.clone(), ty, nullable: true, default, ..Column::default() };
+                format!("ALTER TABLE {name} ADD COLUMN {new}")
             }
             Self::Drop { .. } => format!("ALTER TABLE {name} DROP COLUMN {column}"),
             Self::Rename { to, .. } => format!("ALTER TABLE {name} RENAME COLUMN {column} {}", quote_name(to)),
-            // What is not said again would be changed too.
+            // Doris removes a comment that is not repeated, and rejects the change if the default is not.
             Self::Modify { doris_type, nullable, .. } => {
-                let stays = !nullable && self.column(table).is_some_and(|column| !column.nullable);
-                format!(
-                    "ALTER TABLE {name} MODIFY COLUMN {column} {doris_type} {}",
-                    if stays { "NOT NULL" } else { "NULL" }
-                )
+                let new = Column { ty: doris_type.to_string(), nullable: *nullable || old.nullable, ..old };
+                format!("ALTER TABLE {name} MODIFY COLUMN {new}")
             }
         }
     }
@@ -267,6 +267,8 @@ impl DorisClient {
         let refused = |cause, text: String| SinkError::new(Kind::Refused { what: what.clone(), cause, text });
         let deadline = Instant::now().checked_add(patience);
         let (mut how, mut sent) = (Altered::Before, false);
+        // This finds the name under which its jobs are listed.
+        self.describe_table(database, table).await?;
         loop {
             let before = self.newest_job(database, table).await?;
             if let Some(job) = before.as_ref().filter(|job| job.runs()) {
@@ -294,15 +296,12 @@ impl DorisClient {
                 self.nothing_is_open(&what, database, ours).await?;
             }
             let name = format!("{}.{}", quote_name(database), quote_name(table));
-            let mut statement = change.statement(&name, &existing);
-            if let SchemaStep::Modify { name: column, .. } = change
-                && let Some(default) = self.default_of(&name, column).await?
-            {
-                // What is not said again would be changed too, which Doris refuses.
-                statement.push_str(&format!(" DEFAULT {}", literal(&default)));
-            }
-            let statement =
-                TableStatement { table: format!("{database}.{table}"), sql: statement, scope: change.scope() };
+            let old = match change {
+                SchemaStep::Modify { name, .. } => self.column_to_modify(&what, (database, table), name).await?,
+                _ => Column::default(),
+            };
+            let sql = change.statement(&name, old);
+            let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: change.scope() };
             let answer = self.change_table(&what, &statement, !change.is_ascii()).await;
             let now = self.newest_job(database, table).await?;
             how = match (now.filter(|now| before.is_none_or(|before| before.id != now.id)), answer) {
@@ -326,12 +325,30 @@ impl DorisClient {
         }
     }
 
-    /// The default of a column, if it has one.
-    async fn default_of(&self, table: &str, column: &str) -> Result<Option<String>, SinkError> {
-        let described = self.sql.query("describing a table", &format!("DESC {table}")).await?;
-        let is = |row: &usize| described.text(*row, "Field").is_some_and(|name| name.eq_ignore_ascii_case(column));
-        let row = (0..described.len()).find(is);
-        Ok(row.and_then(|row| described.text(row, "Default")).map(str::to_owned))
+    /// The present definition of a column. If SHOW CREATE TABLE has an unknown form, it has only what DESC shows.
+    async fn column_to_modify(
+        &self,
+        what: &str,
+        (database, table): (&str, &str),
+        name: &str,
+    ) -> Result<Column, SinkError> {
+        if let Some(column) = self.definition(what, database, table).await?.as_ref().and_then(|all| all.column(name)) {
+            return Ok(column.clone());
+        }
+        let all = self.sql.query(what, &format!("DESC {}.{}", quote_name(database), quote_name(table))).await?;
+        let row =
+            (0..all.len()).find(|row| all.text(*row, "Field").is_some_and(|field| field.eq_ignore_ascii_case(name)));
+        if row.is_some() {
+            tracing::warn!(
+                table = format!("{database}.{table}"),
+                column = name,
+                "the column loses its comment, if it has one: the table's SHOW CREATE TABLE output has an unknown form"
+            );
+        }
+        let text = |field| all.text(row?, field);
+        let default = text("Default").map(|text| DefaultValue::Text(text.to_owned()));
+        let nullable = text("Null").is_none_or(|null| null.eq_ignore_ascii_case("yes"));
+        Ok(Column { name: name.to_owned(), nullable, default, ..Column::default() })
     }
 
     /// Waits for the end of a job.
@@ -387,11 +404,12 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn schema_change(&self, database: &str, table: &str) -> Result<Option<String>, SinkError> {
+        self.describe_table(database, table).await?;
         Ok(self.newest_job(database, table).await?.map(|job| job.state))
     }
 
     async fn newest_job(&self, database: &str, table: &str) -> Result<Option<Job>, SinkError> {
-        let (database, table) = (quote_name(database), literal(table));
+        let (database, table) = (quote_name(database), literal(&self.stored_names.of(database, table)));
         let sql = format!(
             "SHOW ALTER TABLE COLUMN FROM {database} WHERE TableName = {table} ORDER BY CreateTime DESC LIMIT 1"
         );

@@ -5,6 +5,7 @@ use millstream_wire::ResultSet;
 use super::DorisClient;
 use super::sql::{described, literal, read_create_table};
 use crate::cluster::{Cluster, needs_unicode};
+use crate::definition::{Definition, Described};
 use crate::error::{Kind, SinkError};
 use crate::table::{APPEND_SEQ, ExistingTable, FoundTable, Mode, SEQUENCE_COL, TargetTable, quote_name};
 
@@ -16,6 +17,13 @@ pub(super) fn name(database: &str, table: &str) -> String {
 fn has_no_session(error: &SinkError) -> bool {
     let cause = core::error::Error::source(error).and_then(|cause| cause.downcast_ref::<millstream_wire::Error>());
     cause.is_some_and(|cause| cause.is_tls() || cause.is_auth())
+}
+
+/// Parses the results of DESC and SHOW CREATE TABLE.
+fn definition(columns: &ResultSet, create: &ResultSet) -> Option<Definition> {
+    let column = |row| Some(Described { name: columns.text(row, "Field")?, default: columns.text(row, "Default") });
+    let columns: Vec<_> = (0..columns.len()).filter_map(column).collect();
+    Definition::parse(create.text(0, "Create Table")?, &columns)
 }
 
 impl DorisClient {
@@ -68,8 +76,22 @@ impl DorisClient {
         let Some(columns) = self.sql.query_if_there(what, &format!("DESC {name}")).await? else { return Ok(None) };
         let create = self.sql.query_if_there(what, &format!("SHOW CREATE TABLE {name}")).await?;
         let Some(create) = create else { return Ok(None) };
-        let statement = create.text(0, "Create Table").unwrap_or_default();
+        self.stored_names.note(database, table, create.text(0, "Table").unwrap_or(table));
+        let outline = definition(&columns, &create).map(Definition::outline);
+        let statement = outline.as_deref().or_else(|| create.text(0, "Create Table")).unwrap_or_default();
         Ok(Some(read_create_table(statement, described(&columns))))
+    }
+
+    /// The whole definition of an existing table. `None` if Doris prints it in an unknown form.
+    pub(super) async fn definition(
+        &self,
+        what: &str,
+        database: &str,
+        table: &str,
+    ) -> Result<Option<Definition>, SinkError> {
+        let columns = self.sql.query(what, &format!("DESC {}", name(database, table))).await?;
+        let create = self.sql.query(what, &format!("SHOW CREATE TABLE {}", name(database, table))).await?;
+        Ok(definition(&columns, &create))
     }
 
     /// Creates a target table if it does not exist.

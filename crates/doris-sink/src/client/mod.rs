@@ -17,6 +17,7 @@ mod proof;
 mod replace;
 mod sql;
 mod state;
+mod stored_names;
 mod transaction;
 
 use std::collections::VecDeque;
@@ -24,6 +25,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 pub use crate::cluster::Cluster;
+pub use crate::definition::Carried;
 pub use alter::{Altered, ColumnChange, SchemaStep};
 pub use body::{LoadBody, Parts, Stored};
 pub use endpoint::Endpoint;
@@ -69,6 +71,7 @@ pub struct DorisClient {
     /// The last loads, each with its transaction.
     seen: Mutex<VecDeque<(u64, Label)>>,
     fence: Option<Arc<dyn Fence>>,
+    stored_names: stored_names::StoredNames,
 }
 
 /// HTTP port of an FE.
@@ -130,6 +133,7 @@ impl DorisClient {
             unlisted: AtomicBool::new(false),
             seen: Mutex::default(),
             fence: None,
+            stored_names: stored_names::StoredNames::default(),
         })
     }
 

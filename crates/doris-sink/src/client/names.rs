@@ -1,4 +1,4 @@
-//! Checks with one query that many tables still have the columns that their loads use.
+//! Checks with few queries that many tables still have the columns that their loads use.
 //!
 //! If a load's `columns` header lists a column that the table lacks, Doris accepts the load and silently discards that
 //! column's values.
@@ -30,34 +30,35 @@ impl NameSum {
     }
 }
 
-/// The statement that asks for the sums of these tables.
+/// Limits the size of one statement's query plan.
+const TABLES_AT_ONCE: usize = 50;
+
+/// The statement that asks for the sums of these tables. Each has its own SELECT, because the FE passes only an equation
+/// to the scan: with a list of names, it describes every table.
 fn question(tables: &[(&str, &str)]) -> String {
-    let list = |mut names: Vec<&str>| {
-        names.sort_unstable();
-        names.dedup();
-        match names.as_slice() {
-            // An equation narrows what the FE looks through, a list does not.
-            [name] => format!("= {}", literal(name)),
-            names => format!("IN ({})", names.iter().map(|name| literal(name)).collect::<Vec<_>>().join(",")),
-        }
+    let select = |(database, table): &(&str, &str)| {
+        format!(
+            "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, COUNT(*) AS n, SUM(MURMUR_HASH3_32(COLUMN_NAME)) AS s \
+             FROM information_schema.columns WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} GROUP BY TABLE_SCHEMA, TABLE_NAME",
+            literal(database),
+            literal(table)
+        )
     };
-    let databases = list(tables.iter().map(|t| t.0).collect());
-    let names = list(tables.iter().map(|t| t.1).collect());
-    format!(
-        "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, COUNT(*) AS n, SUM(MURMUR_HASH3_32(COLUMN_NAME)) AS s \
-         FROM information_schema.columns WHERE TABLE_SCHEMA {databases} AND TABLE_NAME {names} GROUP BY TABLE_SCHEMA, TABLE_NAME"
-    )
+    tables.iter().map(select).collect::<Vec<_>>().join("\nUNION ALL\n")
 }
 
-/// The sums of an answer, in the order of `tables`. The answer may have more, where databases have tables of the same name.
-fn sums(answer: &ResultSet, tables: &[(&str, &str)]) -> Vec<Option<NameSum>> {
-    let row = |row| {
+/// The scan reads a name as a pattern, and fails the whole statement for characters such as `(` and `+`.
+fn is_valid_pattern(name: &str) -> bool {
+    name.chars().all(|c| c.is_alphanumeric() || "_-. ".contains(c))
+}
+
+/// The sums of an answer, by database and table.
+fn sums(answer: &ResultSet) -> impl Iterator<Item = ((String, String), NameSum)> {
+    (0..answer.len()).filter_map(|row| {
         let number = |name| answer.text(row, name)?.trim().parse().ok();
         let sum = NameSum { columns: number("n")?, hashes: number("s")? };
-        Some(((answer.text(row, "d")?, answer.text(row, "t")?), sum))
-    };
-    let found: HashMap<(&str, &str), NameSum> = (0..answer.len()).filter_map(row).collect();
-    tables.iter().map(|table| found.get(table).copied()).collect()
+        Some(((answer.text(row, "d")?.to_owned(), answer.text(row, "t")?.to_owned()), sum))
+    })
 }
 
 impl DorisClient {
@@ -79,8 +80,8 @@ impl DorisClient {
         Ok((0..answer.len()).filter_map(shape).collect())
     }
 
-    /// Returns the column name checksums of `tables`, each given as (database, table). It uses one query, with roughly
-    /// ten bytes per table in addition to its name.
+    /// Returns the column name checksums of `tables`, each given as (database, table). It uses one query for every 50
+    /// tables, and the FE describes only these tables.
     ///
     /// An entry is `None` if Doris returns no checksum, usually because the table does not exist. Confirm a missing or
     /// unexpected checksum with [`describe_table`](Self::describe_table): while tables are being dropped, some Doris
@@ -89,10 +90,14 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn name_sums(&self, tables: &[(&str, &str)]) -> Result<Vec<Option<NameSum>>, SinkError> {
-        if tables.is_empty() {
-            return Ok(Vec::new());
+        let stored: Vec<_> = tables.iter().map(|(d, t)| ((*d).to_owned(), self.stored_names.of(d, t))).collect();
+        let asked = stored.iter().filter(|(_, table)| is_valid_pattern(table));
+        let asked: Vec<_> = asked.map(|(database, table)| (database.as_str(), table.as_str())).collect();
+        let mut found = HashMap::new();
+        for some in asked.chunks(TABLES_AT_ONCE) {
+            found.extend(sums(&self.sql.query("checking the columns of the target tables", &question(some)).await?));
         }
-        Ok(sums(&self.sql.query("checking the columns of the target tables", &question(tables)).await?, tables))
+        Ok(stored.iter().map(|table| found.get(table).copied()).collect())
     }
 }
 
@@ -109,15 +114,5 @@ mod tests {
         for other in [&["a"][..], &["a", "grösse"], &["a", "größe", "b"], &["A", "größe"], &[]] {
             assert_ne!(NameSum::of(other.iter().copied()), ab, "{other:?}");
         }
-    }
-
-    #[test]
-    fn a_question_is_as_short_as_it_can_be() {
-        let tail = "GROUP BY TABLE_SCHEMA, TABLE_NAME";
-        assert!(
-            question(&[("ods", "it's")]).ends_with(&format!("TABLE_SCHEMA = 'ods' AND TABLE_NAME = 'it''s' {tail}"))
-        );
-        let many = question(&[("ods", "b"), ("ods", "a"), ("dw", "b")]);
-        assert!(many.ends_with(&format!("TABLE_SCHEMA IN ('dw','ods') AND TABLE_NAME IN ('a','b') {tail}")), "{many}");
     }
 }

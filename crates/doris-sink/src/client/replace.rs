@@ -7,65 +7,9 @@
 use super::catalog::name;
 use super::sql::literal;
 use super::{DorisClient, Scope, TableStatement};
-use crate::classify::FatalCause;
-use crate::error::{Kind, SinkError};
-use crate::table::{Mode, TargetTable, quote_name};
-
-/// The statement of `SHOW CREATE TABLE` for a table of another name: with the columns and the key of `target`, if that is given, then the
-/// columns `own`, and all else as it is. `None`: it is not written as expected.
-fn shaped(create: &str, place: &str, target: Option<&TargetTable>, own: &[&str]) -> Option<String> {
-    let columns = create.find("(\n")?.checked_add(2)?;
-    let end = create.rfind("\n) ENGINE")?;
-    let (inner, tail) = (create.get(columns..end)?, create.get(end..)?.trim_end().trim_end_matches(';'));
-    let Some(target) = target else { return Some(format!("CREATE TABLE {place} (\n{inner}{tail}")) };
-    let lines = definitions(inner, target, own);
-    let keys: Vec<String> = target.keys().map(|column| quote_name(&column.name)).collect();
-    let keys = keys.join(", ");
-    let model = if target.mode == Mode::Upsert { "UNIQUE KEY" } else { "DUPLICATE KEY" };
-    let same_key = tail.contains(&format!("{model}({keys})"));
-    let tail: Vec<String> = tail
-        .lines()
-        .map(|line| {
-            let buckets = || line.rsplit_once(" BUCKETS ").map_or_else(String::new, |(_, n)| format!(" BUCKETS {n}"));
-            match line {
-                _ if same_key => line.to_owned(),
-                _ if line.starts_with(model) => format!("{model}({keys})"),
-                _ if line.starts_with("DISTRIBUTED BY HASH") => format!("DISTRIBUTED BY HASH({keys}){}", buckets()),
-                _ => line.to_owned(),
-            }
-        })
-        .collect();
-    Some(format!("CREATE TABLE {place} (\n{}{}", lines.join(",\n"), tail.join("\n")))
-}
-
-/// The columns and indexes of a table for `target`, of which `before` has those of its predecessor, one in each line.
-fn definitions(before: &str, target: &TargetTable, own: &[&str]) -> Vec<String> {
-    let before = || before.lines().map(|line| line.trim_end_matches(','));
-    let line_of = |name: &str| before().find(|line| line.trim_start().starts_with(&format!("{} ", quote_name(name))));
-    let mut lines = Vec::new();
-    for (i, column) in target.columns.iter().enumerate() {
-        let null = if i >= target.key_columns { "NULL" } else { "NOT NULL" };
-        let comment = line_of(&column.name)
-            .and_then(|line| line.get(line.find(" COMMENT \"").or_else(|| line.find(" COMMENT '"))?..));
-        lines.push(format!(
-            "  {} {} {null}{}",
-            quote_name(&column.name),
-            column.doris_type,
-            comment.unwrap_or_default()
-        ));
-    }
-    let planned = || target.columns.iter().map(|column| column.name.as_str());
-    let own = || own.iter().copied().filter(|name| !planned().any(|planned| planned.eq_ignore_ascii_case(name)));
-    // No load names these columns. One that was part of the old key is NOT NULL.
-    let optional =
-        |line: &str| if line.contains(" DEFAULT ") { line.to_owned() } else { line.replacen(" NOT NULL", " NULL", 1) };
-    lines.extend(own().filter_map(line_of).map(optional));
-    let has_column =
-        |index: &str| planned().chain(own()).any(|name| index.contains(&format!("({})", quote_name(name))));
-    lines
-        .extend(before().filter(|line| line.trim_start().starts_with("INDEX ") && has_column(line)).map(str::to_owned));
-    lines
-}
+use crate::definition::{Carried, Caution};
+use crate::error::SinkError;
+use crate::table::{TargetTable, quote_name};
 
 impl DorisClient {
     /// Creates the empty table `made` in the same database as `like`, with the same partitions, distribution and
@@ -79,7 +23,8 @@ impl DorisClient {
         made: &str,
         target: Option<&TargetTable>,
     ) -> Result<(), SinkError> {
-        self.create_shaped((database, like), made, target, &[]).await
+        let carried = Carried::default();
+        self.create_shaped((database, like), made, target.map(|target| (target, &carried))).await
     }
 
     /// Like `create_like`, but creates the table of `target`, and also copies the definitions of the columns `own` from
@@ -88,31 +33,74 @@ impl DorisClient {
     /// # Errors
     /// Fails if an SQL statement fails or `like` does not exist.
     pub async fn create_successor(&self, like: &str, target: &TargetTable, own: &[&str]) -> Result<(), SinkError> {
-        self.create_shaped((&target.database, like), &target.table, Some(target), own).await
+        let own = own.iter().map(|name| (*name).to_owned()).collect();
+        self.create_rebuilt(like, target, &Carried { own, ..Carried::default() }).await
+    }
+
+    /// Creates the table of `target` with everything of `like` that fits its columns: comments, defaults, NOT NULL,
+    /// indexes, partitions, distribution and properties. Logs what it cannot keep. Does nothing if the table exists.
+    ///
+    /// # Errors
+    /// Fails if an SQL statement fails or `like` does not exist.
+    pub async fn create_rebuilt(&self, like: &str, target: &TargetTable, carried: &Carried) -> Result<(), SinkError> {
+        self.create_shaped((&target.database, like), &target.table, Some((target, carried))).await
     }
 
     async fn create_shaped(
         &self,
         (database, like): (&str, &str),
         made: &str,
-        target: Option<&TargetTable>,
-        own: &[&str],
+        rebuilt: Option<(&TargetTable, &Carried)>,
     ) -> Result<(), SinkError> {
         let what = format!("creating {database}.{made} like {like}");
         if self.describe_table(database, made).await?.is_some() {
             return Ok(());
         }
-        let shown = self.sql.query(&what, &format!("SHOW CREATE TABLE {}", name(database, like))).await?;
-        let create = shown.text(0, "Create Table").unwrap_or_default();
-        let Some(sql) = shaped(create, &name(database, made), target, own) else {
-            let text = create.chars().take(200).collect();
-            return Err(SinkError::new(Kind::Refused { what, cause: FatalCause::Unknown, text }));
+        let Some(old) = self.definition(&what, database, like).await? else {
+            return Err(SinkError::config(format!("{what} failed: its SHOW CREATE TABLE output has an unknown form")));
         };
-        match self.sql.create(&what, &sql, !sql.is_ascii()).await {
+        let mut adapted = old.adapted(rebuilt, Caution::Usual);
+        loop {
+            let unicode = adapted.0.has_unicode_names() || !made.is_ascii();
+            let Err(error) = self.sql.create(&what, &adapted.0.create_sql(&name(database, made)), unicode).await else {
+                break;
+            };
             // It may have been done before its answer was lost.
-            Err(error) if self.describe_table(database, made).await?.is_none() => Err(error),
-            _ => Ok(()),
+            if self.describe_table(database, made).await?.is_some() {
+                break;
+            }
+            let cautious = old.adapted(rebuilt, Caution::High);
+            if error.is_retryable() || error.is_auth() || cautious == adapted {
+                return Err(error);
+            }
+            adapted = cautious;
         }
+        let lost = [adapted.1, self.attachments(database, like).await].concat();
+        if !lost.is_empty() {
+            tracing::warn!(
+                table = format!("{database}.{like}"),
+                lost = lost.join("; "),
+                "the table that replaces this one cannot keep all of its definition; add these parts again if you need \
+                 them"
+            );
+        }
+        Ok(())
+    }
+
+    /// Describes what a table has besides its CREATE TABLE statement. It is only logged, so errors are ignored.
+    async fn attachments(&self, database: &str, table: &str) -> Vec<String> {
+        let mut all = Vec::new();
+        if self.has_rollups(database, table).await.unwrap_or(false) {
+            all.push("its rollups and synchronous materialized views".to_owned());
+        }
+        let sql = format!("SHOW CONSTRAINTS FROM {}", name(database, table));
+        if let Ok(found) = self.sql.query("listing constraints", &sql).await {
+            let text = |row, column| found.text(row, column).unwrap_or_default();
+            all.extend(
+                (0..found.len()).map(|i| format!("the constraint `{}` {}", text(i, "Name"), text(i, "Definition"))),
+            );
+        }
+        all
     }
 
     /// Replaces `table` with the table `by`, and drops the old table. If `by` no longer exists, the replacement counts
@@ -208,47 +196,5 @@ impl DorisClient {
         let sql = format!("DROP TABLE IF EXISTS {}", name(database, table));
         let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: Scope::SingleUse };
         self.change_table(&format!("dropping {database}.{table}"), &statement, false).await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::table::{Source, TargetColumn};
-    use crate::types::DorisType;
-
-    const SHOWN: &str = "CREATE TABLE `orders` (\n  `id` int NOT NULL,\n  `note` varchar(40) NULL,\n  INDEX i (`note`) USING INVERTED\n) \
-                         ENGINE=OLAP\nUNIQUE KEY(`id`)\nDISTRIBUTED BY HASH(`id`) BUCKETS 4\nPROPERTIES (\n\"light_schema_change\" = \
-                         \"true\"\n);";
-
-    #[test]
-    fn a_table_like_another_keeps_all_but_its_name_and_what_is_to_be_new() {
-        let same = shaped(SHOWN, "`ods`.`new`", None, &[]).unwrap();
-        assert_eq!(same, SHOWN.trim_end_matches(';').replace("`orders`", "`ods`.`new`"));
-        let column = |name: &str, doris_type| TargetColumn {
-            name: name.to_owned(),
-            doris_type,
-            nullable: false,
-            source: Source::Column(0),
-        };
-        let target = TargetTable {
-            database: "ods".to_owned(),
-            table: "new".to_owned(),
-            mode: Mode::Upsert,
-            columns: vec![
-                column("shop", DorisType::Int),
-                column("id", DorisType::BigInt),
-                column("note", DorisType::VarChar(80)),
-            ],
-            key_columns: 2,
-            staged: false,
-        };
-        assert_eq!(
-            shaped(SHOWN, "`ods`.`new`", Some(&target), &[]).unwrap(),
-            "CREATE TABLE `ods`.`new` (\n  `shop` INT NOT NULL,\n  `id` BIGINT NOT NULL,\n  `note` VARCHAR(80) NULL,\n  INDEX i (`note`) \
-             USING INVERTED\n) ENGINE=OLAP\nUNIQUE KEY(`shop`, `id`)\nDISTRIBUTED BY HASH(`shop`, `id`) BUCKETS 4\nPROPERTIES (\n\
-             \"light_schema_change\" = \"true\"\n)"
-        );
-        assert_eq!(shaped("CREATE VIEW x", "`new`", None, &[]), None);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use millstream_binlog::Column;
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::{SourceOffset, TableMode};
@@ -51,7 +52,13 @@ pub(crate) struct TableNotes {
     /// Doris rejected a rebuild, so only emptying can recover a target.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) rebuild_refused: bool,
+    /// The latest column renames as (old, new), oldest first. A rebuild needs those that the old table has missed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) renames: Vec<(String, String)>,
 }
+
+/// How many renames are remembered.
+const RENAMES: usize = 32;
 
 fn add_names(to: &mut Vec<String>, names: impl IntoIterator<Item = String>) {
     for name in names {
@@ -62,6 +69,10 @@ fn add_names(to: &mut Vec<String>, names: impl IntoIterator<Item = String>) {
 }
 
 impl TableNotes {
+    /// What `last` says after the name of a target whose rebuild begins.
+    pub(crate) const REBUILDING: &str =
+        "is being rebuilt in a new table (the old table keeps its last consistent rows until the rebuild finishes)";
+
     /// The columns that targets of this mode keep.
     pub(crate) const fn kept_mut(&mut self, mode: TableMode) -> &mut Vec<String> {
         match mode {
@@ -92,6 +103,14 @@ impl TableNotes {
     /// These columns came from the source, so a new table may do without them.
     pub(crate) fn supersede(&mut self, columns: impl IntoIterator<Item = String>) {
         add_names(&mut self.superseded, columns);
+    }
+
+    /// Records the renames of a statement. `was` has, for each column of `now`, its ordinal in `before`.
+    pub(crate) fn note_renames(&mut self, before: &[String], now: &[Column], was: &[Option<usize>]) {
+        let pairs = now.iter().zip(was).filter_map(|(now, was)| Some((before.get((*was)?)?, &now.name)));
+        self.renames
+            .extend(pairs.filter(|(a, b)| a.to_lowercase() != b.to_lowercase()).map(|(a, b)| (a.clone(), b.clone())));
+        self.renames.drain(..self.renames.len().saturating_sub(RENAMES));
     }
 
     /// A rebuild has replaced a table, and kept it under the name `old`, if at all.
@@ -125,7 +144,8 @@ impl TableNotes {
         self.reconcile(&frozen, now, keep);
     }
 
-    /// For `status`: the last statement, and in what the targets differ from the source.
+    /// For `status`: the last statement, and in what the targets differ from the source. It is not shown during a
+    /// rebuild.
     pub(crate) fn summary(&self, name: &QualifiedName, migrations: &Migrations) -> Option<String> {
         let belongs = |(d, t): &&(String, String)| {
             **d == *name.database && belongs_to(t).is_some_and(|(of, _)| *of == *name.table)
@@ -134,7 +154,7 @@ impl TableNotes {
             migrations.left_out.iter().filter(belongs).map(|(d, t)| format!("{d}.{t}")).collect();
         let old: Vec<String> = self.old_tables.iter().map(|(database, table)| format!("{database}.{table}")).collect();
         let parts = [
-            self.last.clone(),
+            self.last.as_ref().map(|last| last.replace(Self::REBUILDING, "needed a rebuild")),
             listed("its targets keep columns that were dropped in the source", &self.all_kept()),
             listed("old tables kept after a rebuild, which you can drop", &old),
             self.keeps_rows.then(|| {

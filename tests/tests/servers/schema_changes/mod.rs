@@ -5,7 +5,9 @@
 
 mod bed;
 mod columns;
+mod definitions;
 mod doris;
+mod names;
 mod policy;
 mod random;
 mod recovery;

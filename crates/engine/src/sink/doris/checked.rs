@@ -20,7 +20,9 @@ pub(crate) async fn digests(client: &DorisClient, plans: &[(TargetNo, TargetTabl
         shapes.insert(database, client.shapes(database).await.unwrap_or_default());
     }
     let digest = |(no, plan): &(TargetNo, TargetTable)| {
-        let shape = shapes.get(&plan.database)?.get(&plan.table)?;
+        let shapes = shapes.get(&plan.database)?;
+        // With `lower_case_table_names = 1`, Doris stores the name in lower case.
+        let shape = shapes.get(&plan.table).or_else(|| shapes.get(&plan.table.to_lowercase()))?;
         let digest = Sha256::new().chain_update(shape).chain_update(plan.create_table_sql(None, None)).finalize();
         Some((*no, u64::from_be_bytes(*digest.first_chunk()?)))
     };

@@ -3,27 +3,40 @@
 use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::{DorisClient, Right};
 
+use crate::error::chain;
 use crate::topology::names::name_hash;
 
-/// Puts an empty table in the place of one of which no load is on its way.
-pub(crate) async fn empty(client: &DorisClient, database: &str, table: &str) -> Result<(), SinkError> {
-    client.empty_table(database, table, &format!("ms_empty_{:016x}_", name_hash(table))).await
+/// Whether an error passes by itself: Doris is away, or the table has a job, whoever began it.
+pub(crate) fn passes(error: &SinkError) -> bool {
+    error.is_retryable() || chain(error).contains("is not NORMAL")
 }
 
-/// The same before a table is read anew. An engine that nobody can supersede uses TRUNCATE where that keeps rollups, or is all that its
-/// account may do.
+/// Replaces a table that has no load in progress with an empty copy. If Doris rejects that, a process that no standby can
+/// replace uses TRUNCATE.
+pub(crate) async fn empty(client: &DorisClient, database: &str, table: &str) -> Result<(), SinkError> {
+    let prefix = format!("ms_empty_{:016x}_", name_hash(table));
+    match client.empty_table(database, table, &prefix).await {
+        Err(e) if !passes(&e) && !client.is_fenced() => {
+            tracing::warn!(
+                table = format!("{database}.{table}"),
+                reason = chain(&e),
+                "cannot replace the table with an empty copy; using TRUNCATE"
+            );
+            client.drop_leftovers(database, &prefix, "").await?;
+            client.truncate(database, table).await
+        }
+        other => other,
+    }
+}
+
+/// The same before a new snapshot. A process that no standby can replace uses TRUNCATE where that keeps rollups, or is all
+/// that its account may do.
 pub(crate) async fn empty_for_snapshot(client: &DorisClient, database: &str, table: &str) -> Result<(), SinkError> {
-    let has_rollups = client.has_rollups(database, table).await?;
     if !client.is_fenced()
-        && (has_rollups || client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_some())
+        && (client.has_rollups(database, table).await?
+            || client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_some())
     {
         return client.truncate(database, table).await;
-    }
-    if has_rollups {
-        tracing::warn!(
-            table = format!("{database}.{table}"),
-            "emptying the table drops its rollups and synchronous materialized views; create them again"
-        );
     }
     empty(client, database, table).await
 }

@@ -147,7 +147,8 @@ fn in_old_rows(
     };
     // Doris gives some words a meaning, and SHOW CREATE TABLE does not escape a default.
     let word = text.to_ascii_uppercase();
-    let is_plain = !word.starts_with("CURRENT_")
+    let is_plain = ty.takes_default(&text)
+        && !word.starts_with("CURRENT_")
         && word != "NULL"
         && !text.contains(|c: char| c.is_control() || "\"'\\".contains(c));
     is_plain.then_some(Some(text))

@@ -57,9 +57,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     fn rebuild() -> Self {
-        let done = "is being rebuilt in a new table (the old table keeps its last consistent rows until the rebuild \
-             finishes)";
-        Self { steps: vec![Step::Create], read: Read::Rebuild, done }
+        Self { steps: vec![Step::Create], read: Read::Rebuild, done: TableNotes::REBUILDING }
     }
 
     /// Whether there is nothing to do.

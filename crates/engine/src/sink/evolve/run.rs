@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_doris_sink::client::{DorisClient, Right};
+use millstream_doris_sink::client::{Carried, DorisClient, Right};
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model, Source, TargetColumn};
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisType, Label, Mode, SinkError, TargetTable};
@@ -11,6 +11,7 @@ use millstream_doris_sink::{DorisType, Label, Mode, SinkError, TargetTable};
 use crate::checkpoint::{Altering, Step, TableNotes};
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
+pub(crate) use crate::sink::doris::empty::passes;
 use crate::sink::doris::empty::{empty, empty_for_snapshot};
 use crate::sink::doris::replicas::replicas;
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
@@ -48,8 +49,24 @@ impl Work {
             Ok(Some(outcome)) => hooks.at(Point::AfterStep, here).await.map(|()| outcome).map_err(|e| e.to_string()),
             Ok(None) => Err("the last rows are committed but not visible yet".to_owned()),
             Err(e) if passes(&e) => Err(chain(&e)),
-            Err(e) => Ok(Outcome::Refused(chain(&e))),
+            Err(e) => Ok(Outcome::Refused(format!("{}{}", chain(&e), self.advice(&e)))),
         }
+    }
+
+    /// What to change in Doris if it rejects a copy of the table: a resync would send the same statement.
+    fn advice(&self, error: &SinkError) -> String {
+        let copies = matches!(
+            self.change.steps.get(self.change.next),
+            Some(Step::Create | Step::Reset | Step::Clear | Step::Empty)
+        );
+        if !copies || error.is_auth() {
+            return String::new();
+        }
+        format!(
+            ". Before the resync, correct this in the definition of {} in Doris. Or rename that table, and the resync \
+             creates a new one",
+            self.destination.name
+        )
     }
 
     /// `None`: it waits for the last load.
@@ -94,13 +111,13 @@ impl Work {
         self.client.create_table(plan, Some(replicas), self.buckets).await
     }
 
-    /// Creates `plan` with the partitions and properties of the `visible` table, and with its columns `carried`. Drops what earlier
+    /// Creates `plan` with the partitions and properties of the `visible` table, and with its `extra` columns. Drops what earlier
     /// rebuilds have left.
     async fn create_beside(
         &self,
         visible: &ExistingTable,
         plan: &TargetTable,
-        carried: &[String],
+        extra: &ExtraColumns,
     ) -> Result<(), SinkError> {
         let name = &self.destination.name.table;
         for table in
@@ -116,7 +133,10 @@ impl Work {
         if visible.model != if plan.mode == Mode::Upsert { Model::Unique } else { Model::Duplicate } {
             return self.create_plain(plan).await;
         }
-        self.client.create_successor(name, plan, &carried.iter().map(String::as_str).collect::<Vec<_>>()).await
+        let mut carried = Carried::default();
+        (carried.own, carried.kept, carried.renames) =
+            (extra.carried(), extra.kept.clone(), self.notes.renames.clone());
+        self.client.create_rebuilt(name, plan, &carried).await
     }
 
     fn is_requested(&self) -> bool {
@@ -131,7 +151,6 @@ impl Work {
         if !extra.own.is_empty() && !self.is_requested() {
             return Ok(Outcome::WouldLose(extra.own));
         }
-        // A kept column gets no default, which would pass for its old values.
         let kept = visible.columns.iter().filter(|column| extra.kept.contains(&column.name));
         let mut plan = self.plan.clone();
         for column in
@@ -145,7 +164,7 @@ impl Work {
                 source,
             }));
         }
-        self.create_beside(&visible, &plan, &extra.carried()).await.map(|()| Outcome::Done)
+        self.create_beside(&visible, &plan, &extra).await.map(|()| Outcome::Done)
     }
 
     /// Puts the rebuilt table in place. An old table with values that the new one lacks is renamed first, so that for a moment neither
@@ -193,7 +212,7 @@ impl Work {
         }
         let anew =
             TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
-        self.create_beside(&found.table, &anew, &own).await?;
+        self.create_beside(&found.table, &anew, &ExtraColumns { own, ..ExtraColumns::default() }).await?;
         client.replace_table(database, table, &anew.table).await?;
         tracing::info!(table = %self.destination.name, "emptied and recreated the table: {}", differences.join("; "));
         Ok(())
@@ -237,9 +256,4 @@ pub(crate) async fn kept_table(
 ) -> Result<Option<String>, SinkError> {
     let Some(dated) = &swap.keep_as else { return Ok(None) };
     Ok(client.describe_table(database, dated).await?.map(|_| dated.clone()))
-}
-
-/// Whether an error passes by itself: Doris is away, or the table has a job, whoever began it.
-pub(crate) fn passes(error: &SinkError) -> bool {
-    error.is_retryable() || chain(error).contains("is not NORMAL")
 }

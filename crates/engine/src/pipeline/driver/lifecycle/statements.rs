@@ -209,6 +209,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let excluded = (config.table_rules.excluded_names(&schema.database, &schema.table, case), &*notes.excluded);
         notes.excluded =
             renamed_after(excluded, &before.column_names(), schema, &evolution.was, evolution.catalog.is_none());
+        notes.note_renames(&before.column_names(), &schema.columns, &evolution.was);
         if let Some(end) = evolution.catalog.as_ref().map(|catalog| &catalog.log_end) {
             let server = self.preparer.server_uuid.clone();
             notes.from_catalog = Some(LogPlace { server, file: end.file.to_string(), offset: end.offset });

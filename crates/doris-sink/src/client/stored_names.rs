@@ -1,0 +1,25 @@
+//! The names under which Doris stores tables. With `lower_case_table_names`, statements find a table in any case, but
+//! conditions on `information_schema` and on schema change jobs need its stored name.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+
+/// By database and requested name. It has only the names that differ, and learns them when a table is described.
+#[derive(Debug, Default)]
+pub(super) struct StoredNames(Mutex<HashMap<(String, String), String>>);
+
+impl StoredNames {
+    pub(super) fn note(&self, database: &str, table: &str, stored: &str) {
+        let (mut all, key) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), (database.into(), table.into()));
+        if stored != table && stored.to_lowercase() == table.to_lowercase() {
+            all.insert(key, stored.to_owned());
+        } else {
+            all.remove(&key);
+        }
+    }
+
+    pub(super) fn of(&self, database: &str, table: &str) -> String {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.get(&(database.into(), table.into())).map_or(table, String::as_str).to_owned()
+    }
+}

@@ -1,0 +1,294 @@
+//! Derives the definition of the table that replaces an existing one. Everything that still fits the new columns is
+//! kept, and each part that does not is reported.
+
+use super::{Clause, Column, DefaultValue, Definition, Index, same_name};
+use crate::table::{Mode, TargetTable};
+use crate::types::DorisType;
+
+/// What a rebuild knows about the old table's columns.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Carried {
+    /// Columns that the source does not have. They are copied with their definitions.
+    pub own: Vec<String>,
+    /// Columns that the source has dropped. They get no default, which would pass for their old values.
+    pub kept: Vec<String>,
+    /// The source's column renames as (old, new), oldest first. The old table may already have any of them.
+    pub renames: Vec<(String, String)>,
+}
+
+/// How much is kept where Doris versions differ, or the definition is ambiguous.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Caution {
+    /// Everything that Doris is not known to reject.
+    Usual,
+    /// After Doris has rejected that: nothing that depends on a column with a new type, and no automatic partitions.
+    High,
+}
+
+const BLOOM_FILTER: &str = "bloom_filter_columns";
+const ROW_STORE: &str = "row_store_columns";
+
+const fn is_text(ty: DorisType) -> bool {
+    matches!(ty, DorisType::Char(_) | DorisType::VarChar(_) | DorisType::String)
+}
+
+const fn is_integer(ty: DorisType) -> bool {
+    use DorisType as D;
+    matches!(ty, D::TinyInt | D::SmallInt | D::Int | D::BigInt | D::LargeInt)
+}
+
+const fn is_temporal(ty: DorisType) -> bool {
+    matches!(ty, DorisType::Date | DorisType::DateTime { .. })
+}
+
+/// Whether Doris can sort and distribute rows by this type.
+const fn is_orderable(ty: DorisType) -> bool {
+    !matches!(ty, DorisType::Float | DorisType::Double | DorisType::String)
+}
+
+/// Whether Doris accepts the default of a column of the type `was` for the type `now`.
+fn default_fits(default: &DefaultValue, was: Option<DorisType>, now: DorisType) -> bool {
+    use DorisType as D;
+    let text = match (default, was, now) {
+        (DefaultValue::Text(text), ..) => text,
+        (DefaultValue::Expression(_), Some(D::DateTime { fsp }), D::DateTime { fsp: more }) if fsp <= more => {
+            return true;
+        }
+        (DefaultValue::Expression(sql), _, D::DateTime { .. }) => return sql == "CURRENT_TIMESTAMP",
+        (DefaultValue::Expression(_), ..) => return false,
+    };
+    match now {
+        D::Boolean => ["0", "1", "true", "false"].contains(&text.as_str()),
+        D::TinyInt => text.parse::<i8>().is_ok(),
+        D::SmallInt => text.parse::<i16>().is_ok(),
+        D::Int => text.parse::<i32>().is_ok(),
+        D::BigInt => text.parse::<i64>().is_ok(),
+        D::LargeInt => text.parse::<i128>().is_ok(),
+        D::Float | D::Double => text.parse::<f64>().is_ok() && now.takes_default(text),
+        D::Decimal { precision, scale } => {
+            let digits = text.trim_start_matches('-');
+            let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+            !digits.is_empty()
+                && whole.chars().chain(fraction.chars()).all(|c| c.is_ascii_digit())
+                && whole.trim_start_matches('0').len() <= usize::from(precision.saturating_sub(scale))
+                && fraction.len() <= usize::from(scale)
+        }
+        D::Date | D::DateTime { .. } => was.is_some_and(is_temporal),
+        D::Char(bytes) | D::VarChar(bytes) => u32::try_from(text.len()).is_ok_and(|length| length <= bytes),
+        D::String => true,
+    }
+}
+
+impl Index {
+    fn needs_text(&self) -> bool {
+        let tokenizes =
+            |(key, value): &(String, String)| (key == "parser" || key.ends_with("analyzer")) && value != "none";
+        self.kind == "NGRAM_BF" || self.properties.iter().any(tokenizes)
+    }
+}
+
+/// A definition while it is changed.
+struct Draft {
+    table: Definition,
+    caution: Caution,
+    /// Columns with a new type: the name, the old type if it is a known one, and the new type.
+    retyped: Vec<(String, Option<DorisType>, DorisType)>,
+    lost: Vec<String>,
+}
+
+impl Draft {
+    fn property(&mut self, key: &str) -> Option<&mut String> {
+        self.table.properties.iter_mut().find(|(name, _)| name == key).map(|(_, value)| value)
+    }
+
+    fn remove_properties(&mut self, is: impl Fn(&str) -> bool) {
+        self.table.properties.retain(|(key, _)| !is(key));
+    }
+
+    /// Whether the columns still exist, and each has its old type or one that `suits`.
+    fn allows(&self, columns: &[String], suits: impl Fn(Option<DorisType>, DorisType) -> bool) -> bool {
+        columns.iter().all(|name| {
+            let retyped = self.retyped.iter().find(|(other, ..)| same_name(name, other));
+            self.table.column(name).is_some() && retyped.is_none_or(|(_, was, now)| suits(*was, *now))
+        })
+    }
+
+    fn rename(&mut self, from: &str, to: &str) {
+        let Definition { columns, indexes, key, cluster, partitioning, distribution, properties, .. } = &mut self.table;
+        let clauses = key.iter_mut().chain(cluster).chain(partitioning.iter_mut().map(|p| &mut p.by));
+        let lists =
+            clauses.chain([distribution]).map(|c| &mut c.columns).chain(indexes.iter_mut().map(|i| &mut i.columns));
+        for name in lists.flatten().chain(columns.iter_mut().map(|c| &mut c.name)).filter(|name| same_name(name, from))
+        {
+            to.clone_into(name);
+        }
+        for (_, list) in properties.iter_mut().filter(|(key, _)| key == BLOOM_FILTER || key == ROW_STORE) {
+            let names = list.split(',').map(str::trim).map(|name| if same_name(name, from) { to } else { name });
+            *list = names.collect::<Vec<_>>().join(",");
+        }
+    }
+
+    /// Applies the renames that the old table has missed.
+    fn catch_up(&mut self, target: &TargetTable, carried: &Carried) {
+        for (from, to) in &carried.renames {
+            let mut stays = target.columns.iter().map(|column| &column.name).chain(&carried.own);
+            let is_key = self.keys().iter().any(|key| same_name(key, from));
+            // If the source uses the old name again, only the key shows which column has it in the old table.
+            let has_moved = is_key && !target.keys().any(|key| same_name(&key.name, from));
+            let is_missed = has_moved || !stays.any(|name| same_name(name, from));
+            // Doris forgets to update `row_store_columns`, so a list may have the old name although no column has.
+            if is_missed && (self.table.column(to).is_none() || self.table.column(from).is_none()) {
+                self.rename(from, to);
+            }
+        }
+    }
+
+    fn keys(&self) -> Vec<String> {
+        self.table.key.iter().flat_map(|key| key.columns.clone()).collect()
+    }
+
+    fn replace_columns(&mut self, target: &TargetTable, carried: &Carried) {
+        let (old_keys, mut columns) = (self.keys(), Vec::new());
+        for (i, planned) in target.columns.iter().enumerate() {
+            let (name, now) = (planned.name.clone(), planned.doris_type);
+            let old = self.table.column(&name).cloned();
+            let mut column = old.clone().unwrap_or_else(|| Column { nullable: true, ..Column::default() });
+            if carried.kept.iter().any(|kept| same_name(kept, &name)) {
+                column.default = None;
+            }
+            if old.is_some() && !now.matches_described(&column.ty) {
+                let was = DorisType::parse(&column.ty);
+                let is_unfit =
+                    |default: &mut DefaultValue| self.caution == Caution::High || !default_fits(default, was, now);
+                if column.default.take_if(is_unfit).is_some() {
+                    self.lost.push(format!("the default of column `{name}`"));
+                }
+                self.retyped.push((name.clone(), was, now));
+            }
+            // A key column is NOT NULL whether or not the user wants that.
+            let was_key = old_keys.iter().any(|key| same_name(key, &name));
+            column.nullable = i >= target.key_columns && (planned.nullable || column.nullable || was_key);
+            if (column.nullable || now != DorisType::BigInt) && !core::mem::take(&mut column.auto_increment).is_empty()
+            {
+                self.lost.push(format!("AUTO_INCREMENT of column `{name}`"));
+            }
+            columns.push(Column { name, ty: now.to_string(), ..column });
+        }
+        let is_planned = |name: &&String| target.columns.iter().any(|column| same_name(&column.name, name));
+        for own in carried.own.iter().filter(|name| !is_planned(name)).filter_map(|name| self.table.column(name)) {
+            // No load names it. It may have been part of the old key.
+            let is_filled = own.default.is_some() || !own.auto_increment.is_empty();
+            columns.push(Column { nullable: own.nullable || !is_filled, ..own.clone() });
+        }
+        self.table.columns = columns;
+    }
+
+    /// Sets the key, and changes the distribution if it followed the old key or is no longer valid.
+    fn replace_key(&mut self, target: &TargetTable) {
+        let keys: Vec<String> = target.keys().map(|column| column.name.clone()).collect();
+        let is_upsert = target.mode == Mode::Upsert;
+        let is_key = |name: &String| !is_upsert || keys.iter().any(|key| same_name(key, name));
+        let old = self.table.distribution.columns.clone();
+        let is_valid = old.iter().all(is_key) && self.allows(&old, |_, now| is_orderable(now));
+        let followed_key = old == self.keys();
+        if !is_valid || followed_key && self.property("colocate_with").is_none() {
+            self.lost.extend((!followed_key).then(|| format!("the distribution by ({})", old.join(", "))));
+            self.table.distribution.columns.clone_from(&keys);
+        }
+        let hashes_alike = |was, now| matches!((was, now), (Some(DorisType::VarChar(_)), DorisType::VarChar(_)));
+        if let (false, Some(group)) =
+            (is_valid && self.allows(&old, hashes_alike), self.property("colocate_with").cloned())
+        {
+            self.lost.push(format!("the colocation group {group}"));
+            self.remove_properties(|key| key == "colocate_with");
+        }
+        // The partitions' bounds must be values of the new type.
+        let keeps_bounds = |was: Option<DorisType>, now: DorisType| {
+            let kinds = [is_text as fn(DorisType) -> bool, is_integer, is_temporal];
+            is_orderable(now) && was.is_some_and(|was| kinds.iter().any(|is| is(was) && is(now)))
+        };
+        if let Some(by) = self.table.partitioning.as_ref().map(|partitioning| &partitioning.by.columns)
+            && !(by.iter().all(is_key) && self.allows(by, keeps_bounds))
+        {
+            self.lost.push(format!("the partitioning by ({})", by.join(", ")));
+            self.table.partitioning = None;
+            self.remove_properties(|key| key.starts_with("dynamic_partition.") || key.starts_with("partition."));
+        }
+        if let Some(by) = self.table.cluster.as_ref().map(|cluster| &cluster.columns)
+            && (by.iter().zip(&keys).all(|(a, b)| same_name(a, b)) || !self.allows(by, |_, now| is_orderable(now)))
+        {
+            self.lost.push(format!("CLUSTER BY ({})", by.join(", ")));
+            self.table.cluster = None;
+        }
+        let model = if is_upsert { "UNIQUE KEY(" } else { "DUPLICATE KEY(" };
+        self.table.key = Some(Clause { before: model.to_owned(), columns: keys, after: ")".to_owned() });
+        self.remove_properties(|key| key == "enable_duplicate_without_keys_by_default");
+    }
+
+    /// Sets the properties without which an upsert target cannot be loaded.
+    fn require_upsert_properties(&mut self) {
+        if let Some(column) = self.property("function_column.sequence_col").cloned() {
+            self.lost.push(format!("the sequence column `{column}`"));
+            self.remove_properties(|key| key == "function_column.sequence_col");
+        }
+        for (key, value) in [("enable_unique_key_merge_on_write", "true"), ("function_column.sequence_type", "bigint")]
+        {
+            match self.property(key) {
+                Some(old) => value.clone_into(old),
+                None => self.table.properties.push((key.to_owned(), value.to_owned())),
+            }
+        }
+    }
+
+    /// Removes indexes, bloom filters and row store entries whose columns are gone or have an unsuitable type.
+    fn prune_indexes(&mut self) {
+        let is_usual = self.caution == Caution::Usual;
+        for index in core::mem::take(&mut self.table.indexes) {
+            if self.allows(&index.columns, |_, now| is_usual && (is_text(now) || !index.needs_text())) {
+                self.table.indexes.push(index);
+            } else {
+                self.lost.push(format!("the index `{}`", index.name));
+            }
+        }
+        for (key, what) in [(BLOOM_FILTER, "the bloom filter on"), (ROW_STORE, "the row store of")] {
+            use DorisType as D;
+            let Some(list) = self.property(key).cloned() else { continue };
+            let suits = |_, now| key == ROW_STORE || !matches!(now, D::Boolean | D::TinyInt | D::Float | D::Double);
+            let names = list.split(',').map(|name| name.trim().to_owned());
+            let (kept, lost): (Vec<_>, Vec<_>) =
+                names.partition(|name| self.allows(core::slice::from_ref(name), suits));
+            self.lost.extend(lost.iter().map(|name| format!("{what} column `{name}`")));
+            match self.property(key) {
+                Some(list) if !kept.is_empty() => *list = kept.join(","),
+                _ => self.remove_properties(|other| other == key || key == BLOOM_FILTER && other == "bloom_filter_fpp"),
+            }
+        }
+    }
+}
+
+impl Definition {
+    /// The definition of an empty copy, or of the table for a `rebuilt` target. Also returns what it lacks, for the log.
+    pub(crate) fn adapted(&self, rebuilt: Option<(&TargetTable, &Carried)>, caution: Caution) -> (Self, Vec<String>) {
+        let mut draft = Draft { table: self.clone(), caution, retyped: Vec::new(), lost: Vec::new() };
+        if let Some((target, carried)) = rebuilt {
+            draft.catch_up(target, carried);
+            draft.replace_columns(target, carried);
+            draft.replace_key(target);
+            if target.mode == Mode::Upsert {
+                draft.require_upsert_properties();
+            }
+        }
+        draft.prune_indexes();
+        let Draft { mut table, mut lost, .. } = draft;
+        if let Some(partitioning) = table.partitioning.as_mut().filter(|p| caution == Caution::High && p.is_automatic())
+            && !core::mem::take(&mut partitioning.partitions).is_empty()
+        {
+            lost.push("its present partitions (Doris creates new ones as rows arrive)".to_owned());
+        }
+        // CREATE TABLE removes them.
+        let has_backslash = table.columns.iter().filter(|column| column.comment.contains('\\'));
+        lost.extend(has_backslash.map(|column| format!("the backslashes in the comment of column `{}`", column.name)));
+        (table, lost)
+    }
+}

@@ -1,0 +1,138 @@
+//! The definition of an existing Doris table, and the SQL that creates such a table again. Does no I/O.
+//!
+//! The output of `SHOW CREATE TABLE` is not always valid SQL, so it is never sent back. `parse` reads it, `adapt`
+//! changes the definition for a rebuild, and `write` quotes every name and string again.
+
+mod adapt;
+mod parse;
+#[cfg(test)]
+mod tests;
+mod write;
+
+pub use adapt::Carried;
+pub(crate) use adapt::Caution;
+pub(crate) use parse::Described;
+
+use crate::table::{Mode, Source, TargetColumn, TargetTable};
+use crate::types::DorisType;
+
+/// A table. Names and strings are stored as Doris has them, without quotes or escapes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Definition {
+    columns: Vec<Column>,
+    indexes: Vec<Index>,
+    key: Option<Clause>,
+    /// `CLUSTER BY`.
+    cluster: Option<Clause>,
+    comment: String,
+    partitioning: Option<Partitioning>,
+    distribution: Clause,
+    properties: Vec<(String, String)>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Column {
+    pub(crate) name: String,
+    /// As SQL, with the expression of a generated column.
+    pub(crate) ty: String,
+    pub(crate) nullable: bool,
+    /// The SQL of `AUTO_INCREMENT`, with a leading space, or nothing.
+    pub(crate) auto_increment: String,
+    pub(crate) default: Option<DefaultValue>,
+    /// Whether an update sets the column to its default.
+    pub(crate) on_update: bool,
+    pub(crate) comment: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum DefaultValue {
+    Text(String),
+    /// Such as `CURRENT_TIMESTAMP(3)`.
+    Expression(String),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Index {
+    name: String,
+    columns: Vec<String>,
+    /// Such as `INVERTED`.
+    kind: String,
+    properties: Vec<(String, String)>,
+    comment: String,
+}
+
+/// SQL around a list of columns, such as `DISTRIBUTED BY HASH(` and `) BUCKETS 8`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Clause {
+    before: String,
+    columns: Vec<String>,
+    after: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Partitioning {
+    by: Clause,
+    partitions: Vec<Partition>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Partition {
+    name: String,
+    /// The rest of its definition as valid SQL: its values and its storage policy.
+    values: String,
+}
+
+impl Partitioning {
+    /// Whether loads create the partitions that they need.
+    fn is_automatic(&self) -> bool {
+        self.by.before.starts_with("AUTO ")
+    }
+}
+
+fn same_name(a: &str, b: &str) -> bool {
+    a.to_lowercase() == b.to_lowercase()
+}
+
+impl Definition {
+    pub(crate) fn column(&self, name: &str) -> Option<&Column> {
+        self.columns.iter().find(|column| same_name(&column.name, name))
+    }
+
+    /// Whether a column has a name that some Doris versions accept only with `enable_unicode_name_support`.
+    pub(crate) fn has_unicode_names(&self) -> bool {
+        let partitions = self.partitioning.iter().flat_map(|p| &p.partitions).map(|partition| &partition.name);
+        let mut names =
+            self.columns.iter().map(|c| &c.name).chain(self.indexes.iter().map(|i| &i.name)).chain(partitions);
+        names.any(|name| !name.is_ascii())
+    }
+
+    /// The statement without columns, comments and partition values: a user's text cannot be taken for a clause there.
+    pub(crate) fn outline(mut self) -> String {
+        (self.columns, self.indexes, self.comment) = (Vec::new(), Vec::new(), String::new());
+        self.partitioning.iter_mut().for_each(|partitioning| partitioning.partitions.clear());
+        self.create_sql("``")
+    }
+}
+
+/// For fuzzing: parses any text as the output of `SHOW CREATE TABLE`. Returns the statements that create a copy of the
+/// table, and a rebuilt table in which the first column is a BIGINT key and the other columns are DOUBLE.
+#[must_use]
+pub fn recreate(shown: &str) -> Option<[String; 2]> {
+    let definition = Definition::parse(shown, &[])?;
+    let column = |(i, column): (usize, &Column)| TargetColumn {
+        name: column.name.clone(),
+        doris_type: if i == 0 { DorisType::BigInt } else { DorisType::Double },
+        nullable: i > 0,
+        source: Source::Column(i),
+    };
+    let target = TargetTable {
+        database: String::new(),
+        table: String::new(),
+        mode: Mode::Upsert,
+        columns: definition.columns.iter().enumerate().map(column).collect(),
+        key_columns: 1,
+        staged: false,
+    };
+    let rebuilt = Some((&target, &Carried::default()));
+    Some([None, rebuilt].map(|rebuilt| definition.adapted(rebuilt, Caution::Usual).0.create_sql("`t`")))
+}

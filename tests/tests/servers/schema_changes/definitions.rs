@@ -1,0 +1,188 @@
+//! Targets that users have created keep their definitions through ALTER, TRUNCATE and rebuilds.
+
+use millstream_tests::doris::{Profile, SimOptions};
+use millstream_tests::server;
+
+use crate::schema_changes::bed::{Bed, assert_says, beds, is_long};
+
+const COLUMNS: &str = "id INT NOT NULL, s VARCHAR(40) NOT NULL, v VARCHAR(80) NULL, n INT NULL";
+
+/// Source tables with these columns, and a key (`id`, `s`).
+fn sources(tables: &[&str]) -> String {
+    let create = |t| {
+        format!(
+            "CREATE TABLE {t} (id INT, s VARCHAR(10), v VARCHAR(20), n INT, PRIMARY KEY (id, s));
+             INSERT INTO {t} VALUES (1, '5\" disk', '7', 1);"
+        )
+    };
+    tables.iter().map(create).collect()
+}
+
+/// A user's upsert target: its name, columns, clauses after the key, and further properties.
+type Target<'a> = (&'a str, &'a str, &'a str, &'a str);
+
+fn create(bed: &Bed<'_>, (table, columns, clauses, properties): Target<'_>) {
+    bed.rig.sim().create_database(&bed.up);
+    let sql = format!(
+        "CREATE TABLE {}.{table} ({columns}) UNIQUE KEY(id, s) {clauses} DISTRIBUTED BY HASH(id) BUCKETS 2 \
+         PROPERTIES ('replication_num' = '1', 'function_column.sequence_type' = 'bigint'{properties})",
+        bed.up
+    );
+    bed.rig.sql(&sql).unwrap();
+}
+
+fn shown(bed: &Bed<'_>, table: &str) -> String {
+    bed.rig.sql(&format!("SHOW CREATE TABLE {}.{table}", bed.up)).unwrap().1[0][1].clone().unwrap()
+}
+
+fn bed_like(profile: Profile, database: &str, tables: &str) -> Option<Bed<'static>> {
+    Bed::with(server::shared()?, database, tables, SimOptions::profile(profile))
+}
+
+/// Versions differ in the quotes that they print.
+#[test]
+fn text_that_doris_prints_as_invalid_sql_survives_truncate_and_rebuild() {
+    let indexed =
+        format!("{COLUMNS}, INDEX `idx-v` (v) USING INVERTED COMMENT \"it's\", INDEX `order` (s) USING INVERTED");
+    let targets: [Target<'_>; 5] = [
+        ("commented", COLUMNS, "COMMENT \"the customer's \\\"orders\\\"\nProperties: none\"", ""),
+        ("indexed", &indexed, "", ", 'bloom_filter_columns' = 'v', 'compression' = 'zstd'"),
+        (
+            "texts",
+            "id INT NOT NULL COMMENT \"it's \\\"id\\\"\", s VARCHAR(40) NOT NULL, \
+             v VARCHAR(80) NULL DEFAULT '{\"a\":1}' COMMENT '0: new,\n1: paid', n INT NULL DEFAULT '5'",
+            "",
+            "",
+        ),
+        ("listed", COLUMNS, "PARTITION BY LIST(s) (PARTITION `in` VALUES IN ('5\" disk', \"it's\"))", ""),
+        ("automatic", COLUMNS, "AUTO PARTITION BY LIST(s) ()", ""),
+    ];
+    let tables = targets.map(|target| target.0);
+    let profiles = [(Profile::V4_0, "df_text"), (Profile::V3_0, "df_text3")];
+    for (profile, database) in profiles.into_iter().take(if is_long() { 2 } else { 1 }) {
+        let Some(bed) = bed_like(profile, database, &sources(&tables)) else { return };
+        targets.into_iter().for_each(|target| create(&bed, target));
+        bed.rig.run_well();
+        let before = tables.map(|table| shown(&bed, table));
+        for t in tables {
+            bed.sql(&format!(
+                "TRUNCATE {t}; INSERT INTO {t} VALUES (2, '5\" disk', 'x', 2); ALTER TABLE {t} MODIFY n DECIMAL(9,1)"
+            ));
+        }
+        let log = bed.ends_equal(&tables).stderr;
+        assert!(!log.contains("using TRUNCATE") && !log.contains("cannot keep"), "{log}");
+        assert_eq!(
+            tables.map(|table| shown(&bed, table)),
+            before.map(|text| text.replace("`n` int", "`n` decimal(9,1)"))
+        );
+    }
+}
+
+#[test]
+fn a_rebuild_logs_what_the_new_columns_cannot_have_and_keeps_the_rest() {
+    let indexed = format!(
+        "{COLUMNS}, INDEX ng (v) USING NGRAM_BF, INDEX words (v) USING INVERTED PROPERTIES('parser' = 'english'), \
+         INDEX plain (v) USING INVERTED"
+    );
+    let bloom = ", 'bloom_filter_columns' = 'v,n'";
+    let cases: [(Target<'_>, &str, &str, &str); 8] = [
+        (("bloom", COLUMNS, "", bloom), "MODIFY n DOUBLE", "the bloom filter on column `n`", "columns\" = \"v\""),
+        (
+            ("dropped", COLUMNS, "", bloom),
+            "DROP v, MODIFY id BIGINT",
+            "the bloom filter on column `v`",
+            "columns\" = \"n\"",
+        ),
+        (("indexed", &indexed, "", ""), "MODIFY v INT", "the index `ng`; the index `words`", "INDEX plain"),
+        (("clustered", COLUMNS, "CLUSTER BY (n)", ""), "MODIFY n DOUBLE", "CLUSTER BY (n)", "BUCKETS 2"),
+        (
+            ("grouped", COLUMNS, "", ", 'colocate_with' = 'g'"),
+            "MODIFY id BIGINT",
+            "the colocation group g",
+            "HASH(`id`)",
+        ),
+        (("renamed", COLUMNS, "AUTO PARTITION BY LIST(s) ()", ""), "RENAME COLUMN s TO kind", "", "BY LIST (`kind`)"),
+        (
+            ("stored", COLUMNS, "", ", 'row_store_columns' = 'v,n'"),
+            "RENAME COLUMN v TO w, ADD `a``b` INT; TRUNCATE stored",
+            "the row store of column `v`",
+            "`a`b` int",
+        ),
+        (
+            ("required", "id INT NOT NULL, s VARCHAR(40) NOT NULL, v VARCHAR(80) NOT NULL DEFAULT 'x', n INT", "", ""),
+            "MODIFY id BIGINT",
+            "the constraint `pk` PRIMARY KEY (id, s)",
+            "`v` varchar(80) NOT NULL DEFAULT \"x\"",
+        ),
+    ];
+    let tables = cases.map(|(target, ..)| target.0);
+    let sources =
+        sources(&tables).replace(" stored ", " `stored` ") + "ALTER TABLE required MODIFY v VARCHAR(20) NOT NULL";
+    for mut bed in beds("df_lost", &sources) {
+        bed.rig.top = "[schema]\ndrops = \"follow\"".to_owned();
+        cases.iter().for_each(|(target, ..)| create(&bed, *target));
+        bed.rig.sql("ALTER TABLE up_df_lost.required ADD CONSTRAINT pk PRIMARY KEY (id, s)").unwrap();
+        bed.rig.run_well();
+        for ((table, ..), change, ..) in cases {
+            bed.sql(&format!("ALTER TABLE `{table}` {}", change.replace(" stored", " `stored`")));
+        }
+        // The comparison cannot read a column with a backtick in its name.
+        let log = bed.ends_equal(&Vec::from_iter(tables.into_iter().filter(|table| *table != "stored"))).stderr;
+        assert_eq!(bed.rig.row_count(&bed.up, "stored"), 0);
+        for ((table, ..), _, lost, kept) in cases {
+            let line =
+                log.lines().find(|line| line.contains("cannot keep") && line.contains(&format!("up_df_lost.{table}")));
+            assert!(line.map_or(lost.is_empty(), |line| !lost.is_empty() && line.contains(lost)), "{table}: {log}");
+            assert_says(&shown(&bed, &format!("`{table}`")), &[kept]);
+        }
+    }
+}
+
+/// Before 4.0, a DOUBLE cannot have an inverted index.
+#[test]
+fn a_rebuild_that_doris_rejects_is_tried_without_the_indexes_of_changed_columns() {
+    let Some(bed) = bed_like(Profile::V3_0, "df_again", &sources(&["t"])) else { return };
+    create(&bed, ("t", &format!("{COLUMNS}, INDEX i (n) USING INVERTED, INDEX j (v) USING INVERTED"), "", ""));
+    bed.rig.run_well();
+    bed.sql("ALTER TABLE t MODIFY n DOUBLE");
+    assert_says(&bed.ends_equal(&["t"]).stderr, &["the index `i`"]);
+    assert_says(&shown(&bed, "t"), &["INDEX j"]);
+}
+
+#[test]
+fn a_widened_column_keeps_its_comment_and_default_without_a_rebuild() {
+    let source = sources(&["t"]) + "ALTER TABLE t ADD u DATETIME";
+    for bed in beds("df_wider", &source) {
+        let columns = "id INT NOT NULL, s VARCHAR(40) NOT NULL, v VARCHAR(80) NULL DEFAULT 'it''s', \
+                       n INT NULL COMMENT \"it's \\\"n\\\"\", u DATETIME NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP";
+        create(&bed, ("t", columns, "", ""));
+        bed.rig.run_well();
+        let before = shown(&bed, "t");
+        bed.sql("ALTER TABLE t MODIFY v VARCHAR(30), MODIFY n BIGINT, MODIFY u DATETIME(3), ADD f FLOAT DEFAULT 0.1");
+        let log = bed.ends_equal(&["t"]).stderr;
+        assert!(!log.contains("rebuil"), "{log}");
+        let wider = before.replace("(80)", "(120)").replace("`n` int", "`n` bigint").replace("datetime", "datetime(3)");
+        assert_eq!(shown(&bed, "t"), wider.replace("\n) ENGINE", ",\n  `f` float NULL\n) ENGINE"));
+    }
+}
+
+/// No statement creates this partition: its value has both kinds of quotes. (2.1 resolves escapes in such values.)
+#[test]
+fn a_target_that_cannot_be_copied_stops_no_other_and_the_advice_works() {
+    let Some(bed) = bed_like(Profile::V2_1, "df_stuck", &sources(&["t", "other"])) else { return };
+    create(&bed, ("t", COLUMNS, "PARTITION BY LIST(s) (PARTITION p VALUES IN ('5\" disk', 'a\"b\\'c'))", ""));
+    bed.rig.run_well();
+    bed.sql("TRUNCATE t; INSERT INTO t VALUES (2, '5\" disk', 'x', 2)");
+    assert_says(&bed.ends_equal(&["t"]).stderr, &["using TRUNCATE"]);
+
+    bed.sql("ALTER TABLE t MODIFY n DOUBLE");
+    for id in 2..4 {
+        bed.sql(&format!("INSERT INTO other (id, s) VALUES ({id}, '')"));
+        let output = bed.rig.run();
+        assert!(output.exit.code == 1 && bed.differences("other").is_empty(), "{}", output.stderr);
+        assert_says(&bed.status(), &["definition of up_df_stuck.t in Doris. Or rename that table"]);
+        bed.follow_advice("t");
+    }
+    bed.rig.sql("ALTER TABLE up_df_stuck.t RENAME aside").unwrap();
+    bed.ends_equal(&["t", "other"]);
+}
