@@ -94,11 +94,18 @@ impl TablePreparer {
         table.key_codec(&collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
         let routes = targets_of(&self.config, database, name, self.case);
         let routes = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
-        let notes = renewal.map_or_else(TableNotes::default, |Renewal { notes, columns, statement, .. }| {
-            let excluded = (self.config.table_rules.excluded_names(database, name, self.case), &*notes.excluded);
-            let last = Some(format!("schema change {statement:?}: the table gets a new snapshot"));
-            TableNotes { excluded: renamed_after_gap(excluded, columns, &table.schema), last, ..notes.clone() }
-        });
+        let notes =
+            renewal.map_or_else(TableNotes::default, |Renewal { notes, columns, statement, altered, .. }| {
+                let excluded = (self.config.table_rules.excluded_names(database, name, self.case), &*notes.excluded);
+                // If it was altered, `statement` may include advice that has been followed by now.
+                let cause = if *altered {
+                    "its schema was reloaded".to_owned()
+                } else {
+                    format!("schema change {statement:?}")
+                };
+                let last = Some(format!("{cause}: the table gets a new snapshot"));
+                TableNotes { excluded: renamed_after_gap(excluded, columns, &table.schema), last, ..notes.clone() }
+            });
         let table = ToCapture::new(&self.config, self.case, table.into(), &notes)?;
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;

@@ -555,7 +555,9 @@ fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan
         list.push(clash.to_string());
     }
     rules::check(config, catalog, found);
-    for route in config.routes.unused(&names, catalog.case) {
+    // A table that has a problem, which is reported separately, still matches its routes.
+    let matched = [names.clone(), catalog.left_out.iter().map(|(d, t, _)| (d.clone(), t.clone())).collect()].concat();
+    for route in config.routes.unused(&matched, catalog.case) {
         found.warnings.push(format!(
             "route: no captured table matches \"{}\"{}",
             route.pattern,

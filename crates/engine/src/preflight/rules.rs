@@ -58,8 +58,11 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
 /// A section matches no captured table. That is an error if it hides data and its name may be a typo.
 fn unmatched(config: &Config, catalog: &Catalog, i: usize, rule: &TableRule, found: &mut Findings) {
     let (pattern, case) = (&rule.pattern, catalog.case);
-    let is_refused = catalog.left_out.iter().any(|(database, table, _)| pattern.matches(database, table, case));
-    let may_be_typo = pattern.is_exact() && !is_refused && !is_accounted_for(config, pattern, case, found);
+    // Its table has a problem, which is reported separately.
+    if catalog.left_out.iter().any(|(database, table, _)| pattern.matches(database, table, case)) {
+        return;
+    }
+    let may_be_typo = pattern.is_exact() && !is_accounted_for(config, pattern, case, found);
     match rule.hiding_key().filter(|_| may_be_typo) {
         Some(key) => found.problems.push(format!(
             "table[{i}].match: no captured table matches \"{pattern}\"{}{}, so \"{key}\" would hide nothing. Correct \

@@ -10,6 +10,7 @@ mod doris;
 mod names;
 mod policy;
 mod random;
+mod reasons;
 mod recovery;
 mod source;
 mod statements;

@@ -100,7 +100,7 @@ impl<B: Backend> Driver<'_, B> {
     pub(super) fn advance_changes(&mut self, now: Instant) -> Result<(), RunError> {
         if self.pausing || !self.stream.backlog.is_empty() {
             // The statement for which readers of a table wait may still be ahead, however long the way.
-            self.chunks.altered.values_mut().for_each(|(since, _)| *since = now);
+            self.chunks.altered.values_mut().for_each(|(since, ..)| *since = now);
         }
         self.background.is_due = true;
         let settled = self.settled();

@@ -40,8 +40,9 @@ pub(super) struct ChunkScheduler {
     pub(super) cutting: BTreeSet<GroupId>,
     /// Tables whose first Unread range was just looked at: it is read before it is cut again.
     pub(super) whole: BTreeSet<GroupId>,
-    /// Tables that are not what they were when their rows were asked for: since when, and when they are asked for again.
-    pub(super) altered: BTreeMap<GroupId, (Instant, Instant)>,
+    /// Tables that are not what they were when their rows were asked for: since when, when they are asked for again, and
+    /// the source's error.
+    pub(super) altered: BTreeMap<GroupId, (Instant, Instant, String)>,
     /// Rows per chunk where held changes forced smaller ones.
     pub(super) rows: BTreeMap<GroupId, u64>,
     /// Bytes of a row in memory, as the last chunk of each table had them.
@@ -194,7 +195,8 @@ impl<B: Backend> Driver<'_, B> {
     /// A table was altered or dropped while it is read. The stream says which when it comes there; until then the others are read.
     pub(crate) fn table_altered(&mut self, id: GroupId, error: &Failure, now: Instant) -> Result<(), RunError> {
         let Some((table, ..)) = self.dispatcher.group(id) else { return Ok(()) };
-        let (since, until) = self.chunks.altered.entry(id).or_insert((now, now));
+        let (since, until, why) = self.chunks.altered.entry(id).or_insert_with(|| (now, now, String::new()));
+        *why = error.to_string();
         *until = now.checked_add(AGAIN).unwrap_or(now);
         let waited = now.duration_since(*since);
         let name = self.dispatcher.table_name(table);
@@ -336,7 +338,7 @@ impl<B: Backend> Driver<'_, B> {
         let mut first: Option<(GroupId, Arc<TableReader>, KeyRange)> = None;
         for (captured, id) in self.dispatcher.to_read(false) {
             if self.chunks.cutting.contains(&id)
-                || self.chunks.altered.get(&id).is_some_and(|(_, until)| now < *until)
+                || self.chunks.altered.get(&id).is_some_and(|(_, until, _)| now < *until)
                 || self.xa.unlogged.keeps_out(id, &self.dispatcher)
             {
                 continue;

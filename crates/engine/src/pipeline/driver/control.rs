@@ -116,6 +116,10 @@ impl<B: Backend> Driver<'_, B> {
         let targets = || groups().flat_map(|group| &group.targets).filter_map(|index| self.dispatcher.target(*index));
         let reason = targets()
             .find_map(|target| self.commits.why_stuck(target))
+            .or_else(|| {
+                let (.., why) = groups().find_map(|group| self.chunks.altered.get(&group.id))?;
+                Some(format!("its snapshot is waiting, because the table cannot be read: {why}"))
+            })
             .or_else(|| topology.activity(source, |no| self.background.steps.hindrance(no)))
             .or_else(|| source.notes.summary(name, self.dispatcher.migrations()));
         TableStatus {
