@@ -1,10 +1,16 @@
 use core::fmt;
 use core::pin::Pin;
+use core::time::Duration;
 use std::io;
 use std::sync::Arc;
 
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+
+/// After this much silence the system sends keepalive packets, so that a NAT or load balancer does not forget a connection that waits
+/// for a long statement.
+const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// Any ordered byte stream: TCP, a unix socket, TLS over either, a tunnel, a pipe in a test.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
@@ -40,6 +46,7 @@ impl Dialer {
             None => {
                 let stream = TcpStream::connect((host, port)).await?;
                 stream.set_nodelay(true)?;
+                SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
                 Ok(Box::new(stream))
             }
         }
