@@ -7,6 +7,7 @@ pub(crate) mod auto;
 mod csv;
 mod error;
 mod escape;
+mod float;
 mod image;
 mod json;
 mod label;
@@ -22,6 +23,7 @@ pub use image::ImageEncoder;
 pub use json::{Extent, KeySpan, RowEncoder};
 pub use pieces::PiecedRow;
 
+pub(crate) use float::float_text;
 pub(crate) use image::Encoded;
 pub(crate) use json::key_text;
 pub(crate) use pieces::{Handed, Rest};

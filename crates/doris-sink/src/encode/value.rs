@@ -257,7 +257,7 @@ impl ValuePlan {
                 Ok(())
             }
             (Kind::Float, ColumnValue::Float(n)) if n.is_finite() => {
-                push_float(out, zmij::Buffer::new().format_finite(n));
+                push_float(out, super::float_text(&mut zmij::Buffer::new(), n));
                 Ok(())
             }
             (Kind::Double, ColumnValue::Double(_)) | (Kind::Float, ColumnValue::Float(_)) => Err(Fault::NotANumber),

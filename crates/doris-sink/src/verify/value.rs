@@ -34,7 +34,7 @@ impl Printer {
             ColumnValue::Year(n) => push(itoa::Buffer::new().format(n)),
             // A DOUBLE has read the text that was sent.
             ColumnValue::Float(n) if self.stored == DorisType::Double => {
-                push(&dialect.double(zmij::Buffer::new().format(n).parse().ok()?)?);
+                push(&dialect.double(crate::encode::float_text(&mut zmij::Buffer::new(), n).parse().ok()?)?);
             }
             ColumnValue::Float(n) => push(&dialect.float(n)?),
             ColumnValue::Double(n) => push(&dialect.double(n)?),

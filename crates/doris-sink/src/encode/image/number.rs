@@ -107,7 +107,7 @@ pub(super) fn double(out: &mut Window, at: usize, n: f64) -> Option<usize> {
 
 /// A FLOAT whose text has no plus.
 pub(super) fn float(out: &mut Window, at: usize, n: f32) -> Option<usize> {
-    (n.abs() < 1e9).then(|| out.put_slice(at, zmij::Buffer::new().format_finite(n).as_bytes()))?
+    (n.abs() < 1e9).then(|| out.put_slice(at, crate::encode::float_text(&mut zmij::Buffer::new(), n).as_bytes()))?
 }
 
 /// The groups of digits of a packed DECIMAL that has digits before its point.
