@@ -1,11 +1,13 @@
 //! Pure functions that classify Doris' reply to a load, commit or abort.
 //!
-//! Messages are matched by case-insensitive substring, because their wording and wrapping vary between Doris versions.
+//! Only the status code and whole words of Doris' own text count, never a quoted row or name. An error that is not
+//! recognized is retried.
 
 use core::fmt;
 
 use crate::request::TwoPhase;
 use crate::response::{Existing, LoadReply, LoadStatus, Message, NoReply, TxnReply, related_txn};
+use crate::words::OwnWords;
 
 /// The reason why a load should be retried later, unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -55,7 +57,7 @@ pub enum FatalCause {
     LabelFinished,
     /// The transaction is in a state that forbids the operation.
     WrongState,
-    /// The server keeps returning an error that this crate does not recognize.
+    /// A statement failed with an error that this crate does not recognize.
     Unknown,
     /// The table does not support partial updates.
     WholeRowsOnly,
@@ -63,6 +65,8 @@ pub enum FatalCause {
     NoComputeGroup,
     /// A redirect is invalid or not allowed.
     Redirect,
+    /// The names of the table's columns cannot be sent in a load.
+    ColumnNames,
 }
 
 /// The outcome of a load attempt.
@@ -111,8 +115,7 @@ pub enum LoadOutcome {
         /// The URL of the error log for the rejected rows.
         error_url: Option<String>,
     },
-    /// Status `Fail` with an unrecognized message. Look up the label's state. After several attempts, this becomes
-    /// fatal.
+    /// Status `Fail` with an unrecognized message. Look up the label's state, then retry.
     UnknownFailure {
         /// The error message.
         message: Message,
@@ -203,6 +206,7 @@ impl fmt::Display for FatalCause {
                 "Doris did not use the requested commit mode; check whether a proxy removes HTTP headers"
             }
             Self::Redirect => "the redirect was not followed",
+            Self::ColumnNames => "Doris cannot read the column names of this table; rename or exclude the column",
             Self::BadRequest => "Doris rejected the request as invalid; check that its version is 2.1 or later",
             Self::LabelFinished => {
                 "the label is already committed; two millstream processes may be using copies of the same state \
@@ -226,14 +230,21 @@ enum Verdict {
     Unknown,
 }
 
-/// Texts of a failed load, in order: the first that is contained decides. A name stands where one has `…`.
+/// Texts of a failed load, in order: the first that is contained decides.
 #[rustfmt::skip]
 const LOAD_TEXTS: &[(&str, Verdict)] = &[
+    // What follows these may describe a row.
+    ("data_quality_error", Verdict::Fatal(FatalCause::DataQuality)),
+    ("too many filtered rows", Verdict::Fatal(FatalCause::DataQuality)),
+    ("filtered data", Verdict::Fatal(FatalCause::DataQuality)),
+    ("[e-7003]", Verdict::Fatal(FatalCause::DataQuality)),
+    ("can't append new rows in partial update", Verdict::Fatal(FatalCause::DataQuality)),
     // Sentences come first: they hold names, which may be any of the words below. (So may what a parser says it expected.)
-    ("syntaxparseexception", Verdict::Fatal(FatalCause::BadRequest)),
-    ("syntax error in line", Verdict::Fatal(FatalCause::BadRequest)),
-    ("unmatched string literal", Verdict::Fatal(FatalCause::BadRequest)),
+    ("syntaxparseexception", Verdict::Fatal(FatalCause::ColumnNames)),
+    ("syntax error in line", Verdict::Fatal(FatalCause::ColumnNames)),
+    ("unmatched string literal", Verdict::Fatal(FatalCause::ColumnNames)),
     ("unknown table", Verdict::Fatal(FatalCause::UnknownTable)),
+    ("unknown databases", Verdict::Fatal(FatalCause::UnknownTable)),
     ("unknown database", Verdict::Fatal(FatalCause::UnknownTable)),
     ("table not found", Verdict::Fatal(FatalCause::UnknownTable)),
     ("does not exist in database", Verdict::Fatal(FatalCause::UnknownTable)),
@@ -268,15 +279,13 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("unauthorized", Verdict::Fatal(FatalCause::Auth)),
     ("no valid basic authorization", Verdict::Fatal(FatalCause::Auth)),
     ("access denied", Verdict::Fatal(FatalCause::Auth)),
-    ("privilege", Verdict::Fatal(FatalCause::Auth)),
+    ("command denied to user", Verdict::Fatal(FatalCause::Auth)),
+    ("permission denied: user", Verdict::Fatal(FatalCause::Auth)),
     ("2pc is unsupported", Verdict::Fatal(FatalCause::TwoPhaseUnsupported)),
     ("unsupported for mow", Verdict::Fatal(FatalCause::TwoPhaseUnsupported)),
     ("not supported in a transaction", Verdict::Fatal(FatalCause::TransactionUnsupported)),
     ("transaction load is not supported", Verdict::Fatal(FatalCause::TransactionUnsupported)),
     ("sub transactions", Verdict::Fatal(FatalCause::TransactionUnsupported)),
-    ("too many filtered rows", Verdict::Fatal(FatalCause::DataQuality)),
-    ("filtered data", Verdict::Fatal(FatalCause::DataQuality)),
-    ("data_quality_error", Verdict::Fatal(FatalCause::DataQuality)),
     ("parse json data failed", Verdict::Fatal(FatalCause::DataQuality)),
     ("multiple json objects", Verdict::Fatal(FatalCause::DataQuality)),
     ("label format error", Verdict::Fatal(FatalCause::BadRequest)),
@@ -285,12 +294,12 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("100-continue", Verdict::Fatal(FatalCause::BadRequest)),
     ("no database selected", Verdict::Fatal(FatalCause::BadRequest)),
     ("no table selected", Verdict::Fatal(FatalCause::BadRequest)),
-    ("group_commit", Verdict::Fatal(FatalCause::BadRequest)),
+    ("label and group_commit", Verdict::Fatal(FatalCause::BadRequest)),
     ("unknown data format", Verdict::Fatal(FatalCause::BadRequest)),
     ("data_file_type_error", Verdict::Fatal(FatalCause::BadRequest)),
     ("body size", Verdict::Fatal(FatalCause::TooLarge)),
     ("larger than limit", Verdict::Retry(RetryCause::Quota)),
-    ("quota", Verdict::Retry(RetryCause::Quota)),
+    ("exceeds quota", Verdict::Retry(RetryCause::Quota)),
     ("not_master", Verdict::Retry(RetryCause::NotMaster)),
     ("not master", Verdict::Retry(RetryCause::NotMaster)),
     ("fe master heartbeat", Verdict::Retry(RetryCause::NotMaster)),
@@ -301,36 +310,61 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("alive replica num", Verdict::Retry(RetryCause::Busy)),
     ("quorum", Verdict::Retry(RetryCause::Busy)),
     ("lock timeout", Verdict::Retry(RetryCause::Busy)),
-    ("delete_bitmap_lock", Verdict::Retry(RetryCause::Busy)),
+    ("delete_bitmap_lock_err", Verdict::Retry(RetryCause::Busy)),
+    ("delete_bitmap_lock_error", Verdict::Retry(RetryCause::Busy)),
     ("no backend load available", Verdict::Retry(RetryCause::Busy)),
     ("no available backend", Verdict::Retry(RetryCause::Busy)),
     ("blocked on schema change", Verdict::Retry(RetryCause::Busy)),
     ("mem_limit_exceeded", Verdict::Retry(RetryCause::Busy)),
+    // A full disk, memory, a BE that restarts, a tablet that moves, overload, and a heavy ALTER.
+    ("exceed limit usage", Verdict::Retry(RetryCause::Busy)),
+    ("[e-232]", Verdict::Retry(RetryCause::Busy)),
+    ("exceed capacity limit", Verdict::Retry(RetryCause::Busy)),
+    ("mem_alloc_failed", Verdict::Retry(RetryCause::Busy)),
+    ("unknown load_id", Verdict::Retry(RetryCause::Busy)),
+    ("failed to open streams to any be", Verdict::Retry(RetryCause::Busy)),
+    ("failed to connect to backend", Verdict::Retry(RetryCause::Busy)),
+    ("failed to write enough replicas", Verdict::Retry(RetryCause::Busy)),
+    ("failed on majority backends", Verdict::Retry(RetryCause::Busy)),
+    ("state is shutdown", Verdict::Retry(RetryCause::Busy)),
+    ("unknown tablet", Verdict::Retry(RetryCause::Busy)),
+    ("[e-233]", Verdict::Retry(RetryCause::Busy)),
+    ("wait flush token back pressure", Verdict::Retry(RetryCause::Busy)),
+    ("not enough thread resource", Verdict::Retry(RetryCause::Busy)),
+    ("undergoing a", Verdict::Retry(RetryCause::Busy)),
     ("cancelled", Verdict::Retry(RetryCause::Busy)),
-    ("transaction not found", Verdict::Ambiguous),
-    ("] not found", Verdict::Ambiguous),
+    ("transaction … not found", Verdict::Ambiguous),
     ("timeout", Verdict::Ambiguous),
     ("timed out", Verdict::Ambiguous),
     ("rpc", Verdict::Ambiguous),
+    ("brpc", Verdict::Ambiguous),
+    ("thrift_rpc_error", Verdict::Ambiguous),
     ("network_error", Verdict::Ambiguous),
-    ("invalid_argument", Verdict::Fatal(FatalCause::BadRequest)),
-    ("not_implemented_error", Verdict::Fatal(FatalCause::BadRequest)),
-    ("not supported", Verdict::Fatal(FatalCause::BadRequest)),
-    ("not_found", Verdict::Fatal(FatalCause::UnknownTable)),
 ];
 
+/// Other words that the meaning of a reply depends on, and words that are in many replies.
+const KEYWORDS: &str = "success fail failed error publish label exists running finished prepare precommitted aborted abort \
+                        commit successfully transaction txn_id convert operation should selected dropped tableid schema \
+                        compatibility relate encountered true false tstatus doris root admin";
+
+/// Whether replies are classified by this word.
+pub(crate) fn is_keyword(word: &str) -> bool {
+    let phrases = LOAD_TEXTS.iter().map(|(phrase, _)| *phrase).chain([KEYWORDS]);
+    phrases.flat_map(str::split_whitespace).any(|known| known.eq_ignore_ascii_case(word))
+}
+
 fn load_verdict(message: &Message) -> &'static Verdict {
-    let text = message.lower();
-    LOAD_TEXTS.iter().find(|(part, _)| holds(&text, part)).map_or(&Verdict::Unknown, |(_, verdict)| verdict)
+    let words = OwnWords::of(message);
+    LOAD_TEXTS.iter().find(|(phrase, _)| words.has(phrase)).map_or(&Verdict::Unknown, |(_, verdict)| verdict)
 }
 
-/// Whether `text` has what stands before and behind each `…` of `part`, in this order.
-fn holds(text: &str, part: &str) -> bool {
-    part.split('…').try_fold(text, |rest, words| rest.split_once(words).map(|(_, rest)| rest)).is_some()
-}
-
-fn load_failure(message: Message, error_url: Option<String>) -> LoadOutcome {
-    match *load_verdict(&message) {
+/// `first_error` quotes a row, so it is only added to the text.
+fn load_failure(mut message: Message, error_url: Option<String>, first_error: Option<String>) -> LoadOutcome {
+    let verdict = load_verdict(&message);
+    if let Some(first) = first_error {
+        message.text = format!("{} (first error: {first})", message.text);
+    }
+    match *verdict {
         Verdict::Retry(cause) => LoadOutcome::Retry { cause, message },
         Verdict::Fatal(cause) => LoadOutcome::Fatal { cause, message, error_url },
         Verdict::Ambiguous => LoadOutcome::Ambiguous { message: message.to_string() },
@@ -364,11 +398,11 @@ pub enum StatementRefusal {
 #[must_use]
 pub fn classify_statement(text: &str) -> StatementRefusal {
     let message = Message::parse(text);
-    let lower = message.lower();
-    if lower.contains("has already been used") {
+    let words = OwnWords::of(&message);
+    if words.has("has already been used") {
         return StatementRefusal::Taken { txn_id: related_txn(&message) };
     }
-    if lower.contains("commit successfully") {
+    if words.has("commit successfully") {
         return StatementRefusal::VisibleLater;
     }
     match *load_verdict(&message) {
@@ -382,16 +416,6 @@ pub fn classify_statement(text: &str) -> StatementRefusal {
 pub(crate) fn refuses_parts(reply: &LoadReply) -> bool {
     let text = reply.message.lower();
     reply.status == LoadStatus::Fail && text.contains("syntax error in line") && text.contains("encountered: .")
-}
-
-/// Whether a commit or abort is refused by a text that is not known to speak of something that passes.
-pub(crate) fn is_plain_refusal(reply: Result<TxnReply, NoReply>) -> bool {
-    match reply {
-        Ok(TxnReply { success: false, message }) | Err(NoReply::Frontend { message, .. }) => {
-            matches!(load_verdict(&message), Verdict::Unknown | Verdict::Fatal(_))
-        }
-        _ => false,
-    }
 }
 
 const fn is_auth_status(status: u16) -> bool {
@@ -413,8 +437,12 @@ pub fn classify_load(reply: Result<LoadReply, NoReply>, rows: u64, two_phase: Tw
             let message = http_message(status, &text);
             return LoadOutcome::Fatal { cause: FatalCause::Auth, message, error_url: None };
         }
-        Err(NoReply::Http { status, text }) if matches!(status, 400 | 404 | 405 | 411 | 413) => {
-            let cause = if status == 413 { FatalCause::TooLarge } else { FatalCause::BadRequest };
+        Err(NoReply::Http { status, text }) if matches!(status, 400 | 404 | 405 | 411 | 413 | 431) => {
+            let cause = match status {
+                413 => FatalCause::TooLarge,
+                431 => FatalCause::ColumnNames,
+                _ => FatalCause::BadRequest,
+            };
             return LoadOutcome::Fatal { cause, message: http_message(status, &text), error_url: None };
         }
         // A proxy's 5xx or 429 does not say whether the request went through.
@@ -459,13 +487,7 @@ pub fn classify_load(reply: Result<LoadReply, NoReply>, rows: u64, two_phase: Tw
                 None => LoadOutcome::Ambiguous { message: "the reply has no transaction id".to_owned() },
             }
         }
-        LoadStatus::Fail => {
-            let mut message = reply.message;
-            if let Some(first) = reply.first_error {
-                message.text = format!("{} (first error: {first})", message.text);
-            }
-            load_failure(message, reply.error_url)
-        }
+        LoadStatus::Fail => load_failure(reply.message, reply.error_url, reply.first_error),
         LoadStatus::Other(status) => {
             LoadOutcome::Ambiguous { message: format!("unknown status '{status}': {}", reply.message) }
         }
@@ -476,7 +498,7 @@ fn frontend_refusal(code: Option<i64>, message: Message) -> LoadOutcome {
     if matches!(code, Some(401 | 403)) {
         return LoadOutcome::Fatal { cause: FatalCause::Auth, message, error_url: None };
     }
-    load_failure(message, None)
+    load_failure(message, None, None)
 }
 
 /// Classifies an FE's reply that is not the expected redirect to a BE. No transaction has started, so every non-fatal
@@ -492,7 +514,7 @@ pub fn classify_no_redirect(reply: Result<LoadReply, NoReply>) -> LoadOutcome {
         Err(NoReply::Http { status: 429, text }) => {
             LoadOutcome::Retry { cause: RetryCause::Overload, message: http_message(429, &text) }
         }
-        Err(NoReply::Http { status, text }) if status < 500 => {
+        Err(NoReply::Http { status, text }) if status < 500 && status != 408 => {
             let cause = if is_auth_status(status) { FatalCause::Auth } else { FatalCause::BadRequest };
             LoadOutcome::Fatal { cause, message: http_message(status, &text), error_url: None }
         }
@@ -512,25 +534,20 @@ pub fn classify_no_redirect(reply: Result<LoadReply, NoReply>) -> LoadOutcome {
     }
 }
 
-fn any(text: &str, parts: &[&str]) -> bool {
-    parts.iter().any(|part| text.contains(part))
-}
-
 enum TxnFailure {
     Retry(String),
     Fatal(FatalCause, Message),
-    Text(String, Message),
+    Text(OwnWords, Message),
 }
 
 fn txn_failure(reply: Result<TxnReply, NoReply>) -> TxnFailure {
     // Why a transaction was aborted says nothing of this request.
-    let denied = |text: &str| {
-        !text.contains("already aborted")
-            && any(text, &["access denied", "not_authorized", "unauthorized", "privilege"])
+    let denied = |text: &OwnWords| {
+        !text.has("already aborted") && text.has_any(&["access denied", "not_authorized", "unauthorized"])
     };
     match reply {
         Ok(reply) => {
-            let text = reply.message.lower();
+            let text = OwnWords::of(&reply.message);
             if denied(&text) {
                 TxnFailure::Fatal(FatalCause::Auth, reply.message)
             } else {
@@ -538,7 +555,7 @@ fn txn_failure(reply: Result<TxnReply, NoReply>) -> TxnFailure {
             }
         }
         Err(NoReply::Frontend { code, message }) => {
-            let text = message.lower();
+            let text = OwnWords::of(&message);
             if matches!(code, Some(401 | 403)) || denied(&text) {
                 TxnFailure::Fatal(FatalCause::Auth, message)
             } else {
@@ -567,20 +584,25 @@ pub fn classify_commit(reply: Result<TxnReply, NoReply>) -> CommitOutcome {
         TxnFailure::Fatal(cause, message) => return CommitOutcome::Fatal { cause, message },
         TxnFailure::Text(text, message) => (text, message),
     };
-    if any(&text, &["already aborted", "is aborted"]) {
+    if text.has_any(&["already aborted", "is aborted"]) {
         CommitOutcome::Aborted { message: message.to_string() }
-    } else if any(&text, &["already committed", "already visible", "is committed", "is visible"]) {
+    } else if text.has_any(&["already committed", "already visible", "is committed", "is visible"]) {
         CommitOutcome::AlreadyDone
-    } else if text.contains("is prepare") {
+    } else if text.has("is prepare") {
         CommitOutcome::Fatal { cause: FatalCause::WrongState, message }
-    } else if any(&text, &["unknown table", "tableid", "unknown database", "table not found", "table is dropped"]) {
+    } else if text.has_any(&[
+        "unknown table",
+        "unknown database",
+        "unknown databases",
+        "table not found",
+        "table is dropped",
+    ]) {
         CommitOutcome::Fatal { cause: FatalCause::UnknownTable, message }
-    } else if text.contains("transaction") && any(&text, &["not found", "does not exist", "not exist"]) {
+    } else if text.has("transaction") && text.has_any(&["not found", "does not exist", "not exist"]) {
         CommitOutcome::NotFound
-    } else if text.contains("convert txn_id") || text.contains("no transaction") || text.contains("operation should be")
-    {
+    } else if text.has("convert txn_id") || text.has("no transaction") || text.has("operation should be") {
         CommitOutcome::Fatal { cause: FatalCause::BadRequest, message }
-    } else if text.contains("schema compatibility") {
+    } else if text.has("schema compatibility") {
         CommitOutcome::Fatal { cause: FatalCause::WrongState, message }
     } else {
         CommitOutcome::Retry { message: message.to_string() }
@@ -598,15 +620,15 @@ pub fn classify_abort(reply: Result<TxnReply, NoReply>) -> AbortOutcome {
         TxnFailure::Fatal(cause, message) => return AbortOutcome::Fatal { cause, message },
         TxnFailure::Text(text, message) => (text, message),
     };
-    if text.contains("already aborted") {
+    if text.has("already aborted") {
         AbortOutcome::Done
-    } else if any(&text, &["already committed", "already visible", "could not abort"]) {
+    } else if text.has_any(&["already committed", "already visible", "could not abort"]) {
         AbortOutcome::AlreadyCommitted
-    } else if any(&text, &["no transaction id selected"]) {
+    } else if text.has_any(&["no transaction id selected"]) {
         AbortOutcome::NeedsId
-    } else if text.contains("transaction") && any(&text, &["not found", "does not exist", "not exist"]) {
+    } else if text.has("transaction") && text.has_any(&["not found", "does not exist", "not exist"]) {
         AbortOutcome::NotFound
-    } else if any(&text, &["convert txn_id", "no transaction", "operation should be"]) {
+    } else if text.has_any(&["convert txn_id", "no transaction", "operation should be"]) {
         AbortOutcome::Fatal { cause: FatalCause::BadRequest, message }
     } else {
         AbortOutcome::Retry { message: message.to_string() }
@@ -729,9 +751,15 @@ mod tests {
             ("There are no Backend nodes in the current compute group cdc", Retry(RetryCause::Busy)),
             ("All the Backend nodes in the current compute group cdc are in an abnormal state", Retry(RetryCause::Busy)),
             ("Cancel by schema change", Retry(RetryCause::RolledBack)),
-            ("SyntaxParseException: mismatched input 'x' expecting {'LABEL', 'PRIVILEGES', 'QUOTA', 'TIMEOUT'}", Fatal(FatalCause::BadRequest)),
+            ("SyntaxParseException: mismatched input 'x' expecting {'LABEL', 'PRIVILEGES', 'QUOTA', 'TIMEOUT'}", Fatal(FatalCause::ColumnNames)),
             ("transaction [5] not found", Ambiguous),
-            ("Not Supported: Datatype DecimalV3 with precision 76", Fatal(FatalCause::BadRequest)),
+            ("Not Supported: Datatype DecimalV3 with precision 76", Unknown),
+            ("disk /a on backend 1 exceed limit usage, path hash: 2", Retry(RetryCause::Busy)),
+            ("[E-232]disk /a exceed capacity limit", Retry(RetryCause::Busy)),
+            ("unknown tablet to append data, tablet=7", Retry(RetryCause::Busy)),
+            ("Can't do partial update when table is undergoing a 'schema changing process'", Retry(RetryCause::Busy)),
+            ("get tableList write lock timeout, tableList=(unauthorized)", Retry(RetryCause::Busy)),
+            ("[E-7003]Can't append new rows in partial update. Row with key=[Access denied] is not in table.", Fatal(FatalCause::DataQuality)),
         ];
         for (text, expected) in table {
             for raw in [
@@ -752,8 +780,10 @@ mod tests {
         // The code alone decides where the text is new.
         let coded = |code: &str| outcome(&load("Fail", "", &format!("[{code}]new")));
         assert!(matches!(coded("NOT_AUTHORIZED"), LoadOutcome::Fatal { cause: FatalCause::Auth, .. }));
-        assert!(matches!(coded("INVALID_ARGUMENT"), LoadOutcome::Fatal { cause: FatalCause::BadRequest, .. }));
-        assert!(matches!(coded("NOT_FOUND"), LoadOutcome::Fatal { cause: FatalCause::UnknownTable, .. }));
+        // These do not say what is invalid or missing.
+        for code in ["INVALID_ARGUMENT", "NOT_FOUND"] {
+            assert!(matches!(coded(code), LoadOutcome::UnknownFailure { .. }));
+        }
         assert!(matches!(coded("DELETE_BITMAP_LOCK_ERR"), LoadOutcome::Retry { cause: RetryCause::Busy, .. }));
         let explained = load(
             "Fail",
@@ -763,6 +793,19 @@ mod tests {
         let LoadOutcome::Fatal { message, error_url, .. } = outcome(&explained) else { panic!() };
         assert!(message.text.contains("row 3") && error_url.as_deref() == Some("http://be/log"));
         assert!(matches!(outcome(&load("Maybe", "", "")), LoadOutcome::Ambiguous { .. }));
+    }
+
+    #[test]
+    fn the_words_of_a_row_decide_nothing() {
+        for (row, _) in LOAD_TEXTS {
+            let first = format!(r#""FirstErrorMsg":"{row}","#);
+            let filtered = outcome(&load("Fail", &first, "[DATA_QUALITY_ERROR]too many filtered rows"));
+            assert!(matches!(filtered, LoadOutcome::Fatal { cause: FatalCause::DataQuality, .. }), "{row}");
+            assert!(matches!(outcome(&load("Fail", &first, "new")), LoadOutcome::UnknownFailure { .. }), "{row}");
+            let statement =
+                classify_statement(&format!("Insert has filtered data in strict mode. first_error_msg: {row}"));
+            assert!(matches!(statement, StatementRefusal::Fatal { cause: FatalCause::DataQuality, .. }), "{row}");
+        }
     }
 
     #[test]

@@ -54,6 +54,14 @@ impl SinkError {
         Self::new(Kind::Config { text: text.into() })
     }
 
+    /// Makes an unrecognized error of the SQL port retryable, for a statement that is known to be valid.
+    pub(crate) fn into_retryable(mut self) -> Self {
+        if let Kind::Sql { retryable, .. } = &mut *self.0 {
+            *retryable = true;
+        }
+        self
+    }
+
     /// Who has to act.
     #[must_use]
     pub fn domain(&self) -> Domain {
@@ -119,7 +127,7 @@ impl SinkError {
                         | FatalCause::UnknownTable
                         | FatalCause::UnknownColumn
                         | FatalCause::WholeRowsOnly
-                        | FatalCause::Unknown
+                        | FatalCause::ColumnNames
                 )
             )
     }

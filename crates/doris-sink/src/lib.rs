@@ -38,11 +38,13 @@ pub mod request;
 pub mod response;
 pub mod retry;
 mod rights;
+mod secrets;
 pub mod table;
 pub mod txn;
 pub mod types;
 #[doc(hidden)]
 pub mod verify;
+mod words;
 
 pub use batch::{Batch, BatchRow, Body, Lines, Pushed};
 pub use classify::{AbortOutcome, CommitOutcome};

@@ -4,7 +4,7 @@
 //! that describes a row.
 
 /// Where a message begins to speak of one row, in lower case.
-const QUOTES: [&str; 9] = [
+const QUOTES: [&str; 10] = [
     "reason: column",
     "first error:",
     "first_error_msg",
@@ -13,6 +13,7 @@ const QUOTES: [&str; 9] = [
     "tuple=",
     "input str",
     "key:[",
+    "key=[",
     "column_name[",
 ];
 
@@ -30,14 +31,19 @@ const REASONS: [(&str, &str); 10] = [
     ("json", "its JSON is invalid"),
 ];
 
-/// `message` of a load, and the `page` that its error URL shows, with column and reason in the place of rows.
-pub(crate) fn without_rows(message: &str, page: &str) -> String {
+/// The part of a message in front of the first row that it quotes.
+pub(crate) fn before_rows(message: &str) -> &str {
     let lower = message.to_ascii_lowercase();
     let at = QUOTES.iter().filter_map(|words| lower.find(words)).min().unwrap_or(message.len());
-    let (head, quoted) = message.split_at_checked(at).unwrap_or_default();
+    message.get(..at).unwrap_or_default()
+}
+
+/// `message` of a load, and the `page` that its error URL shows, with column and reason in the place of rows.
+pub(crate) fn without_rows(message: &str, page: &str) -> String {
+    let (head, quoted) = message.split_at_checked(before_rows(message).len()).unwrap_or_default();
     let Some(row) = [page, quoted].into_iter().find(|text| !text.is_empty()) else { return message.to_owned() };
     // Behind these words stands the value.
-    let own = ["src line", "Src line", "src value", "tuple=", "input str", "value=", "key:["];
+    let own = ["src line", "Src line", "src value", "tuple=", "input str", "value=", "key:[", "key=["];
     let own = own.iter().fold(row, |text, words| text.split(words).next().unwrap_or_default());
     let named = |(open, close): (&str, char)| Some(own.split_once(open)?.1.split_once(close)?.0);
     let column =
@@ -46,7 +52,7 @@ pub(crate) fn without_rows(message: &str, page: &str) -> String {
     let reason = REASONS.iter().find(|(words, _)| lower.contains(words)).map(|(_, reason)| format!(": {reason}"));
     format!(
         "{}; a row was rejected{}{} (set log_values = true to see the row)",
-        head.trim_end_matches([' ', '(', ',', ';']),
+        head.trim_end_matches(". Row with ").trim_end_matches([' ', '(', ',', ';']),
         column.map(|name| format!(" because of column `{name}`")).unwrap_or_default(),
         reason.unwrap_or_default()
     )
@@ -81,6 +87,9 @@ mod tests {
                 );
             }
         }
+        let missing =
+            without_rows("[E-7003]Can't append new rows in partial update. Row with key=[SECRET] is not in table.", "");
+        assert!(missing.starts_with("[E-7003]Can't append") && !missing.contains("SECRET"), "{missing}");
         assert_eq!(without_rows("unknown table", ""), "unknown table");
     }
 }

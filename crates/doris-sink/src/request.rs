@@ -1,6 +1,6 @@
 //! Builds the paths and headers of requests to the FE and BE. Does no I/O.
 //!
-//! A load consists of two requests. The first goes to the FE with all load headers, `Expect: 100-continue` and
+//! A load consists of two requests. The first goes to the FE with the load headers, `Expect: 100-continue` and
 //! `Content-Length: 0`, and the FE replies with a 307 redirect. The second goes to the BE with the same load headers,
 //! no `Expect`, and the body with its exact length. The body is never sent to the FE. The headers must be repeated,
 //! because a BE that does not receive `two_phase_commit` commits in one phase.
@@ -168,12 +168,14 @@ impl LoadRequest<'_> {
         Ok(headers)
     }
 
-    /// The headers for the request to the FE, which has no body.
+    /// The headers for the request to the FE, which has no body. They lack `columns`: the FE only chooses a BE, and some
+    /// versions reject more than 8 KB of headers.
     ///
     /// # Errors
     /// Fails if a column name cannot be sent in an HTTP header.
     pub fn frontend_headers(&self, credentials: &Credentials) -> Result<HeaderMap, BadHeader> {
         let mut headers = self.headers(credentials)?;
+        headers.remove("columns");
         headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
         headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
         Ok(headers)
@@ -211,10 +213,19 @@ pub enum TxnRef {
     Label(Label),
 }
 
-/// The request path for a commit or abort.
+/// The request path for a commit or abort, as an FE reads it.
 #[must_use]
 pub fn txn_path(database: &str) -> String {
     format!("/api/{}/_stream_load_2pc", name_in_path(database))
+}
+
+/// The same for a BE, which does not percent-decode this path. Only what cannot stand in a path is encoded.
+pub(crate) fn backend_txn_path(database: &str) -> String {
+    let spelled = |c: char| match c {
+        _ if !c.is_ascii() || "$+@".contains(c) => c.to_string(),
+        _ => name_in_path(c.encode_utf8(&mut [0; 4])).to_string(),
+    };
+    format!("/api/{}/_stream_load_2pc", database.chars().map(spelled).collect::<String>())
 }
 
 /// The headers for a commit or abort. The request has no body and must not include `Expect`.
@@ -275,11 +286,10 @@ mod tests {
     }
 
     #[test]
-    fn both_legs_carry_every_load_header() {
+    fn both_legs_carry_every_load_header_but_columns() {
         let credentials = Credentials::new("root", "p@ss:%/é");
         let common = [
             "authorization: Basic cm9vdDpwQHNzOiUvw6k=",
-            "columns: `id`,`größe`",
             "format: json",
             "group_commit: off_mode",
             "label: ms1_0000000000000001_00000002_00003_000000000004_0005",
@@ -300,7 +310,7 @@ mod tests {
         let front = load.frontend_headers(&credentials).unwrap();
         assert_eq!(listed(&front), with(&["content-length: 0", "expect: 100-continue"]));
         let back = load.backend_headers(&credentials, 4711).unwrap();
-        assert_eq!(listed(&back), with(&["content-length: 4711"]));
+        assert_eq!(listed(&back), with(&["columns: `id`,`größe`", "content-length: 4711"]));
         assert!(!request(TwoPhase::No).backend_headers(&credentials, 1).unwrap().contains_key("two_phase_commit"));
         let some = LoadRequest { partial: true, ..load }.backend_headers(&credentials, 1).unwrap();
         assert_eq!(

@@ -140,6 +140,16 @@ pub enum NoReply {
     },
 }
 
+impl core::fmt::Display for NoReply {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        match self {
+            Self::Http { status, text } => write!(f, "HTTP {status} {text}"),
+            Self::Frontend { message, .. } => message.fmt(f),
+            Self::Unreadable { text } => write!(f, "the reply is not a valid Doris reply: {text}"),
+        }
+    }
+}
+
 /// The first characters of a body, on one line, for messages.
 #[must_use]
 pub fn excerpt(body: &[u8]) -> String {
@@ -172,14 +182,20 @@ fn number(object: &Map<String, Value>, name: &str) -> Option<u64> {
 /// The body as a JSON object. Of a member that comes twice the last one counts; none that we read comes twice (`Comment`
 /// does, when a BE answers with its stream load record).
 fn object(body: &[u8]) -> Option<Map<String, Value>> {
-    match serde_json::from_slice(body) {
+    // A BE cuts the values that it quotes inside a character.
+    match serde_json::from_str(&String::from_utf8_lossy(body)) {
         Ok(Value::Object(object)) => Some(object),
         _ => None,
     }
 }
 
+/// An FE's `code`. It is a string in a reply that a follower has forwarded.
+fn code(object: &Map<String, Value>) -> Option<i64> {
+    text(object, "code")?.parse().ok()
+}
+
 fn frontend_error(object: &Map<String, Value>) -> NoReply {
-    let code = object.get("code").and_then(Value::as_i64);
+    let code = code(object);
     let msg = text(object, "msg").unwrap_or_default();
     let data = object.get("data").and_then(Value::as_str).filter(|data| !data.is_empty() && *data != msg);
     let whole = data.map_or_else(|| msg.clone(), |data| format!("{msg}: {data}"));
@@ -277,7 +293,7 @@ pub fn parse_frontend(status: u16, body: &[u8]) -> Result<Value, NoReply> {
         return Err(NoReply::Http { status, text: excerpt(body) });
     }
     let Some(mut object) = object(body) else { return Err(NoReply::Unreadable { text: excerpt(body) }) };
-    match object.get("code").and_then(Value::as_i64) {
+    match code(&object) {
         Some(0) => Ok(object.remove("data").unwrap_or(Value::Null)),
         _ if object.contains_key("msg") => Err(frontend_error(&object)),
         _ => Err(NoReply::Unreadable { text: excerpt(body) }),
@@ -420,6 +436,7 @@ mod tests {
         assert!(!reply.success && reply.message.text == "x");
         let data = parse_frontend(200, br#"{"msg":"success","code":0,"data":"VISIBLE","count":0}"#).unwrap();
         assert_eq!(data, "VISIBLE");
+        assert_eq!(parse_frontend(200, br#"{"msg":"success","code":"0","data":"VISIBLE","count":"0"}"#), Ok(data));
         assert!(parse_frontend(200, br#"{"msg":"Error","code":1,"data":"unknown db","count":0}"#).is_err());
         let data = serde_json::json!({"backends": [{"ip": "h", "http_port": 8040, "is_alive": true}, {"ip": 3}, 7]});
         assert_eq!(backends(&data), [Backend { host: "h".into(), http_port: 8040, alive: true }]);

@@ -152,8 +152,6 @@ pub struct Limits {
 
 /// The cloud meta service refuses a label with 100 aborted transactions.
 const MAX_ABORTS: u32 = 90;
-/// How often a refusal of an unknown kind is tried again.
-const MAX_UNKNOWN: u32 = 6;
 
 /// The state machine for loading one batch into Doris.
 #[derive(Debug)]
@@ -166,7 +164,6 @@ pub struct LoadMachine {
     /// Whether what came of an earlier try is not known, so that a PRECOMMITTED transaction of the label is that try.
     unclear: bool,
     aborts: u32,
-    unknown: u32,
     running_waited: Duration,
     too_many_versions: u32,
     pending: Option<Failure>,
@@ -190,7 +187,6 @@ impl LoadMachine {
             limits,
             unclear: false,
             aborts: 0,
-            unknown: 0,
             running_waited: Duration::ZERO,
             too_many_versions: 0,
             pending: None,
@@ -257,7 +253,7 @@ impl LoadMachine {
             LoadOutcome::Exists { existing: Existing::Finished, txn_id } => self.finished(txn_id),
             LoadOutcome::Exists { existing: Existing::PreCommitted, txn_id: Some(txn_id) } => self.precommitted(txn_id),
             LoadOutcome::Exists { existing: Existing::Running, txn_id } => self.running(txn_id),
-            LoadOutcome::Ambiguous { .. } => {
+            LoadOutcome::Ambiguous { .. } | LoadOutcome::UnknownFailure { .. } => {
                 self.unclear = true;
                 (self.wait(), Step::Inspect)
             }
@@ -269,15 +265,6 @@ impl LoadMachine {
                     return (self.versions_backoff.next(&mut self.rng), Step::Send);
                 }
                 self.resend()
-            }
-            LoadOutcome::UnknownFailure { message } => {
-                self.unclear = true;
-                self.unknown = self.unknown.saturating_add(1);
-                if self.unknown < MAX_UNKNOWN {
-                    return (self.wait(), Step::Inspect);
-                }
-                let text = message.to_string();
-                (NOW, Step::Fail(Failure::Fatal { cause: FatalCause::Unknown, text, error_url: None }))
             }
             LoadOutcome::WrongCount { txn_id, message, error_url } => {
                 let failure = Failure::RowCount { text: message, error_url };
@@ -480,17 +467,11 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_failure_is_looked_into_and_fails_in_the_end() {
+    fn an_unknown_failure_is_looked_into_and_is_never_fatal() {
         let mut machine = sent(TwoPhase::Yes);
-        let mut looks = 0;
-        let last = loop {
-            let step = machine.on_outcome(LoadOutcome::UnknownFailure { message: message("new") }).1;
-            if step != Step::Inspect {
-                break step;
-            }
-            looks += 1;
-        };
-        assert_eq!((looks, fatal(&last)), (MAX_UNKNOWN - 1, Some(FatalCause::Unknown)));
+        for _ in 0..MAX_ABORTS {
+            assert_eq!(machine.on_outcome(LoadOutcome::UnknownFailure { message: message("new") }).1, Step::Inspect);
+        }
         let bad = LoadOutcome::Fatal { cause: FatalCause::DataQuality, message: message("x"), error_url: None };
         assert_eq!(fatal(&sent(TwoPhase::Yes).on_outcome(bad).1), Some(FatalCause::DataQuality));
     }

@@ -118,7 +118,6 @@ async fn a_load_is_two_requests_and_the_fe_never_sees_a_body() {
         assert_eq!(leg.header("authorization"), "Basic cm9vdDpwQHNzOiUvw6kgaHVudGVyMg==");
         for (name, value) in [
             ("label", label().to_string().as_str()),
-            ("columns", "`id`"),
             ("format", "json"),
             ("read_json_by_line", "true"),
             ("strip_outer_array", "false"),
@@ -131,6 +130,7 @@ async fn a_load_is_two_requests_and_the_fe_never_sees_a_body() {
             assert_eq!(leg.header(name), value, "{name}");
         }
     }
+    assert_eq!([front.header("columns"), back.header("columns")], ["", "`id`"]);
     assert_eq!(back.header("host"), be.address.to_string());
 }
 
@@ -449,4 +449,61 @@ async fn https_is_verified_and_not_left() {
     trusting.allow_plain_be = true;
     assert_eq!(load(&DorisClient::new(trusting).unwrap()).await.unwrap().txn_id, Some(7));
     assert_eq!(plain.requests().len(), 1);
+}
+
+/// Every call gets every form of reply, each with the password in it.
+#[tokio::test]
+async fn no_reply_reveals_the_password() {
+    let text = format!("{PASSWORD} p%40ss%3A%25%2F%C3%A9%20hunter2 http://root:p%40ss:%25%2F%C3%A9+hunter2@:0/api");
+    let failure = |message: &str| failed(&format!("{message} {text}"));
+    let replies = [
+        failure("new"),
+        failure("alive replica num 0"),
+        failure("Access denied"),
+        ok(&loaded(7, "Fail", &format!(r#""FirstErrorMsg": "{text}","#), "too many filtered rows", 0)),
+        ok(&loaded(7, &text, "", &text, 0)),
+        ok(&format!(r#"{{"status":"FAILED","msg":"{text}"}}"#)),
+        ok(&format!(r#"{{"status":"FAILED","msg":"already aborted: {text}"}}"#)),
+        ok(&format!(r#"{{"msg":"Error","code":1,"data":"{text}"}}"#)),
+        ok(&format!(r#"{{"msg":"Unauthorized","code":"401","data":"{}"}}"#, text.replace('é', "\\u00e9"))),
+        ok(&format!("<html>{text}</html>")),
+        Act::Reply(http("502 Bad Gateway", "", &text)),
+        Act::Reply(http("404 Not Found", "", &text)),
+    ];
+    for (reply, is_backend) in replies.iter().flat_map(|reply| [(reply, false), (reply, true)]) {
+        let script = reply.clone();
+        let server = Server::start(move |_, _| script.clone()).await;
+        let mut options = options(&server);
+        options.be.extend(is_backend.then(|| server.url()));
+        options.give_up = Duration::ZERO;
+        let client = DorisClient::new(options).unwrap();
+        let said = [
+            load(&client).await.map(|loaded| format!("{loaded:?}")),
+            client.commit("ods", 7).await.map(|outcome| format!("{outcome:?}")),
+            client.abort("ods", 7).await.map(|outcome| format!("{outcome:?}")),
+            client.label_status("ods", label()).await.map(|status| format!("{status:?}")),
+            client.backends().await.map(|backends| format!("{backends:?}")),
+        ];
+        let said = said.map(|result| result.unwrap_or_else(|error| everything(&error))).join("\n");
+        assert_no_secret(&said);
+        assert!(said.contains("***"), "{reply:?}: {said}");
+    }
+}
+
+#[tokio::test]
+async fn concurrent_lookups_each_find_the_fe_that_answers() {
+    let broken = Server::start(|_, _| ok(r#"{"msg":"Error","code":1,"data":"I/O error"}"#)).await;
+    let follower = Server::start(|_, _| ok(r#"{"msg":"success","code":"0","data":"VISIBLE","count":"0"}"#)).await;
+    let mut options = options(&broken);
+    options.fe.push(follower.url());
+    let client = DorisClient::new(options).unwrap();
+    let ask = || client.label_status("ods", label());
+    let states = tokio::join!(ask(), ask(), ask(), ask());
+    for state in <[_; 4]>::from(states) {
+        assert_eq!(state.unwrap(), millstream_doris_sink::txn::TxnStatus::Visible);
+    }
+    let asked = broken.requests().len();
+    ask().await.unwrap();
+    assert_eq!(broken.requests().len(), asked, "the next lookup begins with the FE that answered");
+    assert_eq!(follower.requests()[0].header("accept"), "*/*");
 }

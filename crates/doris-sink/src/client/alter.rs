@@ -413,6 +413,7 @@ impl DorisClient {
         let sql = format!(
             "SHOW ALTER TABLE COLUMN FROM {database} WHERE TableName = {table} ORDER BY CreateTime DESC LIMIT 1"
         );
-        Ok(Job::newest(&self.sql.query("looking up a schema change", &sql).await?))
+        let job = Job::newest(&self.sql.query("looking up a schema change", &sql).await?);
+        Ok(job.map(|job| Job { message: self.shown(self.sql.secrets.hide(&job.message), ""), ..job }))
     }
 }

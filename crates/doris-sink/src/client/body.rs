@@ -46,24 +46,24 @@ impl From<Vec<Bytes>> for LoadBody {
     }
 }
 
-/// The sequence number's key in lines of JSON as it was, and as it is: as many bytes.
-const KEYS: (&[u8; 25], &[u8; 25]) = (b"\"__DORIS_SEQUENCE_COL__\":", b"\"_ms_seq\"               :");
+/// Texts in lines of JSON, each with a replacement of the same length.
+pub(super) type Replacements = Vec<(String, String)>;
 
-/// Writes the key as it is. No other text looks like it: quotes inside of values are escaped.
-fn rename(text: &mut [u8]) {
-    let (was, is) = KEYS;
-    let mut at = 0_usize;
-    while let Some(found) = text.get_mut(at..at.saturating_add(was.len())) {
-        if found == was {
-            found.copy_from_slice(is);
+fn rename(text: &mut [u8], replacements: &Replacements) {
+    for (was, is) in replacements.iter().filter(|(was, is)| was.len() == is.len()) {
+        let mut at = 0_usize;
+        while let Some(found) = text.get_mut(at..at.saturating_add(was.len())) {
+            if found == was.as_bytes() {
+                found.copy_from_slice(is.as_bytes());
+            }
+            at = at.saturating_add(1);
         }
-        at = at.saturating_add(1);
     }
 }
 
-/// Lines of JSON whose sequence numbers have the key that they have now.
+/// Stored lines of JSON with other names for some members.
 #[derive(Debug)]
-struct Renamed(Arc<dyn Stored>);
+struct Renamed(Arc<dyn Stored>, Replacements);
 
 impl Stored for Renamed {
     fn size(&self) -> u64 {
@@ -72,13 +72,13 @@ impl Stored for Renamed {
 
     fn read_at(&self, at: u64, part: &mut [u8]) -> io::Result<()> {
         // What the part has of a key is seen together with the rest of it.
-        let margin = KEYS.0.len();
+        let margin = self.1.iter().map(|(was, _)| was.len()).max().unwrap_or(0);
         let before = margin.min(usize::try_from(at).unwrap_or(usize::MAX));
         let from = at.saturating_sub(u64::try_from(before).map_err(io::Error::other)?);
         let left = usize::try_from(self.0.size().saturating_sub(from)).unwrap_or(usize::MAX);
         let mut wide = vec![0; before.saturating_add(part.len()).saturating_add(margin).min(left)];
         self.0.read_at(from, &mut wide)?;
-        rename(&mut wide);
+        rename(&mut wide, &self.1);
         let inner = wide.get(before..before.saturating_add(part.len())).ok_or(io::ErrorKind::UnexpectedEof)?;
         part.copy_from_slice(inner);
         Ok(())
@@ -110,13 +110,19 @@ impl LoadBody {
 
     /// The same lines of JSON for the header [`renamed`](crate::columns::renamed).
     pub(super) fn renamed(&self) -> Self {
+        // No other text looks like this key: quotes inside of values are escaped.
+        self.replaced(vec![("\"__DORIS_SEQUENCE_COL__\":".to_owned(), "\"_ms_seq\"               :".to_owned())])
+    }
+
+    /// The same lines of JSON with other names for some members.
+    pub(super) fn replaced(&self, replacements: Replacements) -> Self {
         match self {
             Self::Memory(parts) => {
                 let mut text = parts.concat();
-                rename(&mut text);
+                rename(&mut text, &replacements);
                 Bytes::from(text).into()
             }
-            Self::Stored(stored) => Self::Stored(Arc::new(Renamed(Arc::clone(stored)))),
+            Self::Stored(stored) => Self::Stored(Arc::new(Renamed(Arc::clone(stored), replacements))),
         }
     }
 

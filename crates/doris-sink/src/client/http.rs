@@ -7,7 +7,7 @@ use std::io::Read as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{EXPECT, HOST, HeaderValue, LOCATION};
+use http::header::{ACCEPT, EXPECT, HOST, HeaderValue, LOCATION};
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use millstream_wire::{ByteStream, ClientCertificate, Dialer};
@@ -19,6 +19,7 @@ use super::endpoint::Endpoint;
 use super::pool::{Link, Pool};
 use crate::error::{Kind, SinkError, Source};
 use crate::response::{LoadStatus, parse_load};
+use crate::secrets::Secrets;
 
 /// Replies are small; more than this is cut off and an error.
 const REPLY_LIMIT: usize = 4 * 1024 * 1024;
@@ -61,7 +62,7 @@ impl fmt::Display for SendError {
     }
 }
 
-/// A whole reply.
+/// A whole reply. Its body is valid UTF-8, and has no credentials.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
@@ -90,6 +91,7 @@ pub(crate) struct Transport {
     pool: Pool,
     connect_timeout: Duration,
     tls: Arc<rustls::ClientConfig>,
+    secrets: Arc<Secrets>,
 }
 
 impl fmt::Debug for Transport {
@@ -105,6 +107,7 @@ pub(crate) struct Connected {
     /// It has carried a request before.
     reused: bool,
     endpoint: Endpoint,
+    secrets: Arc<Secrets>,
 }
 
 /// A PEM file of authorities, up to a limit: the path may name a device without an end.
@@ -116,7 +119,12 @@ pub(crate) fn read_authorities(path: &std::path::Path) -> std::io::Result<Vec<u8
 
 impl Transport {
     /// Believes the public CAs, or only those of `ca_pem`.
-    pub(crate) fn new(dialer: Dialer, connect_timeout: Duration, ca_pem: Option<&[u8]>) -> Result<Self, SinkError> {
+    pub(crate) fn new(
+        dialer: Dialer,
+        connect_timeout: Duration,
+        ca_pem: Option<&[u8]>,
+        secrets: Arc<Secrets>,
+    ) -> Result<Self, SinkError> {
         let mut roots = rustls::RootCertStore::empty();
         match ca_pem {
             None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
@@ -138,7 +146,7 @@ impl Transport {
             })?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        Ok(Self { dialer, pool: Pool::default(), connect_timeout, tls: Arc::new(config) })
+        Ok(Self { dialer, pool: Pool::default(), connect_timeout, tls: Arc::new(config), secrets })
     }
 
     /// Shows a certificate to servers that ask for one.
@@ -148,7 +156,13 @@ impl Transport {
 
     /// A connection that was kept, or a new one, TLS included.
     pub(crate) async fn connect(&self, endpoint: &Endpoint) -> Result<Connected, SendError> {
-        let connected = |link, reused| Connected { link, pool: self.pool.clone(), reused, endpoint: endpoint.clone() };
+        let connected = |link, reused| Connected {
+            link,
+            pool: self.pool.clone(),
+            reused,
+            endpoint: endpoint.clone(),
+            secrets: Arc::clone(&self.secrets),
+        };
         if let Some(link) = self.pool.take(endpoint) {
             return Ok(connected(link, true));
         }
@@ -209,7 +223,7 @@ impl Connected {
         body: LoadBody,
         timeout: Duration,
     ) -> Result<Reply, SendError> {
-        let Self { link, pool, endpoint, .. } = self;
+        let Self { link, pool, endpoint, secrets, .. } = self;
         let has_body = body.size() > 0 || headers.contains_key(EXPECT);
         let failed =
             |reached: bool, source: Source| SendError { reached, what: format!("{method} to {endpoint}"), source };
@@ -217,12 +231,15 @@ impl Connected {
         if let Ok(host) = HeaderValue::from_str(&endpoint.authority()) {
             headers.insert(HOST, host);
         }
+        // Without it, a follower forwards the master's numbers as strings.
+        headers.insert(ACCEPT, HeaderValue::from_static("*/*"));
         if let Some(all) = request.headers_mut() {
             *all = headers;
         }
         let request = request.body(body.parts()).map_err(|source| failed(false, Box::new(source)))?;
         let source = match tokio::time::timeout(timeout, Box::pin(converse(link, request))).await {
             Ok(Ok((reply, link))) => {
+                let reply = Reply { body: secrets.hide_in_body(&reply.body), ..reply };
                 let is_loaded = || {
                     parse_load(reply.status.as_u16(), &reply.body).is_ok_and(|load| load.status == LoadStatus::Success)
                 };

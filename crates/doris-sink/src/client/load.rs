@@ -13,14 +13,16 @@ use super::endpoint::{Endpoint, follow};
 use super::http::{Connected, Reply, SendError};
 use crate::classify::{
     AbortOutcome, CommitOutcome, FatalCause, LoadOutcome, classify_abort, classify_commit, classify_load,
-    classify_no_redirect, is_plain_refusal, refuses_parts,
+    classify_no_redirect, refuses_parts,
 };
 use crate::cluster::Cluster;
 use crate::columns::renamed;
 use crate::encode::Format;
 use crate::error::{Kind, SinkError};
 use crate::label::Label;
-use crate::request::{GroupCommit, LoadRequest, TwoPhase, TxnOperation, TxnRef, txn_headers, txn_path};
+use crate::request::{
+    GroupCommit, LoadRequest, TwoPhase, TxnOperation, TxnRef, backend_txn_path, txn_headers, txn_path,
+};
 use crate::response::{Message, excerpt, parse_load, parse_txn};
 use crate::retry::Backoff;
 use crate::rights;
@@ -28,9 +30,6 @@ use crate::txn::{Failure, Limits, LoadMachine, Step, TxnFact};
 
 /// Redirects followed in a row.
 pub(super) const MAX_HOPS: usize = 5;
-
-/// How often a commit or abort is tried again that is refused with a text that says of nothing that passes: half a minute.
-const MAX_REFUSALS: u32 = 10;
 
 /// One load: its destination, label and body. The body must be the same on every attempt.
 #[derive(Clone, Debug)]
@@ -158,6 +157,9 @@ impl DorisClient {
             },
             ..*load
         };
+        let respelled = self.respelled(load, style.format).await?;
+        let respelled = respelled.as_ref().map(|(columns, body)| Load { columns, body: body.clone(), ..*load });
+        let load = respelled.as_ref().unwrap_or(load);
         let limits = Limits {
             retry_base: self.options.retry_base,
             retry_cap: self.options.retry_cap,
@@ -238,17 +240,16 @@ impl DorisClient {
             timeout: self.load_timeout(load),
         };
         let bad_header = |_| {
-            SinkError::config(format!(
-                "a column name of {}.{} cannot be sent in an HTTP header",
-                load.database, load.table
-            ))
+            let what = format!("loading into {}.{}", load.database, load.table);
+            let text = "a column name cannot be sent in an HTTP header".to_owned();
+            SinkError::new(Kind::Refused { what, cause: FatalCause::ColumnNames, text })
         };
-        let path = request.path();
+        let (path, frontend) = (request.path(), self.frontend()?);
         let mut route = match self.configured_backend() {
             Some(backend) => Route::To(backend.clone(), path.clone()),
             None => {
                 let headers = self.in_group(request.frontend_headers(&self.credentials).map_err(bad_header)?);
-                self.route(self.frontend()?, &path, &headers).await
+                self.route(frontend, &path, &headers).await
             }
         };
         // The BE's own redirects are followed with the body; what they lead to counts as BEs.
@@ -257,12 +258,12 @@ impl DorisClient {
                 Route::To(endpoint, target) => (endpoint, target),
                 Route::Outcome(outcome) => {
                     *last = note(&outcome);
-                    self.next_frontend();
+                    self.leave_frontend(frontend);
                     return Ok(machine.on_outcome(outcome));
                 }
                 Route::Transport(error) => {
                     *last = error.to_string();
-                    self.next_frontend();
+                    self.leave_frontend(frontend);
                     return Ok(machine.on_transport(false));
                 }
             };
@@ -383,7 +384,7 @@ impl DorisClient {
     }
 
     /// A message about a load, as far as it may be shown.
-    fn shown(&self, message: String, page: &str) -> String {
+    pub(super) fn shown(&self, message: String, page: &str) -> String {
         if self.quotes_rows { message } else { crate::redact::without_rows(&message, page) }
     }
 
@@ -428,10 +429,13 @@ impl DorisClient {
         };
         let headers = self.in_group(txn_headers(&self.credentials, operation, txn));
         let mut endpoint = self.configured_backend().map_or_else(|| self.frontend(), Ok)?.clone();
-        let mut target = txn_path(database);
+        let path = txn_path(database);
+        let mut target = path.clone();
         for _ in 0..MAX_HOPS {
+            let query = target.strip_prefix(&path).filter(|_| !self.frontends.contains(&endpoint));
+            let sent = query.map_or_else(|| target.clone(), |query| backend_txn_path(database) + query);
             let asked =
-                self.transport.request(&endpoint, Method::PUT, &target, headers.clone(), self.options.reply_timeout);
+                self.transport.request(&endpoint, Method::PUT, &sent, headers.clone(), self.options.reply_timeout);
             let reply = match asked.await {
                 Ok(reply) => reply,
                 Err(error) => return Ok(Err(error)),
@@ -456,32 +460,20 @@ impl DorisClient {
         let mut backoff = Backoff::new(self.options.retry_base, self.options.retry_cap);
         let mut rng = self.rng();
         let started = Instant::now();
-        let mut refusals = 0_u32;
         loop {
             self.fence_holds().await?;
-            let text = match self.operate_once(database, operation, txn).await? {
-                Ok(reply) => {
-                    let plain = is_plain_refusal(parse_txn(reply.status.as_u16(), &reply.body));
-                    match decide(reply) {
-                        Ok(done) => return Ok(done),
-                        Err(text) => {
-                            refusals = if plain { refusals.saturating_add(1) } else { 0 };
-                            text
-                        }
-                    }
-                }
+            let frontend = self.frontend()?;
+            let text = match self.operate_once(database, operation, txn).await?.map(&decide) {
+                Ok(Ok(done)) => return Ok(done),
+                Ok(Err(text)) => self.shown(text, ""),
                 Err(error) => error.to_string(),
             };
-            if refusals >= MAX_REFUSALS {
-                let what = request_name(operation, txn, database);
-                return Err(SinkError::new(Kind::Refused { what, cause: FatalCause::Unknown, text }));
-            }
             let wait = backoff.next(&mut rng);
             if started.elapsed().saturating_add(wait) > self.options.give_up {
                 let what = request_name(operation, txn, database);
                 return Err(SinkError::new(Kind::GaveUp { what, text }));
             }
-            self.next_frontend();
+            self.leave_frontend(frontend);
             tracing::debug!(database, ?operation, ?txn, reason = %text, ?wait, "retrying the commit or abort");
             tell(&text);
             sleep(wait).await;
@@ -521,6 +513,7 @@ impl DorisClient {
                 let text = self.with_grant(cause, message.to_string(), database);
                 Err(SinkError::new(Kind::Refused { what, cause, text }))
             }
+            CommitOutcome::Aborted { message } => Ok(CommitOutcome::Aborted { message: self.shown(message, "") }),
             other => Ok(other),
         }
     }

@@ -15,6 +15,7 @@ mod pool;
 mod probe;
 mod proof;
 mod replace;
+mod spelling;
 mod sql;
 mod state;
 mod stored_names;
@@ -34,6 +35,7 @@ pub use load::{Load, LoadStyle, Loaded};
 pub use marks::{Numbers, mark_columns};
 pub use names::NameSum;
 pub use options::ClientOptions;
+pub(crate) use pool::IDLE;
 pub use probe::Probe;
 pub use proof::Right;
 pub use transaction::{Begun, POSITIONS, PositionRow, SqlCommit, SqlTransaction, StagedRows};
@@ -70,6 +72,7 @@ pub struct DorisClient {
     unlisted: AtomicBool,
     /// The last loads, each with its transaction.
     seen: Mutex<VecDeque<(u64, Label)>>,
+    spellings: spelling::Spellings,
     fence: Option<Arc<dyn Fence>>,
     stored_names: stored_names::StoredNames,
 }
@@ -114,7 +117,12 @@ impl DorisClient {
             None => None,
         };
         let sql = sql::SqlPort::new(&options)?;
-        let transport = http::Transport::new(options.dialer.clone(), options.connect_timeout, ca.as_deref())?;
+        let transport = http::Transport::new(
+            options.dialer.clone(),
+            options.connect_timeout,
+            ca.as_deref(),
+            Arc::clone(&sql.secrets),
+        )?;
         let rng = options.seed.map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed);
         Ok(Self {
             credentials: Credentials::new(&options.user, &options.password),
@@ -132,6 +140,7 @@ impl DorisClient {
             whole_names: AtomicBool::new(false),
             unlisted: AtomicBool::new(false),
             seen: Mutex::default(),
+            spellings: spelling::Spellings::default(),
             fence: None,
             stored_names: stored_names::StoredNames::default(),
         })
@@ -197,13 +206,15 @@ impl DorisClient {
         self.rng.lock().map_or_else(|poisoned| poisoned.into_inner().fork(), |mut rng| rng.fork())
     }
 
-    /// The FE to ask now; the next one after [`next_frontend`](Self::next_frontend).
+    /// The FE to ask now; the next one after [`leave_frontend`](Self::leave_frontend).
     fn frontend(&self) -> Result<&Endpoint, SinkError> {
         pick(&self.frontends, self.frontend.load(Ordering::Relaxed)).ok_or_else(|| SinkError::config("no FE"))
     }
 
-    fn next_frontend(&self) {
-        self.frontend.fetch_add(1, Ordering::Relaxed);
+    /// Continues with the FE after `failed`. Calls that fail concurrently on one FE advance by only one.
+    fn leave_frontend(&self, failed: &Endpoint) {
+        let next = |now: usize| (pick(&self.frontends, now) == Some(failed)).then(|| now.wrapping_add(1));
+        self.frontend.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok();
     }
 
     /// The next of the BEs that are configured, if any.

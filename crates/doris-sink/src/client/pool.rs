@@ -15,8 +15,9 @@ use super::endpoint::Endpoint;
 
 /// Idle connections that are kept, of all servers.
 const KEPT: usize = 64;
-/// For how long. Servers and proxies close idle connections after 30 s or more, and one that is about to be closed would lose its request.
-const IDLE: Duration = Duration::from_secs(15);
+/// For how long, also on the SQL port. Servers and proxies close idle connections after 30 s or more, and load balancers forget them
+/// without a reset, so that a request would wait for its timeout.
+pub(crate) const IDLE: Duration = Duration::from_secs(15);
 
 type Io = TokioIo<Box<dyn ByteStream>>;
 

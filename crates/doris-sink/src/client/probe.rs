@@ -30,7 +30,7 @@ impl DorisClient {
         let frontend = self.frontend()?;
         let found = self.backends_of(frontend).await;
         if found.is_err() {
-            self.next_frontend();
+            self.leave_frontend(frontend);
         }
         found
     }
@@ -58,7 +58,7 @@ impl DorisClient {
                 Err(SinkError::new(Kind::GaveUp { what: what(), text: format!("HTTP {status}") }))
             }
             Err(NoReply::Frontend { message, .. }) => {
-                Err(SinkError::new(Kind::Unexpected { what: what(), text: message.to_string() }))
+                Err(SinkError::new(Kind::GaveUp { what: what(), text: message.to_string() }))
             }
             Err(_) => Err(SinkError::config(format!(
                 "{frontend} returned HTTP {} and does not appear to be an FE; set sink.fe to the FE's http_port \

@@ -2,19 +2,22 @@
 //! parsers for Doris' output.
 
 use core::time::Duration;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use millstream_wire::{ConnectOptions, Connection, Error, ResultSet};
+use tokio::time::Instant;
 
 use super::endpoint::split_host_port;
-use super::{ClientOptions, SQL_PORT};
+use super::{ClientOptions, IDLE, SQL_PORT};
 use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
 use crate::response::Message;
 use crate::rights;
+use crate::secrets::Secrets;
 use crate::table::{ExistingColumn, ExistingTable, FoundTable, Model, Partitions, quote_name};
 use crate::txn::{TxnRow, TxnStatus};
+use crate::words::OwnWords;
 
 /// The longest a statement may keep silent.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -35,8 +38,10 @@ pub(crate) struct SqlPort {
     others: Vec<(String, ConnectOptions)>,
     /// Which of all is asked; 0 is the first.
     current: AtomicUsize,
-    session: tokio::sync::Mutex<Option<Connection>>,
+    /// With the time of its last statement.
+    session: tokio::sync::Mutex<Option<(Connection, Instant)>>,
     user: String,
+    pub(super) secrets: Arc<Secrets>,
     /// Chosen in each session.
     pub(crate) compute_group: Option<String>,
     /// What the FE of the session says of its version, once it was asked: `None` inside if it tells nothing.
@@ -44,7 +49,7 @@ pub(crate) struct SqlPort {
 }
 
 /// Parts of refusals that pass.
-const PASSING: [&str; 9] = [
+const PASSING: [&str; 15] = [
     "not master",
     "not_master",
     "lock timeout",
@@ -54,19 +59,35 @@ const PASSING: [&str; 9] = [
     "no available backend",
     "scannode backend available",
     "no queryable replica",
+    "forward to master",
+    "master client",
+    "ttransportexception",
+    "exceed limit usage",
+    "mem_limit_exceeded",
+    "mem_alloc_failed",
 ];
 
 /// What a statement came to.
 pub(crate) type SqlResult<T> = Result<T, SinkError>;
 
 fn is_missing(error: &Error) -> bool {
-    error.server_error().filter(|error| !rights::is_denied(&error.message)).is_some_and(|error| {
-        let text = error.message.to_lowercase();
-        matches!(error.code, 1049 | 1051 | 1109 | 1146)
-            || ["unknown table", "unknown database", "doesn't exist", "does not exist", "not exist", "no such"]
-                .iter()
-                .any(|part| text.contains(part))
-    })
+    let error = error.server_error().filter(|error| !rights::is_denied(&error.message));
+    error.is_some_and(|error| matches!(error.code, 1049 | 1051 | 1109 | 1146) || says_missing(&error.message))
+}
+
+/// Whether a message says that what a statement names does not exist. A part of a table's storage that is missing does not count.
+fn says_missing(message: &str) -> bool {
+    const MISSING: [&str; 7] = [
+        "unknown table",
+        "unknown database",
+        "unknown databases",
+        "doesn't exist",
+        "not exist",
+        "not exists",
+        "no such",
+    ];
+    let words = OwnWords::of(&Message::parse(message));
+    words.has_any(&MISSING) && !words.has_any(&["tablet", "tablet_id", "replica", "rowset", "file", "backend"])
 }
 
 impl SqlPort {
@@ -99,6 +120,7 @@ impl SqlPort {
             current: AtomicUsize::new(0),
             session: tokio::sync::Mutex::new(None),
             user: options.user.clone(),
+            secrets: Arc::new(Secrets::new(&options.user, &options.password)),
             compute_group: None,
             version: Mutex::default(),
         })
@@ -163,25 +185,27 @@ impl SqlPort {
             if source.is_auth() || source.is_access_denied() || rights::is_denied(&text) {
                 let grant = rights::grant(&text, &self.user, database_of(sql));
                 let grant = grant.map(|grant| format!("; {grant}")).unwrap_or_default();
-                return refused(FatalCause::Auth, format!("{text}{grant}"));
+                return refused(FatalCause::Auth, self.secrets.hide(&text) + &grant);
             }
             if lower.contains("not supported in cloud mode") {
-                return refused(FatalCause::TransactionUnsupported, text);
+                return refused(FatalCause::TransactionUnsupported, self.secrets.hide(&text));
             }
             passes = PASSING.iter().any(|part| lower.contains(part));
         }
         let retryable = passes || source.is_retryable() || source.is_transport();
-        SinkError::new(Kind::Sql { what, retryable, source: Box::new(source) })
+        SinkError::new(Kind::Sql { what, retryable, source: self.secrets.hide_in_error(source) })
     }
 
     /// Runs a statement. A session that was found broken is replaced once, so every statement sent here may be run twice.
     async fn run(&self, sql: &str) -> Result<ResultSet, Error> {
         let mut guard = self.session.lock().await;
         // Taken out while in use: a dropped call leaves no session in an unknown state behind.
-        if let Some(mut session) = guard.take().filter(Connection::is_usable) {
+        if let Some((mut session, _)) =
+            guard.take().filter(|(session, used)| session.is_usable() && used.elapsed() < IDLE)
+        {
             let result = session.query_all(sql).await;
             if session.is_usable() {
-                *guard = Some(session);
+                *guard = Some((session, Instant::now()));
                 return result;
             }
         }
@@ -190,7 +214,7 @@ impl SqlPort {
         self.forget();
         let result = session.query_all(sql).await;
         if session.is_usable() {
-            *guard = Some(session);
+            *guard = Some((session, Instant::now()));
         }
         result
     }
@@ -334,6 +358,18 @@ pub(crate) fn read_create_table(sql: &str, described: Vec<(ExistingColumn, bool)
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn missing_storage_is_not_a_missing_table() {
+        for text in
+            ["Unknown table 'file'", "Table [tablet] does not exist in database [d]", "unknown databases, dbName=d"]
+        {
+            assert!(says_missing(text), "{text}");
+        }
+        for text in ["unknown tablet 7", "tablet 7 does not exist", "[IO_ERROR]a.dat: No such file or directory"] {
+            assert!(!says_missing(text), "{text}");
+        }
+    }
 
     #[test]
     fn literals_are_quoted() {

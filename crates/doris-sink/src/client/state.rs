@@ -13,9 +13,9 @@ use std::sync::atomic::Ordering;
 use http::Method;
 use tokio::time::{Instant, sleep};
 
-use super::DorisClient;
 use super::load::MAX_HOPS;
 use super::sql::{literal, txn_rows};
+use super::{DorisClient, Endpoint};
 use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
 use crate::label::Label;
@@ -146,8 +146,10 @@ impl DorisClient {
         let what = || format!("looking up the label {label} in {database}");
         let path = load_state_path(database, label);
         let mut failed = SinkError::config("no FE");
-        for _ in &self.frontends {
-            match self.ask_frontends(&path).await {
+        // Each lookup asks every FE once, whatever concurrent lookups do.
+        let first = self.frontend()?;
+        for frontend in self.frontends.iter().cycle().skip_while(|fe| *fe != first).take(self.frontends.len()) {
+            match self.ask_frontend(frontend, &path).await {
                 Ok((status, body)) => {
                     let refused = |cause, text| Err(SinkError::new(Kind::Refused { what: what(), cause, text }));
                     failed = match parse_frontend(status, &body) {
@@ -164,19 +166,19 @@ impl DorisClient {
                         {
                             return Ok(TxnStatus::Unknown);
                         }
-                        Err(other) => SinkError::new(Kind::GaveUp { what: what(), text: format!("{other:?}") }),
+                        Err(other) => SinkError::new(Kind::GaveUp { what: what(), text: other.to_string() }),
                     };
                 }
                 Err(error) => failed = error,
             }
-            self.next_frontend();
+            self.leave_frontend(frontend);
         }
         Err(failed)
     }
 
-    /// A GET of the current FE, which may send it on to the master.
-    async fn ask_frontends(&self, path: &str) -> Result<(u16, bytes::Bytes), SinkError> {
-        let (mut endpoint, mut target) = (self.frontend()?.clone(), path.to_owned());
+    /// A GET of an FE, which may redirect it to the master.
+    async fn ask_frontend(&self, frontend: &Endpoint, path: &str) -> Result<(u16, bytes::Bytes), SinkError> {
+        let (mut endpoint, mut target) = (frontend.clone(), path.to_owned());
         for _ in 0..MAX_HOPS {
             let headers = self.credentials.headers();
             let asked = self.transport.request(&endpoint, Method::GET, &target, headers, self.options.reply_timeout);

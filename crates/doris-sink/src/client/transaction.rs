@@ -5,6 +5,7 @@
 //! these changes or none.
 
 use core::time::Duration;
+use std::sync::Arc;
 
 use millstream_wire::{Connection, Error};
 
@@ -14,6 +15,7 @@ use super::sql::{described, literal};
 use crate::classify::{FatalCause, StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
 use crate::label::Label;
+use crate::secrets::Secrets;
 use crate::table::{APPEND_SEQ, DELETE_SIGN, Mode, SEQUENCE_COL, STAGED_DELETE, TargetTable, quote_name};
 
 /// The name of the position table. It records the database's visible epoch for each pipeline that uses multi-table
@@ -82,6 +84,7 @@ pub struct SqlTransaction {
     database: String,
     label: Label,
     txn_id: Option<u64>,
+    secrets: Arc<Secrets>,
 }
 
 /// The id in the remark of an answer: `{'label':'…', 'status':'PREPARE', 'txnId':'10013'}`.
@@ -128,23 +131,23 @@ fn insert_position(database: &str, positions: &str, row: &PositionRow<'_>, last:
     )
 }
 
-fn refused(what: String, error: Error, retry: impl FnOnce(&str, Error) -> SinkError) -> SinkError {
-    let refusal = error.server_error().map(|e| classify_statement(&e.message));
-    match refusal {
-        Some(StatementRefusal::Fatal { cause, message }) => {
-            SinkError::new(Kind::Refused { what, cause, text: message.to_string() })
-        }
-        Some(_) => SinkError::new(Kind::Sql { what, retryable: true, source: Box::new(error) }),
-        None => retry(&what, error),
-    }
-}
-
-/// A session that broke: the transaction may be tried again.
-fn broken(what: &str, error: Error) -> SinkError {
-    SinkError::new(Kind::Sql { what: what.to_owned(), retryable: true, source: Box::new(error) })
+/// A session that broke, or a temporary error: the transaction may be tried again.
+fn broken(secrets: &Secrets, what: String, error: Error) -> SinkError {
+    SinkError::new(Kind::Sql { what, retryable: true, source: secrets.hide_in_error(error) })
 }
 
 impl DorisClient {
+    /// The error of a statement in a transaction.
+    fn statement_failed(&self, what: String, error: Error) -> SinkError {
+        match error.server_error().map(|e| classify_statement(&e.message)) {
+            Some(StatementRefusal::Fatal { cause, message }) => {
+                let text = self.shown(self.sql.secrets.hide(&message.to_string()), "");
+                SinkError::new(Kind::Refused { what, cause, text })
+            }
+            _ => broken(&self.sql.secrets, what, error),
+        }
+    }
+
     /// Starts a transaction with `label` in `database` and writes its row to [`POSITIONS`]. `last` must be the staged
     /// rows at the end of the epoch. The position row records their highest sequence number.
     ///
@@ -171,16 +174,22 @@ impl DorisClient {
             format!("BEGIN WITH LABEL {label}"),
         ];
         for statement in begin {
-            session.execute(&statement).await.map_err(|e| refused(what(), e, |what, e| self.sql.error(what, e)))?;
+            session.execute(&statement).await.map_err(|e| self.statement_failed(what(), e))?;
         }
         match session.execute(&insert_position(database, &self.positions, &row, last)).await {
             Ok(ok) => {
                 let txn_id = txn_id(&ok.info);
-                Ok(Begun::Open(SqlTransaction { session, database: database.to_owned(), label, txn_id }))
+                Ok(Begun::Open(SqlTransaction {
+                    session,
+                    database: database.to_owned(),
+                    label,
+                    txn_id,
+                    secrets: Arc::clone(&self.sql.secrets),
+                }))
             }
             Err(e) => match e.server_error().map(|e| classify_statement(&e.message)) {
                 Some(StatementRefusal::Taken { txn_id }) => Ok(Begun::Taken { txn_id }),
-                _ => Err(refused(what(), e, broken)),
+                _ => Err(self.statement_failed(what(), e)),
             },
         }
     }
@@ -261,7 +270,7 @@ impl SqlTransaction {
         let columns: Vec<String> = described(&staging).into_iter().map(|(column, _)| column.name).collect();
         match self.session.execute(&insert(&self.database, rows, &columns)).await {
             Ok(ok) => Ok(ok.affected_rows),
-            Err(e) => Err(refused(what, e, broken)),
+            Err(e) => Err(client.statement_failed(what, e)),
         }
     }
 
@@ -281,7 +290,7 @@ impl SqlTransaction {
             }
             Err(e) => match e.server_error().map(|e| classify_statement(&e.message)) {
                 Some(StatementRefusal::VisibleLater) => Ok(SqlCommit::VisibleLater),
-                _ => Err(broken(&what, e)),
+                _ => Err(broken(&self.secrets, what, e)),
             },
         }
     }
@@ -289,6 +298,7 @@ impl SqlTransaction {
     /// Rolls the transaction back. If the session was lost, Doris rolls it back automatically.
     pub async fn rollback(mut self) {
         if let Err(error) = self.session.execute("ROLLBACK").await {
+            let error = self.secrets.hide_in_error(error);
             tracing::debug!(label = %self.label, %error, "the rollback failed");
         }
         self.session.close().await;

@@ -4,11 +4,12 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use millstream_wire::Connection;
+use tokio::time::Instant;
 
 use super::dialect::printed;
 use super::line_hash::LoadSums;
 use super::{Dialect, Layout, RowHash, RowText, SinkKey, SinkRange, Sums};
-use crate::client::DorisClient;
+use crate::client::{DorisClient, IDLE};
 use crate::error::{Kind, SinkError};
 use crate::table::{APPEND_SEQ, SEQUENCE_COL, TargetTable, quote_name};
 use crate::types::DorisType;
@@ -55,7 +56,8 @@ pub struct LoadedRows {
 #[derive(Debug)]
 pub struct Session {
     client: Arc<DorisClient>,
-    connection: Option<Connection>,
+    /// With the time of its last statement.
+    connection: Option<(Connection, Instant)>,
     /// Asked once for each connection: the cluster may have been upgraded.
     dialect: Option<Dialect>,
 }
@@ -93,7 +95,8 @@ impl Session {
 
     /// A connection whose front end has replayed what the master has.
     async fn synced(&mut self) -> Result<Connection, SinkError> {
-        if let Some(mut connection) = self.connection.take()
+        if let Some((mut connection, used)) = self.connection.take()
+            && used.elapsed() < IDLE
             && connection.execute("SYNC").await.is_ok()
         {
             return Ok(connection);
@@ -125,7 +128,7 @@ impl Session {
             all.push(read(&fields).ok_or_else(unreadable)?);
         }
         drop(rows);
-        self.connection = Some(connection);
+        self.connection = Some((connection, Instant::now()));
         Ok(all)
     }
 

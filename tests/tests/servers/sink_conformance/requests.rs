@@ -144,7 +144,8 @@ async fn t04_the_back_end_gets_every_header() {
             headers
         };
         let headers = of(&back[0]);
-        assert_eq!(of(&front[0]), headers);
+        let for_front: Vec<_> = headers.iter().filter(|(name, _)| name != "columns").cloned().collect();
+        assert_eq!(of(&front[0]), for_front);
         let value = |name: &str| headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str());
         for (name, want) in [
             ("format", Some("json")),
@@ -170,8 +171,8 @@ async fn t04_the_back_end_gets_every_header() {
     let (front, back) = bed.loads();
     for request in front.iter().chain(&back) {
         assert_eq!(request.header("function_column.sequence_col"), Some("_ms_seq"));
-        assert_eq!(request.header("columns"), Some("`id`,`note`,`__DORIS_DELETE_SIGN__`,`_ms_seq`"));
     }
+    assert_eq!(back[0].header("columns"), Some("`id`,`note`,`__DORIS_DELETE_SIGN__`,`_ms_seq`"));
 }
 
 /// A front end that speaks TLS: what it sends on is the plain simulator's.

@@ -34,6 +34,11 @@ impl<B: Backend> Driver<'_, B> {
                 Matter::Mark => self.sink.is_owned(&changed)?,
                 Matter::Target(no) => {
                     let Some(target) = self.dispatcher.numbered(no) else { continue };
+                    if let (Some(client), Some(now)) = (&self.preparer.client, &changed.now)
+                        && client.has_misspelled(&target.database, &target.table, now)
+                    {
+                        return Err(RunError::away(format!("{}: a column name was changed in Doris", target.name())));
+                    }
                     match wrong(target, changed.now.as_ref(), self.sink.shows_at_once()) {
                         Some(reason) => self.fail(no, StopReason::TargetChanged, reason)?,
                         None => self.sink.expect(&changed),

@@ -32,6 +32,9 @@ impl<B: Backend> Lifecycle<'_, B> {
             self.background.steps.remove(no);
         }
         let table = destination.loads_into().to_owned();
+        if let Some(client) = &self.preparer.client {
+            client.forget_columns(&destination.name.database, &table);
+        }
         self.dispatcher.outputs_mut().set_gate(index, gate, &table);
         Ok(())
     }

@@ -1,0 +1,87 @@
+//! Spells the column names of a partial update as the Doris table has them.
+//!
+//! Doris ignores case in a load of whole rows, but not in a partial update: a column in another case silently keeps its old value.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::body::{LoadBody, Replacements};
+use super::catalog::name;
+use super::sql::described;
+use super::{DorisClient, Load};
+use crate::columns::plain_names;
+use crate::encode::{Format, push_json_string};
+use crate::error::SinkError;
+use crate::table::{ExistingTable, quote_name};
+
+/// The column names of tables that have received partial updates, by the table's quoted name.
+#[derive(Debug, Default)]
+pub(super) struct Spellings(Mutex<HashMap<String, Arc<[String]>>>);
+
+impl Spellings {
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, Arc<[String]>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The name among `names` that differs from `name` only in case.
+fn other_case<'n>(name: &str, mut names: impl Iterator<Item = &'n String>) -> Option<&'n String> {
+    names.find(|other| other.eq_ignore_ascii_case(name)).filter(|other| *other != name)
+}
+
+/// The beginning of a member, after `before`. No value contains this, because quotes in values are escaped.
+fn member(before: u8, name: &str) -> String {
+    let mut text = vec![before];
+    push_json_string(&mut text, name);
+    text.push(b':');
+    String::from_utf8_lossy(&text).into_owned()
+}
+
+impl DorisClient {
+    /// The `columns` header and the body of a partial update in the table's spelling, if that is different.
+    pub(super) async fn respelled(
+        &self,
+        load: &Load<'_>,
+        format: Format,
+    ) -> Result<Option<(String, LoadBody)>, SinkError> {
+        let Some(mut columns) = load.partial.then(|| plain_names(load.columns)).flatten() else { return Ok(None) };
+        let spelling = self.spelling(name(load.database, load.table)).await?;
+        let mut members = Replacements::new();
+        for column in &mut columns {
+            if let Some(spelled) = other_case(column, spelling.iter()) {
+                members.extend([b'{', b','].map(|before| (member(before, column), member(before, spelled))));
+                column.clone_from(spelled);
+            }
+        }
+        if members.is_empty() {
+            return Ok(None);
+        }
+        let header = columns.iter().map(|column| quote_name(column)).collect::<Vec<_>>().join(",");
+        Ok(Some((header, if format == Format::Json { load.body.replaced(members) } else { load.body.clone() })))
+    }
+
+    async fn spelling(&self, table: String) -> Result<Arc<[String]>, SinkError> {
+        if let Some(known) = self.spellings.lock().get(&table) {
+            return Ok(Arc::clone(known));
+        }
+        self.catch_up().await?;
+        let found = self.sql.query_if_there("describing a table", &format!("DESC {table}")).await;
+        let Some(found) = found.map_err(SinkError::into_retryable)? else { return Ok(Arc::default()) };
+        let names: Arc<[String]> = described(&found).into_iter().map(|(column, _)| column.name).collect();
+        self.spellings.lock().insert(table, Arc::clone(&names));
+        Ok(names)
+    }
+
+    /// Call this after a table was altered or replaced. Its column names are then read again before its next partial update.
+    pub fn forget_columns(&self, database: &str, table: &str) {
+        self.spellings.lock().remove(&name(database, table));
+    }
+
+    /// Whether partial updates were sent with a column name that the table `now` has in another case. Doris ignored those values.
+    #[must_use]
+    pub fn has_misspelled(&self, database: &str, table: &str, now: &ExistingTable) -> bool {
+        let names = || now.columns.iter().map(|column| &column.name);
+        let known = self.spellings.lock().get(&name(database, table)).cloned();
+        known.is_some_and(|known| known.iter().any(|column| other_case(column, names()).is_some()))
+    }
+}

@@ -1,0 +1,90 @@
+//! Finds Doris' own words in a message. Quoted rows and the names of tables and columns are the user's, and may contain anything.
+
+use crate::redact::before_rows;
+use crate::response::Message;
+
+/// A message's status code and text in lower case, without quoted rows and names.
+#[derive(Debug)]
+pub(crate) struct OwnWords(String);
+
+fn is_word_char(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
+}
+
+/// What stands before a name that is not quoted, in lower case.
+const BEFORE_NAMES: [&str; 6] = ["name=", "column=", "column: ", "database=", "missing: ", "label="];
+
+/// The length of the name with which `rest` begins, if it begins with one. `before` is the text in front of it.
+fn name_length(before: &str, rest: &str) -> Option<usize> {
+    let enclosed = |close: char| rest.get(1..)?.find(close)?.checked_add(2);
+    match rest.chars().next()? {
+        '`' => enclosed('`'),
+        '\'' if !before.ends_with(is_word_char) => enclosed('\''),
+        '(' if before.ends_with('=') => enclosed(')'),
+        // Status codes, such as `[E-235]` and `[CANCELLED]`, stay.
+        '[' => enclosed(']').filter(|end| rest.get(..*end).is_some_and(|inside| inside.contains(char::is_lowercase))),
+        _ if BEFORE_NAMES.iter().any(|words| before.ends_with(words)) => {
+            Some(rest.find([',', ' ']).unwrap_or(rest.len()))
+        }
+        _ => None,
+    }
+    .filter(|length| *length > 0)
+}
+
+impl OwnWords {
+    pub(crate) fn of(message: &Message) -> Self {
+        let mut own = format!("{} ", message.code.as_deref().unwrap_or_default()).to_lowercase();
+        let mut rest = before_rows(&message.text);
+        while let Some(first) = rest.chars().next() {
+            let name = name_length(&own, rest);
+            own.push(if name.is_some() { '…' } else { first.to_ascii_lowercase() });
+            rest = rest.get(name.unwrap_or_else(|| first.len_utf8())..).unwrap_or_default();
+        }
+        Self(own)
+    }
+
+    /// Whether it contains `phrase` as whole words. Anything may stand where the phrase has ` … `.
+    pub(crate) fn has(&self, phrase: &str) -> bool {
+        phrase.split(" … ").try_fold(self.0.as_str(), behind).is_some()
+    }
+
+    pub(crate) fn has_any(&self, phrases: &[&str]) -> bool {
+        phrases.iter().any(|phrase| self.has(phrase))
+    }
+}
+
+/// The text after the first place where `words` stand as whole words.
+fn behind<'t>(text: &'t str, words: &str) -> Option<&'t str> {
+    text.match_indices(words).find_map(|(at, _)| {
+        let (before, after) = (text.get(..at)?, text.get(at.checked_add(words.len())?..)?);
+        let is_joined = words.starts_with(is_word_char) && before.ends_with(is_word_char)
+            || words.ends_with(is_word_char) && after.starts_with(is_word_char);
+        (!is_joined).then_some(after)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_words_of_doris_are_found() {
+        for (text, phrase, found) in [
+            ("unknown table, tableName=t", "unknown table", true),
+            ("unknown tablet to append data", "unknown table", false),
+            ("table user_quota is busy", "quota", false),
+            ("failed, tableName=quota", "quota", false),
+            ("failed, tableList=(a, quota)", "quota", false),
+            ("Table [quota] is `quota` or 'quota'", "quota", false),
+            ("can't load: quota isn't enough", "quota", true),
+            ("Database[d] exceeds quota[1.0]", "quota", true),
+            ("[CANCELLED]cancelled: [E-235]failed", "[e-235]", true),
+            ("[TIMEOUT]x", "timeout", true),
+            ("Row with key=[a] quota]", "quota", false),
+            ("transaction [5] not found", "transaction … not found", true),
+            ("not found: transaction", "transaction … not found", false),
+        ] {
+            assert_eq!(OwnWords::of(&Message::parse(text)).has(phrase), found, "{text}");
+        }
+    }
+}
