@@ -174,6 +174,7 @@ sql = "{sql}"
 user = "{user}"
 password = "{password}"
 flush = {flush}
+{retry}
 {sink}
 [[route]]
 match = "*.*"
@@ -191,6 +192,8 @@ dir = "state"
             snapshot = self.snapshot,
             flush = self.flush,
             sink = self.sink,
+            // Unless a test asks for retries, a quarantine stays however slow the machine is.
+            retry = if self.sink.contains("retry_quarantined") { "" } else { "retry_quarantined = \"0s\"" },
             tables = tables.join(", "),
             fe = self.cluster.fe_url,
             sql = self.cluster.sql_addr,

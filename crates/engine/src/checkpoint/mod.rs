@@ -25,7 +25,7 @@ pub(crate) use change::{Altering, PendingChanges, Rebuild, Step};
 pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub use file::FileBackend;
 pub use memory::MemoryBackend;
-pub(crate) use notes::{LogPlace, TableNotes};
+pub(crate) use notes::{LogPlace, Retry, RetryPhase, TableNotes};
 pub(crate) use remark::Remark;
 pub(crate) use renewal::{DetachedTarget, Renewal, Request, Unfinished};
 pub use resync::{Again, restarted, with_interrupted};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use millstream_binlog::Column;
 use serde::{Deserialize, Serialize};
 
-use crate::delivery::{SourceOffset, TableMode};
+use crate::delivery::{SourceOffset, TableMode, TargetNo};
 use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, belongs_to};
@@ -55,6 +55,34 @@ pub(crate) struct TableNotes {
     /// The latest column renames as (old, new), oldest first. A rebuild needs those that the old table has missed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) renames: Vec<(String, String)>,
+    /// Targets that have been quarantined for a cause inside Doris.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) retries: Vec<Retry>,
+}
+
+/// The automatic retries of one target. Times are in Unix seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Retry {
+    pub(crate) target: TargetNo,
+    /// How many were started since the target was last healthy for a day.
+    pub(crate) attempts: u32,
+    pub(crate) phase: RetryPhase,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RetryPhase {
+    /// It was quarantined at `since`, after a failed attempt that took `spent` seconds.
+    Waiting {
+        since: u64,
+        spent: u64,
+    },
+    Rebuilding {
+        since: u64,
+    },
+    Recovered {
+        since: u64,
+    },
 }
 
 /// How many renames are remembered.

@@ -163,6 +163,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut of_sink = top.section(r, "sink");
     let mut pacing =
         Pacing { loads_per_minute: of_sink.integer(r, "loads_per_minute", 0, 10_000_000), ..Pacing::default() };
+    pacing.retry_quarantined = of_sink.duration(r, "retry_quarantined", Duration::ZERO, Duration::from_secs(86_400));
     let sink = sink(of_sink, r);
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();

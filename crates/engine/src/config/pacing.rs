@@ -1,5 +1,5 @@
 //! Reads the settings for how often tables are flushed: `interval` in `[[table]]` and `[[route]]`, and
-//! `sink.loads_per_minute`.
+//! `sink.loads_per_minute`. Also `sink.retry_quarantined`.
 
 use core::time::Duration;
 
@@ -10,6 +10,7 @@ use crate::config::{Config, NameCase, Pattern, Route};
 const MAX_INTERVAL: Duration = Duration::from_secs(1800);
 /// Doris' default of `label_num_threshold`: at this rate a database remembers a label for a minute.
 const LOADS_PER_MINUTE: usize = 2000;
+const RETRY_QUARANTINED: Duration = Duration::from_secs(60);
 
 /// As far as it was typed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,6 +18,7 @@ pub(crate) struct Pacing {
     pub(super) tables: Vec<(Pattern, Duration)>,
     pub(super) routes: Vec<(Route, Duration)>,
     pub(super) loads_per_minute: Option<i64>,
+    pub(super) retry_quarantined: Option<Duration>,
 }
 
 /// The key `interval` of a section.
@@ -50,6 +52,11 @@ impl Config {
             .map(|of| of.1)
             .chain(pacing.routes.iter().map(|of| of.1))
             .fold(self.sink.flush().interval, Ord::min)
+    }
+
+    /// The wait before the first automatic retry of a quarantined target; `None`: there is none.
+    pub(crate) fn retry_quarantined(&self) -> Option<Duration> {
+        Some(self.routes.added.pacing.retry_quarantined.unwrap_or(RETRY_QUARANTINED)).filter(|wait| !wait.is_zero())
     }
 
     /// Loads of one database from which on busy tables are loaded less often; 0: no limit.

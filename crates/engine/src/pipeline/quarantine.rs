@@ -48,11 +48,15 @@ impl FailedTargets {
 
     /// Quarantines a target, unless the run is to stop for it.
     pub(crate) fn add(&mut self, target: TargetNo, why: StopReason, reason: &str) -> Result<(), RunError> {
+        self.add_for(target, Failure { why, text: reason.to_owned(), cause: Cause::Destination })
+    }
+
+    /// The same for a cause that need not be inside Doris.
+    pub(crate) fn add_for(&mut self, target: TargetNo, failure: Failure) -> Result<(), RunError> {
         let committed = &|no| {
             let state = self.committed.get(&no).cloned().unwrap_or_default();
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.stream.clone())), ..state }
         };
-        let failure = Failure { why, text: reason.to_owned(), cause: Cause::Destination };
         let context = Context { now: unix_seconds(), committed, policy: &|_| SchemaPolicy::default() };
         // Nothing is attached yet, and the loop finds leftover tables in the state.
         for action in self.topology.apply(TableEvent::Failed(target, failure), &context)? {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use millstream_binlog::TableSchema;
 
-use super::event::{Context, Outcome, TableAction, TargetPlan};
+use super::event::{Cause, Context, Outcome, TableAction, TargetPlan};
 use super::failure::visible_up_to;
 use super::names::{dated_name, rebuild_name};
 use super::state::{CaptureState, Destination, DestinationState};
@@ -93,6 +93,7 @@ impl Topology {
         }
         let source = self.source_mut(&name)?;
         notes.frozen_columns = core::mem::take(&mut source.notes.frozen_columns);
+        notes.retries = core::mem::take(&mut source.notes.retries);
         source.notes = notes;
         self.set_schema(Arc::new(table.schema.clone()), Some(table.whole))?;
         let plans: Vec<_> = plans.into_iter().filter_map(|(no, plan)| Some((no, plan.ok()?))).collect();
@@ -179,7 +180,7 @@ impl Topology {
                 *self.source_mut(&name)?.notes.kept_mut(mode) = kept;
                 (change.steps, change.next) = (steps, 0);
             }
-            Outcome::Swapped { extra, old } if is_swap => return self.swapped(no, &extra, old),
+            Outcome::Swapped { extra, old } if is_swap => return self.swapped(no, &extra, old, context.now),
             Outcome::WouldLose(columns) => {
                 let why = format!(
                     "it must be rebuilt, and has columns that the source does not have ({})",
@@ -197,7 +198,8 @@ impl Topology {
         self.advance(no, is_done || self.policy.rules.hold(Broken::SchemaSteps))
     }
 
-    fn swapped(&mut self, no: TargetNo, extra: &[String], old: Option<String>) -> Result<(), RunError> {
+    fn swapped(&mut self, no: TargetNo, extra: &[String], old: Option<String>, now: u64) -> Result<(), RunError> {
+        self.end_retry(no, now)?;
         let name = self.source_of(no)?.clone();
         let destination = self.destination_mut(no)?;
         (destination.state, destination.rebuild) = (DestinationState::Open, None);
@@ -205,7 +207,9 @@ impl Topology {
         tracing::info!(%table, "rebuild done: the new table has replaced the old one");
         let is_behind = |d: &Destination| d.mode == mode && (d.is_changing() || d.is_quarantined());
         let is_last = !self.targets_of(self.source(&name)?).any(|(_, destination)| is_behind(destination));
+        let is_any_out = self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
         let notes = &mut self.source_mut(&name)?.notes;
+        notes.rebuild_refused &= is_any_out;
         if is_last && mode == TableMode::Upsert {
             notes.kept_columns.retain(|kept| is_among(kept, extra));
         } else if is_last {
@@ -235,7 +239,12 @@ impl Topology {
             && change.steps.iter().all(|step| step.of_columns().is_some()))
         {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
-            self.wait_for_resync(no, (&change.statement, &format!("Doris rejected the change: {why}")), context)?;
+            self.stop_at(
+                no,
+                (&change.statement, &format!("Doris rejected the change: {why}")),
+                Cause::Rejection,
+                context,
+            )?;
             return self.recover_if_unserved(&name, context);
         }
         tracing::warn!(%table, reason = why, "Doris rejected a schema change; rebuilding the target in a new table");

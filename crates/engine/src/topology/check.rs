@@ -12,6 +12,7 @@ fn broken(destination: &Destination) -> Option<&'static str> {
         DestinationState::Quarantined(_) if is_rebuilt || destination.interrupted => {
             Some("is quarantined and has work")
         }
+        _ if destination.retry_due && !destination.is_quarantined() => Some("is retried and is not quarantined"),
         DestinationState::Draining if !is_rebuilt => Some("is draining without a rebuild"),
         DestinationState::Altering(change) => match change.steps.get(change.next) {
             Some(Step::Create | Step::Replace) if !is_rebuilt => Some("has the step of a rebuild, and none"),

@@ -80,6 +80,8 @@ pub(crate) enum Cause {
     Source,
     /// It needs a decision. The run continues even without any other target, so that it can take the command.
     Decision,
+    /// Doris has rejected a statement for its table. Like a decision, but a later attempt may succeed.
+    Rejection,
 }
 
 /// Why a target cannot get its rows.
@@ -177,6 +179,8 @@ pub(crate) enum TableEvent {
     },
     Failed(TargetNo, Failure),
     ResyncRequested(Vec<(QualifiedName, Request)>),
+    /// The time has come to retry a quarantined target.
+    Retry(TargetNo),
     /// Doris does not accept a target's loads, so no barrier can come.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),

@@ -42,10 +42,10 @@ impl Topology {
         }
         let is_spared = |no: &TargetNo| match cause {
             Cause::Source => !targets.iter().any(|failed| source(failed) == source(no)),
-            Cause::Destination | Cause::Decision => !targets.contains(no),
+            Cause::Destination | Cause::Decision | Cause::Rejection => !targets.contains(no),
         };
         // With nothing else to replicate, a stop is better: the cause can be fixed, and no resync is needed.
-        cause == Cause::Decision
+        matches!(cause, Cause::Decision | Cause::Rejection)
             || self.targets.keys().any(|no| is_spared(no) && self.gate(*no).takes_rows())
             || self.pending.iter().any(|name| self.sources.get(name).is_some_and(|source| source.renewal.is_some()))
     }
@@ -84,7 +84,8 @@ impl Topology {
         if let CaptureState::Captured { schema, .. } = &source.state {
             source.notes.froze(schema.columns.iter().map(|column| column.name.clone()));
         }
-        QuarantinedTarget { way_out: self.way_out(&name, self.source(&name)?, &target.reason), target }.log();
+        self.schedule_retry(no, matches!(failure.cause, Cause::Destination | Cause::Rejection), context.now)?;
+        QuarantinedTarget { way_out: self.way_out(no, (&name, self.source(&name)?), &target.reason), target }.log();
         // Durable before any checkpoint that no longer mentions the target.
         let update = self.update(&name, [(no, Some((context.committed)(no)))])?;
         self.persist(TableWrite::Update(Box::new(TableUpdate { leftovers: leftovers.clone(), ..update })));
@@ -97,17 +98,27 @@ impl Topology {
     pub(super) fn wait_for_resync(
         &mut self,
         no: TargetNo,
+        statement_and_why: (&str, &str),
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        self.stop_at(no, statement_and_why, Cause::Decision, context)
+    }
+
+    pub(super) fn stop_at(
+        &mut self,
+        no: TargetNo,
         (statement, why): (&str, &str),
+        cause: Cause,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let mut text = format!("{} stopped at {statement:?}: {why}", self.destination(no)?.name);
-        if !self.may_quarantine(&[no], Cause::Decision) {
+        if !self.may_quarantine(&[no], cause) {
             let name = self.source_of(no)?;
             text = format!(
                 "{text}. Copy any data that you want to keep, then run `millstream resync -c FILE --truncate {name}`"
             );
         }
-        self.quarantine(no, &Failure { why: StopReason::Statement, text, cause: Cause::Decision }, context)
+        self.quarantine(no, &Failure { why: StopReason::Statement, text, cause }, context)
     }
 
     pub(super) fn replaced(

@@ -23,7 +23,7 @@
 //! Altering <-------------- Open (rebuild) ----> Draining ---------> Altering (swap) --> Open
 //!    |    -------------->   |
 //!    |       StepEnded      | Failed
-//!    `--------------> Quarantined --- resync ---> Altering (create, or reset)
+//!    `--------------> Quarantined --- resync, Retry ---> Altering (create, or reset)
 //! ```
 //!
 //! Snapshot progress stays in `Merge`, late loads in `Delivery`, and pacing in `Throttle`.
@@ -40,6 +40,9 @@ mod report;
 mod restore;
 mod resumption;
 mod resync;
+mod retry;
+#[cfg(test)]
+mod retry_tests;
 mod state;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -56,7 +59,7 @@ pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, Source
 use state::{DestinationId, Target};
 
 use crate::checkpoint::{Request, TableUpdate, TableWrite, TargetUpdate};
-use crate::config::{Config, NameCase, OnPoison, Sink};
+use crate::config::{Config, NameCase, OnPoison, Sink, SnapshotMode, TableRules};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::mutants::Rules;
@@ -72,18 +75,30 @@ pub(crate) struct Policy {
     pub(crate) atomic: Option<String>,
     pub(crate) case: NameCase,
     pub(crate) rules: Rules,
+    /// Seconds until the first retry of a quarantined target; `None`: there are no retries.
+    pub(crate) first_retry: Option<u64>,
+    pub(crate) tables: TableRules,
 }
 
 impl Policy {
     pub(crate) fn of(config: &Config, case: NameCase, rules: Rules) -> Self {
         let atomic = if let Sink::Doris(doris) = &config.sink { doris.atomic.clone() } else { None };
-        Self { stops_for_one: config.sink.on_poison() == OnPoison::Stop, atomic, case, rules }
+        let first_retry = config.retry_quarantined().filter(|_| config.snapshot.mode != SnapshotMode::Never);
+        let (first_retry, tables) = (first_retry.map(|wait| wait.as_secs().max(1)), config.table_rules.clone());
+        Self { stops_for_one: config.sink.on_poison() == OnPoison::Stop, atomic, case, rules, first_retry, tables }
     }
 }
 
 impl Default for Policy {
     fn default() -> Self {
-        Self { stops_for_one: false, atomic: None, case: NameCase::Sensitive, rules: Rules::NONE_BROKEN }
+        Self {
+            stops_for_one: false,
+            atomic: None,
+            case: NameCase::Sensitive,
+            rules: Rules::NONE_BROKEN,
+            first_retry: None,
+            tables: TableRules::default(),
+        }
     }
 }
 
@@ -108,6 +123,8 @@ pub(crate) struct Topology {
     pending: BTreeSet<QualifiedName>,
     changing: BTreeSet<TargetNo>,
     taken: BTreeSet<String>,
+    /// When quarantined targets are retried, in Unix seconds. It has none whose retry only waits for a barrier.
+    retry_times: BTreeMap<TargetNo, u64>,
     /// Targets, and the list of refused tables, that a start has to write anew.
     outdated: BTreeSet<TargetNo>,
     stale_refusals: bool,
@@ -153,6 +170,7 @@ impl Topology {
             TableEvent::RowsDoNotFit { table, what } => self.rows_do_not_fit(&table, &what, context)?,
             TableEvent::Failed(target, failure) => self.failed(target, &failure, context)?,
             TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,
+            TableEvent::Retry(target) => self.retry(target, context)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,
             TableEvent::Filled(target) => self.filled(target)?,
@@ -284,6 +302,7 @@ impl Topology {
         let destination = destination.ok_or_else(|| impossible(format_args!("there is no target {}", no.0)))?;
         self.taken.remove(&destination.name.folded());
         self.changing.remove(&no);
+        self.retry_times.remove(&no);
         Ok(destination)
     }
 
@@ -291,7 +310,7 @@ impl Topology {
         self.sources.get(name).is_some_and(|source| match source.state {
             CaptureState::Refused => false,
             CaptureState::Captured { .. } => {
-                self.requests.contains_key(name) || self.targets_of(source).any(|(_, d)| d.interrupted)
+                self.requests.contains_key(name) || self.targets_of(source).any(|(_, d)| d.interrupted || d.retry_due)
             }
             _ => true,
         })
@@ -309,6 +328,10 @@ impl Topology {
             } else {
                 self.changing.remove(no);
             }
+            match self.next_retry(*no).filter(|_| self.destination(*no).is_ok_and(|d| !d.retry_due)) {
+                Some((due, _)) => self.retry_times.insert(*no, due),
+                None => self.retry_times.remove(no),
+            };
         }
     }
 

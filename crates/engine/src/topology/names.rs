@@ -20,10 +20,15 @@ pub(crate) fn rebuild_name(pipeline: u64, table: &str, rng: &mut fastrand::Rng) 
     format!("{}{:08x}", rebuild_prefix(pipeline, table), rng.u32(..))
 }
 
+/// Unix seconds as `2026-12-26T04:15:00Z`.
+pub(super) fn utc(seconds: u64) -> String {
+    let time = UNIX_EPOCH.checked_add(Duration::from_secs(seconds.min(253_402_300_799))).unwrap_or(UNIX_EPOCH);
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
 /// The name under which `table` is kept when a rebuild replaces it at `now`, such as `orders_until_20261226_041500_3f9a`.
 pub(super) fn dated_name(table: &str, now: u64, rng: &mut fastrand::Rng) -> String {
-    let time = UNIX_EPOCH.checked_add(Duration::from_secs(now.min(253_402_300_799))).unwrap_or(UNIX_EPOCH);
-    let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':', 'Z'], "").replace('T', "_");
+    let time = utc(now).replace(['-', ':', 'Z'], "").replace('T', "_");
     // Two rebuilds may end in one second, and two long names may begin alike.
     let suffix = format!("_until_{time}_{:04x}", rng.u16(..));
     let stem = table.get(..table.floor_char_boundary(NAME_BYTES.saturating_sub(suffix.len()))).unwrap_or_default();

@@ -2,13 +2,14 @@
 //! metrics and `verify` use it, whether or not the pipeline is running.
 
 use super::Topology;
+use super::names::utc;
 use super::state::{CaptureState, SourceTable};
-use crate::delivery::TargetOffset;
+use crate::delivery::{TargetNo, TargetOffset};
 use crate::metrics::Quarantined;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
-/// A target that gets no rows until somebody acts.
+/// A target that gets no rows until it is recovered.
 #[derive(Clone, Debug)]
 pub(crate) struct QuarantinedTarget {
     pub(crate) target: Quarantined,
@@ -25,7 +26,7 @@ impl QuarantinedTarget {
             at,
             reason,
             fix = self.way_out,
-            "quarantined: this target receives no more rows until it is resynced"
+            "quarantined: this target receives no more rows until it is recovered"
         );
     }
 }
@@ -39,9 +40,9 @@ impl Topology {
                 let target = Quarantined::new(name.to_string(), target.to_string(), at, reason.to_owned());
                 all.push(QuarantinedTarget { target, way_out });
             };
-            for (_, destination) in self.targets_of(source) {
+            for (no, destination) in self.targets_of(source) {
                 let Some(why) = destination.quarantine() else { continue };
-                add(&destination.name, &why.at, &why.reason, self.way_out(name, source, &why.reason));
+                add(&destination.name, &why.at, &why.reason, self.way_out(no, (name, source), &why.reason));
             }
             if let (CaptureState::Refused, Some(reason), Some(renewal)) =
                 (&source.state, &source.refusal, &source.renewal)
@@ -67,6 +68,7 @@ impl Topology {
             unrequested.flat_map(|(_, source)| self.targets_of(source)).filter(|(_, d)| d.is_quarantined());
         let is_idle = !has_other_work
             && self.pending.is_empty()
+            && self.retry_times.is_empty()
             && self.destinations.values().all(super::Destination::is_quarantined);
         quarantined.find(|(_, d)| is_idle || d.is_atomic(&self.policy)).map(|(_, destination)| destination)
     }
@@ -79,7 +81,17 @@ impl Topology {
             || source.notes.keeps_rows && self.targets_of(source).any(is_upsert)
     }
 
-    pub(super) fn way_out(&self, name: &QualifiedName, source: &SourceTable, reason: &str) -> String {
+    pub(super) fn way_out(&self, no: TargetNo, (name, source): (&QualifiedName, &SourceTable), reason: &str) -> String {
+        let manual = self.manual_fix(name, source, reason);
+        let Some((due, attempts)) = self.next_retry(no) else { return manual };
+        format!(
+            "millstream rebuilds this target automatically at {} (attempt {}). To recover sooner: {manual}",
+            utc(due),
+            attempts.saturating_add(1)
+        )
+    }
+
+    fn manual_fix(&self, name: &QualifiedName, source: &SourceTable, reason: &str) -> String {
         let first = match StopReason::of_marked(reason) {
             Some(StopReason::ValueRefused) => {
                 "Fix or delete the row in the source, set sink.on_invalid_date or sink.string_limit, or exclude the column. Then run"
@@ -105,7 +117,7 @@ impl Topology {
     pub(crate) fn activity<'h>(
         &self,
         source: &SourceTable,
-        hindrance: impl Fn(crate::delivery::TargetNo) -> Option<&'h str>,
+        hindrance: impl Fn(TargetNo) -> Option<&'h str>,
     ) -> Option<String> {
         self.targets_of(source).find_map(|(no, destination)| {
             if let Some(change) = destination.altering() {

@@ -128,6 +128,9 @@ impl Topology {
                 self.describe(&name);
             }
         }
+        while let Some(no) = self.due_retry(context.now) {
+            self.retry(no, context)?;
+        }
         Ok(())
     }
 }

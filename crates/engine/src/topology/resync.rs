@@ -5,6 +5,7 @@
 //! | `refill` | upsert targets are reloaded in place | rebuilt |
 //! | `recover` | untouched | rebuilt; with `discard`, emptied |
 //! | `truncate` | emptied | emptied |
+//! | none, but a [retry](super::retry) is due | untouched | that one is rebuilt |
 //!
 //! While any target of the table gets rows, the schema tracked from the binlog is used. Otherwise, and for `truncate`,
 //! it is read from the catalog.
@@ -50,7 +51,8 @@ impl Topology {
             !d.is_atomic(&self.policy) && d.altering().is_some_and(|c| !c.steps.contains(&Step::Replace))
         };
         let is_due = !self.is_served(source) || request.truncate && self.targets_of(source).any(|(_, d)| is_altered(d));
-        if self.started && source.is_captured() && request.is_any() && is_due {
+        let is_wanted = request.is_any() || self.targets_of(source).any(|(_, d)| d.retry_due);
+        if self.started && source.is_captured() && is_wanted && is_due {
             self.release_for_resync(name, context)
         } else {
             Ok(())
@@ -58,6 +60,7 @@ impl Topology {
     }
 
     fn release_for_resync(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
+        self.begin_retries(name, context.now)?;
         self.release(name, "resync", context, |renewal| renewal.altered = true)
     }
 
@@ -103,6 +106,7 @@ impl Topology {
     /// Refills, recovers or rescans the targets of a table that stays captured.
     fn read_again(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let request = self.requests.remove(name).unwrap_or_default();
+        let retried = self.begin_retries(name, context.now)?;
         let source = self.source(name)?;
         let CaptureState::Captured { schema, whole } = source.state.clone() else {
             return Err(super::impossible(format_args!("{name} is read again, and is not captured")));
@@ -119,6 +123,8 @@ impl Topology {
                     destination.alter(vec![Step::Reset], "resync --truncate");
                 } else if request.is_any() && !(before.keeps_rows && mode == TableMode::Upsert) {
                     self.rebuild(no, (true, "resync"), context)?;
+                } else if retried.contains(&no) {
+                    self.rebuild(no, (false, "an automatic retry"), context)?;
                 } else {
                     continue;
                 }

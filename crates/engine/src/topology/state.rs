@@ -82,6 +82,8 @@ pub(crate) struct Destination {
     /// Its full table scan broke off: it is emptied and read again at the next barrier. Not stored, since a start sees that the scan
     /// is not complete.
     pub(crate) interrupted: bool,
+    /// It is quarantined, and is rebuilt at the next barrier. Not stored, since a start sees that the time has come.
+    pub(super) retry_due: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,13 +93,13 @@ pub(crate) enum DestinationState {
     Altering(Altering),
     /// Its rebuild has all rows, and the last loads are being committed. Stored as `Open`.
     Draining,
-    /// It gets no rows until it is resynced.
+    /// It gets no rows until it is resynced or retried.
     Quarantined(Quarantine),
 }
 
 impl Destination {
     pub(super) const fn new(name: QualifiedName, mode: TableMode) -> Self {
-        Self { name, mode, state: DestinationState::Open, rebuild: None, interrupted: false }
+        Self { name, mode, state: DestinationState::Open, rebuild: None, interrupted: false, retry_due: false }
     }
 
     /// The table that loads go into.

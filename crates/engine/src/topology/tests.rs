@@ -60,40 +60,51 @@ pub(super) fn new_store() -> Store<MemoryBackend> {
 
 pub(super) fn restored(store: &Store<MemoryBackend>, seed: u64) -> Topology {
     let stored = (&store.read().unwrap().unwrap(), &store.pending_changes().unwrap());
-    Topology::restore(Policy::default(), stored, &|_| true, fastrand::Rng::with_seed(seed))
+    Topology::restore(
+        Policy { first_retry: Some(60), ..Policy::default() },
+        stored,
+        &|_| true,
+        fastrand::Rng::with_seed(seed),
+    )
 }
 
 /// Applies an event while every target has its rows up to position `at`.
 pub(super) fn apply_at(topology: &mut Topology, event: TableEvent, at: usize) -> Result<Vec<TableAction>, RunError> {
+    apply_when(topology, event, at, 0)
+}
+
+fn apply_when(topology: &mut Topology, event: TableEvent, at: usize, now: u64) -> Result<Vec<TableAction>, RunError> {
     let committed = &|_| TargetState { ahead: Some(offset(at)), ..TargetState::default() };
-    topology.apply(event, &Context { now: 0, committed, policy: &|_| SchemaPolicy::default() })
+    topology.apply(event, &Context { now, committed, policy: &|_| SchemaPolicy::default() })
 }
 
 /// A topology with the state that it writes. `d.other` has the targets 1 and 2.
-struct Bench {
-    topology: Topology,
-    store: Store<MemoryBackend>,
+pub(super) struct Bench {
+    pub(super) topology: Topology,
+    pub(super) store: Store<MemoryBackend>,
     at: usize,
+    /// Unix seconds.
+    pub(super) now: u64,
 }
 
-const UPSERT: TargetNo = TargetNo(3);
-const HISTORY: TargetNo = TargetNo(4);
+pub(super) const UPSERT: TargetNo = TargetNo(3);
+pub(super) const HISTORY: TargetNo = TargetNo(4);
 
-fn t() -> QualifiedName {
+pub(super) fn t() -> QualifiedName {
     QualifiedName::new("d", "t")
 }
 
 impl Bench {
     fn new() -> Self {
         let store = new_store();
-        let mut bench = Self { topology: restored(&store, 1), store, at: 10 };
+        let mut bench = Self { topology: restored(&store, 1), store, at: 10, now: 0 };
         bench.apply(TableEvent::Started { states: BTreeMap::new(), new: BTreeSet::new() });
         bench.capture("other");
         bench
     }
 
-    fn apply(&mut self, event: TableEvent) -> Vec<TableAction> {
-        let actions = apply_at(&mut self.topology, event, self.at).unwrap();
+    pub(super) fn apply(&mut self, event: TableEvent) -> Vec<TableAction> {
+        let actions = apply_when(&mut self.topology, event, self.at, self.now).unwrap();
         for action in &actions {
             if let TableAction::Persist(write) = action {
                 self.store.write_table(ERA, write).unwrap();
@@ -118,7 +129,7 @@ impl Bench {
         self.answer(name, description(table(name, false), notes, 5))
     }
 
-    fn capture(&mut self, name: &str) {
+    pub(super) fn capture(&mut self, name: &str) {
         self.apply(TableEvent::Appeared(QualifiedName::new("d", name)));
         self.apply(self.found(name));
         self.apply(barrier(self.at));
@@ -136,12 +147,12 @@ impl Bench {
         TableEvent::Replaced { proof: proof(), table: t(), statement: "RENAME".into(), gone, emptied: false }
     }
 
-    fn swapped() -> TableEvent {
+    pub(super) fn swapped() -> TableEvent {
         TableEvent::StepEnded(UPSERT, Outcome::Swapped { extra: Vec::new(), old: None })
     }
 
     /// `d.t` and its upsert target in the state of this name.
-    fn in_state(state: &str) -> Self {
+    pub(super) fn in_state(state: &str) -> Self {
         let from = |before, event: &dyn Fn(&Self) -> TableEvent| {
             let mut bench = Self::in_state(before);
             bench.apply(event(&bench));
@@ -210,6 +221,7 @@ fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
             (requested(Request::TRUNCATE), &known),
             (requested(Request::recover(false)), &known),
             (requested(Request::recover(true)), &known),
+            (TableEvent::Retry(UPSERT), &all),
             (TableEvent::Blocked(UPSERT), &captured),
             (TableEvent::ScanInterrupted(UPSERT), &served),
             (TableEvent::Filled(UPSERT), &["rebuilding"]),

@@ -11,6 +11,7 @@ use crate::error::RunError;
 use crate::failpoint::Point;
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::lifecycle::Lifecycle;
+use crate::pipeline::quarantine::unix_seconds;
 use crate::topology::{AllCommitted, TableEvent};
 
 impl<B: Backend> Driver<'_, B> {
@@ -101,6 +102,10 @@ impl<B: Backend> Driver<'_, B> {
         if self.pausing || !self.stream.backlog.is_empty() {
             // The statement for which readers of a table wait may still be ahead, however long the way.
             self.chunks.altered.values_mut().for_each(|(since, ..)| *since = now);
+        }
+        let seconds = unix_seconds();
+        while let Some(no) = self.dispatcher.topology().due_retry(seconds).filter(|_| !self.ending) {
+            self.lifecycle().apply(TableEvent::Retry(no))?;
         }
         self.background.is_due = true;
         let settled = self.settled();

@@ -22,7 +22,7 @@ use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
-use crate::topology::{Destination, Policy, QuarantinedTarget, Topology};
+use crate::topology::{Cause, Destination, Failure, Policy, QuarantinedTarget, Topology};
 
 /// What was found of them.
 pub(crate) struct Layout {
@@ -87,7 +87,8 @@ pub(crate) async fn lay_out<B: Backend>(
     let mut failed_targets = FailedTargets::new(topology, state);
     for (source, reason) in &unfit {
         for target in targets.iter().filter(|t| t.source == *source && t.quarantine.is_none()) {
-            failed_targets.add(target.target, StopReason::TargetChanged, reason)?;
+            let failure = Failure { why: StopReason::TargetChanged, text: reason.clone(), cause: Cause::Source };
+            failed_targets.add_for(target.target, failure)?;
         }
     }
     let mut recovered = match doris {

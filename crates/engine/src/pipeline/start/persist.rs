@@ -65,7 +65,8 @@ pub(crate) async fn persist<B: Backend>(
         store.note(era, (database, table), |notes| {
             let frozen_columns =
                 if past == StartMode::Dropped { Vec::new() } else { core::mem::take(&mut notes.frozen_columns) };
-            *notes = TableNotes { since: notes.since.take(), frozen_columns, ..found.clone() };
+            let retries = core::mem::take(&mut notes.retries);
+            *notes = TableNotes { since: notes.since.take(), frozen_columns, retries, ..found.clone() };
         })?;
     }
     store.add_tables(era, &new_tables, &new_targets)?;

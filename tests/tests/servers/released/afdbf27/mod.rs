@@ -112,6 +112,8 @@ impl Site {
 
     fn config(&self) -> String {
         let config = self.rig.config().replace("match = \"*.*\"\nto = \"log_", "match = \"rel.*\"\nto = \"log_");
+        // That release does not know this key.
+        let config = config.replace("retry_quarantined = \"0s\"", "");
         if self.form != Form::ObjectStore {
             return config;
         }

@@ -1,0 +1,106 @@
+//! Retries targets that are quarantined for a cause inside Doris, by rebuilding them at growing intervals.
+//!
+//! A retry is a resync that nobody has asked for, so it must lose nothing. It is never used for a history or for kept rows, and a
+//! column that a user has added still stops the rebuild. Each attempt reads the whole source table, so the wait before the next one
+//! doubles, and is several times as long as the failed attempt took.
+
+use super::Topology;
+use super::event::Context;
+use crate::checkpoint::{Retry, RetryPhase};
+use crate::config::Reread;
+use crate::delivery::{TableMode, TargetNo};
+use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
+
+/// Seconds of the longest interval. A target that stays healthy for as long begins with the shortest one again.
+const DAY: u64 = 86_400;
+/// The wait after a failed attempt is at least this multiple of its duration.
+const REST: u64 = 4;
+
+impl Topology {
+    /// Whether a rebuild would recover a target exactly, and the configuration allows one without a request.
+    pub(crate) fn may_retry(&self, no: TargetNo) -> bool {
+        let policy = &self.policy;
+        let (Ok(name), Ok(destination), Some(_)) = (self.source_of(no), self.destination(no), policy.first_retry)
+        else {
+            return false;
+        };
+        destination.mode == TableMode::Upsert
+            && !destination.is_atomic(policy)
+            && self.source(name).is_ok_and(|source| !source.notes.keeps_rows)
+            && policy.tables.schema(&name.database, &name.table, policy.case).reread != Reread::Ask
+    }
+
+    fn retry_of(&self, no: TargetNo) -> Option<Retry> {
+        self.source(self.source_of(no).ok()?).ok()?.notes.retries.iter().find(|retry| retry.target == no).copied()
+    }
+
+    /// When a quarantined target is retried next, in Unix seconds, and how many attempts there have been.
+    pub(super) fn next_retry(&self, no: TargetNo) -> Option<(u64, u32)> {
+        let Retry { attempts, phase: RetryPhase::Waiting { since, spent }, .. } = self.retry_of(no)? else {
+            return None;
+        };
+        let interval = self.policy.first_retry?.saturating_mul(2_u64.saturating_pow(attempts)).min(DAY);
+        let due = since.saturating_add(interval.max(spent.saturating_mul(REST)));
+        (self.destination(no).ok()?.is_quarantined() && self.may_retry(no)).then_some((due, attempts))
+    }
+
+    /// A target whose retry is due at `now`, and has not begun.
+    pub(crate) fn due_retry(&self, now: u64) -> Option<TargetNo> {
+        self.retry_times.iter().find(|(_, due)| **due <= now).map(|(no, _)| *no)
+    }
+
+    fn set_retry(&mut self, no: TargetNo, retry: Option<(u32, RetryPhase)>) -> Result<(), RunError> {
+        let name = self.source_of(no)?.clone();
+        let retries = &mut self.source_mut(&name)?.notes.retries;
+        retries.retain(|retry| retry.target != no);
+        retries.extend(retry.map(|(attempts, phase)| Retry { target: no, attempts, phase }));
+        Ok(())
+    }
+
+    /// A target is being quarantined at `now`. Only a cause inside Doris can go away without a person.
+    pub(super) fn schedule_retry(&mut self, no: TargetNo, is_inside_doris: bool, now: u64) -> Result<(), RunError> {
+        let (attempts, spent) = match self.retry_of(no).map(|retry| (retry.attempts, retry.phase)) {
+            Some((attempts, RetryPhase::Rebuilding { since })) => (attempts, now.saturating_sub(since).min(DAY)),
+            Some((_, RetryPhase::Recovered { since })) if now.saturating_sub(since) >= DAY => (0, 0),
+            earlier => (earlier.map_or(0, |(attempts, _)| attempts), 0),
+        };
+        let is_upsert = self.destination(no)?.mode == TableMode::Upsert;
+        self.set_retry(
+            no,
+            (is_inside_doris && is_upsert).then_some((attempts, RetryPhase::Waiting { since: now, spent })),
+        )
+    }
+
+    /// Begins a retry that is due. Like a resync, it waits for a barrier if the table has a target that gets rows.
+    pub(super) fn retry(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
+        if self.retry_times.remove(&no).is_none() {
+            return Ok(());
+        }
+        let name = self.source_of(no)?.clone();
+        self.destination_mut(no)?.retry_due = true;
+        self.recover_if_unserved(&name, context)
+    }
+
+    /// Counts the attempts that are about to begin for a table's targets. The write that begins them stores this.
+    pub(super) fn begin_retries(&mut self, name: &QualifiedName, now: u64) -> Result<Vec<TargetNo>, RunError> {
+        let mut begun = Vec::new();
+        for no in self.source(name)?.targets.clone() {
+            let is_due = core::mem::take(&mut self.destination_mut(no)?.retry_due);
+            if let Some((_, attempts)) = self.next_retry(no).filter(|_| is_due) {
+                let attempt = attempts.saturating_add(1);
+                tracing::info!(table = %self.destination(no)?.name, attempt, "retrying a quarantined target by rebuilding it");
+                self.set_retry(no, Some((attempt, RetryPhase::Rebuilding { since: now })))?;
+                begun.push(no);
+            }
+        }
+        Ok(begun)
+    }
+
+    /// A target's rebuilt table is in place.
+    pub(super) fn end_retry(&mut self, no: TargetNo, now: u64) -> Result<(), RunError> {
+        let unfinished = self.retry_of(no).filter(|retry| !matches!(retry.phase, RetryPhase::Recovered { .. }));
+        unfinished
+            .map_or(Ok(()), |retry| self.set_retry(no, Some((retry.attempts, RetryPhase::Recovered { since: now }))))
+    }
+}
