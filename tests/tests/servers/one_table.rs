@@ -73,7 +73,7 @@ impl Pair<'_> {
 
     fn exact(&self) {
         let output = self.rig.run_well();
-        assert!(!output.stderr.contains("quarantined"), "{}", output.stderr);
+        assert!(!output.stderr.contains("quarantined:"), "{}", output.stderr);
         if self.rig.sink.contains("at-least-once") {
             self.rig.assert_upsert_equal(&self.server.endpoint(), self.database, &["slow", "fast"]);
             return;
@@ -150,7 +150,7 @@ fn a_commit_that_is_refused_holds_nobody_up() {
 #[test]
 fn a_load_that_was_written_ahead_and_is_refused_holds_nobody_up() {
     let Some(mut pair) = pair("ot_label", "label") else { return };
-    goes_on(&mut pair, refused(Op::Load), false);
+    goes_on(&mut pair, refused(Op::Load), true);
 }
 
 #[test]

@@ -424,6 +424,8 @@ pub(crate) async fn prepare_targets(
         if e.is_retryable() { RunError::away(e.to_string()) } else { StopReason::DorisRefuses.refused(e.to_string()) }
             .with_source(e)
     };
+    // Describing a table fails only for a privilege, or because of the cluster.
+    let unread = |e: SinkError| if e.is_auth() { unavailable(e) } else { crate::sink::unanswered(e) };
     let replicas = match doris.replication_num {
         Some(n) => n,
         None => doris.replicas(client.backends().await.map_err(unavailable)?.len()),
@@ -448,7 +450,7 @@ pub(crate) async fn prepare_targets(
         if !known {
             crate::verify::kept::note(config, client, target).await?;
         }
-        let Some(existing) = client.find_table(database, table).await.map_err(unavailable)? else {
+        let Some(existing) = client.find_table(database, table).await.map_err(unread)? else {
             if known {
                 unfit.push((target.target, format!("{database}.{table} no longer exists in Doris")));
                 continue;

@@ -1,6 +1,7 @@
 //! The events that a sink reports to the main loop.
 
 use millstream_doris_sink::SinkError;
+use millstream_doris_sink::classify::FatalCause;
 
 use crate::delivery::LoadId;
 use crate::error::RunError;
@@ -53,6 +54,9 @@ impl Failed {
             Self::TooLarge(format!("{table}: {e}"))
         } else if e.is_of_table() {
             Self::OfTable(format!("{table}: {e}"))
+        } else if e.fatal_cause() == Some(FatalCause::WrongState) {
+            // Recovery aborts the transaction, and its rows are sent again.
+            Self::Run(RunError::away(format!("{table}: {e}")))
         } else if e.is_retryable() {
             Self::GaveUp(format!("{table}: {e}"), failed(table, e))
         } else {

@@ -89,6 +89,11 @@ impl Sink {
         if let Self::Doris(doris) = self { doris.stuck(now) } else { Vec::new() }
     }
 
+    /// Whether Doris has committed a load after `since`.
+    pub(crate) fn has_committed_since(&self, since: Instant) -> bool {
+        matches!(self, Self::Doris(doris) if doris.has_committed_since(since))
+    }
+
     /// Whether something is on its way, and Doris takes none of it.
     pub(crate) fn is_refused(&self) -> bool {
         matches!(self, Self::Doris(doris) if doris.is_refused())

@@ -65,7 +65,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.go_on_without(no)?;
             }
         }
-        self.is_waited_for(now)
+        self.is_waited_for(&stuck, now)
     }
 
     /// Tells of a table's refusals when they begin, at growing intervals, and when they end.
@@ -87,8 +87,9 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     /// A statement in the log that changes tables waits until everything in front of it is committed, and the stream with it. One that
-    /// needs a person anyway does not wait for a table whose loads are not taken; a schema change does, for as long as they are sent again.
-    fn is_waited_for(&mut self, now: Instant) -> Result<(), RunError> {
+    /// needs a person anyway does not wait for a table whose loads are refused while others are committed. A schema change does, for as
+    /// long as they are sent again.
+    fn is_waited_for(&mut self, stuck: &[Stuck], now: Instant) -> Result<(), RunError> {
         if !self.dispatcher.held_tables().iter().any(|table| table.follow == Follow::LeaveOut) {
             self.commits.held_since = None;
             return Ok(());
@@ -97,8 +98,11 @@ impl<B: Backend> Driver<'_, B> {
         if now.saturating_duration_since(since) < STATEMENT_PATIENCE {
             return Ok(());
         }
-        let late = |t: &&OpenLoad| self.dispatcher.delivery().is_late(t.no) && self.commits.stuck.contains_key(&t.no);
-        let Some(target) = self.dispatcher.targets().find(late) else { return Ok(()) };
+        let is_alone =
+            |s: &&Stuck| self.dispatcher.delivery().is_late(s.load.target) && self.sink.has_committed_since(s.since);
+        let Some(target) = stuck.iter().filter(is_alone).find_map(|s| self.dispatcher.numbered(s.load.target)) else {
+            return Ok(());
+        };
         let reason = self.commits.why_stuck(target).unwrap_or_else(|| SILENT.to_owned());
         let text = format!("{reason}. A statement in the binlog cannot be processed until these loads are committed");
         self.fail(target.no, StopReason::LoadRefused, text)
@@ -111,12 +115,7 @@ impl<B: Backend> Driver<'_, B> {
             return Ok(());
         };
         let text = match failed {
-            // What is wrong with it alone is its own; what is wrong with all of them passes.
-            Failed::GaveUp(text, _)
-                if self.dispatcher.delivery().is_late(id.target) && self.others_are_well(id.target) =>
-            {
-                text
-            }
+            Failed::GaveUp(text, _) if self.holds_up_others(id.target) => text,
             Failed::Run(e) | Failed::GaveUp(_, e) => return Err(e),
             Failed::TooLarge(text) => match self.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes))
             {
@@ -147,9 +146,13 @@ impl<B: Backend> Driver<'_, B> {
         Ok(())
     }
 
-    /// Whether another target than this one is well.
-    pub(crate) fn others_are_well(&self, no: TargetNo) -> bool {
-        self.dispatcher.targets().any(|t| t.no != no && !self.commits.stuck.contains_key(&t.no))
+    /// Whether the stream waits at a statement for this target alone. Other tables then get no rows, so they cannot show that Doris
+    /// works. The target is given up only if it recovers automatically.
+    fn holds_up_others(&self, no: TargetNo) -> bool {
+        self.dispatcher.is_held()
+            && self.dispatcher.delivery().is_late(no)
+            && self.commits.stuck.keys().all(|stuck| *stuck == no)
+            && self.dispatcher.topology().may_retry(no)
     }
 
     /// Whether all that is left to do is late.

@@ -1,11 +1,13 @@
 //! Recovers the last epoch: finds the outcome of each load in the last checkpoint, then commits, aborts or resends it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use millstream_doris_sink::Label;
 use millstream_doris_sink::classify::AbortOutcome;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::txn::TxnStatus;
+use tokio::time::timeout;
 
 use crate::checkpoint::{StoredState, StoredTarget};
 use crate::delivery::{EpochRecord, LoadAction, LoadFate, LoadRecord, TableMode, TargetNo, TargetState, fate, plan};
@@ -14,9 +16,13 @@ use crate::failpoint::Hooks;
 use crate::pipeline::quarantine::FailedTargets;
 use crate::reason::StopReason;
 use crate::sink::doris::atomic::{Group, Moved, make_positions};
+use crate::sink::doris::finish::PATIENCE;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::Owned;
 use crate::sink::{self, Ahead, Failed};
+
+/// In place of the transaction of a saved load that Doris does not accept now. Its rows come from the source again.
+const ABANDONED: u64 = u64::MAX;
 
 /// Finds out what became of the last record's loads, finishes what can be finished, and says where every target stands.
 pub(crate) async fn recover(
@@ -46,20 +52,7 @@ pub(crate) async fn recover(
     }
     let record = &without(record, failed_targets);
     tracing::info!(epoch = record.epoch, loads = record.loads.len(), "finishing the last epoch");
-    let mut last: BTreeMap<TargetNo, (String, Label)> = BTreeMap::new();
-    for load in record.loads.iter().filter(|l| l.txn == LoadRecord::AHEAD && !l.staged) {
-        let Some(target) = state.targets.iter().find(|t| t.target == load.id.target) else { continue };
-        if failed_targets.is_out(target.target) {
-            continue;
-        }
-        match finish_ahead(load, target, client, load_log, last.get(&target.target)).await {
-            Ok(label) => drop(last.insert(target.target, (target.sink.0.clone(), label))),
-            Err(Failed::Run(e) | Failed::GaveUp(_, e)) => return Err(e),
-            Err(Failed::TooLarge(reason) | Failed::OfTable(reason)) => {
-                failed_targets.add(target.target, StopReason::LoadRefused, &reason)?
-            }
-        }
-    }
+    let record = &resend(record, state, (client, load_log), failed_targets).await?;
     let record = &without(record, failed_targets);
     let sink = |no| state.targets.iter().find(|t| t.target == no).map(|t| t.sink.clone());
     let staged = match Group::of(record, state.pipeline, sink)? {
@@ -106,6 +99,53 @@ pub(crate) async fn recover(
         }
     }
     Err(RunError::away("the last epoch could not be finished"))
+}
+
+/// Sends the loads that were written ahead again. Returns the record with those marked that are [`ABANDONED`].
+async fn resend(
+    record: &EpochRecord,
+    state: &StoredState,
+    (client, load_log): (&DorisClient, &LoadLog),
+    failed_targets: &mut FailedTargets,
+) -> Result<EpochRecord, RunError> {
+    let mut resent = record.clone();
+    let (mut last, mut abandoned) = (BTreeMap::new(), BTreeSet::new());
+    let mut loads: Vec<_> = resent.loads.iter_mut().filter(|l| l.txn == LoadRecord::AHEAD && !l.staged).collect();
+    // Targets that an earlier epoch went on without come last: the others show whether Doris works.
+    let late: BTreeSet<TargetNo> = loads.iter().filter(|l| l.id.epoch < record.epoch).map(|l| l.id.target).collect();
+    loads.sort_by_key(|load| late.contains(&load.id.target));
+    for load in loads {
+        let no = load.id.target;
+        let Some(target) = state.targets.iter().find(|t| t.target == no && !failed_targets.is_out(no)) else {
+            continue;
+        };
+        // An upsert target may get rows twice. A history may not, and an earlier request may still be on its way.
+        let patience = if load.mode == TableMode::Upsert { PATIENCE } else { Duration::MAX };
+        let sent = if abandoned.contains(&no) {
+            None
+        } else {
+            timeout(patience, Box::pin(finish_ahead(load, target, client, load_log, last.get(&no)))).await.ok()
+        };
+        match sent {
+            Some(Ok(label)) => drop(last.insert(no, (target.sink.0.clone(), label))),
+            Some(Err(Failed::GaveUp(reason, _))) if late.contains(&no) && last.keys().any(|other| *other != no) => {
+                failed_targets.add(no, StopReason::LoadRefused, &reason)?;
+            }
+            Some(Err(Failed::Run(e) | Failed::GaveUp(_, e))) => return Err(e),
+            Some(Err(Failed::TooLarge(reason) | Failed::OfTable(reason))) => {
+                failed_targets.add(no, StopReason::LoadRefused, &reason)?;
+            }
+            None => {
+                tracing::warn!(
+                    label = load.label,
+                    "Doris does not accept a saved load; its rows are read from the source again"
+                );
+                abandoned.insert(no);
+                load.txn = ABANDONED;
+            }
+        }
+    }
+    Ok(resent)
 }
 
 /// The record as far as it is about targets that are not quarantined and have loads in it. The state has where the others stand, and a
@@ -158,6 +198,10 @@ pub(crate) async fn fates(
         let Some(target) = state.targets.iter().find(|t| t.target == load.id.target) else { continue };
         if load.staged {
             fates.insert(load.txn, staged);
+            continue;
+        }
+        if load.txn == ABANDONED {
+            fates.insert(load.txn, LoadFate::Lost { maybe: true });
             continue;
         }
         // Sent again where it was missing.

@@ -22,8 +22,6 @@ use crate::sink::doris::txn::{ALL_TARGETS, fact_of, unanswered};
 
 /// How often it is tried before the run goes back to its last record: some minutes.
 const TRIES: u32 = 60;
-/// How often where Doris says what is not known.
-const UNKNOWN_TRIES: u32 = 3;
 
 /// The staging table of a target. Whoever loads into it first makes it.
 pub(crate) struct Staging {
@@ -130,7 +128,7 @@ impl Group {
                 Ok(Some(moved)) => return Ok(moved),
                 Ok(None) => None,
                 Err(e) => {
-                    let unknown = e.fatal_cause() == Some(FatalCause::Unknown) && backoff.tries() < UNKNOWN_TRIES;
+                    let unknown = e.fatal_cause() == Some(FatalCause::Unknown);
                     if !e.is_retryable() && !unknown {
                         return Err(StopReason::DorisRefuses.stopped(format!("{}: {e}", self.database)).with_source(e));
                     }

@@ -1,7 +1,7 @@
 //! Tracks the loads in progress: when each one started, and why Doris has not accepted it. This keeps one table's loads
 //! from blocking other tables, and from failing unnoticed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::delivery::LoadId;
 use crate::sink::doris::patience::Telling;
+use crate::sink::event::Failed;
 
 /// From this age of a refusal on the others do not wait for a load.
 pub(super) const REFUSED: Duration = Duration::from_secs(2);
@@ -17,6 +18,32 @@ pub(super) const REFUSED: Duration = Duration::from_secs(2);
 const SILENT: Duration = Duration::from_secs(20);
 /// From this age on, and as much more, silence is reported as an outage.
 pub(super) const OUTAGE: Duration = Duration::from_secs(7);
+/// A commit shows that a refusal is specific to one table only if the refusal continues this long after it. Otherwise an outage may
+/// have just ended.
+const AFTERWARDS: Duration = Duration::from_secs(60);
+
+/// The times of recent commits, thinned out so that they reach further back than [`AFTERWARDS`].
+#[derive(Debug, Default)]
+struct Commits(VecDeque<Instant>);
+
+impl Commits {
+    const SPACING: Duration = Duration::from_secs(10);
+    const KEPT: usize = 8;
+
+    fn add(&mut self, now: Instant) {
+        if self.0.front().is_none_or(|last| now.saturating_duration_since(*last) >= Self::SPACING) {
+            self.0.push_front(now);
+            self.0.truncate(Self::KEPT);
+        }
+    }
+
+    /// Whether Doris committed other loads in the second half of a refusal that has lasted from `since` until `now`. Idle tables
+    /// prove nothing.
+    fn single_out(&self, since: Instant, now: Instant) -> bool {
+        let half = now.saturating_duration_since(since).div_f32(2.0);
+        self.0.iter().any(|at| (AFTERWARDS..half).contains(&now.saturating_duration_since(*at)))
+    }
+}
 
 /// A load, or its commit, on its way.
 #[derive(Debug)]
@@ -33,12 +60,17 @@ struct Flight {
 
 /// All of them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Flights(Arc<Mutex<BTreeMap<LoadId, Flight>>>);
+pub(crate) struct Flights {
+    flights: Arc<Mutex<BTreeMap<LoadId, Flight>>>,
+    commits: Arc<Mutex<Commits>>,
+}
 
 /// One that is not taken.
 #[derive(Clone, Debug)]
 pub(crate) struct Stuck {
     pub(crate) load: LoadId,
+    /// When the refusal or the silence began.
+    pub(crate) since: Instant,
     /// Doris' words, if there are any.
     pub(crate) reason: Option<String>,
     /// The log is to tell of it now: it is so many seconds old.
@@ -47,7 +79,12 @@ pub(crate) struct Stuck {
 
 impl Flights {
     fn with<T>(&self, act: impl FnOnce(&mut BTreeMap<LoadId, Flight>) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut self.flights.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Doris has committed a load.
+    pub(super) fn committed(&self, now: Instant) {
+        self.commits.lock().unwrap_or_else(PoisonError::into_inner).add(now);
     }
 
     /// A load, or its commit, begins.
@@ -72,7 +109,7 @@ impl Flights {
                 }
                 flight.turn = None;
                 let reason = flight.refused.as_ref().map(|(_, reason)| reason.clone());
-                Some(Stuck { load: *load, reason, told: flight.telling.due(now) })
+                Some(Stuck { load: *load, since, reason, told: flight.telling.due(now) })
             });
             stuck.collect()
         })
@@ -110,6 +147,18 @@ pub(crate) struct OnWay {
 }
 
 impl OnWay {
+    /// Attributes a refusal that outlasted all retries to the load's table, if Doris accepted other tables meanwhile.
+    pub(crate) fn attribute(&self, failed: Failed) -> Failed {
+        let since = self.flights.with(|flights| Some(flights.get(&self.load)?.refused.as_ref()?.0));
+        let commits = self.flights.commits.lock().unwrap_or_else(PoisonError::into_inner);
+        match failed {
+            Failed::GaveUp(text, _) if since.is_some_and(|since| commits.single_out(since, Instant::now())) => {
+                Failed::OfTable(text)
+            }
+            other => other,
+        }
+    }
+
     /// Doris does not take it; it is sent again.
     pub(crate) fn refused(&self, reason: &str) {
         self.flights.with(|flights| {
@@ -135,6 +184,26 @@ mod tests {
 
     use super::*;
     use crate::delivery::TargetNo;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_refusal_is_attributed_to_its_table_only_if_others_were_committed_meanwhile() {
+        // The seconds at which other loads are committed, during a refusal of 900 s.
+        for (commits, is_of_table) in
+            [(0..0, false), (0..30, false), (890..900, false), (600..601, true), (0..900, true)]
+        {
+            let flights = Flights::default();
+            let way = flights.begin(LoadId { epoch: 1, target: TargetNo(1), part: 0 }, 0, None);
+            for second in 0..900 {
+                way.refused("something new");
+                if commits.contains(&second) {
+                    flights.committed(Instant::now());
+                }
+                tokio::time::advance(Duration::from_secs(1)).await;
+            }
+            let failed = way.attribute(Failed::GaveUp(String::new(), crate::error::RunError::away("")));
+            assert_eq!(matches!(failed, Failed::OfTable(_)), is_of_table, "{commits:?}");
+        }
+    }
 
     #[tokio::test]
     async fn what_is_refused_gives_its_turn_back_and_is_told_of() {

@@ -82,7 +82,8 @@ impl DorisSink {
             let result = async {
                 hooks.at(Point::BeforeLoad, here).await?;
                 let style = LoadStyle { format: format?, group_commit };
-                let loaded = patient_load(&client, &load, style, &|reason| way.refused(reason)).await?;
+                let loaded = patient_load(&client, &load, style, &|reason| way.refused(reason)).await;
+                let loaded = loaded.map_err(|failed| way.attribute(failed))?;
                 hooks.at(Point::AfterLoad, here).await?;
                 let txn = loaded.txn_id.ok_or_else(|| {
                     RunError::away(format!(
@@ -167,8 +168,8 @@ impl DorisSink {
             let result = async {
                 hooks.at(Point::BeforeCommit, here).await?;
                 owned.lately(&client, &ahead.database).await?;
-                let txn =
-                    ahead.send_telling(&client, &load_log, before.as_ref(), &|reason| way.refused(reason)).await?;
+                let txn = ahead.send_telling(&client, &load_log, before.as_ref(), &|reason| way.refused(reason)).await;
+                let txn = txn.map_err(|failed| way.attribute(failed))?;
                 hooks.at(Point::AfterCommit, here).await?;
                 Ok(txn)
             };
@@ -247,7 +248,7 @@ impl Ahead {
 }
 
 /// Loads a batch. What lies in the table may mend itself (a schema change that is under way), so it is tried some times; not where the
-/// table is gone, or where the client has tried often enough.
+/// table is gone.
 async fn patient_load(
     client: &DorisClient,
     load: &Load<'_>,
@@ -270,5 +271,5 @@ async fn patient_load(
 }
 
 fn may_mend(e: &SinkError) -> bool {
-    e.is_of_table() && !matches!(e.fatal_cause(), Some(FatalCause::UnknownTable | FatalCause::Unknown))
+    e.is_of_table() && e.fatal_cause() != Some(FatalCause::UnknownTable)
 }

@@ -8,7 +8,7 @@ use millstream_doris_sink::table::ExistingTable;
 use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::sink::doris::patience::tried;
-use crate::sink::doris::txn::failed;
+use crate::sink::doris::txn::unanswered;
 
 /// Whose table it is that is looked at, which says what becomes of it where it has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +41,7 @@ pub(crate) struct Changed {
 
 /// Asks for the columns of all tables together, and then for each one that differs by itself.
 pub(crate) async fn look(client: &DorisClient, watched: &[Watched]) -> Result<Vec<Changed>, RunError> {
-    tried("synchronizing with the master FE", || client.catch_up()).await.map_err(|e| failed("Doris", e))?;
+    tried("synchronizing with the master FE", || client.catch_up()).await.map_err(unanswered)?;
     let tables: Vec<(&str, &str)> = watched.iter().map(|w| (w.database.as_str(), w.table.as_str())).collect();
     let found = tried("checking the columns of the target tables", || client.name_sums(&tables)).await;
     let found = found.unwrap_or_else(|e| {
@@ -53,7 +53,7 @@ pub(crate) async fn look(client: &DorisClient, watched: &[Watched]) -> Result<Ve
         if names != Some(*expected) {
             let name = format!("{database}.{table}");
             let described = tried(&format!("describing {name}"), || client.describe_table(database, table)).await;
-            changed.push(Changed { matter: *matter, now: described.map_err(|e| failed(&name, e))?, names });
+            changed.push(Changed { matter: *matter, now: described.map_err(unanswered)?, names });
         }
     }
     Ok(changed)

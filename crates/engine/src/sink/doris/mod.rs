@@ -170,7 +170,7 @@ impl DorisSink {
                 hooks.at(Point::BeforeCommit, here).await?;
                 let name = format!("{database}.{table}");
                 let outcome = client.commit_telling(&database, txn, &|reason| way.refused(reason)).await;
-                let outcome = outcome.map_err(|e| Failed::of(&name, e))?;
+                let outcome = outcome.map_err(|e| way.attribute(Failed::of(&name, e)))?;
                 is_committed(&name, txn, outcome)?;
                 hooks.at(Point::AfterCommit, here).await?;
                 Ok(Some(txn))
@@ -285,7 +285,10 @@ impl DorisSink {
                         }
                         SinkEvent::Committed { id, result } => {
                             self.commits.remove(id);
-                            self.last_commit = if result.is_ok() { Instant::now() } else { self.last_commit };
+                            if result.is_ok() {
+                                self.last_commit = Instant::now();
+                                self.flights.committed(self.last_commit);
+                            }
                         }
                         SinkEvent::Looked(_) | SinkEvent::Moved { .. } => self.statement = None,
                         _ => {}
@@ -311,6 +314,11 @@ impl DorisSink {
             || self.publishing.trouble().filter(|(since, _)| now.saturating_duration_since(*since) >= flight::REFUSED);
         let statement = || Some((statement?, "a statement on the SQL port is failing or not responding".to_owned()));
         self.flights.outage(self.last_commit, now).or_else(question).or_else(statement)
+    }
+
+    /// Whether Doris has committed a load after `since`.
+    pub(crate) fn has_committed_since(&self, since: Instant) -> bool {
+        self.last_commit > since
     }
 
     pub(crate) const fn publishing(&self) -> &Publishing {
