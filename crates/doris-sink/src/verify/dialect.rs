@@ -16,9 +16,17 @@ enum Digits {
     Sixteen,
 }
 
+/// The shortest text that reads back. Of two that are equally near, a BE prints the even one, and `{:e}` the greater one.
+fn shortest(n: f64) -> String {
+    let text = format!("{n:e}");
+    let decimals = text.split_once('.').and_then(|(_, rest)| rest.find('e')).unwrap_or(0);
+    let even = format!("{n:.decimals$e}");
+    if even.parse() == Ok(n) { even } else { text }
+}
+
 impl Digits {
     fn print(self, n: f64) -> String {
-        let scientific = if self == Self::Shortest { format!("{n:e}") } else { format!("{n:.15e}") };
+        let scientific = if self == Self::Shortest { shortest(n) } else { format!("{n:.15e}") };
         let Some((mantissa, exponent)) = scientific.split_once('e') else { return scientific };
         let (head, tail) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let (tail, exponent) = (tail.trim_end_matches('0'), exponent.parse::<isize>().unwrap_or(0));
@@ -41,12 +49,14 @@ impl Digits {
     }
 }
 
-const DOUBLES: [f64; 12] = [
+const DOUBLES: [f64; 13] = [
     0.0,
     -0.0,
     1.0,
     -0.1,
     0.300_000_000_000_000_04,
+    // Halfway between two shortest texts, like 718.71 below.
+    639.440_002_441_406_2,
     1e-4,
     1e-5,
     1e15,
@@ -55,7 +65,7 @@ const DOUBLES: [f64; 12] = [
     f64::MIN_POSITIVE,
     5e-324,
 ];
-const FLOATS: [f32; 7] = [0.0, -0.0, 0.1, -16_107_050.0, 1e-5, f32::MAX, f32::MIN_POSITIVE];
+const FLOATS: [f32; 8] = [0.0, -0.0, 0.1, 718.71, -16_107_050.0, 1e-5, f32::MAX, f32::MIN_POSITIVE];
 /// Rounded to sixteen digits these are no DOUBLE any more.
 const GREATEST: [f64; 4] = [f64::MAX, f64::MAX.next_down(), f64::MIN, f64::MIN.next_up()];
 /// Values that must be printed as they are written.
@@ -163,6 +173,7 @@ mod tests {
             (1e15, "1000000000000000~0", "1000000000000000~0"),
             (1e16, "1e+16~0", "1e+16~0"),
             (-0.0012, "-0.0012~0", "-0.0012~0"),
+            (f64::from(718.71_f32), "718.7100219726562~0", "718.7100219726562~0"),
             (1e-5, "1e-05~0", "1e-05~0"),
             (0.1 + 0.2, "0.30000000000000004~0", "0.3~5.551115123125783e-17"),
         ] {

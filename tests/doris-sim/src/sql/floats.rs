@@ -37,6 +37,8 @@ impl Hand {
             (Self::Digits, false) => format!("{double:.15e}"),
             (Self::Rounded, true) => rounded(&format!("{float:e}"), 7)?,
             (Self::Rounded, false) => rounded(&format!("{double:e}"), 16)?,
+            (Self::Short, true) => shortest_even(float),
+            (Self::Short, false) => shortest_even(double),
             (_, true) => format!("{float:e}"),
             (_, false) => format!("{double:e}"),
         };
@@ -68,6 +70,14 @@ impl Hand {
         }
         Some(out)
     }
+}
+
+/// The shortest text that reads back; of two that are equally near, the one with an even last digit.
+fn shortest_even<F: std::fmt::LowerExp + std::str::FromStr + PartialEq + Copy>(n: F) -> String {
+    let shortest = format!("{n:e}");
+    let digits = shortest.bytes().take_while(|b| *b != b'e').filter(u8::is_ascii_digit).count();
+    let even = format!("{n:.*e}", digits - 1);
+    if even.parse().ok() == Some(n) { even } else { shortest }
 }
 
 /// A number with an exponent, cut to so many digits; a half is rounded away from zero.
@@ -106,7 +116,7 @@ mod tests {
             assert_eq!(Hand::of(Release::V3_0, true).write(text, single).as_deref(), Some(java));
             assert_eq!(Hand::of(Release::V4_0, true).write(text, single).as_deref(), Some(digits));
         }
-        for text in ["0.30000000000000004", "1000000000000000", "1e+16", "0.0001", "1e-05", "-0"] {
+        for text in ["718.7100219726562", "0.30000000000000004", "1000000000000000", "1e+16", "0.0001", "1e-05", "-0"] {
             assert_eq!(Hand::of(Release::V2_1, false).write(text, false).as_deref(), Some(text));
         }
     }
