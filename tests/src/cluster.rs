@@ -2,7 +2,7 @@
 
 use std::net::ToSocketAddrs;
 
-use millstream_doris_sim::{DorisSim, SimOptions};
+use millstream_doris_sim::{DorisSim, Role, SimOptions};
 
 /// A cluster with its addresses and its login.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ impl DorisTarget {
         Self::from_env_or_sim_with(SimOptions::default()).await
     }
 
-    /// The same with options for the simulator.
+    /// The same with options for the simulator. Its FE is never the master, as is usual behind a load balancer.
     pub async fn from_env_or_sim_with(opts: SimOptions) -> std::io::Result<Self> {
         let var = |name: &str| std::env::var(name).ok().filter(|v| !v.is_empty());
         match var("MILLSTREAM_DORIS_FE") {
@@ -45,7 +45,8 @@ impl DorisTarget {
                 Ok(Self { fe_url: fe_url.trim_end_matches('/').to_owned(), sql_addr, user, password, admin, sim: None })
             }
             None => {
-                let sim = DorisSim::start(opts).await?;
+                let fe_role = if opts.fe_role == Role::Master { Role::Follower } else { opts.fe_role };
+                let sim = DorisSim::start(SimOptions { fe_role, ..opts }).await?;
                 Ok(Self {
                     fe_url: sim.fe_url(),
                     sql_addr: sim.sql_addr().to_string(),

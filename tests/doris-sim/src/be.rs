@@ -2,6 +2,7 @@
 
 use super::http1::{Conn, Head};
 use super::knob::{Fault, Op, Side};
+use super::reply::unescaped;
 use super::socket::Socket;
 use super::{Port, Shared, admin, lock, second_phase, stream_load};
 use std::sync::Arc;
@@ -106,7 +107,9 @@ async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>, index: usiz
         ("PUT", ["api", db, table, "_stream_load"]) => {
             return stream_load::serve(conn, head, shared, index, db, &shared.stored_name(db, table)).await;
         }
-        ("PUT", ["api", db, "_stream_load_2pc"] | ["api", db, _, "_stream_load_2pc"]) => {
+        ("PUT", ["api", _, "_stream_load_2pc"] | ["api", _, _, "_stream_load_2pc"]) => {
+            // Unlike the path of a load, this one is not percent-decoded.
+            let db = head.path.split('/').nth(2).unwrap_or_default();
             return second_phase::serve(conn, head, shared, index, db).await;
         }
         ("GET", ["api", "_load_error_log"]) => {
@@ -126,6 +129,6 @@ async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>, index: usiz
             return Ok(After::Keep);
         }
     };
-    conn.respond("200 OK", &[("Content-Type", "text/html")], reply.as_bytes()).await?;
+    conn.respond("200 OK", &[("Content-Type", "text/html")], &unescaped(&reply)).await?;
     Ok(After::Keep)
 }

@@ -4,16 +4,19 @@ use super::accounts::Identity;
 use super::be::{frame, operation, proxy, proxy_page, scope};
 use super::http1::{Conn, Head};
 use super::knob::{Fault, Side};
-use super::options::Release;
+use super::options::{Release, Role};
 use super::reply::{envelope, quoted};
 use super::socket::Socket;
 use super::stream_load::garbage;
-use super::{Port, Shared, admin, redirect, rest};
+use super::{Port, Shared, admin, forward, redirect, rest};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Body bytes the front end reads after its 307 before it gives the connection up.
 const DRAIN: u64 = 16 << 20;
+
+/// The size of a request head that 4.0.1 accepts, whatever its settings say.
+const HEAD_LIMIT: usize = 8192;
 
 /// What a request is answered.
 pub(crate) enum Answer {
@@ -26,10 +29,10 @@ pub(crate) enum Answer {
 }
 
 /// Serves one connection.
-pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>) {
+pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>, role: Role) {
     let mut conn = Conn::new(stream);
     while let Ok(Some(head)) = conn.read_head().await {
-        let served = Box::pin(request(&mut conn, &head, &shared)).await;
+        let served = Box::pin(request(&mut conn, &head, &shared, role)).await;
         let drained = served.is_ok() && conn.drain(DRAIN, Duration::from_millis(200)).await;
         shared.seen(Port::Fe, &head, conn.body_bytes);
         if !drained {
@@ -38,7 +41,7 @@ pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>) {
     }
 }
 
-async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>) -> std::io::Result<()> {
+async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>, role: Role) -> std::io::Result<()> {
     let segments = head.segments();
     let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
     let json = [("Content-Type", "application/json")];
@@ -77,6 +80,9 @@ async fn request(conn: &mut Conn, head: &Head, shared: &Arc<Shared>) -> std::io:
         {
             Answer::Redirect(format!("http://{}{}?{}", shared.fe_addr, head.path, head.query))
         }
+        ("GET", ["api", _, "get_load_state"]) if shared.login(head, host).is_ok() => {
+            forward::load_state(shared, role, head, rest::answer(conn, shared, head, host, &segments).await?)
+        }
         (_, segments) => rest::answer(conn, shared, head, host, segments).await?,
     };
     send(conn, answer).await
@@ -102,6 +108,10 @@ fn refused_unread(head: &Head, release: Release) -> Option<Answer> {
     };
     if head.header("expect").is_some_and(|v| !v.eq_ignore_ascii_case("100-continue")) {
         return Some(page("417 Expectation Failed", "417", "Expectation Failed"));
+    }
+    let size = head.path.len() + head.headers.iter().map(|(name, value)| name.len() + value.len() + 4).sum::<usize>();
+    if release >= Release::V4_0 && size > HEAD_LIMIT {
+        return Some(page("431 Request Header Fields Too Large", "431", "Request Header Fields Too Large"));
     }
     let path = head.path.to_ascii_lowercase();
     if release >= Release::V4_0 && ["%2f", "%25"].iter().any(|code| path.contains(code)) {

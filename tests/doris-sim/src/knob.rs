@@ -320,6 +320,21 @@ pub enum Fault {
         #[serde(default)]
         after_ms: u64,
     },
+    /// A follower or observer cannot reach the master, and quotes the URL that it tried, credentials included.
+    #[serde(rename = "master_down")]
+    MasterDown,
+    /// The back end reads a load's body, then fails it with this message.
+    #[serde(rename = "load_fails")]
+    LoadFails {
+        /// `Message` of the reply.
+        message: String,
+    },
+    /// A statement fails with this message. The knob's `table` is looked for in the statement's text.
+    #[serde(rename = "statement_fails")]
+    StatementFails {
+        /// The text of the error.
+        message: String,
+    },
 }
 
 /// A fault with its scope.

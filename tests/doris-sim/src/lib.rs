@@ -1,4 +1,4 @@
-//! A simulated Apache Doris cluster: one front end, some back ends, the SQL port.
+//! A simulated Apache Doris cluster: a master front end, optionally a follower or observer, some back ends, the SQL port.
 //!
 //! It answers as real front ends of 2.1, 3.0 and 4.0 do (`tests/integration/recorded` compares), follows Doris' sources where no
 //! answer was recorded, and takes nothing from the client that it is meant to judge. What it does not know it refuses with the
@@ -28,6 +28,7 @@ mod csv;
 mod damage;
 mod expr;
 mod fe;
+mod forward;
 mod http1;
 mod journal;
 mod json;
@@ -63,7 +64,7 @@ pub use damage::Damage;
 pub use journal::JournalEntry;
 pub use knob::{Fault, Garbage, Knob, LostAt, Op, Part, Side};
 pub use load::sum;
-pub use options::{Dialect, Profile, Release, SimOptions};
+pub use options::{Dialect, Profile, Release, Role, SimOptions};
 pub use scan::{Row, Visible};
 pub use table::{Column, DELETE_SIGN, Model, SEQUENCE_COL, Schema, VERSION_COL};
 pub use table_case::TableCase;
@@ -129,6 +130,8 @@ pub(crate) struct Shared {
     fe_body_bytes: AtomicU64,
     next_be: AtomicUsize,
     fe_addr: SocketAddr,
+    /// The master's HTTP port, if `fe_addr` is another FE's.
+    master_addr: Option<SocketAddr>,
     sql_addr: SocketAddr,
     be_addrs: Vec<SocketAddr>,
     /// An address that refuses connections: it is bound, and nobody listens.
@@ -321,6 +324,7 @@ impl DorisSim {
         };
         let fe = bind(opts.fe_port).await?;
         let sql = bind(opts.sql_port).await?;
+        let master = if opts.fe_role == Role::Master { None } else { Some(bind(0).await?) };
         let mut bes = Vec::new();
         for port in &opts.be_ports {
             bes.push(bind(*port).await?);
@@ -329,7 +333,7 @@ impl DorisSim {
         let dead = if ip.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
         dead.bind(SocketAddr::new(ip, 0))?;
         let dead_addr = dead.local_addr()?;
-        Ok(Self::serve(opts, fe, sql, bes, (dead_addr, Some(dead))))
+        Ok(Self::serve(opts, (fe, master), sql, bes, (dead_addr, Some(dead))))
     }
 
     /// The same without ports: [`Self::connect`] is the only way in. Needs no I/O of its runtime, whose time may be paused.
@@ -342,9 +346,10 @@ impl DorisSim {
             (address, door)
         };
         let (fe, sql) = (door(1, 8030), door(1, 9030));
+        let master = (opts.fe_role != Role::Master).then(|| door(1, 8031));
         let bes = (2..).zip(&opts.be_ports).map(|(host, _)| door(host, 8040)).collect();
         let dead = SocketAddr::from(([10, 0, 1, 1], 8040));
-        let mut sim = Self::serve(opts, fe, sql, bes, (dead, None));
+        let mut sim = Self::serve(opts, (fe, master), sql, bes, (dead, None));
         sim.bells = bells;
         sim
     }
@@ -358,7 +363,7 @@ impl DorisSim {
     /// Serves what comes in at the doors, each with its address.
     fn serve(
         opts: SimOptions,
-        (fe_addr, mut fe): (SocketAddr, Door),
+        ((fe_addr, mut fe), master): ((SocketAddr, Door), Option<(SocketAddr, Door)>),
         (sql_addr, mut sql): (SocketAddr, Door),
         bes: Vec<(SocketAddr, Door)>,
         (dead_addr, dead): (SocketAddr, Option<TcpSocket>),
@@ -374,6 +379,7 @@ impl DorisSim {
             fe_body_bytes: AtomicU64::new(0),
             next_be: AtomicUsize::new(0),
             fe_addr,
+            master_addr: master.as_ref().map(|(address, _)| *address),
             sql_addr,
             be_addrs: bes.iter().map(|(address, _)| *address).collect(),
             dead_addr,
@@ -400,12 +406,18 @@ impl DorisSim {
             loop {
                 // A restart drops every connection of the front end: the futures that own them end here.
                 tokio::select! {
-                    () = accept(&mut fe, |s| fe::serve(s, front.clone())) => {}
+                    () = accept(&mut fe, |s| fe::serve(s, front.clone(), front.opts.fe_role)) => {}
                     () = accept(&mut sql, |s| sql::serve(s, front.clone())) => {}
                     () = front.fe_restart.notified() => {}
                 }
             }
         }));
+        if let Some((_, mut door)) = master {
+            let shared = shared.clone();
+            tasks.push(tokio::spawn(
+                async move { accept(&mut door, |s| fe::serve(s, shared.clone(), Role::Master)).await },
+            ));
+        }
         let cleaner = shared.clone();
         tasks.push(tokio::spawn(async move {
             let mut cleaned = cleaner.clock.now_ms();
@@ -426,6 +438,11 @@ impl DorisSim {
     /// `http://host:port` of the front end.
     pub fn fe_url(&self) -> String {
         format!("http://{}", self.shared.fe_addr)
+    }
+
+    /// `http://host:port` of the master front end.
+    pub fn master_url(&self) -> String {
+        format!("http://{}", self.shared.master_addr.unwrap_or(self.shared.fe_addr))
     }
 
     /// The SQL port.

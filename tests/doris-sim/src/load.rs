@@ -1,11 +1,11 @@
 //! The body of a Stream Load: lines in, checked rows out (doris.md 6.6, 7.1, 7.2).
 
 use super::json::{ObjectReader, Slot, parse_error, skip_ws};
-use super::partial::Found;
+use super::partial::{Found, NewKey};
 use super::plan::{Plan, Source, cast_refused, default_of, null_refused, too_long};
 use super::row::{Batch, Mark, put_value};
 use super::table::{Data, Model, Schema};
-use super::types::Reject;
+use super::types::{ColType, Reject};
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
@@ -78,6 +78,8 @@ pub(crate) struct Loader {
     force_filter: u64,
     skip: u64,
     pub(crate) errors: Vec<String>,
+    /// The message of an error that ends the whole load.
+    pub(crate) failure: Option<String>,
     /// The load has some columns only.
     found: Option<Found>,
 }
@@ -112,6 +114,7 @@ impl Loader {
             force_filter,
             skip,
             errors: Vec::new(),
+            failure: None,
             found: None,
         }
     }
@@ -182,7 +185,7 @@ impl Loader {
     fn filter(&mut self, reason: &str, line: &[u8]) {
         self.filtered += 1;
         if self.errors.len() < ERROR_LINES {
-            let shown = String::from_utf8_lossy(&line[..line.len().min(1024)]).into_owned();
+            let shown = super::reply::escaped(&line[..line.len().min(1024)]);
             self.errors.push(format!("Reason: {reason}. src line [{shown}]; "));
         }
     }
@@ -343,8 +346,10 @@ impl Loader {
         if let (Ok(mark), Some(found)) = (&made, &self.found) {
             let mut key = Vec::new();
             self.schema.key_of(self.batch.unfinished(), &mut key);
-            if let Err(reason) = found.check(&self.schema, &key, mark.deleted) {
-                made = Err(reason);
+            match found.check(&self.schema, (&key, self.batch.unfinished()), mark.deleted) {
+                Ok(()) => {}
+                Err(NewKey::Filtered(reason)) => made = Err(reason),
+                Err(NewKey::Failed(message)) => drop(self.failure.get_or_insert(message)),
             }
         }
         match made {
@@ -386,7 +391,9 @@ impl Loader {
                 None => None,
                 Some(v) => {
                     self.cell.clear();
-                    match column.ty.cast(v, &mut self.cell) {
+                    let max = self.plan.string_limit;
+                    let is_too_long = column.ty == ColType::String && v.len() > max;
+                    match if is_too_long { Err(Reject::TooLong { max }) } else { column.ty.cast(v, &mut self.cell) } {
                         Ok(()) => Some(self.cell.as_slice()),
                         Err(Reject::TooLong { max }) if self.plan.strict => {
                             return Err(too_long(&column.name, v, max));

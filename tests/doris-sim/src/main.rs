@@ -1,7 +1,7 @@
 //! Runs a simulated Doris cluster as a process. It prints its addresses as one JSON line and runs until it is killed.
 
 use clap::Parser;
-use millstream_doris_sim::{DorisSim, Profile, SimOptions, TableCase};
+use millstream_doris_sim::{DorisSim, Profile, Role, SimOptions, TableCase};
 use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
@@ -14,6 +14,9 @@ struct Args {
     /// FE HTTP port; 0 picks a free port.
     #[arg(long, default_value_t = 8030)]
     fe_port: u16,
+    /// Role of that FE. If it is not the master, the master listens on a free port.
+    #[arg(long, value_enum, default_value_t = Role::Master)]
+    fe_role: Role,
     /// FE SQL port; 0 picks a free port.
     #[arg(long, default_value_t = 9030)]
     sql_port: u16,
@@ -55,6 +58,7 @@ async fn main() -> anyhow::Result<()> {
         password: args.password.or_else(|| std::env::var("DORIS_PASSWORD").ok()).unwrap_or_default(),
         host: args.host,
         fe_port: args.fe_port,
+        fe_role: args.fe_role,
         sql_port: args.sql_port,
         be_ports: args.be_port,
         table_case: args.lower_case_table_names,
@@ -67,7 +71,7 @@ async fn main() -> anyhow::Result<()> {
         sim.create_database(db);
     }
     let be: Vec<String> = sim.be_addrs().iter().map(ToString::to_string).collect();
-    let line = serde_json::json!({"fe": sim.fe_url(), "sql": sim.sql_addr().to_string(), "be": be});
+    let line = serde_json::json!({"fe": sim.fe_url(), "master": sim.master_url(), "sql": sim.sql_addr().to_string(), "be": be});
     writeln!(std::io::stdout(), "{line}")?;
     std::io::stdout().flush()?;
     if args.exit_on_stdin_close {

@@ -31,6 +31,17 @@ pub enum Release {
     V4_0,
 }
 
+/// The role of an FE.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Role {
+    /// It has the transactions.
+    Master,
+    /// It asks the master for the state of a label.
+    Follower,
+    /// It answers clients as a follower does.
+    Observer,
+}
+
 /// What a cluster can be like.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
@@ -100,6 +111,8 @@ pub struct SimOptions {
     pub host: String,
     /// The front end's HTTP port; 0 takes a free one, as for the others.
     pub fe_port: u16,
+    /// The role of that front end. If it is not the master, the master gets a port of its own.
+    pub fe_role: Role,
     /// The SQL port.
     pub sql_port: u16,
     /// The back ends' HTTP ports, one per back end.
@@ -162,6 +175,7 @@ impl SimOptions {
             databases: Vec::new(),
             host: "127.0.0.1".into(),
             fe_port: 0,
+            fe_role: Role::Master,
             sql_port: 0,
             be_ports: vec![0],
             sql_tls: None,

@@ -32,17 +32,32 @@ pub(crate) struct Found {
     pub(crate) rows: Arc<BTreeMap<Box<[u8]>, Entry>>,
 }
 
+/// What becomes of a row whose key is not in the table.
+pub(crate) enum NewKey {
+    /// The row is filtered, for this reason.
+    Filtered(String),
+    /// The whole load fails with this message.
+    Failed(String),
+}
+
 impl Found {
-    /// Whether a row of this key may be loaded. (Doris ends the whole load where this filters a row: the same to a client
-    /// that lets no row be filtered.)
-    pub(crate) fn check(&self, schema: &Schema, key: &[u8], deleted: bool) -> Result<(), String> {
+    /// Whether `row`, which has this key, may be loaded.
+    pub(crate) fn check(&self, schema: &Schema, (key, row): (&[u8], &[u8]), deleted: bool) -> Result<(), NewKey> {
         if deleted || self.rows.contains_key(key) {
             return Ok(());
         }
         match self.partial.new_keys {
-            NewKeys::Filter => Err("partial update in strict mode: the key is not in the table".into()),
+            NewKeys::Filter => {
+                Err(NewKey::Filtered("partial update in strict mode: the key is not in the table".into()))
+            }
             NewKeys::Error => {
-                Err("Can't append new rows in partial update when partial_update_new_key_behavior is ERROR".into())
+                let key = schema.columns.iter().zip(Values(row)).filter(|(column, _)| column.key);
+                let key: Vec<_> = key.map(|(_, value)| String::from_utf8_lossy(value.unwrap_or(b"NULL"))).collect();
+                Err(NewKey::Failed(format!(
+                    "[E-7003]Can't append new rows in partial update when partial_update_new_key_behavior is ERROR. Row \
+                     with key=[{}] is not in table.",
+                    key.join(",")
+                )))
             }
             NewKeys::Append => {
                 let without = |(column, stored): (&Column, &bool)| {
@@ -50,10 +65,10 @@ impl Found {
                 };
                 match schema.columns.iter().zip(self.partial.stored.iter()).find_map(without) {
                     None => Ok(()),
-                    Some(name) => Err(format!(
+                    Some(name) => Err(NewKey::Filtered(format!(
                         "the unmentioned column `{name}` should have default value or be nullable for newly inserted rows \
                          in non-strict mode partial update"
-                    )),
+                    ))),
                 }
             }
         }

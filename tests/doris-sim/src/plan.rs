@@ -34,6 +34,8 @@ pub(crate) struct Plan {
     /// None: the body is JSON.
     pub(crate) csv: Option<Arc<Csv>>,
     pub(crate) by_line: bool,
+    /// The default of the back end's `string_type_length_soft_limit_bytes`.
+    pub(crate) string_limit: usize,
     pub(crate) strip_outer_array: bool,
     pub(crate) strict: bool,
     pub(crate) max_filter_ratio: f64,
@@ -50,6 +52,7 @@ impl Plan {
             fields,
             sources,
             csv: None,
+            string_limit: super::types::STRING_LIMIT,
             by_line: true,
             strip_outer_array: false,
             strict,
@@ -138,6 +141,7 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
         sources,
         csv: matches!(asked.format, Format::Csv { .. }).then(|| Arc::new(csv)),
         by_line: by_line(asked.head),
+        string_limit: string_limit(release),
         strip_outer_array: flag(asked.head, "strip_outer_array"),
         strict: asked.strict,
         max_filter_ratio: given(asked.head, "max_filter_ratio").and_then(|v| v.parse().ok()).unwrap_or(0.0),
@@ -340,12 +344,17 @@ pub(crate) fn default_of(nullable: bool, default: Option<&Option<String>>) -> Op
 
 /// The reason a value is filtered for, as an error page says it.
 pub(crate) fn too_long(column: &str, value: &[u8], max: usize) -> String {
-    let shown = String::from_utf8_lossy(&value[..value.len().min(32)]).into_owned();
+    let shown = super::reply::escaped(&value[..value.len().min(32)]);
     format!(
         "column_name[{column}], the length of input is too long than schema. first 32 bytes of input str: [{shown}] \
          schema length: {max}; actual length: {}; ",
         value.len()
     )
+}
+
+/// The size of the longest STRING that a release loads.
+pub(crate) fn string_limit(release: Release) -> usize {
+    if release < Release::V4_0 { 1 << 20 } else { super::types::STRING_LIMIT }
 }
 
 pub(crate) fn null_refused(column: &str, ty: &ColType) -> String {

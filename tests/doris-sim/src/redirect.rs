@@ -151,7 +151,7 @@ fn policy(shared: &Shared, head: &Head) -> Option<Refusal> {
 }
 
 /// The user and password of a request, as URLs have them.
-fn userinfo(head: &Head) -> Option<String> {
+pub(crate) fn userinfo(head: &Head) -> Option<String> {
     let encoded = head.header("authorization")?.split_whitespace().nth(1)?;
     let plain = base64::engine::general_purpose::STANDARD.decode(encoded).ok()?;
     let plain = String::from_utf8_lossy(&plain);

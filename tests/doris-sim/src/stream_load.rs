@@ -11,7 +11,7 @@ use super::options::Release;
 use super::plan::plan;
 use super::redirect::refused_group;
 use super::refusal::Refusal;
-use super::reply::{LoadReply, Record};
+use super::reply::{LoadReply, Record, unescaped};
 use super::row::Batch;
 use super::table::Schema;
 use super::txn::{BeginError, Selector, TxnState};
@@ -259,6 +259,12 @@ impl Stream<'_> {
                 reply.first_error = loader.errors.first().cloned();
             }
         }
+        let set = || self.knob(|f| if let Fault::LoadFails { message } = f { Some(message.clone()) } else { None });
+        if let Some(message) = loader.failure.take().or_else(set) {
+            reply.message = message;
+            self.abort(id, &reply.message);
+            return self.refused(conn, reply).await;
+        }
         let selected = loader.total - loader.unselected;
         let ratio = if selected == 0 { 0.0 } else { loader.filtered as f64 / selected as f64 };
         if ratio > loader.max_filter_ratio() {
@@ -426,7 +432,7 @@ impl Stream<'_> {
             }),
         };
         let text = garbage(self.shared, &self.name, &self.label, Side::Be, Op::Load, &text).unwrap_or(text);
-        conn.respond("200 OK", &[("Content-Type", "text/html")], text.as_bytes()).await
+        conn.respond("200 OK", &[("Content-Type", "text/html")], &unescaped(&text)).await
     }
 }
 

@@ -213,6 +213,11 @@ async fn commands(wire: &mut Wire, shared: &Arc<Shared>, session: &mut Session) 
 
 /// Runs a statement, which others can see meanwhile.
 async fn answered(shared: &Shared, session: &mut Session, text: &str) -> Result<Outcome, Fail> {
+    let fails =
+        |f: &crate::Fault| if let crate::Fault::StatementFails { message } = f { Some(message.clone()) } else { None };
+    if let Some(message) = shared.knob(text, "", fails) {
+        return Err(fail(1105, "HY000", format!("errCode = 2, detailMessage = {message}")));
+    }
     connections::asked(shared, session, text);
     let selects = text.trim_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case("SELECT"));
     let slow = shared.knob(text, text, |fault| match fault {

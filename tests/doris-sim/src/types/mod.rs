@@ -8,7 +8,7 @@ use super::clock::{civil_from_days, days_from_civil};
 pub(crate) use names::Form;
 
 /// Bytes a STRING may hold (`string_type_length_soft_limit_bytes`, doris.md 8).
-pub(crate) const STRING_LIMIT: usize = 1 << 20;
+pub(crate) const STRING_LIMIT: usize = 10 << 20;
 /// The longest VARCHAR, in bytes.
 pub(crate) const VARCHAR_MAX: u32 = 65533;
 
@@ -144,7 +144,8 @@ impl ColType {
                 Ok(())
             }
             Self::Float => {
-                let v: f32 = float_text(text)?.parse().map_err(|_| Reject::Cast)?;
+                #[allow(clippy::cast_possible_truncation, reason = "a back end reads a DOUBLE and narrows it")]
+                let v = float_text(text)?.parse::<f64>().map_err(|_| Reject::Cast)? as f32;
                 if v.is_infinite() {
                     return Err(Reject::Cast);
                 }

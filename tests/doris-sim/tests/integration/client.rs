@@ -13,6 +13,8 @@ pub(crate) struct Response {
     pub status: u16,
     pub headers: Vec<(String, String)>,
     pub body: String,
+    /// Whether the body was valid UTF-8. Otherwise it is decoded lossily.
+    pub is_utf8: bool,
 }
 
 impl Response {
@@ -66,7 +68,7 @@ pub(crate) async fn read_response(stream: &mut TcpStream) -> Option<Response> {
                 .skip(1)
                 .map(|l| l.split_once(": ").map(|(n, v)| (n.to_owned(), v.to_owned())).unwrap())
                 .collect();
-            let mut response = Response { status, headers, body: String::new() };
+            let mut response = Response { status, headers, body: String::new(), is_utf8: true };
             let chunked = response.header("transfer-encoding") == "chunked";
             let want: usize = if chunked { 0 } else { response.header("content-length").parse().unwrap() };
             let mut body = rest;
@@ -77,7 +79,9 @@ pub(crate) async fn read_response(stream: &mut TcpStream) -> Option<Response> {
                     _ => return None,
                 }
             }
-            response.body = String::from_utf8(if chunked { joined(&body) } else { body }).unwrap();
+            let body = if chunked { joined(&body) } else { body };
+            response.is_utf8 = std::str::from_utf8(&body).is_ok();
+            response.body = String::from_utf8_lossy(&body).into_owned();
             return Some(response);
         }
         let mut buf = [0; 4096];

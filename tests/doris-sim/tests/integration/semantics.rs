@@ -155,17 +155,14 @@ async fn some_columns() {
     send(partial("3", "ERROR", &some), line(1, "\"b\":\"z\",", 2, 0)).await;
     assert_eq!(rows(), ["1,1,y,-"]);
     // A key without a row.
-    for (label, policy, columns, why) in [
-        ("4", "ERROR", &some, "Can't append new rows"),
-        ("5", "APPEND", &some, "the unmentioned column `a` should have default value"),
-    ] {
-        let r = send(partial(label, policy, columns), line(2, "\"b\":\"y\",", 4, 0)).await;
-        assert!(r.field("Message").contains("too many filtered rows"), "{}", r.body);
-        let url = r.field("ErrorURL");
-        let path = url.split_once("/api").unwrap().1;
-        let page = http(sim.be_addrs()[0], &format!("GET /api{path}"), &[], b"").await.unwrap();
-        assert!(page.body.contains(why), "{}", page.body);
-    }
+    let r = send(partial("4", "ERROR", &some), line(2, "\"b\":\"y\",", 4, 0)).await;
+    assert!(r.field("Message").ends_with("Row with key=[2] is not in table."), "{}", r.body);
+    let r = send(partial("5", "APPEND", &some), line(2, "\"b\":\"y\",", 4, 0)).await;
+    assert!(r.field("Message").contains("too many filtered rows"), "{}", r.body);
+    let url = r.field("ErrorURL");
+    let path = url.split_once("/api").unwrap().1;
+    let page = http(sim.be_addrs()[0], &format!("GET /api{path}"), &[], b"").await.unwrap();
+    assert!(page.body.contains("the unmentioned column `a` should have default value"), "{}", page.body);
     let with_a = format!("k,a{hidden}");
     send(partial("6", "APPEND", &with_a), line(2, "\"a\":2,", 5, 0)).await;
     assert_eq!(rows(), ["1,1,y,-", "2,2,-,7"]);
