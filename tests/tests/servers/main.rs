@@ -15,6 +15,7 @@ mod check;
 mod copies;
 mod cuts;
 mod demo_small;
+mod doris_errors;
 mod failover;
 mod first_hour;
 mod getting_started;

@@ -5,6 +5,7 @@
 mod accounts;
 mod alter;
 mod bed;
+mod cluster;
 mod data;
 mod faults;
 mod lives;

@@ -27,6 +27,11 @@ impl Advice {
         all
     }
 
+    /// Whether `status` promises that the target recovers without a person.
+    pub(super) fn is_automatic(&self) -> bool {
+        self.text.contains("rebuilds this target automatically")
+    }
+
     /// The first `resync` that it names, without the configuration file.
     pub(super) fn command(&self) -> Option<String> {
         let (arguments, _) = self.text.split_once("`millstream resync -c FILE ")?.1.split_once('`')?;

@@ -21,6 +21,7 @@ pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("sigterm", 2, |run, rng| end_engine(run, "TERM", rng)),
     kind("freeze_engine", 2, freeze_engine),
     kind("doris_fault", 7, doris_fault),
+    kind("reject_rows", 2, reject_rows),
     kind("freeze_doris", 1, freeze_doris),
     kind("store_faults", 1, store_faults),
     kind("cut_source", 2, cut_source),
@@ -78,6 +79,10 @@ fn doris_fault(run: &mut Run<'_>, rng: &mut Rng) {
         lasting(Fault::NotMaster { op: Op::Commit, text: None }),
         lasting(Fault::PublishDelay { ms: Some(rng.u64(500..6000)) }),
         lasting(Fault::Quota { data: false }),
+        lasting(Fault::LoadFails { message: "[INTERNAL_ERROR]unknown tablet to append data".to_owned() }),
+        Knob::always(Fault::LoadFails { message: "[E-9999]an error of the whole cluster".to_owned() })
+            .lasting(duration),
+        Knob::always(Fault::MasterDown).lasting(duration),
         Knob::always(Fault::HeavyJob { ms: rng.u64(1000..5000) }).lasting(duration * 3),
         Knob::always(Fault::SlowSelect { before_ms: 700, after_ms: 700 }).lasting(duration),
         Knob::once(Fault::TabletError { err: -235, above_rows: 0 }).table(scope),
@@ -93,6 +98,12 @@ fn doris_fault(run: &mut Run<'_>, rng: &mut Rng) {
     let knob = rng.choice(knobs).unwrap();
     run.trace.note(format!("{knob:?}"));
     run.rig.sim().set(knob);
+}
+
+/// Quarantines an upsert target, which has to recover without a person.
+fn reject_rows(run: &mut Run<'_>, rng: &mut Rng) {
+    let (table, _) = &run.victims[rng.usize(..run.victims.len())];
+    run.rig.sim().set(Knob::once(Fault::FilterRows { rows: 1 }).table(&format!("up_{table}")).times(3));
 }
 
 /// The simulator has one thread, so this stops all of it.

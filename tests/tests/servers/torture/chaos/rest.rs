@@ -90,6 +90,10 @@ fn is_caught_up(run: &Run<'_>, status: &Value) -> bool {
 fn follow(run: &mut Run<'_>, named: &[Advice], followed: &mut BTreeSet<String>) -> Result<Failure, Failure> {
     let mut failure = String::new();
     for advice in named {
+        if advice.is_automatic() {
+            failure = format!("{} does not recover automatically: {}", advice.table, advice.text);
+            continue;
+        }
         let Some(command) = advice.command() else {
             failure = format!("{} receives no rows, and `status` names no command: {}", advice.table, advice.text);
             continue;

@@ -98,6 +98,7 @@ sql = "{sql_addr}"
 user = "{user}"
 password = "{password}"
 on_invalid_date = "fail"
+retry_quarantined = "1s"
 delivery = "{delivery}"
 format = "{format}"
 flush = {{ interval = "{interval}", bytes = "{load}" }}

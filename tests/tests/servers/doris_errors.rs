@@ -1,0 +1,134 @@
+//! Whole pipelines against the peculiarities and errors of real Doris clusters.
+
+use millstream_tests::doris::{Fault, Knob, Op, Profile, SimOptions};
+use millstream_tests::engine::Engine;
+use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::server::{self, Server};
+
+/// The tables `a` and `b` in `database`, each with one row that is replicated.
+fn two_tables(database: &str, sink: &str) -> Option<(&'static Server, Rig)> {
+    let server = server::shared()?;
+    server.sql(&format!(
+        "CREATE DATABASE {database}; USE {database}; CREATE TABLE a (id INT PRIMARY KEY, v INT); CREATE TABLE b LIKE a;
+         INSERT INTO a VALUES (1, 1); INSERT INTO b VALUES (1, 1)"
+    ));
+    let mut rig = Rig::simulated_with(server, &[&format!("{database}.*")], SimOptions::profile(Profile::V4_0))?;
+    rig.sink = sink.to_owned();
+    rig.run_well();
+    Some((server, rig))
+}
+
+fn running(rig: &Rig) -> Engine {
+    let mut engine = rig.spawn();
+    engine.wait_for_log("its stream", PATIENCE, |log| log.contains("running"));
+    engine
+}
+
+fn status(rig: &Rig) -> String {
+    rig.home.finish(Some(&rig.config()), &["status", "--json"], PATIENCE).stdout
+}
+
+/// A database name beyond ASCII, more than 8 KB of column names, and the FLOAT whose shortest text is rounded twice.
+#[test]
+fn unusual_names_and_floats_arrive() {
+    let Some(server) = server::shared() else { return };
+    let columns: Vec<String> = (0..150).map(|n| format!("{}{n} INT", "long_name_".repeat(6))).collect();
+    server.sql(&format!(
+        "SET NAMES utf8mb4; CREATE DATABASE 订单; CREATE TABLE 订单.t (id INT PRIMARY KEY, f FLOAT, {});
+         INSERT INTO 订单.t (id, f) VALUES (1, 7.038530691851209e-26)",
+        columns.join(", ")
+    ));
+    let Some(rig) = Rig::simulated_with(server, &["订单.*"], SimOptions::profile(Profile::V4_0)) else { return };
+    rig.run_well();
+    server.sql("SET NAMES utf8mb4; INSERT INTO 订单.t (id, f) VALUES (2, -7.038530691851209e-26)");
+    rig.run_well();
+    let bits = |row: &Vec<Option<String>>| row[1].as_deref().unwrap().parse::<f32>().unwrap().to_bits();
+    assert_eq!(rig.sim().rows("up_订单", "t").iter().map(bits).collect::<Vec<_>>(), [0x15ae_43fd, 0x95ae_43fd]);
+}
+
+#[test]
+fn a_partial_update_reaches_a_column_in_another_case() {
+    let Some((server, rig)) = two_tables("de_case", "") else { return };
+    let config = rig.config();
+    let (head, rest) = config.rsplit_once("[[route]]").unwrap();
+    // A history needs whole rows. It is another pipeline, with the upsert targets alone.
+    let config = format!("{head}[state]{}", rest.split_once("[state]").unwrap().1).replace("\"state\"", "\"other\"");
+    let config = config.replace("up_{db}.{table}", "up_{db}.{table}2");
+    let mut engine = rig.home.spawn(Some(&config), &["run"]).unwrap();
+    rig.wait_for_rows(&mut engine, "up_de_case", "a2", 1);
+    for (v, change) in [
+        (2, "DO 0"),
+        (3, "ALTER TABLE a RENAME COLUMN v TO V, RENAME COLUMN id TO Id"),
+        (4, "ALTER TABLE a RENAME COLUMN V TO w"),
+        (5, "ALTER TABLE a RENAME COLUMN w TO V"),
+    ] {
+        let column = if v == 4 { "w" } else { "v" };
+        server.sql(&format!(
+            "USE de_case; {change}; {} SET binlog_row_image = MINIMAL; UPDATE a SET {column} = {v} WHERE id = 1;
+             SET binlog_row_image = FULL; INSERT INTO a (id) VALUES ({v})",
+            if v == 2 { "ALTER TABLE a ADD other INT;" } else { "" }
+        ));
+        rig.wait_for_rows(&mut engine, "up_de_case", "a2", v);
+        assert_eq!(rig.rows("up_de_case", "a2")[0][1], Some(v.to_string()), "{change}\n{}", engine.stderr());
+    }
+}
+
+/// The other table is idle, which does not show that Doris works.
+#[test]
+fn an_error_of_the_whole_cluster_is_waited_out_and_shows_no_password() {
+    let Some((server, rig)) = two_tables("de_outage", "") else { return };
+    let mut engine = running(&rig);
+    let message = format!("[NOT_FOUND]unknown tablet of {}", rig.cluster.password);
+    rig.sim().set(Knob::always(Fault::LoadFails { message }));
+    rig.sim().set(Knob::always(Fault::MasterDown));
+    server.sql("INSERT INTO de_outage.a VALUES (2, 2)");
+    engine.wait_for_log("the outage", PATIENCE, |log| {
+        log.contains("unknown tablet of ***") && log.contains("http://***@")
+    });
+    let during = status(&rig);
+    rig.sim().clear_knobs();
+    for database in ["up_de_outage", "log_de_outage"] {
+        rig.wait_for_rows(&mut engine, database, "a", 2);
+    }
+    rig.assert_exact(&server.endpoint(), "de_outage", &["a", "b"]);
+    let said = during + &engine.stderr();
+    assert!(said.contains("\"away\"") && !said.contains("quarantined:") && !said.contains("sim:"), "{said}");
+}
+
+#[test]
+fn a_quarantined_upsert_target_recovers_automatically_and_a_history_waits() {
+    let Some((server, mut rig)) = two_tables("de_retry", "retry_quarantined = \"1h\"") else { return };
+    rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("de_retry.a"));
+    server.sql("INSERT INTO de_retry.a VALUES (2, 2), (3, 3); DELETE FROM de_retry.a WHERE id = 1");
+    let mut engine = rig.spawn();
+    engine.wait_for_log("both quarantines", PATIENCE, |log| log.matches("quarantined:").count() == 2);
+    assert_eq!(status(&rig).matches("rebuilds this target automatically").count(), 1, "{}", status(&rig));
+    engine.kill9().unwrap();
+
+    rig.sink = "retry_quarantined = \"1s\"\n[schema]\nreread = \"ask\"".to_owned();
+    let output = rig.run();
+    assert!(output.exit.code == 1 && !output.stderr.contains("this target automatically"), "{}", output.stderr);
+
+    // The first attempt fails too, and the second one comes without a restart.
+    rig.sink = "retry_quarantined = \"1s\"".to_owned();
+    rig.sim().clear_knobs();
+    rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("up_de_retry.ms_new_"));
+    let mut engine = rig.spawn();
+    engine.wait_for_log("a failed attempt", PATIENCE, |log| log.contains("(attempt 2)"));
+    rig.sim().clear_knobs();
+    engine.wait_for_log("the recovery", PATIENCE, |log| log.contains("rebuild done"));
+    rig.assert_upsert_equal(&server.endpoint(), "de_retry", &["a", "b"]);
+    assert_eq!(rig.row_count("log_de_retry", "a"), 1);
+    assert!(status(&rig).contains("\"quarantined\""), "{}", status(&rig));
+}
+
+#[test]
+fn a_commit_that_doris_rejects_is_sent_again() {
+    let Some((server, rig)) = two_tables("de_commit", "") else { return };
+    let text = Some("check schema compatibility failed, partial update can't commit with old schema".to_owned());
+    rig.sim().set(Knob::always(Fault::NotMaster { op: Op::Commit, text }).table("up_de_commit.a").times(2));
+    server.sql("INSERT INTO de_commit.a VALUES (2, 2); INSERT INTO de_commit.b VALUES (2, 2)");
+    rig.run_well();
+    assert_eq!(rig.sim().knobs_fired(), 2);
+    rig.assert_exact(&server.endpoint(), "de_commit", &["a", "b"]);
+}
