@@ -130,6 +130,27 @@ pub(crate) fn rest_base_failure(msg: &str) -> String {
     two_phase_json("FAILED", msg)
 }
 
+/// Bytes that are not UTF-8 are kept in a `String` as private-use characters from here on.
+const RAW: u32 = 0x10_fe00;
+
+/// Any bytes as a text from which [`unescaped`] restores them. A back end cuts quoted values without regard to characters.
+pub(crate) fn escaped(bytes: &[u8]) -> String {
+    let raw = |byte: &u8| char::from_u32(RAW + u32::from(*byte));
+    bytes.utf8_chunks().flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().filter_map(raw))).collect()
+}
+
+/// The bytes that are sent for a text with [`escaped`] parts.
+pub(crate) fn unescaped(text: &str) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(text.len());
+    for c in text.chars() {
+        match u32::from(c).checked_sub(RAW).and_then(|byte| u8::try_from(byte).ok()) {
+            Some(byte) => bytes.push(byte),
+            None => bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
+        }
+    }
+    bytes
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -164,25 +185,4 @@ mod tests {
         assert!(text.starts_with("{\"cluster\":\"default_cluster\",\"Db\":\"d\",") && !text.contains('\n'), "{text}");
         assert_eq!(text.matches("\"Comment\":").count(), 2);
     }
-}
-
-/// Bytes that are not UTF-8 are kept in a `String` as private-use characters from here on.
-const RAW: u32 = 0x10_fe00;
-
-/// Any bytes as a text from which [`unescaped`] restores them. A back end cuts quoted values without regard to characters.
-pub(crate) fn escaped(bytes: &[u8]) -> String {
-    let raw = |byte: &u8| char::from_u32(RAW + u32::from(*byte));
-    bytes.utf8_chunks().flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().filter_map(raw))).collect()
-}
-
-/// The bytes that are sent for a text with [`escaped`] parts.
-pub(crate) fn unescaped(text: &str) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(text.len());
-    for c in text.chars() {
-        match u32::from(c).checked_sub(RAW).and_then(|byte| u8::try_from(byte).ok()) {
-            Some(byte) => bytes.push(byte),
-            None => bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
-        }
-    }
-    bytes
 }
