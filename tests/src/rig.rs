@@ -35,6 +35,8 @@ pub struct Rig {
     pub flush: String,
     /// Lines added to `[sink]`.
     pub sink: String,
+    /// Whether tables get an append target too.
+    pub appends: bool,
 }
 
 /// Where the tables of these patterns go, if the patterns have plain names of databases.
@@ -71,6 +73,7 @@ impl Rig {
             snapshot: "chunk_rows = 500".to_owned(),
             flush: "{ interval = \"200ms\" }".to_owned(),
             sink: String::new(),
+            appends: true,
         };
         if rig.cluster.is_real() {
             // What an earlier run of the suite left there.
@@ -158,6 +161,8 @@ impl Rig {
     /// The configuration: every table goes to `up_DB.TABLE` (upsert) and to `log_DB.TABLE` (append).
     pub fn config(&self) -> String {
         let tables: Vec<String> = self.tables.iter().map(|t| format!("{t:?}")).collect();
+        let append = "[[route]]\nmatch = \"*.*\"\nto = \"log_{db}.{table}\"\nmode = \"append\"\n";
+        let append = if self.appends { append } else { "" };
         format!(
             r#"
 name = "rig"
@@ -180,11 +185,7 @@ flush = {flush}
 match = "*.*"
 to = "up_{{db}}.{{table}}"
 mode = "upsert"
-[[route]]
-match = "*.*"
-to = "log_{{db}}.{{table}}"
-mode = "append"
-[state]
+{append}[state]
 dir = "state"
 "#,
             top = self.top,

@@ -42,7 +42,8 @@ fn a_large_event_of_another_table_is_not_kept() {
 #[test]
 fn huge_rows_make_the_stream_wait_for_doris() {
     let Some(mut shop) = Shop::open("ops_huge") else { return };
-    // With another table the stream would go on for that one's sake.
+    // With another target, the stream would continue for its sake until that one is stuck too.
+    shop.rig.appends = false;
     shop.sql("DROP TABLE b; ALTER TABLE a ADD (p LONGTEXT, q LONGTEXT, r LONGTEXT, s LONGTEXT, t LONGTEXT)");
     shop.rig.top = "memory = \"32MiB\"".to_owned();
     let engine = shop.live();
@@ -54,7 +55,7 @@ fn huge_rows_make_the_stream_wait_for_doris() {
     assert!(status["counters"]["changes"].as_u64() < Some(6), "{status:#}");
     shop.rig.sim().clear_faults();
     shop.caught_up(&engine, &shop.insert(8));
-    shop.rig.assert_exact(&shop.server.endpoint(), shop.database, &["a"]);
+    shop.rig.assert_upsert_equal(&shop.server.endpoint(), shop.database, &["a"]);
 }
 
 #[test]
