@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::StoreError;
 use crate::schema::catalog::CatalogTable;
 use crate::schema::ddl::Evolution;
-use crate::schema::default::ColumnDefault;
+use crate::schema::default::{ColumnDefault, set_table_collation};
 
 /// The stored definition of a captured table. Rows are decoded with it, never with a definition that the server reports
 /// later.
@@ -42,6 +42,9 @@ impl StoredTable {
                 (self.index.clone(), self.whole)
             }
         };
+        if let Some(id) = evolution.collation {
+            set_table_collation(&mut defaults, id);
+        }
         Self { schema: evolution.schema.clone(), index, defaults, whole }
     }
 }
@@ -67,6 +70,9 @@ pub(crate) struct StoredSchema {
     /// No key leads through it. So it is without a key, whatever this says.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     whole: bool,
+    /// The table's default collation. It is not among `defaults`, so that earlier releases can still read those.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    collation: Option<u16>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -152,14 +158,19 @@ pub(crate) fn to_stored(StoredTable { schema, index, defaults, whole }: &StoredT
         nullable: c.nullable,
         collation: c.collation,
     };
+    let (defaults, collation) = match defaults.as_slice() {
+        [rest @ .., ColumnDefault::TableCollation(id)] => (rest, Some(*id)),
+        all => (all, None),
+    };
     StoredSchema {
         database: schema.database.clone(),
         table: schema.table.clone(),
         columns: schema.columns.iter().map(column).collect(),
         key: schema.key.clone(),
         index: index.clone(),
-        defaults: defaults.clone(),
+        defaults: defaults.to_vec(),
         whole: *whole,
+        collation,
     }
 }
 
@@ -178,5 +189,6 @@ pub(crate) fn from_stored(stored: StoredSchema, key: &str) -> Result<StoredTable
         key: stored.key,
     };
     let whole = stored.whole || schema.key.is_empty();
-    Ok(StoredTable { schema, index: stored.index, defaults: stored.defaults, whole })
+    let defaults = stored.defaults.into_iter().chain(stored.collation.map(ColumnDefault::TableCollation)).collect();
+    Ok(StoredTable { schema, index: stored.index, defaults, whole })
 }

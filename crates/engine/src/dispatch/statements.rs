@@ -19,8 +19,8 @@ use crate::dispatch::{Captured, Dispatcher, Transaction};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::reason::StopReason;
 use crate::schema::ddl::{
-    self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Name, NewDefault, Question, Rows, SkipRule,
-    Statement, TableName, Tables as _, Unseen,
+    self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Name, Question, Rows, Session, SkipRule,
+    Statement, TableName, Tables as _, Unseen, Writer,
 };
 use crate::schema::ident::QualifiedName;
 use crate::slots::Slots;
@@ -34,12 +34,9 @@ const NAMED: usize = 20;
 /// What the judging of statements remembers.
 #[derive(Default)]
 pub(crate) struct Statements {
-    /// A MariaDB writes the log.
-    mariadb: bool,
+    writer: Writer,
     /// The sink is JSON Lines.
     pub(super) writes_lines: bool,
-    /// The server logs the rows that foreign keys change: MySQL since 9.6.
-    logs_cascades: bool,
     /// What the catalog said since the last change of a schema.
     facts: Facts,
     /// What the statement that waits has to know.
@@ -65,13 +62,18 @@ enum Proposal {
 impl Statements {
     /// Who writes the log.
     pub(crate) fn written_by(&mut self, log: &FormatDescription<'_>) {
-        self.mariadb = log.is_mariadb();
-        let mut version = log.server_version.split(|c: char| !c.is_ascii_digit()).map_while(|n| n.parse::<u32>().ok());
-        self.logs_cascades = !self.mariadb && (version.next(), version.next()) >= (Some(9), Some(6));
+        let mut numbers = log.server_version.split(|c: char| !c.is_ascii_digit()).map_while(|n| n.parse().ok());
+        let version = [(); 3].map(|()| numbers.next().unwrap_or(0)).into();
+        self.writer = Writer { mariadb: log.is_mariadb(), version };
+    }
+
+    /// Whether the server logs the rows that foreign keys change.
+    fn logs_cascades(&self) -> bool {
+        !self.writer.mariadb && self.writer.version >= (9, 6, 0)
     }
 
     pub(crate) const fn is_mariadb(&self) -> bool {
-        self.mariadb
+        self.writer.mariadb
     }
 
     /// Whether a statement waits for the catalog.
@@ -172,8 +174,7 @@ impl Dispatcher {
             .and_then(|d| d.names().map(|names| names.map(|n| String::from_utf8_lossy(n).into_owned()).collect()));
         let context = Context {
             sql,
-            sql_mode: query.status.sql_mode().unwrap_or(0),
-            mariadb: self.statements.mariadb,
+            session: Session::of(query, self.statements.writer),
             database: &database,
             accessed: accessed.as_deref(),
             facts: &self.statements.facts,
@@ -206,7 +207,7 @@ impl Dispatcher {
     }
 
     fn report_effect(&mut self, effect: &Effect, text: &str) {
-        if effect.harms.is_empty() && effect.defaults.is_empty() {
+        if effect.harms.is_empty() && effect.defaults.is_none() {
             self.report.skip(effect.rule.name());
         }
         if effect.rule == SkipRule::NotUnderstood && effect.harms.is_empty() {
@@ -215,7 +216,7 @@ impl Dispatcher {
         if let Some(unseen) = &effect.unseen {
             self.warn_of(unseen, text);
         }
-        if effect.cascades && !self.statements.logs_cascades {
+        if effect.cascades && !self.statements.logs_cascades() {
             tracing::warn!(
                 statement = text,
                 "this foreign key changes rows without writing them to the binlog, so the target will differ from the \
@@ -297,14 +298,16 @@ impl Dispatcher {
 
     /// The tables that a statement has changed in ways that rows do not show; stops where the run may not go on behind it.
     fn changed_tables(&self, effect: Effect, text: &str, is_change: bool) -> Result<Vec<ChangedTable>, RunError> {
-        let mut tables = Vec::from_iter(self.with_defaults(effect.defaults, text));
+        let mut tables = Vec::from_iter(effect.defaults.and_then(|evolution| self.with_defaults(evolution, text)));
         for harm in effect.harms {
             let (database, name) = &harm.table;
             // A restart may begin in front of a statement that a table has followed.
             let Some(table) = self.names.find(database, name).filter(|table| !self.has_passed(*table)) else {
                 continue;
             };
-            if !is_change && !self.follows_changes(table) {
+            let is_only_copied = matches!(&harm.follow, Follow::Evolve(e)
+                if e.copied && e.rows == Rows::Same && self.tables.get(table).is_some_and(|t| *t.schema == e.schema));
+            if !is_change && !is_only_copied && !self.follows_changes(table) {
                 return Err(self.stop_for(StopReason::Statement, format_args!(
                     "{}: {text:?}. Schema changes are not applied (schema.changes = \"stop\"). Set schema.changes = \
                      \"follow\", or {RESYNC_HINT}",
@@ -337,19 +340,15 @@ impl Dispatcher {
     }
 
     /// The table of a statement that changes nothing but defaults.
-    fn with_defaults(&self, defaults: Vec<NewDefault>, text: &str) -> Option<ChangedTable> {
-        let (database, name) = &defaults.first()?.table;
-        let table = self.names.find(database, name).filter(|table| !self.has_passed(*table))?;
-        let mut evolution = Evolution::of_rows(&self.tables.get(table)?.schema, Rows::Same);
-        for new in defaults {
-            *evolution.defaults.get_mut(new.ordinal)? = Some(new.default);
-        }
+    fn with_defaults(&self, evolution: Box<Evolution>, text: &str) -> Option<ChangedTable> {
+        let table = self.names.find(&evolution.schema.database, &evolution.schema.table);
+        let table = table.filter(|table| !self.has_passed(*table))?;
         let (reason, statement) = (text.to_owned(), text.to_owned());
         Some(ChangedTable {
             name: self.qualified(table).ok()?,
             reason,
             gone: false,
-            follow: Follow::Evolve(Box::new(evolution)),
+            follow: Follow::Evolve(evolution),
             what: String::new(),
             statement,
         })

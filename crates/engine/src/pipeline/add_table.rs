@@ -17,7 +17,7 @@ use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
 use crate::schema::hidden::renamed_after_gap;
 use crate::schema::ident::QualifiedName;
-use crate::schema::reach;
+use crate::schema::{exact, reach};
 use crate::snapshot::ReadError;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
@@ -202,7 +202,9 @@ impl TablePreparer {
             }
             Err(e) => {
                 return Err(match e.connection() {
-                    Some(wire) if wire.is_retryable() || wire.is_transport() => PrepareError::Later(wire.to_string()),
+                    Some(wire) if wire.is_retryable() || wire.is_transport() || exact::is_locked(wire) => {
+                        PrepareError::Later(wire.to_string())
+                    }
                     _ => PrepareError::Refused(e.to_string()),
                 });
             }

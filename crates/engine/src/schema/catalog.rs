@@ -9,8 +9,9 @@ use millstream_wire::{Connection, Flavor, ResultSet, ServerVersion};
 use crate::config::{NameCase, Pattern, TablePatterns, TableRules, column_names, is_key};
 use crate::key::{Collations, KeyCodec, UnsupportedKey, can_be_key};
 use crate::schema::column_type::{ColumnRow, column};
-use crate::schema::default::{ColumnDefault, DefaultRow};
+use crate::schema::default::{ColumnDefault, DefaultRow, set_table_collation};
 use crate::schema::described::{AT_ONCE, Described, among, describe};
+use crate::schema::exact;
 use crate::schema::hidden::Denied;
 use crate::schema::ident::{quoted, text_literal};
 use crate::schema::versioned::Period;
@@ -286,12 +287,16 @@ pub async fn read_known(
         for (listed, described) in some.iter().zip(describe(connection, &names).await?) {
             let key = rules.key(&listed.database, &listed.table, case);
             let excluded = rules.excluded_names(&listed.database, &listed.table, case);
-            let found = table(connection, listed, described, &ids, excluded).await?.and_then(|mut table| {
-                match key.map_or(Ok(()), |columns| choose_key(&mut table, columns)) {
+            let mut found = table(connection, listed, described, &ids, excluded).await?;
+            if let Ok(table) = &mut found {
+                let problems = make_exact(connection, table, excluded, known(&listed.database, &listed.table)).await?;
+                found = if problems.is_empty() { found } else { Err(problems) };
+            }
+            let found =
+                found.and_then(|mut table| match key.map_or(Ok(()), |columns| choose_key(&mut table, columns)) {
                     Ok(()) => Ok(table),
                     Err(problem) => Err(vec![problem]),
-                }
-            });
+                });
             match found {
                 Ok(table) => tables.push(table),
                 Err(mut found) if known(&listed.database, &listed.table) => problems.append(&mut found),
@@ -323,7 +328,34 @@ pub(crate) async fn read_table(
     let Some(described) = describe(connection, &[(&listed.database, &listed.table)]).await?.pop() else {
         return Ok(None);
     };
-    table(connection, &listed, described, &ids, excluded).await.map(Some)
+    let mut found = table(connection, &listed, described, &ids, excluded).await?;
+    if let Ok(CatalogTable { schema, defaults, .. }) = &mut found {
+        exact::correct(connection, (schema, defaults), excluded, true).await?;
+    }
+    Ok(Some(found))
+}
+
+/// Corrects what `information_schema` shows inexactly, and returns why the table cannot be captured. A table that is not
+/// `required` gets fewer queries, and is not waited for if it is locked.
+async fn make_exact(
+    connection: &mut Connection,
+    CatalogTable { schema, defaults, .. }: &mut CatalogTable,
+    excluded: &[String],
+    required: bool,
+) -> Result<Vec<String>, CatalogError> {
+    let name = format!("{}.{}", schema.database, schema.table);
+    let problem = |column: String| {
+        format!(
+            "{name}: cannot read the labels of column {column}, because the server shows \"?\" for characters such as \
+             emoji. On MySQL 5, each label with a \"?\" must be used by at least one row. Insert such rows, or exclude \
+             the column ([[table]] match = \"{name}\", exclude = [\"{column}\"])"
+        )
+    };
+    match exact::correct(connection, (schema, defaults), excluded, !required).await {
+        Ok(unknown) => Ok(unknown.into_iter().map(problem).collect()),
+        Err(e) if exact::is_locked(&e) && !required => Ok(vec![format!("{name} is locked by another session")]),
+        Err(e) => Err(e.into()),
+    }
 }
 
 /// The tables that the patterns may name. Where one names none, all tables: they may tell what was meant.
@@ -353,8 +385,8 @@ async fn list_named(
 async fn list(connection: &mut Connection, condition: &str) -> Result<Vec<Listed>, CatalogError> {
     let listed = connection
         .query_all(&format!(
-            "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, TABLE_TYPE AS k, ENGINE AS e FROM information_schema.TABLES \
-             WHERE TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys'){condition} ORDER BY 1, 2")
+            "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, TABLE_TYPE AS k, ENGINE AS e, TABLE_COLLATION AS c \
+             FROM information_schema.TABLES WHERE TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys'){condition} ORDER BY 1, 2")
         )
         .await?;
     Ok((0..listed.len())
@@ -365,6 +397,7 @@ async fn list(connection: &mut Connection, condition: &str) -> Result<Vec<Listed
                 base: BASE.contains(&listed.text(row, "k")?),
                 versioned: listed.text(row, "k")? == VERSIONED,
                 engine: listed.text(row, "e").unwrap_or_default().to_owned(),
+                collation: listed.text(row, "c").unwrap_or_default().to_owned(),
             })
         })
         .collect())
@@ -378,6 +411,7 @@ struct Listed {
     base: bool,
     versioned: bool,
     engine: String,
+    collation: String,
 }
 
 struct Selection<'a> {
@@ -526,6 +560,7 @@ async fn table(
     if (0..indexes.len()).any(is_hash) && defaults.len() == schema.columns.len() {
         defaults.push(ColumnDefault::Hashes);
     }
+    set_table_collation(&mut defaults, collations.get(&listed.collation).copied().unwrap_or(0));
     let parts: Vec<IndexPart<'_>> = (0..indexes.len())
         .filter(|row| !period.as_ref().is_some_and(|period| period.ends_with(indexes.text(*row, "name"))))
         .map(|row| IndexPart {
@@ -651,7 +686,14 @@ mod tests {
                 let (base, name) = name.strip_prefix("view ").map_or((true, *name), |n| (false, n));
                 let (database, table) = name.split_once('.').unwrap();
                 let engine = "InnoDB".to_owned();
-                Listed { database: database.to_owned(), table: table.to_owned(), base, versioned: false, engine }
+                Listed {
+                    database: database.to_owned(),
+                    table: table.to_owned(),
+                    base,
+                    versioned: false,
+                    engine,
+                    collation: String::new(),
+                }
             })
             .collect()
     }

@@ -48,10 +48,11 @@ pub fn column(row: &ColumnRow<'_>) -> Result<Column, String> {
         | ColumnType::Text { .. }
         | ColumnType::Enum { .. }
         | ColumnType::Set { .. } => {
-            let name = row.charset.unwrap_or_default();
+            // MySQL 8 shows no character set for an ENUM or SET of bytes.
+            let name = row.charset.unwrap_or("binary");
             let charset = Charset::from_name(name)
                 .ok_or_else(|| format!("column {} has the character set {name}, which is not supported", row.name))?;
-            (charset, row.collation.unwrap_or(0))
+            (charset, row.collation.unwrap_or(if charset == Charset::Binary { BINARY } else { 0 }))
         }
         _ => (Charset::Binary, BINARY),
     };
@@ -122,6 +123,8 @@ fn labels(column_type: &str) -> Option<Arc<[String]>> {
     let mut labels = Vec::new();
     let mut chars = list.chars().peekable();
     loop {
+        // MySQL 8 prints a label of bytes in hexadecimal digits, unless it is valid utf8mb3.
+        let is_hexadecimal = chars.next_if_eq(&'x').is_some();
         if chars.next()? != '\'' {
             return None;
         }
@@ -138,6 +141,10 @@ fn labels(column_type: &str) -> Option<Arc<[String]>> {
                 }),
                 other => label.push(other),
             }
+        }
+        if is_hexadecimal {
+            let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
+            label = String::from_utf8(label.as_bytes().chunks(2).map(byte).collect::<Option<_>>()?).ok()?;
         }
         labels.push(label);
         match chars.next() {
@@ -159,6 +166,8 @@ mod tests {
             ("enum('it''s','a,b','','(x)')", Some(vec!["it's", "a,b", "", "(x)"])),
             ("set('back\\\\slash','tab\t','new\\nline')", Some(vec!["back\\slash", "tab\t", "new\nline"])),
             ("enum('é','😀')", Some(vec!["é", "😀"])),
+            ("enum(x'f09f918d','a')", Some(vec!["👍", "a"])),
+            ("enum(x'ff')", None),
             ("enum('a'", None),
             ("enum('a)", None),
             ("enum()", None),

@@ -42,6 +42,9 @@ pub enum ColumnDefault {
     /// An entry after the last column. It represents the hidden hash columns that MariaDB uses for unique keys on long
     /// values.
     Hashes,
+    /// After the last column: the id of the table's default collation, which a new text column gets unless it names
+    /// another. 0 if it is not known.
+    TableCollation(u16),
     /// No target has this column, so any value is acceptable. This variant is never stored.
     #[serde(skip)]
     Excluded,
@@ -96,12 +99,24 @@ impl ColumnDefault {
             | Self::RowStart { .. }
             | Self::RowEnd { .. }
             | Self::Unseen
-            | Self::Hashes => None,
+            | Self::Hashes
+            | Self::TableCollation(_) => None,
             Self::Null | Self::Excluded => Some(ColumnValue::Null),
             Self::Text(text) => constant(column, text),
             Self::Zero => zero(&column.ty),
         }
     }
+}
+
+/// The table's default collation, if `defaults` has it.
+pub(crate) fn table_collation(defaults: &[ColumnDefault]) -> Option<u16> {
+    if let Some(&ColumnDefault::TableCollation(id @ 1..)) = defaults.last() { Some(id) } else { None }
+}
+
+/// Sets the table's default collation. `defaults` must have an entry for every column.
+pub(crate) fn set_table_collation(defaults: &mut Vec<ColumnDefault>, id: u16) {
+    defaults.pop_if(|last| matches!(last, ColumnDefault::TableCollation(_)));
+    defaults.push(ColumnDefault::TableCollation(id));
 }
 
 /// The value that a server that is not strict stores where none was given.
@@ -122,6 +137,10 @@ fn zero(ty: &ColumnType) -> Option<ColumnValue<'static>> {
             ColumnValue::Timestamp(Timestamp { seconds: 0, micros: 0 })
         }
         ColumnType::Year => ColumnValue::Year(0),
+        ColumnType::Decimal { scale: scale @ 1.., .. } => {
+            const ZEROS: &[u8] = b"0.00000000000000000000000000000000000000";
+            ColumnValue::DecimalText(ZEROS.get(..usize::from(*scale).saturating_add(2))?)
+        }
         _ => return constant_of(ty, "0"),
     })
 }
@@ -157,10 +176,14 @@ fn constant_of<'a>(ty: &ColumnType, text: &'a str) -> Option<ColumnValue<'a>> {
                 ColumnValue::Int(text.parse().ok()?)
             }
         }
-        ColumnType::Float => ColumnValue::Float(text.parse().ok()?),
+        #[allow(clippy::cast_possible_truncation, reason = "the server also reads a double and rounds it")]
+        ColumnType::Float => ColumnValue::Float(text.parse::<f64>().ok()? as f32),
         ColumnType::Double => ColumnValue::Double(text.parse().ok()?),
-        // MySQL prints it with the column's scale.
-        ColumnType::Decimal { .. } => ColumnValue::DecimalText(text.as_bytes()),
+        // The server prints it with the column's scale, and with the leading zeros of ZEROFILL.
+        ColumnType::Decimal { .. } => {
+            let zeros = text.as_bytes().windows(2).take_while(|pair| matches!(pair, [b'0', b'0'..=b'9'])).count();
+            ColumnValue::DecimalText(text.as_bytes().get(zeros..)?)
+        }
         ColumnType::Bit { .. } => {
             let digits = text.strip_prefix("b'").and_then(|t| t.strip_suffix('\''))?;
             ColumnValue::Bit(u64::from_str_radix(digits, 2).ok()?)

@@ -1,10 +1,12 @@
 //! Schemas of source tables, read from the server's catalog and from DDL statements in the binlog.
 
 pub mod catalog;
+pub(crate) mod charset;
 pub mod column_type;
 pub mod ddl;
 pub mod default;
 pub(crate) mod described;
+pub(crate) mod exact;
 pub(crate) mod hidden;
 pub(crate) mod ident;
 pub(crate) mod migration;

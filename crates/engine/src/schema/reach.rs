@@ -1,8 +1,6 @@
 //! Queries the catalog for what a statement's text does not show: collations, and the tables that it writes to through
 //! triggers, views and routines.
 
-use std::collections::BTreeMap;
-
 use millstream_wire::{Connection, Error, Flavor};
 
 use crate::schema::catalog::collation_ids;
@@ -16,11 +14,11 @@ use crate::schema::ident::{quoted, text_literal};
 pub(crate) async fn answer(connection: &mut Connection, question: &Question) -> Result<Facts, Error> {
     let mut facts = Facts::default();
     if !question.tables.is_empty() {
-        let ids = collation_ids(connection).await?;
         for name in &question.tables {
-            facts.tables.insert(name.clone(), columns(connection, name, &ids).await?);
+            let statement = format!("SELECT 1 FROM information_schema.TABLES WHERE {}", place(name));
+            facts.tables.insert(name.clone(), !connection.query_all(&statement).await?.is_empty());
         }
-        facts.collations = ids;
+        facts.collations = collation_ids(connection).await?;
         server_defaults(connection, &mut facts).await?;
     }
     for name in &question.written {
@@ -36,37 +34,21 @@ pub(crate) async fn answer(connection: &mut Connection, question: &Question) -> 
 async fn server_defaults(connection: &mut Connection, facts: &mut Facts) -> Result<(), Error> {
     let sets = "SELECT CHARACTER_SET_NAME AS c, DEFAULT_COLLATE_NAME AS n FROM information_schema.CHARACTER_SETS";
     let sets = connection.query_all(sets).await?;
-    let server = "SELECT @@GLOBAL.collation_server AS n, @@GLOBAL.explicit_defaults_for_timestamp + 0 AS t";
+    let server = "SELECT @@GLOBAL.system_time_zone AS z, @@GLOBAL.explicit_defaults_for_timestamp + 0 AS t";
     let server = connection.query_all(server).await?;
     let of_sets = (0..sets.len()).filter_map(|row| Some((sets.text(row, "c")?, sets.text(row, "n")?)));
-    for (name, collation) in of_sets.chain(server.text(0, "n").map(|collation| ("", collation))) {
+    for (name, collation) in of_sets {
         let Some(id) = facts.collations.get(collation).copied() else { continue };
         let names: &[&str] = if matches!(name, "utf8" | "utf8mb3") { &["utf8", "utf8mb3"] } else { &[name] };
         facts.collations.extend(names.iter().map(|name| ((*name).to_owned(), id)));
     }
     facts.implicit_timestamps = server.text(0, "t") == Some("0");
+    facts.system_is_utc = server.text(0, "z") == Some("UTC");
     Ok(())
 }
 
 fn place((database, table): &Name) -> String {
     format!("TABLE_SCHEMA = {} AND TABLE_NAME = {}", text_literal(database), text_literal(table))
-}
-
-/// The collations of a table's columns; `None` if there is no such table.
-async fn columns(
-    connection: &mut Connection,
-    name: &Name,
-    ids: &BTreeMap<String, u16>,
-) -> Result<Option<BTreeMap<String, u16>>, Error> {
-    let statement = format!(
-        "SELECT COLUMN_NAME AS c, COLLATION_NAME AS n FROM information_schema.COLUMNS WHERE {0} \
-             UNION ALL SELECT '', TABLE_COLLATION FROM information_schema.TABLES WHERE {0}",
-        place(name)
-    );
-    let rows = connection.query_all(&statement).await?;
-    let id = |row| ids.get(rows.text(row, "n")?).copied();
-    let all = (0..rows.len()).filter_map(|row| Some((rows.text(row, "c")?.to_owned(), id(row)?))).collect();
-    Ok((!rows.is_empty()).then_some(all))
 }
 
 async fn object(connection: &mut Connection, name: &Name) -> Result<Object, Error> {

@@ -63,7 +63,7 @@ const FORTY: [Case; 40] = [
     case("MODIFY COLUMN qty BIGINT NOT NULL", "qty = 3000000000", STEPS),
     case("MODIFY `id` BIGINT UNSIGNED NOT NULL AUTO_INCREMENT", "a = 1", REBUILD),
     case("MODIFY title VARCHAR(512) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", "title = REPEAT('😀', 512)", STEPS),
-    case("MODIFY title VARCHAR(20)", "title = 't'", NOTHING),
+    case("MODIFY title VARCHAR(20)", "title = 't'", REFILL),
     case("MODIFY total DECIMAL(10,1), MODIFY qty VARCHAR(20)", "qty = 'many', total = 1.5", REBUILD),
     case("MODIFY state ENUM('new','paid','sent','back') NOT NULL DEFAULT 'new'", "state = 'back'", NOTHING),
     case("MODIFY state ENUM('paid','new') NOT NULL", "state = 'paid'", NOTHING),
@@ -76,7 +76,7 @@ const FORTY: [Case; 40] = [
     case(PARTS, "a = 1", SILENT),
     Case { before: PARTS, ..case("REORGANIZE PARTITION pmax INTO (PARTITION p2 VALUES LESS THAN (20), PARTITION pmax VALUES LESS THAN MAXVALUE)", "a = 1", SILENT) },
     Case { before: PARTS, kept: 1, ..case("DROP PARTITION p1", "a = 1", "keeps the rows") },
-    Case { before: PARTS, kept: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "keeps the rows that were exchanged out") },
+    Case { before: PARTS, kept: 1, ..case("CREATE TABLE $x LIKE $; ALTER TABLE $x REMOVE PARTITIONING; INSERT INTO $x SET id = 2; ALTER TABLE $ EXCHANGE PARTITION p1 WITH TABLE $x", "a = 1", "is resynced, and keeps the rows that were exchanged out") },
     case("TRUNCATE TABLE `$`", "a = 1", "is emptied"),
     // 31
     Case { history: "r1 r12 c13 r14", ..case("DROP TABLE $; CREATE TABLE $ (id INT PRIMARY KEY, a INT)", "a = 1", SILENT) },
@@ -106,10 +106,10 @@ const SUBTLE: [Case; 14] = [
     case("ADD z VARCHAR(9) DEFAULT 'it''s \\\\'", "a = 1", REFILL),
     case("ADD y BOOL NOT NULL DEFAULT TRUE, ADD z CHAR(4) DEFAULT 'a ', ADD d DECIMAL(30,2) DEFAULT 12345678901234567890123.5", "a = 1", STEPS),
     case("ADD x INT NOT NULL, ADD y VARCHAR(9) NOT NULL, ADD z ENUM('x','y') NOT NULL", "x = 1, y = 'y', z = 'y'", STEPS),
-    case("ALTER TABLE $ MODIFY title VARCHAR(20); ALTER TABLE $ MODIFY title VARCHAR(30)", "title = 't'", STEPS),
+    case("ALTER TABLE $ MODIFY title VARCHAR(20); ALTER TABLE $ MODIFY title VARCHAR(30)", "title = 't'", REFILL),
     case("MODIFY title TEXT", "title = REPEAT('x', 3000)", STEPS),
     case("CHANGE a b INT, CHANGE b qty INT, CHANGE qty a INT", "a = 1, b = 2, qty = 3", STEPS),
-    case("ADD z REAL DEFAULT 2, CHANGE a c INT", "c = 1", REFILL),
+    case("ADD z REAL DEFAULT 2, CHANGE a c INT", "c = 1", STEPS),
 ];
 
 impl Case {

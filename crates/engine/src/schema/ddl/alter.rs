@@ -1,11 +1,11 @@
 //! Parses the clauses of ALTER TABLE. A result of `None` means that the statement cannot be parsed.
 
 use crate::schema::ddl::TableName;
-use crate::schema::ddl::column::{Definition, constant, definition};
+use crate::schema::ddl::column::{Collating, Definition, definition};
 use crate::schema::ddl::cursor::is_primary;
 use crate::schema::ddl::cursor::{Cursor, is_over, skip, word_or_text};
+use crate::schema::ddl::literal::{Literal, literal};
 use crate::schema::ddl::token::Token;
-use crate::schema::default::ColumnDefault;
 
 /// ALTER TABLE.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,9 @@ pub(crate) enum Clause {
     /// These columns are the primary key.
     AddsKey(Vec<String>),
     /// Texts get another character set and collation.
-    Converts { charset: Option<String>, collation: Option<String> },
+    Converts(Collating),
+    /// The table gets another default character set or collation. Existing columns keep theirs.
+    Collates(Collating),
     /// Rows go with their partitions.
     LosesRows,
     /// A column is defined anew, or gets another name. Nothing, if it is not there and `if_exists`.
@@ -44,7 +46,7 @@ pub(crate) enum Clause {
     /// A column gets another name.
     Names { column: String, to: String, if_exists: bool },
     /// A column's default is another one; its rows stay as they are.
-    Default { column: String, default: ColumnDefault },
+    Default { column: String, default: Literal },
     /// The table has this name from now on.
     Renames(TableName),
     /// Rows come from this table, or go there.
@@ -54,6 +56,18 @@ pub(crate) enum Clause {
 }
 
 impl AlterTable {
+    /// What CONVERT TO names.
+    pub(crate) fn converts(&self) -> Option<&Collating> {
+        self.clauses.iter().find_map(|clause| if let Clause::Converts(to) = clause { Some(to) } else { None })
+    }
+
+    /// The new default character set and collation of the table, which may be named in separate clauses.
+    pub(crate) fn default_collating(&self) -> Option<Collating> {
+        let named =
+            self.clauses.iter().filter_map(|c| if let Clause::Collates(to) = c { Some(to.clone()) } else { None });
+        named.reduce(|a, b| Collating { charset: b.charset.or(a.charset), collation: b.collation.or(a.collation), ..b })
+    }
+
     /// The table's new name, if it gets one.
     pub(crate) fn renamed(&self) -> Option<&TableName> {
         self.clauses.iter().find_map(|clause| if let Clause::Renames(name) = clause { Some(name) } else { None })
@@ -83,7 +97,7 @@ impl AlterTable {
             Clause::Same { checks } => !(ignore && *checks),
             Clause::ForeignKey { .. } => !ignore,
             Clause::MakesIndex { unique } => !(ignore && *unique),
-            Clause::LosesIndex(_) => true,
+            Clause::LosesIndex(_) | Clause::Collates(_) => true,
             _ => false,
         })
     }
@@ -149,14 +163,16 @@ fn clause(c: &mut Cursor<'_>) -> Option<Clause> {
 
 /// What is done with partitions stands alone, at the statement's end.
 fn partitions(c: &mut Cursor<'_>) -> Option<Option<Clause>> {
-    const HARMLESS: [&str; 7] = ["REBUILD", "OPTIMIZE", "ANALYZE", "CHECK", "REPAIR", "COALESCE", "REORGANIZE"];
+    const HARMLESS: [&str; 6] = ["REBUILD", "OPTIMIZE", "ANALYZE", "CHECK", "REPAIR", "COALESCE"];
     let found = if c.take_all(&["PARTITION", "BY"]) || c.take_all(&["ADD", "PARTITION"]) {
         CHECKED
     } else if c.take_all(&["REMOVE", "PARTITIONING"]) {
         SAME
     } else if HARMLESS.iter().any(|word| c.take_all(&[word, "PARTITION"])) {
-        // A row that fits none of the new ones is an error.
         CHECKED
+    } else if c.take_all(&["REORGANIZE", "PARTITION"]) {
+        // Ranges must cover the old ones. A row that no new list contains is deleted without a warning.
+        if has_value_list(c.clone()) { Clause::Changes } else { CHECKED }
     } else if c.take_all(&["EXCHANGE", "PARTITION"]) {
         c.name()?;
         c.all(&["WITH", "TABLE"])?;
@@ -175,6 +191,15 @@ fn partitions(c: &mut Cursor<'_>) -> Option<Option<Clause>> {
         return Some(None);
     };
     to_the_end(c, found).map(Some)
+}
+
+fn has_value_list(mut c: Cursor<'_>) -> bool {
+    while !c.take_all(&["VALUES", "IN"]) {
+        if c.next().is_none() {
+            return false;
+        }
+    }
+    true
 }
 
 fn to_the_end(c: &mut Cursor<'_>, found: Clause) -> Option<Clause> {
@@ -232,12 +257,9 @@ fn columns(c: &mut Cursor<'_>) -> Option<Vec<Definition>> {
 
 /// What follows CONVERT TO.
 fn converts(c: &mut Cursor<'_>) -> Option<Clause> {
-    if !(c.take_all(&["CHARACTER", "SET"]) || c.take_all(&["CHAR", "SET"]) || c.take("CHARSET")) {
-        return Some(Clause::Changes);
-    }
-    let charset = word_or_text(c).filter(|name| !name.eq_ignore_ascii_case("default"));
-    let collation = if c.take("COLLATE") { Some(word_or_text(c)?) } else { None };
-    Some(Clause::Converts { charset, collation })
+    let mut to = Collating::default();
+    while to.take(c)? {}
+    Some(if to.charset.is_some() { Clause::Converts(to) } else { Clause::Changes })
 }
 
 fn constraint(c: &mut Cursor<'_>) -> Option<Clause> {
@@ -312,9 +334,9 @@ fn alter_part(c: &mut Cursor<'_>) -> Option<Clause> {
     c.if_exists()?;
     let column = c.name()?;
     Some(if c.take_all(&["SET", "DEFAULT"]) {
-        Clause::Default { column, default: constant(c)? }
+        Clause::Default { column, default: literal(c).filter(|_| is_over(c)).unwrap_or(Literal::Other) }
     } else if c.take_all(&["DROP", "DEFAULT"]) {
-        Clause::Default { column, default: ColumnDefault::Unknown }
+        Clause::Default { column, default: Literal::Missing }
     } else if c.take("SET") && c.take_any(&["VISIBLE", "INVISIBLE"]) {
         SAME
     } else {
@@ -351,13 +373,11 @@ fn define(c: &mut Cursor<'_>, twice: bool) -> Option<Clause> {
 /// Options of a table: a name, perhaps `=`, and a value, one behind the other.
 fn options(c: &mut Cursor<'_>) -> Option<Clause> {
     /// Those that say how rows are stored, or nothing about rows.
-    const HARMLESS: [&str; 33] = [
+    const HARMLESS: [&str; 31] = [
         "AUTO_INCREMENT",
         "AUTOEXTEND_SIZE",
         "AVG_ROW_LENGTH",
-        "CHARSET",
         "CHECKSUM",
-        "COLLATE",
         "COMMENT",
         "COMPRESSION",
         "CONNECTION",
@@ -386,13 +406,14 @@ fn options(c: &mut Cursor<'_>) -> Option<Clause> {
         "TABLESPACE",
         "TRANSACTIONAL",
     ];
-    let mut found = SAME;
+    let (mut found, mut collating) = (SAME, Collating::default());
     while !is_over(c) {
         c.take("DEFAULT");
+        if collating.take(c)? {
+            continue;
+        }
         let is_engine = c.take_any(&["ENGINE", "TYPE"]);
         let known = is_engine
-            || c.take_all(&["CHARACTER", "SET"])
-            || c.take_all(&["CHAR", "SET"])
             || c.take_all(&["DATA", "DIRECTORY"])
             || c.take_all(&["INDEX", "DIRECTORY"])
             || option_name(c).is_some_and(|name| HARMLESS.iter().any(|known| name.eq_ignore_ascii_case(known)));
@@ -408,7 +429,7 @@ fn options(c: &mut Cursor<'_>) -> Option<Clause> {
             found = Clause::Changes;
         }
     }
-    Some(found)
+    Some(if found == SAME && collating != Collating::default() { Clause::Collates(collating) } else { found })
 }
 
 /// MariaDB prints names of an engine's own options in backticks.

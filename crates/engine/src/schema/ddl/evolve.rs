@@ -3,14 +3,15 @@
 
 use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
 
+use crate::schema::charset::can_store;
 use crate::schema::ddl::alter::{AlterTable, Clause};
 use crate::schema::ddl::column::{Definition, Place};
-use crate::schema::ddl::facts::{Definition as Seen, Facts, Known};
-use crate::schema::ddl::values::{changes_values, stored_default};
+use crate::schema::ddl::facts::{Definition as Seen, Known};
+use crate::schema::ddl::literal::Literal;
+use crate::schema::ddl::resolve::Resolver;
+use crate::schema::ddl::values::{Conversion, preserves_values, reads_the_same};
 use crate::schema::default::ColumnDefault;
-
-/// The bits of `sql_mode` by which a value that does not fit is an error.
-const STRICT: u64 = 3 << 21;
+use crate::schema::exact::labels;
 
 /// A captured table as a statement leaves it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +26,10 @@ pub(crate) struct Evolution {
     pub(crate) reordered: bool,
     /// Set where the schema is the catalog's, and no prediction.
     pub(crate) catalog: Option<FromCatalog>,
+    /// The table's default collation, if the statement changes it; 0 if the new one is not known.
+    pub(crate) collation: Option<u16>,
+    /// A copy has replaced the table. The binlog does not prove that it has the same rows.
+    pub(crate) copied: bool,
 }
 
 /// What a statement does to the rows that are there, without a row event.
@@ -60,7 +65,16 @@ impl Evolution {
     pub(crate) fn of_rows(schema: &TableSchema, rows: Rows) -> Self {
         let columns = schema.columns.len();
         let (was, defaults) = ((0..columns).map(Some).collect(), vec![None; columns]);
-        Self { schema: schema.clone(), was, defaults, rows, reordered: false, catalog: None }
+        Self {
+            schema: schema.clone(),
+            was,
+            defaults,
+            rows,
+            reordered: false,
+            catalog: None,
+            collation: None,
+            copied: false,
+        }
     }
 
     /// A table that the catalog shows as `now`. Columns are known by their names, as `clauses` leave them.
@@ -68,13 +82,21 @@ impl Evolution {
         let names: Vec<Option<&str>> = known.schema.columns.iter().map(|c| name_behind(&c.name, clauses)).collect();
         let was = |now: &Column| names.iter().position(|name| name.is_some_and(|name| same(name, &now.name)));
         let catalog = FromCatalog { index: now.index.clone(), whole: now.whole, log_end: now.log_end.clone() };
-        let evolution = Self {
+        let mut evolution = Self {
             was: now.schema.columns.iter().map(was).collect(),
             defaults: now.defaults.iter().cloned().map(Some).collect(),
             catalog: Some(catalog),
             ..Self::of_rows(&now.schema, rows)
         };
-        evolution.with_key_compared(known.schema, false)
+        let is_computed = |i: &usize| {
+            let name = now.schema.columns.get(*i).map_or("", |column| column.name.as_str());
+            let defines = |c: &Clause| matches!(c, Clause::Defines { definition, .. } if same(&definition.name, name));
+            clauses.iter().any(defines) || now.defaults.get(*i).is_some_and(is_generated)
+        };
+        if rows == Rows::Changed && now.schema.key.iter().any(is_computed) {
+            evolution.rows = Rows::Other;
+        }
+        evolution.with_key_compared(known.schema, Conversion::WORST)
     }
 
     /// Each column that was there before: as it was, and as it is.
@@ -90,17 +112,18 @@ impl Evolution {
 
     /// Whether values of a column that were unequal may be equal now, so that a unique index takes only one of them.
     pub(crate) fn merges_values(&self, before: &TableSchema) -> bool {
-        self.pairs(before).any(|(was, now)| was.collation != now.collation || changes_values(was, now, false))
+        self.pairs(before)
+            .any(|(was, now)| was.collation != now.collation || !preserves_values(was, now, Conversion::LENIENT))
     }
 
-    fn with_key_compared(mut self, before: &TableSchema, strict: bool) -> Self {
+    fn with_key_compared(mut self, before: &TableSchema, conversion: Conversion) -> Self {
         let key = self.schema.key.iter().map(|i| self.was.get(*i).copied().flatten());
         let same_columns = key.eq(before.key.iter().map(|i| Some(*i)));
         let pair = |(was, now): (&usize, &usize)| Some((before.columns.get(*was)?, self.schema.columns.get(*now)?));
         let parts: Vec<_> = before.key.iter().zip(&self.schema.key).filter_map(pair).collect();
         self.reordered =
             !same_columns || parts.iter().any(|(was, now)| was.ty != now.ty || was.collation != now.collation);
-        if !same_columns || parts.iter().any(|(was, now)| changes_values(was, now, strict)) {
+        if !same_columns || parts.iter().any(|(was, now)| !preserves_values(was, now, conversion)) {
             self.rows = Rows::Other;
         }
         self
@@ -118,43 +141,35 @@ fn name_behind<'a>(name: &'a str, clauses: &'a [Clause]) -> Option<&'a str> {
     clauses.iter().find_map(of_clause).unwrap_or(Some(name))
 }
 
-/// What a definition of a column leaves to the server.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Server<'a> {
-    pub(crate) facts: &'a Facts,
-    pub(crate) sql_mode: u64,
-    pub(crate) mariadb: bool,
+const fn is_generated(default: &ColumnDefault) -> bool {
+    matches!(default, ColumnDefault::Generated { .. })
 }
 
-impl Server<'_> {
-    /// The collation of a column of `known`, whose definition may name none, or only its character set.
-    fn collation(
-        &self,
-        known: &Known<'_>,
-        column: &str,
-        charset: Option<&str>,
-        collation: Option<&str>,
-    ) -> Option<u16> {
-        let by_name = |name: &str| self.facts.collations.get(&name.to_lowercase()).copied();
-        let fits = |id: &u16| charset.is_none_or(|name| Charset::from_name(name) == Charset::from_collation(*id));
-        let now = self.facts.tables.get(&known.name()).and_then(Option::as_ref);
-        let there = |name: &str| now?.get(name).copied().filter(fits);
-        // Of a table that is gone by now.
-        let of_another = || known.schema.columns.iter().find(|c| c.charset != Charset::Binary).map(|c| c.collation);
-        collation
-            .and_then(by_name)
-            .or_else(|| there(column))
-            .or_else(|| by_name(charset?))
-            .or_else(|| there(""))
-            .or_else(|| of_another().or_else(|| by_name("")).filter(fits))
-    }
+/// Whether defining the column at `ordinal` as `now` preserves its values.
+pub(crate) fn keeps_values(
+    known: &Known<'_>,
+    ordinal: usize,
+    (d, now): (&Definition, &Column),
+    how: Conversion,
+) -> bool {
+    let Some(was) = known.schema.columns.get(ordinal) else { return false };
+    let is_numbered = d.numbered && (was.nullable || known.defaults.get(ordinal) != Some(&ColumnDefault::Unknown));
+    // The stored schema does not say whether these were UNSIGNED before. Negative values become 0.
+    let is_clamped = d.unsigned
+        && !how.strict
+        && matches!(now.ty, ColumnType::Decimal { .. } | ColumnType::Float | ColumnType::Double);
+    !(d.generated || d.rounds() || is_numbered || is_clamped) && preserves_values(was, now, how)
+}
 
-    fn column(&self, known: &Known<'_>, definition: &Definition) -> Option<(Column, ColumnDefault)> {
-        definition.column(self.mariadb, self.facts.implicit_timestamps, |charset, collation| {
-            let collation = if self.mariadb && definition.is_json() { Some("utf8mb4_bin") } else { collation };
-            self.collation(known, &definition.name, charset, collation)
-        })
-    }
+/// Whether the table's generated columns keep their values when `was` is redefined as `now`. Their expressions are not
+/// stored, so any column may be an input.
+pub(crate) fn keeps_generated(known: &Known<'_>, was: &Column, now: &Column) -> bool {
+    let generated = || known.schema.columns.iter().zip(known.defaults).filter(|(_, default)| is_generated(default));
+    let is_string = |column: &Column| {
+        column.charset != Charset::Binary
+            || matches!(column.ty, ColumnType::Binary { .. } | ColumnType::VarBinary { .. } | ColumnType::Blob { .. })
+    };
+    generated().next().is_none() || reads_the_same(was, now, generated().any(|(column, _)| is_string(column)))
 }
 
 struct Item {
@@ -166,9 +181,7 @@ struct Item {
 /// A table while the clauses are applied to it.
 struct Table<'a> {
     known: &'a Known<'a>,
-    server: Server<'a>,
-    /// A value that does not fit is an error.
-    strict: bool,
+    resolver: Resolver<'a>,
     items: Vec<Item>,
     rows: Rows,
 }
@@ -178,13 +191,12 @@ fn same(a: &str, b: &str) -> bool {
 }
 
 /// The table behind `alter`; `None`: that cannot be told.
-pub(crate) fn evolve(known: &Known<'_>, alter: &AlterTable, server: Server<'_>) -> Option<Evolution> {
-    let strict = server.sql_mode & STRICT != 0 && !alter.ignore;
-    let mut table = Table { known, server, strict, items: Vec::new(), rows: Rows::Same };
+pub(crate) fn evolve(known: &Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Option<Evolution> {
+    let mut table = Table { known, resolver, items: Vec::new(), rows: Rows::Same };
     // As the server does it: what stays or is defined anew first, each in its place; then what has a new place.
     for (ordinal, column) in known.schema.columns.iter().enumerate() {
         if name_behind(&column.name, &alter.clauses).is_some() {
-            table.carry_over(ordinal, column, &alter.clauses)?;
+            table.carry_over(ordinal, column, alter)?;
         }
     }
     for clause in &alter.clauses {
@@ -200,30 +212,41 @@ impl Table<'_> {
         self.rows = if in_key || self.rows == Rows::Other { Rows::Other } else { Rows::Changed };
     }
 
-    /// Takes a column that is not dropped, unless it gets another place.
-    fn carry_over(&mut self, ordinal: usize, before: &Column, clauses: &[Clause]) -> Option<()> {
+    /// The column at `ordinal` becomes `now`. `kept`: its own values are preserved.
+    fn redefined(&mut self, (ordinal, before): (usize, &Column), now: &Column, kept: bool) {
+        if !kept {
+            self.values_change(Some(ordinal));
+        }
+        if !(kept && keeps_generated(self.known, before, now)) {
+            let generated = self.known.defaults.iter().enumerate().filter(|(_, default)| is_generated(default));
+            generated.for_each(|(ordinal, _)| self.values_change(Some(ordinal)));
+        }
+    }
+
+    /// Keeps a column that is not dropped, unless it moves to another position.
+    fn carry_over(&mut self, ordinal: usize, before: &Column, alter: &AlterTable) -> Option<()> {
         let is = |name: &String| same(name, &before.name);
         let mut item = Item { column: before.clone(), was: Some(ordinal), default: None };
-        for clause in clauses {
+        let how = self.resolver.conversion;
+        for clause in &alter.clauses {
             match clause {
                 Clause::Names { column, to, .. } if is(column) => item.column.name.clone_from(to),
                 Clause::Defines { column, definition, .. } if is(column) => {
-                    let (now, default) = self.server.column(self.known, definition)?;
-                    let numbered = definition.numbered
-                        && (before.nullable || self.known.defaults.get(ordinal) != Some(&ColumnDefault::Unknown));
-                    if definition.generated
-                        || definition.rounds()
-                        || numbered
-                        || changes_values(before, &now, self.strict)
-                    {
-                        self.values_change(item.was);
-                    }
-                    if definition.place.is_some() {
-                        return Some(());
-                    }
-                    (item.column, item.default) = (now, Some(default));
+                    let (now, default) = self.resolver.column(definition)?;
+                    self.redefined((ordinal, before), &now, keeps_values(self.known, ordinal, (definition, &now), how));
+                    let item = Item { column: now, was: Some(ordinal), default: Some(default) };
+                    self.items.extend(definition.place.is_none().then_some(item));
+                    return Some(());
                 }
                 _ => {}
+            }
+        }
+        if alter.converts().is_some() && before.charset != Charset::Binary {
+            convert(&mut item.column, self.resolver.converted()?)?;
+            self.redefined((ordinal, before), &item.column, preserves_values(before, &item.column, how));
+            if matches!(self.known.defaults.get(ordinal), Some(ColumnDefault::Text(t)) if !can_store(item.column.charset, t))
+            {
+                item.default = Some(ColumnDefault::Unknown);
             }
         }
         self.items.push(item);
@@ -232,7 +255,19 @@ impl Table<'_> {
 
     fn apply(&mut self, clause: &Clause) -> Option<()> {
         let before = |name: &str| self.known.schema.columns.iter().position(|c| same(&c.name, name));
+        let added = |name: &str| self.items.iter().position(|item| item.was.is_none() && same(&item.column.name, name));
         match clause {
+            // MariaDB lets a statement redefine a column that it adds.
+            Clause::Defines { column, definition, .. } if before(column).is_none() && added(column).is_some() => {
+                let at = added(column)?;
+                self.items.remove(at);
+                self.add(definition, false)?;
+                if definition.place.is_none() {
+                    let item = self.items.pop()?;
+                    self.items.insert(at, item);
+                }
+                Some(())
+            }
             Clause::Loses { column, if_exists }
             | Clause::Names { column, if_exists, .. }
             | Clause::Defines { column, if_exists, .. }
@@ -242,12 +277,11 @@ impl Table<'_> {
             }
             Clause::Defines { column, definition, .. } if definition.place.is_some() => {
                 let was = before(column);
-                let (column, default) = self.server.column(self.known, definition)?;
+                let (column, default) = self.resolver.column(definition)?;
                 self.insert(Item { column, was, default: Some(default) }, definition.place.as_ref())
             }
             Clause::Adds { columns, if_missing } => columns.iter().try_for_each(|column| self.add(column, *if_missing)),
             Clause::Default { column, default } => self.set_default(column, default),
-            Clause::Converts { charset, collation } => self.convert(charset.as_deref(), collation.as_deref()),
             Clause::Renames(_) | Clause::Exchanges(_) | Clause::LosesRows | Clause::Changes => None,
             _ => Some(()),
         }
@@ -257,31 +291,18 @@ impl Table<'_> {
         if self.items.iter().any(|item| same(&item.column.name, &definition.name)) {
             return if_missing.then_some(());
         }
-        let (column, default) = self.server.column(self.known, definition)?;
+        let (column, default) = self.resolver.column(definition)?;
         if default.value(&column).is_none() {
             self.values_change(None);
         }
         self.insert(Item { column, was: None, default: Some(default) }, definition.place.as_ref())
     }
 
-    fn set_default(&mut self, name: &str, default: &ColumnDefault) -> Option<()> {
+    fn set_default(&mut self, name: &str, default: &Literal) -> Option<()> {
         let item = self.items.iter_mut().find(|item| same(&item.column.name, name))?;
-        item.default = Some(stored_default(default, &item.column));
+        item.default = Some(default.stored(&item.column, &self.resolver.session));
         if item.was.is_none() {
             // Which of its two defaults the rows get depends on the server.
-            self.values_change(None);
-        }
-        Some(())
-    }
-
-    fn convert(&mut self, charset: Option<&str>, collation: Option<&str>) -> Option<()> {
-        let mut lossy = false;
-        for Item { column, .. } in self.items.iter_mut().filter(|item| item.column.charset != Charset::Binary) {
-            let before = column.clone();
-            convert(column, self.server.collation(self.known, &column.name, charset, collation)?)?;
-            lossy |= changes_values(&before, column, self.strict);
-        }
-        if lossy {
             self.values_change(None);
         }
         Some(())
@@ -337,24 +358,36 @@ impl Table<'_> {
             // A primary key's columns are never NULL, whatever their definitions say.
             column.nullable = false;
         }
-        let Self { items, rows, strict, .. } = self;
+        let Self { items, rows, resolver, .. } = self;
         let mut evolution = Evolution::of_rows(&TableSchema { columns: Vec::new(), key, ..known.schema.clone() }, rows);
         for Item { column, was, default } in items {
             evolution.schema.columns.push(column);
             evolution.was.push(was);
             evolution.defaults.push(default);
         }
-        Some(evolution.with_key_compared(known.schema, strict))
+        evolution.collation = resolver.new_collation(known);
+        Some(evolution.with_key_compared(known.schema, resolver.conversion))
     }
 }
 
 /// Gives a text the collation `id`.
 fn convert(column: &mut Column, id: u16) -> Option<()> {
     let now = Charset::from_collation(id).filter(|charset| *charset != Charset::Binary)?;
+    // Some servers keep the bytes of labels instead of converting them.
+    let has_same_bytes = |label: &String| {
+        label.is_ascii() && column.charset.has_ascii() && now.has_ascii()
+            || column.charset.is_utf8() && now.is_utf8() && can_store(now, label)
+    };
+    if now != column.charset && labels(&column.ty).is_some_and(|labels| !labels.iter().all(has_same_bytes)) {
+        return None;
+    }
     let (before, after) = (column.charset.max_char_bytes(), now.max_char_bytes());
     let bytes = |n: u32| n.checked_div(before)?.checked_mul(after);
     match &mut column.ty {
-        ColumnType::Char { max_bytes } | ColumnType::VarChar { max_bytes } => *max_bytes = bytes(*max_bytes)?,
+        ColumnType::Char { max_bytes } | ColumnType::VarChar { max_bytes } => {
+            // A VARCHAR that no longer fits becomes a TEXT.
+            *max_bytes = bytes(*max_bytes).filter(|n| u16::try_from(*n).is_ok())?;
+        }
         // So that what is there has room.
         ColumnType::Text { length_bytes } if after > before => *length_bytes = length_bytes.saturating_add(1).min(4),
         _ => {}

@@ -27,7 +27,7 @@ impl Known<'_> {
 /// What is asked of the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Question {
-    /// Tables: whether they are there, and the collations of their columns.
+    /// Tables: whether they exist. The answer also has the server's collations and settings.
     pub(crate) tables: BTreeSet<Name>,
     /// Tables and views that are written to: what that leads to.
     pub(crate) written: BTreeSet<Name>,
@@ -40,12 +40,14 @@ pub(crate) struct Question {
 /// What the catalog has answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts {
-    /// Collation ids by column, that of the table itself without a name; `None`: there is no such table.
-    pub(crate) tables: BTreeMap<Name, Option<BTreeMap<String, u16>>>,
-    /// The server's collations by name, once a table was asked for. A character set's name gives its default one, no name the server's.
+    /// Whether each table exists.
+    pub(crate) tables: BTreeMap<Name, bool>,
+    /// Collation ids by name. The name of a character set gives its default collation.
     pub(crate) collations: BTreeMap<String, u16>,
     /// A TIMESTAMP is NOT NULL unless it says otherwise (`explicit_defaults_for_timestamp` is off).
     pub(crate) implicit_timestamps: bool,
+    /// The time zone SYSTEM is UTC.
+    pub(crate) system_is_utc: bool,
     pub(crate) written: BTreeMap<Name, Object>,
     pub(crate) routines: BTreeMap<Name, Routine>,
     /// `None`: it is not there, or cannot be captured.
@@ -69,6 +71,7 @@ impl Facts {
         self.tables.extend(more.tables);
         self.collations.extend(more.collations);
         self.implicit_timestamps |= more.implicit_timestamps;
+        self.system_is_utc |= more.system_is_utc;
         self.definitions.extend(more.definitions);
         self.written.extend(more.written);
         self.routines.extend(more.routines);

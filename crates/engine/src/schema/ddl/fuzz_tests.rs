@@ -4,13 +4,10 @@
 //! Set `MILLSTREAM_LONG` to run 20 times as many cases, and `SEED` to run different ones.
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
-use std::collections::BTreeSet;
-
 use fastrand::Rng;
 
-use crate::schema::ddl::tests::{STATEMENTS, Shop, catalog};
-use crate::schema::ddl::{Context, Evolution, Follow, Rows, Statement, Tables, excerpt, judge, read};
-use crate::schema::migration::Migrations;
+use crate::schema::ddl::tests::STATEMENTS;
+use crate::schema::ddl::{Session, Statement, fuzz, read};
 
 const CLAUSES: &str = "ADD $c $t $a $a|ADD ($c $t $a, $c $t)|ADD COLUMN IF NOT EXISTS $c $t|MODIFY $c $t $a $a|CHANGE $c $c $t $a|DROP $c|\
     DROP COLUMN IF EXISTS $c|RENAME COLUMN $c TO $c|ALTER $c SET DEFAULT $v|DROP PRIMARY KEY|ADD PRIMARY KEY ($c, $c)|ADD UNIQUE ($c)|\
@@ -46,41 +43,26 @@ fn statement(rng: &mut Rng) -> Vec<u8> {
     sql
 }
 
-/// Whether a prediction is one that the rest of the engine can rely on.
-fn is_sound(e: &Evolution, shop: &Shop) -> bool {
-    let before = shop.find(&e.schema.database, &e.schema.table).unwrap().schema;
-    let origins: Vec<&usize> = e.was.iter().flatten().collect();
-    let key: Vec<Option<usize>> = e.schema.key.iter().map(|i| e.was[*i]).collect();
-    let is_known =
-        |i: usize| e.was[i].is_some() || e.defaults[i].as_ref().unwrap().value(&e.schema.columns[i]).is_some();
-    [e.was.len(), e.defaults.len()] == [e.schema.columns.len(); 2]
-        && origins.iter().all(|i| **i < before.columns.len())
-        && origins.iter().collect::<BTreeSet<_>>().len() == origins.len()
-        && (key == [Some(0)] || e.rows == Rows::Other)
-        && (e.rows != Rows::Same || (0..e.was.len()).all(is_known))
-}
-
 #[test]
 fn damaged_statements_are_answered_and_predictions_are_sound() {
     let rounds = if std::env::var_os("MILLSTREAM_LONG").is_some() { 200_000 } else { 10_000 };
     let mut rng = Rng::with_seed(std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap()));
-    let (shop, facts, migrations, mut predicted) = (Shop::new(), &catalog(), &Migrations::default(), 0);
-    for _ in 0..rounds {
-        let (sql, sql_mode, mariadb) = (&statement(&mut rng), rng.u64(..), rng.bool());
-        let context = Context { sql, sql_mode, mariadb, database: "shop", accessed: None, facts, migrations };
-        let (statement, text) = (read(sql, sql_mode, mariadb), String::from_utf8_lossy(sql));
-        assert!(excerpt(&statement, &context, false).chars().count() <= 300);
-        let Ok(effect) = judge(&statement, &context, &shop) else { continue };
-        if statement == Statement::Unknown && text.starts_with("ALTER TABLE orders A") {
-            assert!(!effect.harms.is_empty(), "passed over: {text}");
-        }
-        for harm in effect.harms {
-            let Follow::Evolve(evolution) = harm.follow else { continue };
-            assert!(is_sound(&evolution, &shop), "{text}: {evolution:?}");
-            predicted += 1;
-        }
-    }
+    let is_predicted = |_: &u32| {
+        let sql = statement(&mut rng);
+        fuzz::check_statement(&sql, Session::with_mode(rng.u64(..), rng.bool()))
+    };
+    let predicted = u32::try_from((0..rounds).filter(is_predicted).count()).unwrap();
     assert!(predicted > rounds / 20, "{predicted}");
+}
+
+#[test]
+fn the_seeds_of_the_fuzz_targets_pass() {
+    for (name, run) in [("ddl", fuzz::statement as fn(&[u8])), ("column", fuzz::column)] {
+        let seeds = std::fs::read_dir(format!("{}/../../fuzz/corpus/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let seeds: Vec<Vec<u8>> = seeds.map(|entry| std::fs::read(entry.unwrap().path()).unwrap()).collect();
+        assert!(seeds.len() > 3, "{name}");
+        seeds.iter().for_each(|seed| (0..=seed.len()).for_each(|end| run(&seed[..end])));
+    }
 }
 
 #[test]

@@ -1,18 +1,17 @@
 //! Decides how a statement affects the captured tables. It does no I/O: if it needs catalog information, it returns a
 //! request, and the caller calls it again with the result.
 
-use millstream_binlog::Column;
-
 use crate::config::NameCase;
 use crate::schema::ddl::alter::{AlterTable, Clause};
-use crate::schema::ddl::column::Compared;
+use crate::schema::ddl::column::{Definition, Place};
 use crate::schema::ddl::cursor::is_primary;
 use crate::schema::ddl::dml::Writes;
-use crate::schema::ddl::evolve::{Evolution, Rows, Server, evolve};
+use crate::schema::ddl::evolve::{Evolution, Rows, evolve, keeps_generated, keeps_values};
 use crate::schema::ddl::facts::{Facts, Known, Name, Question};
 use crate::schema::ddl::parse::Statement;
+use crate::schema::ddl::resolve::Resolver;
+use crate::schema::ddl::session::Session;
 use crate::schema::ddl::token::{Token, Tokens};
-use crate::schema::ddl::values::stored_default;
 use crate::schema::ddl::{SkipRule, TableName, bodies};
 use crate::schema::default::ColumnDefault;
 use crate::schema::migration::{Migrations, Role, belongs_to};
@@ -43,8 +42,7 @@ pub(crate) enum Certainty {
 pub(crate) struct Context<'a> {
     /// Its text, in UTF-8 as far as its character set is known.
     pub(crate) sql: &'a [u8],
-    pub(crate) sql_mode: u64,
-    pub(crate) mariadb: bool,
+    pub(crate) session: Session<'a>,
     /// The session's database.
     pub(crate) database: &'a str,
     /// The databases whose tables the server had to do with, through whatever the statement led to; `None`: it does not say.
@@ -54,6 +52,12 @@ pub(crate) struct Context<'a> {
     pub(crate) migrations: &'a Migrations,
 }
 
+impl<'a> Context<'a> {
+    pub(crate) fn tokens(&self) -> Tokens<'a> {
+        Tokens::new(self.sql, self.session.sql_mode, self.session.mariadb)
+    }
+}
+
 /// What a statement does to captured tables, if anything.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Effect {
@@ -61,7 +65,8 @@ pub(crate) struct Effect {
     pub(crate) rule: SkipRule,
     /// Tables whose target is not what it must be any more.
     pub(crate) harms: Vec<Harm>,
-    pub(crate) defaults: Vec<NewDefault>,
+    /// A table of which only defaults change.
+    pub(crate) defaults: Option<Box<Evolution>>,
     /// What may have happened without a sign of it.
     pub(crate) unseen: Option<Unseen>,
     /// A captured table has a foreign key from now on by which its rows change with those of another one.
@@ -100,14 +105,6 @@ impl Follow {
     }
 }
 
-/// A column that has another default from now on.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NewDefault {
-    pub(crate) table: Name,
-    pub(crate) ordinal: usize,
-    pub(crate) default: ColumnDefault,
-}
-
 /// A table is written to whose triggers, or a routine is called whose body, the account may not see.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Unseen {
@@ -119,7 +116,7 @@ pub(crate) struct Unseen {
 
 impl Effect {
     const fn none(rule: SkipRule) -> Self {
-        Self { rule, harms: Vec::new(), defaults: Vec::new(), unseen: None, cascades: false }
+        Self { rule, harms: Vec::new(), defaults: None, unseen: None, cascades: false }
     }
 }
 
@@ -130,6 +127,14 @@ pub(crate) fn judge(statement: &Statement, c: &Context<'_>, tables: &dyn Tables)
     judge.statement(statement);
     let Judge { effect, ask, .. } = judge;
     if ask == Question::default() { Ok(effect) } else { Err(ask) }
+}
+
+/// What an ALTER TABLE changes.
+enum Altered {
+    /// At most defaults.
+    Defaults(Box<Evolution>),
+    /// Columns, key or rows, with a description.
+    Table(String, Follow),
 }
 
 struct Judge<'a> {
@@ -160,8 +165,8 @@ impl<'a> Judge<'a> {
     fn lost(&mut self, known: Known<'_>, what: String, follow: Follow) {
         let table = known.name();
         match self.c.facts.tables.get(&table) {
-            Some(there) => {
-                let gone = there.is_none();
+            Some(exists) => {
+                let gone = !exists;
                 if !self.effect.harms.iter().any(|h| h.table == table) {
                     self.effect.harms.push(Harm { table, what, gone, follow });
                 }
@@ -272,29 +277,41 @@ impl<'a> Judge<'a> {
         let Some(known) = self.captured(&alter.table) else { return };
         if alter.renamed().is_some() {
             self.lost(known, of_captured("ALTER TABLE", known), Follow::Replace);
-        } else if let Some((what, follow)) = self.altered(known, alter) {
-            self.harm(known, what, follow);
+        } else {
+            match self.altered(known, alter, self.c.session) {
+                Altered::Table(what, follow) => self.harm(known, what, follow),
+                Altered::Defaults(evolution) => {
+                    self.effect.defaults =
+                        (*evolution != Evolution::of_rows(known.schema, Rows::Same)).then_some(evolution);
+                }
+            }
         }
     }
 
-    /// What an ALTER TABLE is to its table, and how targets follow; `None`: columns, key and rows stay.
-    fn altered(&mut self, known: Known<'_>, alter: &AlterTable) -> Option<(String, Follow)> {
+    /// What an ALTER TABLE does to its table.
+    fn altered(&mut self, known: Known<'_>, alter: &AlterTable, session: Session<'_>) -> Altered {
         self.effect.rule = SkipRule::IndexOnly;
+        let needs_facts = |c: &Clause| {
+            matches!(c, Clause::Adds { .. } | Clause::Defines { .. } | Clause::Converts(_) | Clause::Collates(_))
+        };
+        if alter.clauses.iter().any(needs_facts) && !self.c.facts.tables.contains_key(&known.name()) {
+            self.ask.tables.insert(known.name());
+            return Altered::Table(String::new(), Follow::Renew);
+        }
+        let resolver = Resolver::new(self.c.facts, session, &known, alter);
+        let mut defaults =
+            Evolution { collation: resolver.new_collation(&known), ..Evolution::of_rows(known.schema, Rows::Same) };
         let (mut keeps, mut key) = (true, None);
         for clause in &alter.clauses {
-            keeps &= self.keeps(known, clause, alter.ignore);
+            keeps &= self.keeps(known, (clause, alter.ignore), &resolver, &mut defaults);
             if let Clause::LosesIndex(lost) = clause {
                 key = key.or_else(|| lost_key(known, lost));
             }
         }
-        if keeps && key.is_none() {
-            return None;
-        }
-        // They are part of what the table becomes, where ordinals may be others.
-        self.effect.defaults.clear();
         let mut follow = match key {
+            None if keeps => return Altered::Defaults(Box::new(defaults)),
+            None => self.follow(known, alter, resolver),
             Some(_) => self.seen(known, &alter.clauses, if keeps { Rows::Same } else { Rows::Changed }),
-            None => self.follow(known, alter),
         };
         if let Follow::Evolve(evolution) = &mut follow {
             // Rows that do not fit are gone.
@@ -303,24 +320,19 @@ impl<'a> Judge<'a> {
                 evolution.rows = Rows::Other;
             }
         }
-        Some((key.unwrap_or_else(|| of_captured("ALTER TABLE", known)), follow))
+        Altered::Table(key.unwrap_or_else(|| of_captured("ALTER TABLE", known)), follow)
     }
 
     /// How targets follow an ALTER TABLE that changes columns or rows.
-    fn follow(&mut self, known: Known<'_>, alter: &AlterTable) -> Follow {
+    fn follow(&mut self, known: Known<'_>, alter: &AlterTable, resolver: Resolver<'_>) -> Follow {
         // Only ALGORITHM and its like can stand before what is done with partitions.
         match alter.clauses.last() {
             Some(Clause::LosesRows) => return Follow::rows(known, Rows::Dropped),
             Some(Clause::Exchanges(_)) => return Follow::rows(known, Rows::Exchanged),
             _ => {}
         }
-        let Context { facts, sql_mode, mariadb, .. } = *self.c;
-        if !facts.tables.contains_key(&known.name()) {
-            self.ask.tables.insert(known.name());
-            return Follow::Renew;
-        }
         let sure = self.tables.certainty(known) == Certainty::Sure;
-        match evolve(&known, alter, Server { facts, sql_mode, mariadb }).filter(|_| sure) {
+        match evolve(&known, alter, resolver).filter(|_| sure) {
             Some(evolution) => Follow::Evolve(Box::new(evolution)),
             None => self.seen(known, &alter.clauses, Rows::Changed),
         }
@@ -332,35 +344,58 @@ impl<'a> Judge<'a> {
         let (of, from) = (self.full(table), self.full(copy));
         let is_copy = belongs_to(&from.1) == Some((of.1.as_str(), Role::Copy)) && self.full(to) == of && from.0 == of.0;
         let known = self.captured(table).filter(|_| is_copy && belongs_to(&aside.table).is_some())?;
-        let follow = match self.alter_of_copy(&from) {
-            Some(alter) => self.altered(known, &alter).map(|(_, follow)| as_copied(known, follow)),
-            // It began before anybody looked, or is not what the tools do: any row may be gone.
-            None => Some(self.seen(known, &[], Rows::Other)),
+        let mut follow = match self.alter_of_copy(&from) {
+            Some((alter, session)) => match self.altered(known, &alter, session) {
+                Altered::Table(_, follow) => follow,
+                Altered::Defaults(evolution) => Follow::Evolve(evolution),
+            },
+            // It began before the pipeline did, or it is not what the tools do: any row may be missing.
+            None => self.seen(known, &[], Rows::Other),
         };
-        if let Some(follow) = follow {
-            self.harm(known, of_captured("an online migration", known), follow);
+        if let Follow::Evolve(evolution) = &mut follow {
+            mark_as_copied(evolution, known);
         }
+        self.harm(known, of_captured("an online migration", known), follow);
         Some(of)
     }
 
     /// The one ALTER TABLE by which a copy differs from its table.
-    fn alter_of_copy(&self, copy: &Name) -> Option<AlterTable> {
-        let read = |(sql, mode): (&str, u64)| match crate::schema::ddl::read(sql.as_bytes(), mode, self.c.mariadb) {
+    fn alter_of_copy(&self, copy: &Name) -> Option<(AlterTable, Session<'static>)> {
+        let mariadb = self.c.session.mariadb;
+        let read = |(sql, mode): (&str, u64)| match crate::schema::ddl::read(sql.as_bytes(), mode, mariadb) {
             // Rows that did not fit were not copied.
-            Statement::Alter(alter) => Some(AlterTable { ignore: true, ..alter }),
+            Statement::Alter(alter) => Some((AlterTable { ignore: true, ..alter }, Session::with_mode(mode, mariadb))),
             _ => None,
         };
         let mut alters = self.c.migrations.alters(copy)?.into_iter().map(read);
         let first = alters.next()??;
         // gh-ost sets AUTO_INCREMENT by a second one.
-        let is_idle = |alter: AlterTable| alter.clauses.iter().all(|c| *c == Clause::Same { checks: false });
+        let is_idle = |(alter, _): (AlterTable, _)| alter.clauses.iter().all(|c| *c == Clause::Same { checks: false });
         alters.all(|alter| alter.is_some_and(is_idle)).then_some(first)
     }
 
-    /// Whether the columns and rows of the table are as before.
-    fn keeps(&mut self, known: Known<'_>, clause: &Clause, ignore: bool) -> bool {
+    /// Whether a clause leaves the table's columns and rows as they are. A changed default is recorded in `evolution`.
+    fn keeps(
+        &mut self,
+        known: Known<'_>,
+        (clause, ignore): (&Clause, bool),
+        resolver: &Resolver<'_>,
+        evolution: &mut Evolution,
+    ) -> bool {
         let columns = &known.schema.columns;
-        let find = |name: &String| columns.iter().position(|c| c.name.to_lowercase() == name.to_lowercase());
+        let find =
+            |name: &String| columns.iter().enumerate().find(|(_, c)| c.name.to_lowercase() == name.to_lowercase());
+        let mut set_default = |ordinal: usize, default: ColumnDefault| {
+            let differs = |was: &ColumnDefault| *was != default && *was != ColumnDefault::Excluded;
+            if let Some(slot) =
+                evolution.defaults.get_mut(ordinal).filter(|_| known.defaults.get(ordinal).is_some_and(differs))
+            {
+                *slot = Some(default);
+            }
+            true
+        };
+        // A schema from the catalog may already include this statement, which then only seems to change nothing.
+        let is_current = self.tables.certainty(known) != Certainty::Ahead;
         match clause {
             Clause::Same { checks } => !(ignore && *checks),
             Clause::ForeignKey { acts } => {
@@ -372,52 +407,22 @@ impl<'a> Judge<'a> {
             Clause::Loses { column, if_exists } | Clause::Names { column, if_exists, .. } => {
                 *if_exists && find(column).is_none()
             }
-            Clause::Default { column, default } => {
-                let found = find(column).and_then(|ordinal| Some((ordinal, columns.get(ordinal)?)));
-                found.is_none_or(|(ordinal, column)| self.defaults(known, ordinal, stored_default(default, column)))
-            }
+            Clause::Default { column, default } => find(column)
+                .is_none_or(|(ordinal, column)| set_default(ordinal, default.stored(column, &resolver.session))),
             Clause::Defines { column, if_exists, definition } => {
-                let Some(ordinal) = find(column) else { return *if_exists };
-                let in_key = known.index.is_none() && known.schema.key.contains(&ordinal);
-                let was = known.defaults.get(ordinal).cloned().unwrap_or_default();
-                let same = match definition.compare(columns, ordinal, &was, in_key) {
-                    Compared::Differs => None,
-                    Compared::Same(default) => Some(default),
-                    Compared::SameBytes(default) => self.keeps_collation(known, ordinal).then_some(default),
-                };
-                same.is_some_and(|default| !(ignore && definition.unique) && self.defaults(known, ordinal, default))
+                let Some((ordinal, _)) = find(column) else { return *if_exists };
+                let same = same_column(known, ordinal, definition, resolver).filter(|_| is_current);
+                same.is_some_and(|default| !(ignore && definition.unique) && set_default(ordinal, default))
             }
-            Clause::LosesIndex(_) => true,
+            Clause::LosesIndex(_) | Clause::Collates(_) => true,
             Clause::LosesKey
             | Clause::AddsKey(_)
-            | Clause::Converts { .. }
+            | Clause::Converts(_)
             | Clause::LosesRows
             | Clause::Renames(_)
             | Clause::Exchanges(_)
             | Clause::Changes => false,
         }
-    }
-
-    fn defaults(&mut self, known: Known<'_>, ordinal: usize, default: ColumnDefault) -> bool {
-        let differs = |was: &ColumnDefault| *was != default && *was != ColumnDefault::Excluded;
-        if known.defaults.get(ordinal).is_some_and(differs) {
-            self.effect.defaults.push(NewDefault { table: known.name(), ordinal, default });
-        }
-        true
-    }
-
-    /// Whether the text of a column has the collation that it had. A definition need not say which, as the table has a default.
-    fn keeps_collation(&mut self, known: Known<'_>, ordinal: usize) -> bool {
-        let name = known.name();
-        let Some(now) = self.c.facts.tables.get(&name) else {
-            self.ask.tables.insert(name);
-            return true;
-        };
-        let same = |c: &Column| {
-            c.collation == 0 || now.as_ref().and_then(|now| now.get(&c.name)).is_none_or(|id| *id == c.collation)
-        };
-        // What is gone by now says so itself.
-        known.schema.columns.get(ordinal).is_none_or(same)
     }
 
     fn dml(&mut self, verb: &str, writes: &Writes) {
@@ -484,15 +489,36 @@ fn lost_key(known: Known<'_>, lost: &str) -> Option<String> {
     ))
 }
 
-/// Tools copy columns by name, and know some ways to rename one and not others: what such a column holds, only reading tells.
-fn as_copied(known: Known<'_>, mut follow: Follow) -> Follow {
-    if let Follow::Evolve(evolution) = &mut follow {
-        let renames = evolution.pairs(known.schema).any(|(was, now)| was.name != now.name);
-        if evolution.rows == Rows::Same && (renames || evolution.reuses_a_name(known.schema)) {
-            evolution.rows = Rows::Changed;
-        }
+/// The column's new default, if `definition` changes nothing else about it.
+fn same_column(
+    known: Known<'_>,
+    ordinal: usize,
+    definition: &Definition,
+    resolver: &Resolver<'_>,
+) -> Option<ColumnDefault> {
+    let (columns, (mut now, default)) = (&known.schema.columns, resolver.column(definition)?);
+    let was = columns.get(ordinal)?;
+    now.nullable &= !(known.index.is_none() && known.schema.key.contains(&ordinal));
+    let stays = match &definition.place {
+        None => true,
+        Some(Place::First) => ordinal == 0,
+        Some(Place::After(name)) => columns.get(ordinal.checked_sub(1)?)?.name.eq_ignore_ascii_case(name),
+    };
+    let was_generated = matches!(known.defaults.get(ordinal), Some(ColumnDefault::Generated { .. }));
+    let is_same = stays && now == *was && !definition.primary && !was_generated;
+    (is_same
+        && keeps_values(&known, ordinal, (definition, &now), resolver.conversion)
+        && keeps_generated(&known, was, &now))
+    .then_some(default)
+}
+
+/// The tools copy columns by name, and recognize only some ways to rename one. A renamed column must be read again.
+fn mark_as_copied(evolution: &mut Evolution, known: Known<'_>) {
+    let renames = evolution.pairs(known.schema).any(|(was, now)| was.name != now.name);
+    if evolution.rows == Rows::Same && (renames || evolution.reuses_a_name(known.schema)) {
+        evolution.rows = Rows::Changed;
     }
-    follow
+    evolution.copied = true;
 }
 
 /// Whether a statement that cannot be read may be about a table: it names it.
@@ -505,7 +531,7 @@ fn is_named(c: &Context<'_>, case: NameCase, known: Known<'_>) -> bool {
     };
     // A name in a character set that is not known may be any that is not ASCII.
     let is = |name: &str| case.same(name, table) || name.contains('\u{fffd}') && !table.is_ascii();
-    let mut tokens = Tokens::new(c.sql, c.sql_mode, c.mariadb).peekable();
+    let mut tokens = c.tokens().peekable();
     let mut of = None;
     while let Some(token) = tokens.next() {
         if token == Token::Bad {
@@ -531,7 +557,7 @@ fn of_captured(verb: &str, known: Known<'_>) -> String {
 
 /// The databases that a statement names, and the one that it means where it names none.
 fn databases(c: &Context<'_>) -> Vec<String> {
-    let mut all = crate::schema::ddl::parse::databases(Tokens::new(c.sql, c.sql_mode, c.mariadb)).unwrap_or_default();
+    let mut all = crate::schema::ddl::parse::databases(c.tokens()).unwrap_or_default();
     all.push(c.database.to_owned());
     all
 }

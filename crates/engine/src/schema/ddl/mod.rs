@@ -12,8 +12,16 @@ mod cursor;
 mod dml;
 mod evolve;
 mod facts;
+#[cfg(any(test, feature = "fuzzing"))]
+mod fixture;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzz;
 mod judge;
+mod literal;
 mod parse;
+mod resolve;
+mod session;
 mod token;
 mod values;
 
@@ -26,8 +34,9 @@ use millstream_binlog::event::Query;
 use crate::config::{NameCase, TablePatterns};
 pub(crate) use evolve::{Evolution, Rows};
 pub(crate) use facts::{Definition, Facts, Known, Name, Object, Question, Routine, View};
-pub(crate) use judge::{Certainty, Context, Effect, Follow, NewDefault, Tables, Unseen, judge};
+pub(crate) use judge::{Certainty, Context, Effect, Follow, Tables, Unseen, judge};
 pub(crate) use parse::Statement;
+pub(crate) use session::{Session, Writer};
 
 /// A table name as written in a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -216,7 +225,7 @@ pub(crate) fn read(sql: &[u8], sql_mode: u64, mariadb: bool) -> Statement {
 pub(crate) fn excerpt(statement: &Statement, c: &Context<'_>, values: bool) -> String {
     /// Characters that a message shows.
     const SHOWN: usize = 300;
-    let tokens = token::Tokens::new(c.sql, c.sql_mode, c.mariadb);
+    let tokens = c.tokens();
     let has_values = match statement {
         Statement::Dml { .. } | Statement::Unknown => true,
         Statement::Create { .. } => tokens.clone().any(|token| token.is_word("SELECT") || token.is_word("VALUES")),
@@ -247,10 +256,14 @@ pub fn statement_text<'a>(query: &Query<'a>) -> Cow<'a, [u8]> {
     utf8(query.sql, query.status.client_charset().and_then(Charset::from_collation))
 }
 
-/// The server writes some names in UTF-8 whatever the client's character set, so valid UTF-8 is taken for what it is.
+/// Decodes a statement in the client's character set, as the server did. The exception is the statements that the server
+/// generates itself (for CREATE TABLE … SELECT, and to empty a MEMORY table): they are in UTF-8, whatever the event says.
 fn utf8(sql: &[u8], charset: Option<Charset>) -> Cow<'_, [u8]> {
-    if let Some(charset) = charset
-        && core::str::from_utf8(sql).is_err()
+    const GENERATED: [&[u8]; 3] = [b"CREATE TABLE `", b"CREATE OR REPLACE TABLE `", b"DELETE FROM `"];
+    let is_generated = || GENERATED.iter().any(|head| sql.starts_with(head)) && str::from_utf8(sql).is_ok();
+    if let Some(charset) = charset.filter(|charset| !charset.is_utf8())
+        && !sql.is_ascii()
+        && !is_generated()
     {
         let mut out = Vec::new();
         if charset.decode(sql, &mut out).is_ok() {

@@ -1,7 +1,8 @@
-use millstream_binlog::{Column, ColumnType, TableSchema};
+use millstream_binlog::Column;
 use proptest::prelude::*;
 
 use crate::config::NameCase::Sensitive;
+use crate::schema::ddl::fixture::{Shop, catalog};
 use crate::schema::ddl::*;
 use crate::schema::default::ColumnDefault;
 use crate::schema::migration::Migrations;
@@ -216,7 +217,9 @@ fn names_of_other_character_sets_are_converted_or_not_believed() {
     assert_eq!(shown(&classify(latin1, 0)), "?");
     assert_eq!(shown(&classify(&utf8(latin1, Some(Charset::Latin1)), 0)), "DROP TABLE: größe");
     let already = "DROP TABLE größe".as_bytes();
-    assert_eq!(shown(&classify(&utf8(already, Some(Charset::Latin1)), 0)), "DROP TABLE: größe");
+    assert_eq!(shown(&classify(&utf8(already, Some(Charset::Latin1)), 0)), "DROP TABLE: grÃ¶ÃŸe");
+    let generated = "CREATE TABLE `größe` (a INT)".as_bytes();
+    assert_eq!(shown(&classify(&utf8(generated, Some(Charset::Latin1)), 0)), "create größe");
 }
 
 /// Conformance: P2
@@ -253,72 +256,12 @@ fn only_captured_tables_stop() {
     }
 }
 
-/// `shop.orders`, `shop.users`, whose rows are matched by a unique index, and `shop.log`.
-pub(super) struct Shop {
-    tables: Vec<(TableSchema, Option<&'static str>, Vec<ColumnDefault>)>,
-}
-
-impl Shop {
-    pub(super) fn new() -> Self {
-        let column = |name: &str, ty: ColumnType, nullable| {
-            let text = matches!(ty, ColumnType::VarChar { .. } | ColumnType::Text { .. } | ColumnType::Enum { .. });
-            let (charset, collation) = if text { (Charset::Utf8mb4, 255) } else { (Charset::Binary, 63) };
-            Column { name: name.to_owned(), ty, nullable, charset, collation }
-        };
-        let table = |table: &str, columns| TableSchema {
-            database: "shop".to_owned(),
-            table: table.to_owned(),
-            columns,
-            key: vec![0],
-        };
-        let id = || column("id", ColumnType::Int { unsigned: true }, false);
-        let labels = ["new", "paid"].map(str::to_owned).into();
-        let orders = vec![
-            id(),
-            column("total", ColumnType::Decimal { precision: 12, scale: 2 }, true),
-            column("name", ColumnType::VarChar { max_bytes: 80 }, true),
-            column("state", ColumnType::Enum { labels, bytes: 1 }, false),
-            column("note", ColumnType::Text { length_bytes: 2 }, true),
-            column("at", ColumnType::Timestamp { fsp: 0 }, false),
-            column("vat", ColumnType::Double, true),
-        ];
-        let mut defaults = vec![ColumnDefault::Null; 7];
-        defaults[0] = ColumnDefault::Unknown;
-        defaults[3] = ColumnDefault::Text("new".to_owned());
-        defaults[6] = ColumnDefault::Generated { logged: true };
-        let plain = || vec![id(), column("email", ColumnType::VarChar { max_bytes: 200 }, false)];
-        Self {
-            tables: vec![
-                (table("orders", orders), None, defaults),
-                (table("users", plain()), Some("email_key"), vec![ColumnDefault::Zero; 2]),
-                (table("log", plain()), None, vec![ColumnDefault::Zero; 2]),
-            ],
-        }
-    }
-}
-
-impl Tables for Shop {
-    fn case(&self) -> NameCase {
-        Sensitive
-    }
-
-    fn find(&self, database: &str, table: &str) -> Option<Known<'_>> {
-        self.all().find(|k| k.schema.database == database && k.schema.table == table)
-    }
-
-    fn all(&self) -> Box<dyn Iterator<Item = Known<'_>> + '_> {
-        Box::new(self.tables.iter().map(|(schema, index, defaults)| Known { schema, index: *index, defaults }))
-    }
-}
-
 /// What is asked first, then what is done to which table: `-` for nothing, `+` for another default.
 fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, facts: &Facts) -> String {
     let accessed: Option<Vec<String>> = accessed.map(|all| all.iter().map(ToString::to_string).collect());
-    let sql_mode = 0;
     let context = Context {
         sql: sql.as_bytes(),
-        sql_mode,
-        mariadb,
+        session: Session::with_mode(0, mariadb),
         database,
         accessed: accessed.as_deref(),
         facts,
@@ -334,7 +277,11 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
             let mut said: Vec<String> = harms
                 .iter()
                 .map(|h| format!("{}{}", h.table.1, if h.gone { " gone" } else { "" }))
-                .chain(defaults.iter().map(|d| format!("+{} {:?}", d.ordinal, d.default)))
+                .chain(defaults.iter().flat_map(|e| {
+                    let columns =
+                        e.defaults.iter().enumerate().filter_map(|(at, d)| Some(format!("+{at} {:?}", d.as_ref()?)));
+                    columns.chain(e.collation.map(|id| format!("collation {id}")))
+                }))
                 .chain(cascades.then(|| "cascades".to_owned()))
                 .chain(unseen.map(|u| format!("unseen {}.{}", u.of.0, u.of.1)))
                 .collect();
@@ -342,19 +289,6 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
             if said.is_empty() { "-".to_owned() } else { said.join(", ") }
         }
     }
-}
-
-/// The catalog as it is after a statement that keeps the collations; `users` is gone.
-pub(super) fn catalog() -> Facts {
-    let name = |table: &str| ("shop".to_owned(), table.to_owned());
-    let columns = |all: &[(&str, u16)]| Some(all.iter().map(|(c, id)| ((*c).to_owned(), *id)).collect());
-    let tables = [
-        (name("orders"), columns(&[("", 255), ("name", 255), ("state", 255), ("note", 45)])),
-        (name("users"), None),
-        (name("log"), columns(&[("email", 255)])),
-    ];
-    let definitions = ["orders", "users", "log"].map(|table| (name(table), None)).into();
-    Facts { tables: tables.into(), definitions, ..Facts::default() }
 }
 
 /// Conformance: P2
@@ -377,7 +311,10 @@ fn what_an_alter_leaves_as_it_was_is_told_from_what_it_changes() {
         ("ENGINE=InnoDB ROW_FORMAT=DYNAMIC KEY_BLOCK_SIZE 0, COMMENT='x, DROP COLUMN note', `PAGE_COMPRESSED`=1", "-"),
         ("ENGINE = 'InnoDB', FORCE, ALGORITHM=INPLACE, LOCK = NONE", "-"),
         ("ROW_FORMAT=DYNAMIC ENGINE=MyISAM", "orders"),
-        ("DEFAULT CHARACTER SET latin1 COLLATE latin1_bin, STATS_PERSISTENT=1 AUTO_INCREMENT=7", "-"),
+        ("DEFAULT CHARACTER SET latin1 COLLATE latin1_bin, STATS_PERSISTENT=1 AUTO_INCREMENT=7", "collation 47"),
+        ("CHARSET = utf8mb4", "-"),
+        ("CHARSET DEFAULT", "collation 0"),
+        ("REORGANIZE PARTITION a INTO (PARTITION c VALUES IN (1, 2))", "orders"),
         ("WITHOUT VALIDATION, ADD COLUMN w INT", "orders"),
         ("SOMETHING NEW", "orders"),
         ("UNION=(a,b)", "orders"),
@@ -413,14 +350,15 @@ fn what_an_alter_leaves_as_it_was_is_told_from_what_it_changes() {
         ("MODIFY name VARCHAR(21)", "orders"),
         ("MODIFY name VARCHAR(20) CHARSET latin1", "orders"),
         ("MODIFY name VARCHAR(20) PARTITION BY HASH(id)", "-"),
-        ("MODIFY note TEXT", "orders"),
+        ("MODIFY note TEXT", "-"),
+        ("MODIFY note TEXT, CHARSET latin1", "orders"),
         ("MODIFY state ENUM('new','paid') NOT NULL DEFAULT 'new'", "-"),
         ("MODIFY state ENUM('paid','new') NOT NULL DEFAULT 'new'", "orders"),
         ("MODIFY at TIMESTAMP", "orders"),
         ("MODIFY at TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP(0)", "+5 Unknown"),
         ("MODIFY vat DOUBLE GENERATED ALWAYS AS (total * 0.3) STORED", "orders"),
         ("ALTER name SET DEFAULT 'x', ALTER COLUMN state SET DEFAULT 'new'", "+2 Text(\"x\")"),
-        ("ALTER name SET DEFAULT (UUID()), ALTER total DROP DEFAULT", "+1 Unknown, +2 Unknown"),
+        ("ALTER name SET DEFAULT (UUID()), ALTER total DROP DEFAULT", "+2 Unknown"),
         ("ALTER COLUMN name SET INVISIBLE", "-"),
         ("CONVERT TO CHARACTER SET latin1", "orders"),
         ("RENAME TO archive", "orders"),
@@ -599,12 +537,10 @@ proptest! {
 /// The columns behind a statement, each with its type and what it was; `!`: rows are to be read again, `key`: it is another one.
 fn evolved(clauses: &str, mode: u64) -> String {
     let sql = format!("ALTER TABLE orders {clauses}");
-    let facts =
-        Facts { collations: [("utf8mb4_bin".to_owned(), 46), ("latin1_swedish_ci".to_owned(), 8)].into(), ..catalog() };
+    let facts = catalog();
     let context = Context {
         sql: sql.as_bytes(),
-        sql_mode: mode,
-        mariadb: false,
+        session: Session::with_mode(mode, false),
         database: "shop",
         accessed: None,
         facts: &facts,
@@ -656,12 +592,13 @@ fn what_a_table_is_behind_an_alter_is_predicted() {
         ),
         ("CHANGE total amount DECIMAL(14,2) NULL", STRICT, "amount DECIMAL(14,2) was 1 = Null"),
         ("MODIFY total DECIMAL(12,3)", STRICT, "total DECIMAL(12,3) was 1 = Null; !"),
-        ("MODIFY name VARCHAR(10)", STRICT, "name VARCHAR of 40 bytes was 2 = Null"),
+        ("MODIFY name VARCHAR(10)", STRICT, "name VARCHAR of 40 bytes was 2 = Null; !"),
+        ("MODIFY name VARCHAR(30)", 0, "name VARCHAR of 120 bytes was 2 = Null"),
         ("MODIFY name VARCHAR(10)", 0, "name VARCHAR of 40 bytes was 2 = Null; !"),
         (
             "MODIFY state ENUM('paid','new') NOT NULL DEFAULT 'new'",
             STRICT,
-            "state ENUM('paid','new') NOT NULL was 3 = Text(\"new\")",
+            "state ENUM('paid','new') NOT NULL was 3 = Text(\"new\"); !",
         ),
         (
             "DROP PRIMARY KEY, ADD PRIMARY KEY (id, total)",
@@ -673,7 +610,7 @@ fn what_a_table_is_behind_an_alter_is_predicted() {
         (
             "CONVERT TO CHARACTER SET latin1 COLLATE latin1_swedish_ci",
             STRICT,
-            "name VARCHAR of 20 bytes was 2; state ENUM('new','paid') NOT NULL was 3; note TEXT was 4",
+            "name VARCHAR of 20 bytes was 2; state ENUM('new','paid') NOT NULL was 3; note TEXT was 4; !",
         ),
         ("DROP PARTITION p1", STRICT, "Dropped"),
         ("EXCHANGE PARTITION p1 WITH TABLE archive", STRICT, "Exchanged"),
@@ -687,6 +624,27 @@ fn what_a_table_is_behind_an_alter_is_predicted() {
             "loc GEOMETRY NOT NULL = Zero; !",
         ),
         ("ADD x FANCY(3)", STRICT, "Renew"),
+        // Character sets.
+        ("ADD x CHAR(3), DEFAULT CHARSET latin1", STRICT, "x CHAR of 3 bytes = Null"),
+        ("ADD x CHAR(3), CHARSET DEFAULT", STRICT, "Renew"),
+        (
+            "ADD x TEXT(64), ADD y TEXT(64) ASCII, ADD z CHAR(2) BYTE",
+            STRICT,
+            "x TEXT = Null; y TINYTEXT = Null; z BINARY(2) = Null",
+        ),
+        ("ADD x ENUM('ł') CHARSET latin1", 0, "Renew"),
+        ("ADD x ENUM(0x61)", STRICT, "Renew"),
+        ("ADD x VARCHAR(20000)", 0, "Renew"),
+        // Defaults that servers read in their own ways.
+        ("ADD x ENUM('0','1') DEFAULT 1", STRICT, "x ENUM('0','1') = Unknown; !"),
+        ("ADD x ENUM('a','A') DEFAULT 'A'", 0, "x ENUM('a','A') = Unknown; !"),
+        ("ADD x CHAR(9) DEFAULT 1.5e-3 NOT NULL", STRICT, "x CHAR of 36 bytes NOT NULL = Unknown; !"),
+        ("ADD x CHAR(9) DEFAULT 1. NOT NULL", STRICT, "x CHAR of 36 bytes NOT NULL = Unknown; !"),
+        ("ADD x CHAR(9) DEFAULT 'a' 'b '", STRICT, "x CHAR of 36 bytes = Text(\"ab\")"),
+        ("ADD x CHAR(9) DEFAULT _latin1 'é'", STRICT, "x CHAR of 36 bytes = Unknown; !"),
+        ("ADD x TIME DEFAULT '1 10:00:00'", STRICT, "x TIME = Unknown; !"),
+        ("ADD x YEAR DEFAULT '0'", STRICT, "x YEAR = Unknown; !"),
+        ("ADD x BIT(9) DEFAULT 5", STRICT, "x BIT(9) = Text(\"b'101'\")"),
         ("ADD COLUMN IF NOT EXISTS b INT, DROP COLUMN IF EXISTS c", STRICT, "b INT = Null"),
     ] {
         assert_eq!(evolved(clauses, mode), want, "{clauses}");

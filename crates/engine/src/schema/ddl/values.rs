@@ -1,100 +1,189 @@
-//! Determines how an ALTER TABLE changes a column's existing values, and how the server stores a DEFAULT constant.
+//! The list of column changes that preserve every value as Doris stores it.
+//!
+//! A change that is not listed here is assumed to alter values, and the table is read again. Add an entry only together
+//! with a run of the differential test (`.ci/long alters`).
 
 use millstream_binlog::{Charset, Column, ColumnType};
 
-use crate::schema::default::ColumnDefault;
+use crate::schema::ddl::literal::are_distinct;
 
-/// Whether what a column holds may be something else in its new form.
-pub(crate) fn changes_values(was: &Column, now: &Column, strict: bool) -> bool {
+/// The session settings that decide how the server converts values.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Conversion {
+    /// A value that does not fit fails the statement.
+    pub(crate) strict: bool,
+    /// CHAR values are copied with their trailing spaces.
+    pub(crate) pads_char: bool,
+    /// The time zone has no daylight saving time, so every TIMESTAMP survives a round trip through local time.
+    pub(crate) fixed_zone: bool,
+}
+
+impl Conversion {
+    /// The settings under which the fewest values are preserved.
+    pub(crate) const WORST: Self = Self { strict: false, pads_char: true, fixed_zone: false };
+    /// A copy that silently adjusts values that do not fit.
+    pub(crate) const LENIENT: Self = Self { strict: false, pads_char: false, fixed_zone: true };
+}
+
+/// Whether every value of `was` is certain to be the same in Doris after the column became `now`.
+pub(crate) fn preserves_values(was: &Column, now: &Column, how: Conversion) -> bool {
     use ColumnType as T;
-    let bits = |ty: &ColumnType| {
-        Some(match ty {
-            T::TinyInt { unsigned } => (8, *unsigned),
-            T::SmallInt { unsigned } => (16, *unsigned),
-            T::MediumInt { unsigned } => (24, *unsigned),
-            T::Int { unsigned } => (32, *unsigned),
-            T::BigInt { unsigned } => (64, *unsigned),
-            _ => return None,
-        })
-    };
-    // What does not fit is an error, or is changed.
-    let fits = |fits: bool| !fits && !strict;
-    let has_all_characters = was.charset == now.charset || now.charset == Charset::Utf8mb4;
-    // NULL in a TIMESTAMP becomes the statement's time, in any mode.
-    if was.nullable && !now.nullable && (!strict || matches!(now.ty, T::Timestamp { .. })) {
-        return true;
+    // NULL becomes the type's zero value, and in a TIMESTAMP the current time even in strict mode.
+    if was.nullable && !now.nullable && (!how.strict || matches!(now.ty, T::Timestamp { .. })) {
+        return false;
+    }
+    if let (Some(a), Some(b)) = (integer(&was.ty), integer(&now.ty)) {
+        return how.strict || if a.unsigned == b.unsigned { b.bits >= a.bits } else { a.unsigned && b.bits > a.bits };
     }
     match (&was.ty, &now.ty) {
-        // Trailing spaces go.
-        (T::VarChar { .. } | T::Text { .. }, T::Char { .. }) => true,
-        (a, b) if a == b && was.charset == now.charset => false,
-        (a, b) if bits(a).is_some() && bits(b).is_some() => {
-            let (a, b) = (bits(a).unwrap_or_default(), bits(b).unwrap_or_default());
-            fits(if a.1 == b.1 { b.0 >= a.0 } else { a.1 && b.0 > a.0 })
-        }
-        (T::Char { .. } | T::VarChar { .. } | T::Text { .. }, T::Char { .. } | T::VarChar { .. } | T::Text { .. }) => {
-            fits(has_all_characters && characters(now) >= characters(was))
-        }
-        (T::Enum { labels: a, .. }, T::Enum { labels: b, .. }) => loses_labels(a, b, strict),
-        // A set is written in the order of its labels.
+        (T::Enum { labels: a, .. }, T::Enum { labels: b, .. }) => keeps_labels((was, a), (now, b), how),
+        // The members of a SET are printed in the order of their definition.
         (T::Set { labels: a, .. }, T::Set { labels: b, .. }) => {
-            loses_labels(a, b, strict) || !a.iter().filter(|l| b.contains(l)).eq(b.iter().filter(|l| a.contains(l)))
+            keeps_labels((was, a), (now, b), how) && b.iter().filter(|label| a.contains(label)).eq(a.iter())
         }
-        (T::Decimal { precision: a, scale: s }, T::Decimal { precision: b, scale: t }) => s != t || fits(b >= a),
-        (T::DateTime { fsp: a }, T::DateTime { fsp: b })
-        | (T::Timestamp { fsp: a }, T::Timestamp { fsp: b })
-        | (T::Time { fsp: a }, T::Time { fsp: b }) => b < a,
-        (T::VarBinary { max_bytes: a }, T::VarBinary { max_bytes: b }) => fits(b >= a),
-        (T::Blob { length_bytes: a }, T::Blob { length_bytes: b }) => fits(b >= a),
-        _ => true,
+        (a, b) if a == b && was.charset == now.charset => true,
+        (T::Char { .. }, T::Char { .. }) | (T::VarChar { .. } | T::Text { .. }, T::VarChar { .. } | T::Text { .. }) => {
+            holds_text(was, now)
+        }
+        (T::Char { .. }, T::VarChar { .. } | T::Text { .. }) => !how.pads_char && holds_text(was, now),
+        (T::VarBinary { .. } | T::Blob { .. }, T::VarBinary { .. } | T::Blob { .. }) => bytes(now) >= bytes(was),
+        (T::Decimal { precision: a, scale: s }, T::Decimal { precision: b, scale: t }) => {
+            s == t && (b >= a || how.strict)
+        }
+        (T::DateTime { fsp: a }, T::DateTime { fsp: b }) => b >= a,
+        (T::Timestamp { fsp: a }, T::Timestamp { fsp: b }) => b >= a && how.fixed_zone,
+        _ => false,
     }
 }
 
-/// Whether values may get other labels: a new label takes those of an old one that it equals in its collation.
-fn loses_labels(was: &[String], now: &[String], strict: bool) -> bool {
-    was.iter().any(|label| !now.contains(label)) && (!strict || now.iter().any(|label| !was.contains(label)))
-}
-
-/// How many of its character set's longest characters a text has room for.
-fn characters(column: &Column) -> Option<u64> {
-    let bytes = match &column.ty {
-        ColumnType::Char { max_bytes } | ColumnType::VarChar { max_bytes } => u64::from(*max_bytes),
-        ColumnType::Text { length_bytes } => 1_u64 << (u32::from(*length_bytes).saturating_mul(8).min(63)),
-        _ => 0,
-    };
-    bytes.checked_div(u64::from(column.charset.max_char_bytes()))
-}
-
-/// The default that the server keeps for a constant of a statement. Where it would round or convert it, that is not known.
-pub(crate) fn stored_default(written: &ColumnDefault, column: &Column) -> ColumnDefault {
+/// Whether a generated column computes the same values from this column as before, given that its values are
+/// preserved. `from_text`: some generated column is a string, so it may show the column's ZEROFILL, which is not tracked.
+pub(crate) fn reads_the_same(was: &Column, now: &Column, from_text: bool) -> bool {
     use ColumnType as T;
-    let ColumnDefault::Text(text) = written else { return written.clone() };
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let fraction = fraction.trim_end_matches('0');
-    let has_year = || text.find('-') == Some(4);
-    let when = |exact: bool| exact.then(|| text.clone());
-    let stored = match &column.ty {
-        T::Decimal { scale, .. } => decimal(whole, fraction, usize::from(*scale)),
-        T::Char { .. } => Some(text.trim_end_matches(' ').to_owned()),
-        T::Binary { bytes } => when(usize::try_from(*bytes) == Ok(text.len())),
-        T::Year => when(text.len() == 4),
-        T::Date => when(has_year()),
-        T::DateTime { fsp } => when(has_year() && fraction.len() <= usize::from(*fsp)),
-        T::Time { fsp } => when(fraction.len() <= usize::from(*fsp)),
-        // A quoted digit would be its character's bits, for which there is no room.
-        T::Bit { bits: 1 } if text == "0" || text == "1" => Some(format!("b'{text}'")),
-        T::Bit { .. } => when(true),
-        _ => when(!text.starts_with("b'")),
-    };
-    stored.map_or(ColumnDefault::Unknown, ColumnDefault::Text)
+    if let (Some(a), Some(b)) = (integer(&was.ty), integer(&now.ty)) {
+        return a.unsigned == b.unsigned && !(a.unsigned && from_text);
+    }
+    match (&was.ty, &now.ty) {
+        (T::Decimal { .. } | T::Float | T::Double, _) => !from_text,
+        (T::VarChar { .. } | T::Text { .. }, T::VarChar { .. } | T::Text { .. }) => was.collation == now.collation,
+        (T::Enum { labels: a, .. }, T::Enum { labels: b, .. }) => was.collation == now.collation && b.starts_with(a),
+        (a, b) => a == b && was.collation == now.collation,
+    }
 }
 
-/// A number with `scale` digits behind its point, if that takes no rounding.
-fn decimal(whole: &str, fraction: &str, scale: usize) -> Option<String> {
-    let (sign, digits) = whole.strip_prefix('-').map_or(("", whole), |digits| ("-", digits));
-    let number: u128 = digits.parse().ok()?;
-    let sign = if number == 0 && fraction.is_empty() { "" } else { sign };
-    let point = if scale == 0 { "" } else { "." };
-    let exact = fraction.len() <= scale && fraction.bytes().all(|b| b.is_ascii_digit());
-    exact.then(|| format!("{sign}{number}{point}{fraction:0<scale$}"))
+struct Integer {
+    bits: u8,
+    unsigned: bool,
+}
+
+const fn integer(ty: &ColumnType) -> Option<Integer> {
+    let (bits, unsigned) = match *ty {
+        ColumnType::TinyInt { unsigned } => (8, unsigned),
+        ColumnType::SmallInt { unsigned } => (16, unsigned),
+        ColumnType::MediumInt { unsigned } => (24, unsigned),
+        ColumnType::Int { unsigned } => (32, unsigned),
+        ColumnType::BigInt { unsigned } => (64, unsigned),
+        _ => return None,
+    };
+    Some(Integer { bits, unsigned })
+}
+
+/// Whether every value keeps its label. The server copies a value by its text, and picks the first label that equals
+/// it in the new collation.
+fn keeps_labels((was, old): (&Column, &[String]), (now, new): (&Column, &[String]), how: Conversion) -> bool {
+    let is_extended = was.collation == now.collation && new.starts_with(old);
+    // An empty label cannot be told from "no label" by its text.
+    let is_unambiguous = (how.strict || are_distinct(new)) && !new.contains(&String::new());
+    is_extended && (old.len() == new.len() || is_unambiguous)
+        || is_unambiguous && has_characters(was.charset, now.charset) && old.iter().all(|label| new.contains(label))
+}
+
+/// Whether `now` has every character of `was`.
+fn has_characters(was: Charset, now: Charset) -> bool {
+    let is_text = was != Charset::Binary;
+    was == now || is_text && (now == Charset::Utf8mb4 || now == Charset::Utf8mb3 && was.max_char_bytes() < 4)
+}
+
+/// The maximum length of a string in bytes.
+fn bytes(column: &Column) -> u64 {
+    match column.ty {
+        ColumnType::Char { max_bytes } | ColumnType::VarChar { max_bytes } | ColumnType::VarBinary { max_bytes } => {
+            max_bytes.into()
+        }
+        ColumnType::Text { length_bytes } | ColumnType::Blob { length_bytes } => {
+            !u64::MAX.unbounded_shl(u32::from(length_bytes).saturating_mul(8))
+        }
+        _ => 0,
+    }
+}
+
+/// Whether any text of `was` fits into `now`. Strict mode is no guarantee: servers cut trailing spaces, and some cut a
+/// TEXT, without an error.
+fn holds_text(was: &Column, now: &Column) -> bool {
+    let characters = |column: &Column| match column.ty {
+        ColumnType::Text { .. } => bytes(column),
+        _ => bytes(column).checked_div(column.charset.max_char_bytes().into()).unwrap_or(0),
+    };
+    let fits = match now.ty {
+        // No value is larger than 1 GiB.
+        ColumnType::Text { length_bytes: 4 } => true,
+        ColumnType::Text { .. } if was.charset == now.charset || was.charset.is_utf8() => bytes(now) >= bytes(was),
+        ColumnType::Text { .. } => bytes(now) >= characters(was).saturating_mul(now.charset.max_char_bytes().into()),
+        _ => characters(now) >= characters(was),
+    };
+    fits && has_characters(was.charset, now.charset)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A type as `name:size:charset`; the size of a text is in bytes, or in bytes of its length.
+    fn column(text: &str) -> Column {
+        let mut parts = text.split(':');
+        let (name, size) = (parts.next().unwrap(), parts.next().unwrap());
+        let charset = Charset::from_name(parts.next().unwrap_or("utf8mb4")).unwrap();
+        let labels = || size.split(',').map(str::to_owned).collect();
+        let ty = match name {
+            "char" => ColumnType::Char { max_bytes: size.parse().unwrap() },
+            "varchar" => ColumnType::VarChar { max_bytes: size.parse().unwrap() },
+            "text" => ColumnType::Text { length_bytes: size.parse().unwrap() },
+            "time" => ColumnType::Time { fsp: size.parse().unwrap() },
+            "datetime" => ColumnType::DateTime { fsp: size.parse().unwrap() },
+            "timestamp" => ColumnType::Timestamp { fsp: size.parse().unwrap() },
+            "enum" => ColumnType::Enum { labels: labels(), bytes: 1 },
+            _ => ColumnType::Set { labels: labels(), bytes: 1 },
+        };
+        Column { name: "c".to_owned(), ty, nullable: true, charset, collation: 0 }
+    }
+
+    #[test]
+    fn only_listed_changes_preserve_values() {
+        let best = Conversion { strict: true, ..Conversion::LENIENT };
+        // Whether values are preserved under the best settings, and under the worst.
+        for (was, now, expected) in [
+            ("varchar:40", "varchar:44", [true, true]),
+            ("varchar:40", "varchar:36", [false, false]),
+            ("varchar:10:latin1", "varchar:40", [true, true]),
+            ("varchar:40", "varchar:99:latin1", [false, false]),
+            ("varchar:40", "char:400", [false, false]),
+            ("char:40", "varchar:40", [true, false]),
+            ("varchar:256", "text:1", [false, false]),
+            ("text:2", "text:1", [false, false]),
+            ("text:1", "varchar:1016", [false, false]),
+            ("text:2:latin1", "text:2", [false, false]),
+            ("text:2:latin1", "text:3", [true, true]),
+            ("time:0", "time:3", [false, false]),
+            ("datetime:0", "datetime:3", [true, true]),
+            ("timestamp:0", "timestamp:3", [true, false]),
+            ("enum:a,b", "enum:b,c,a", [true, true]),
+            ("enum:a", "enum:A,a", [true, false]),
+            ("enum:5,1", "enum:5", [false, false]),
+            ("set:a,b", "set:a,c,b", [true, true]),
+            ("set:a,b", "set:b,a", [false, false]),
+        ] {
+            let found = [best, Conversion::WORST].map(|how| preserves_values(&column(was), &column(now), how));
+            assert_eq!(found, expected, "{was} to {now}");
+        }
+    }
 }

@@ -138,9 +138,16 @@ impl Run {
     }
 
     fn predict(&self, sql: &str) -> Result<Option<Evolution>, String> {
-        let facts = &Facts { tables: [(("d".to_owned(), "t".to_owned()), None)].into(), ..Facts::default() };
+        let facts = &Facts { tables: [(("d".to_owned(), "t".to_owned()), false)].into(), ..Facts::default() };
         let (sql, sql_mode, migrations) = (sql.as_bytes(), 1 << 21, &Migrations::default());
-        let context = Context { sql, sql_mode, mariadb: true, database: "d", accessed: None, facts, migrations };
+        let context = Context {
+            sql,
+            session: ddl::Session::with_mode(sql_mode, true),
+            database: "d",
+            accessed: None,
+            facts,
+            migrations,
+        };
         let mut effect = ddl::judge(&ddl::read(sql, sql_mode, true), &context, self)
             .map_err(|_| "a statement does not fit the schema")?;
         Ok(effect

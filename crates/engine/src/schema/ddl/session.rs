@@ -1,0 +1,133 @@
+//! The settings of the session that ran a statement, as its binlog event records them.
+
+use millstream_binlog::Charset;
+use millstream_binlog::event::{Query, StatusVar, StatusVars};
+
+use crate::schema::charset::can_store;
+
+// Bits of `sql_mode`.
+const REAL_AS_FLOAT: u64 = 1;
+const ORACLE: u64 = 1 << 9;
+const MAXDB: u64 = 1 << 12;
+const STRICT: u64 = 3 << 21;
+const PAD_CHAR_TO_FULL_LENGTH: u64 = 1 << 31;
+/// MariaDB only.
+const EMPTY_STRING_IS_NULL: u64 = 1 << 32;
+
+/// MariaDB's bit for `explicit_defaults_for_timestamp` in the event's flags.
+const EXPLICIT_TIMESTAMPS: u32 = 1 << 24;
+
+/// The server that wrote the binlog.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Writer {
+    pub(crate) mariadb: bool,
+    pub(crate) version: (u32, u32, u32),
+}
+
+impl Writer {
+    /// Whether the event's flags include `explicit_defaults_for_timestamp`. In older versions it is a global setting.
+    fn flags_timestamp_mode(self) -> bool {
+        let since = [(10, 5, 17), (10, 6, 9), (10, 7, 5), (10, 8, 4), (10, 9, 2)];
+        let of_series = since.into_iter().find(|since| (since.0, since.1) == (self.version.0, self.version.1));
+        self.mariadb && self.version >= of_series.unwrap_or((10, 10, 0))
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Session<'a> {
+    pub(crate) sql_mode: u64,
+    pub(crate) mariadb: bool,
+    /// Whether a TIMESTAMP is NOT NULL unless it says otherwise. `None`: the event does not say.
+    pub(crate) implicit_timestamps: Option<bool>,
+    /// The character set of the statement's text; `Binary` if the text could not be decoded.
+    client: Charset,
+    /// The character set to which the server converted literals.
+    connection: Charset,
+    status: Option<StatusVars<'a>>,
+}
+
+impl<'a> Session<'a> {
+    /// A UTF-8 session with the server's default settings.
+    pub(crate) const fn with_mode(sql_mode: u64, mariadb: bool) -> Self {
+        let utf8 = Charset::Utf8mb4;
+        Self { sql_mode, mariadb, implicit_timestamps: None, client: utf8, connection: utf8, status: None }
+    }
+
+    pub(crate) fn of(query: &Query<'a>, writer: Writer) -> Self {
+        let mut session = Self { status: Some(query.status), ..Self::with_mode(0, writer.mariadb) };
+        let charset = |id| Charset::from_collation(id).unwrap_or(Charset::Binary);
+        for var in session.variables() {
+            match var {
+                StatusVar::SqlMode(bits) => session.sql_mode = bits,
+                StatusVar::Charset { client, connection, .. } => {
+                    (session.client, session.connection) = (charset(client), charset(connection));
+                }
+                StatusVar::ExplicitDefaults(explicit) => session.implicit_timestamps = Some(!explicit),
+                StatusVar::Flags(bits) if writer.flags_timestamp_mode() => {
+                    session.implicit_timestamps = Some(bits & EXPLICIT_TIMESTAMPS == 0);
+                }
+                _ => {}
+            }
+        }
+        if !session.client.is_utf8() && session.client.decode(query.sql, &mut Vec::new()).is_err() {
+            session.client = Charset::Binary;
+        }
+        session
+    }
+
+    fn variables(&self) -> impl Iterator<Item = StatusVar<'a>> + use<'a> {
+        self.status.into_iter().flat_map(|status| status.iter().map_while(Result::ok))
+    }
+
+    /// Whether a value that does not fit its column is an error.
+    pub(crate) const fn is_strict(&self) -> bool {
+        self.sql_mode & STRICT != 0
+    }
+
+    /// Whether CHAR values are read with their trailing spaces.
+    pub(crate) const fn pads_char(&self) -> bool {
+        self.sql_mode & PAD_CHAR_TO_FULL_LENGTH != 0
+    }
+
+    pub(crate) const fn real_is_float(&self) -> bool {
+        self.sql_mode & REAL_AS_FLOAT != 0
+    }
+
+    /// Whether a compatibility mode gives this type name another meaning.
+    pub(crate) fn redefines(&self, type_name: &str) -> bool {
+        self.sql_mode & MAXDB != 0 && type_name == "timestamp"
+            || self.sql_mode & ORACLE != 0 && self.mariadb && ["date", "blob"].contains(&type_name)
+    }
+
+    /// Whether a string literal reaches a column of this character set unchanged.
+    pub(crate) fn preserves(&self, literal: &str, column: Charset) -> bool {
+        let is_bytes = |charset: Charset| charset == Charset::Binary;
+        // Bytes are not converted, so they must mean the same on both sides.
+        let is_reinterpreted = is_bytes(column) && !is_bytes(self.connection) && !self.connection.has_ascii()
+            || is_bytes(self.connection) && !is_bytes(column) && !column.has_ascii();
+        !is_reinterpreted && [self.client, self.connection, column].iter().all(|charset| can_store(*charset, literal))
+    }
+
+    pub(crate) const fn empty_is_null(&self) -> bool {
+        self.mariadb && self.sql_mode & EMPTY_STRING_IS_NULL != 0
+    }
+
+    /// The collation that this session uses for a character set, if the event names one.
+    pub(crate) fn default_collation(&self, charset: Charset) -> Option<u16> {
+        self.variables().find_map(|var| match var {
+            StatusVar::DefaultUtf8mb4Collation(id) => (charset == Charset::Utf8mb4).then_some(id),
+            StatusVar::CharsetCollations(pairs) => {
+                pairs.iter().map(|(_, id)| id).find(|id| Charset::from_collation(*id) == Some(charset))
+            }
+            _ => None,
+        })
+    }
+
+    /// Whether the statement used no time zone that may have daylight saving time.
+    pub(crate) fn has_fixed_zone(&self, system_is_utc: bool) -> bool {
+        match self.status.and_then(|status| status.time_zone()) {
+            None | Some([b'+' | b'-', ..] | b"UTC") => true,
+            Some(name) => name == b"SYSTEM" && system_is_utc,
+        }
+    }
+}
