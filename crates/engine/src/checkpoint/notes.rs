@@ -58,6 +58,9 @@ pub(crate) struct TableNotes {
     /// Targets that have been quarantined for a cause inside Doris.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) retries: Vec<Retry>,
+    /// The upsert targets must be compared with the source. The number identifies this request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) unchecked: Option<u64>,
 }
 
 /// The automatic retries of one target. Times are in Unix seconds.
@@ -128,6 +131,11 @@ impl TableNotes {
         mode == TableMode::Upsert || !self.keeps_rows || self.rebuild_refused
     }
 
+    /// Asks for the upsert targets to be compared with the source.
+    pub(crate) fn request_check(&mut self) {
+        self.unchecked = Some(fastrand::u64(..));
+    }
+
     /// These columns came from the source, so a new table may do without them.
     pub(crate) fn supersede(&mut self, columns: impl IntoIterator<Item = String>) {
         add_names(&mut self.superseded, columns);
@@ -183,6 +191,7 @@ impl TableNotes {
         let old: Vec<String> = self.old_tables.iter().map(|(database, table)| format!("{database}.{table}")).collect();
         let parts = [
             self.last.as_ref().map(|last| last.replace(Self::REBUILDING, "needed a rebuild")),
+            self.unchecked.map(|_| "its upsert targets are being compared with the source".to_owned()),
             listed("its targets keep columns that were dropped in the source", &self.all_kept()),
             listed("old tables kept after a rebuild, which you can drop", &old),
             self.keeps_rows.then(|| {

@@ -26,7 +26,6 @@ use millstream_binlog::{EventDecoder, Position, PositionTracker, SharedRow, Tabl
 use rustc_hash::FxHashMap;
 
 use activity::Activity;
-pub(crate) use epoch::selected;
 pub(crate) use groups::{Detached, LOGGED_TABLES};
 use statements::Statements;
 pub(crate) use statements::{ChangedTable, Held};

@@ -14,6 +14,7 @@ mod shared;
 pub(crate) mod signals;
 mod start;
 pub(crate) mod targets;
+mod upgrade;
 
 use core::error::Error as _;
 use std::io::IsTerminal as _;

@@ -18,6 +18,7 @@ use crate::dispatch::TableVersion;
 use crate::error::{RESYNC_HINT, RunError};
 use crate::key::{Collations, KeyCodec, UnsupportedKey};
 use crate::merge::GroupId;
+use crate::pipeline::upgrade;
 use crate::reason::StopReason;
 use crate::schema::catalog::{self, Catalog, CatalogTable, UniqueIndex};
 use crate::schema::default::ColumnDefault;
@@ -121,7 +122,7 @@ impl ToCapture {
             Ok(_) => ColumnDefault::Excluded,
             Err(_) => self.defaults.get(i).cloned().unwrap_or_default(),
         };
-        (0..self.schema.columns.len()).map(of).collect()
+        (0..self.schema.columns.len().max(self.defaults.len())).map(of).collect()
     }
 
     /// The column that says until when a row is current, if the table keeps its history.
@@ -235,6 +236,7 @@ pub(crate) async fn tables(
         }
     })?;
     catalog.read_whole(|database, table| config.may_lack_key(database, table, facts.case));
+    let in_catalog: HashMap<_, _> = catalog.tables.iter().map(|t| (name(&t.schema), t)).collect();
     let mut tables = Tables::default();
     for stored in &state.tables {
         let schema = &stored.schema;
@@ -265,14 +267,21 @@ pub(crate) async fn tables(
         if let Some(reason) = index.and_then(|index| lacks_index(&catalog, stored, index)) {
             tables.unfit.push(((schema.database.clone(), schema.table.clone()), reason));
         }
-        let notes = pending.notes(&schema.database, &schema.table);
+        let (mut table, mut notes) = (stored.clone(), pending.notes(&schema.database, &schema.table));
+        if upgrade::is_outdated(stored)
+            && let Some(now) = in_catalog.get(&name(schema))
+            && upgrade::complete(&mut table, now)
+        {
+            notes.request_check();
+            tables.notes.push(((schema.database.clone(), schema.table.clone()), notes.clone()));
+        }
         // The configuration may call a column of the key by the name that it had.
         let key = config.table_rules.key(&schema.database, &schema.table, facts.case).unwrap_or_default();
         if notes.since.is_none() || key.iter().all(|name| hidden::is_among(name, &stored.column_names())) {
             let same = config.table_rules.has_key(schema, facts.case);
             same.map_err(|e| StopReason::TableRefused.refused(format!("{e}, or {RESYNC_HINT}")))?;
         }
-        tables.captured.push(ToCapture::new(config, facts.case, stored.clone(), &notes)?);
+        tables.captured.push(ToCapture::new(config, facts.case, table, &notes)?);
     }
     let helpers = catalog.migration_helpers(&config.source.tables);
     for (database, table, _) in catalog.left_out {

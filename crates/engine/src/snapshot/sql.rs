@@ -77,10 +77,12 @@ impl TableSql {
         Self { filter: filter.map(str::to_owned), ..self }
     }
 
-    /// The same for all rows. Where some were left out, one value more is 1 for those that were not.
-    pub(crate) fn marked(&self) -> Self {
+    /// The same for all rows, with more values at the end: the server's UTF-8 text of each of the columns `converted`,
+    /// and then, if there is a filter, 1 for a row that passes it.
+    pub(crate) fn for_verification<'n>(&self, converted: impl Iterator<Item = &'n str>) -> Self {
+        let texts = converted.map(|name| format!("CONVERT({} USING utf8mb4)", quoted(name)));
         let mark = self.filter.as_deref().map(|filter| format!("{} IS TRUE", condition(filter)));
-        let columns = self.columns.iter().cloned().chain(mark).collect();
+        let columns = self.columns.iter().cloned().chain(texts).chain(mark).collect();
         Self { columns, filter: None, stride: Arc::default(), ..self.clone() }
     }
 
@@ -219,6 +221,11 @@ impl TableSql {
                 })
             })
             .collect())
+    }
+
+    /// What follows SELECT to count the rows of (low, high].
+    pub(crate) fn count(&self, low: Option<&Key>, high: Option<&Key>) -> Result<String, KeyError> {
+        Ok(format!("COUNT(*) FROM {}{}", self.table, self.range(low, high)?))
     }
 
     fn range(&self, low: Option<&Key>, high: Option<&Key>) -> Result<String, KeyError> {

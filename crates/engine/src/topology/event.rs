@@ -121,6 +121,17 @@ pub(crate) enum Outcome {
     Refused(String),
 }
 
+/// How the comparison of an unchecked table ended.
+#[derive(Clone, Debug)]
+pub(crate) enum CheckResult {
+    /// Its upsert targets equal the source, possibly after repairs.
+    Equal,
+    /// They differ, or could not be compared.
+    Differs(String),
+    /// The stored schema is not the source's.
+    SchemaDiffers(String),
+}
+
 #[derive(Clone, Debug)]
 pub(crate) enum TableEvent {
     /// The last checkpoint is recovered, and targets stand at `states`. The `new` ones were created by this start.
@@ -176,6 +187,11 @@ pub(crate) enum TableEvent {
     RowsDoNotFit {
         table: QualifiedName,
         what: String,
+    },
+    Checked {
+        table: QualifiedName,
+        id: u64,
+        result: CheckResult,
     },
     Failed(TargetNo, Failure),
     ResyncRequested(Vec<(QualifiedName, Request)>),

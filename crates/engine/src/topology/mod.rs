@@ -31,6 +31,7 @@
 mod capture;
 mod change;
 mod check;
+mod copy_check;
 mod event;
 mod failure;
 #[cfg(test)]
@@ -51,8 +52,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use change::{KEEPS_ROWS, MUST_ASK};
 pub(crate) use event::{
-    AllCommitted, Barrier, Cause, Context, Described, Description, Failure, Outcome, TableAction, TableEvent,
-    TargetPlan,
+    AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, Outcome, TableAction,
+    TableEvent, TargetPlan,
 };
 pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
@@ -125,6 +126,9 @@ pub(crate) struct Topology {
     taken: BTreeSet<String>,
     /// When quarantined targets are retried, in Unix seconds. It has none whose retry only waits for a barrier.
     retry_times: BTreeMap<TargetNo, u64>,
+    /// Captured tables that must be compared with the source, and those of them that were found to differ, with why.
+    unchecked: BTreeSet<QualifiedName>,
+    differing: BTreeMap<QualifiedName, String>,
     /// Targets, and the list of refused tables, that a start has to write anew.
     outdated: BTreeSet<TargetNo>,
     stale_refusals: bool,
@@ -171,6 +175,7 @@ impl Topology {
             TableEvent::Failed(target, failure) => self.failed(target, &failure, context)?,
             TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,
             TableEvent::Retry(target) => self.retry(target, context)?,
+            TableEvent::Checked { table, id, result } => self.checked(&table, id, result, context)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,
             TableEvent::Filled(target) => self.filled(target)?,
@@ -310,13 +315,16 @@ impl Topology {
         self.sources.get(name).is_some_and(|source| match source.state {
             CaptureState::Refused => false,
             CaptureState::Captured { .. } => {
-                self.requests.contains_key(name) || self.targets_of(source).any(|(_, d)| d.interrupted || d.retry_due)
+                self.requests.contains_key(name)
+                    || self.differing.contains_key(name)
+                    || self.targets_of(source).any(|(_, d)| d.interrupted || d.retry_due)
             }
             _ => true,
         })
     }
 
     fn reindex(&mut self, name: &QualifiedName) {
+        self.reindex_check(name);
         if self.is_pending(name) {
             self.pending.insert(name.clone());
         } else {

@@ -99,6 +99,7 @@ impl Topology {
         match &source.state {
             CaptureState::Described(description) => self.add(&name, description.clone(), barrier, context),
             _ if self.request(&name).truncate => self.release_for_resync(&name, context),
+            _ if self.differing.contains_key(&name) => self.rebuild_differing(&name, context),
             _ => self.read_again(&name, context),
         }
     }

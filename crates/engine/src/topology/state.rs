@@ -129,7 +129,7 @@ impl Destination {
         self.altering().is_some_and(|change| change.steps.contains(&Step::Reset))
     }
 
-    pub(super) const fn is_changing(&self) -> bool {
+    pub(crate) const fn is_changing(&self) -> bool {
         self.is_held() || self.rebuild.is_some()
     }
 

@@ -6,6 +6,7 @@
 
 mod append;
 mod context;
+mod copy_check;
 pub(crate) mod files;
 pub(crate) mod kept;
 pub(crate) mod link;
@@ -69,6 +70,8 @@ pub(crate) struct Verifier {
     noted: Option<SourceOffset>,
     /// The targets that were quarantined at the last turn.
     quarantined: Vec<String>,
+    /// The state may have the sweep of an unchecked table.
+    is_checking: bool,
 }
 
 impl Drop for Verifier {
@@ -85,8 +88,12 @@ impl Verifier {
         let is_exact = |setup: &&Setup| matches!(&setup.config.sink, Sink::Doris(doris) if doris.delivery != Delivery::AtLeastOnce);
         let journal = setup.as_ref().filter(is_exact).map(|setup| JournalWriter::new(dir.to_owned(), setup.era));
         let shared = Arc::new(Shared::open(dir));
+        if let (Some(check), Some(setup)) = (&mut shared.lock().check, &setup) {
+            check.options.rows_per_second = setup.config.snapshot.rows_per_second;
+        }
         let (setup, loads) = (setup.map(Arc::new), Loads::default());
-        let mut verifier = Self { setup, shared, task: None, loads, journal, noted: None, quarantined: Vec::new() };
+        let mut verifier =
+            Self { setup, shared, task: None, loads, journal, noted: None, quarantined: Vec::new(), is_checking: true };
         verifier.restart();
         verifier
     }
@@ -96,12 +103,11 @@ impl Verifier {
         let mut state = self.shared.lock();
         state.task = state.task.wrapping_add(1);
         self.loads.awaited = None;
-        self.task =
-            self.setup.clone().filter(|_| state.running().is_some() || state.continuous.is_some()).map(|setup| {
-                let (sender, calls) = mpsc::unbounded_channel();
-                let work = task::run(Link { setup, calls: sender }, Arc::clone(&self.shared), state.task);
-                Task { handle: tokio::spawn(work), calls, call: None }
-            });
+        self.task = self.setup.clone().filter(|_| state.has_work()).map(|setup| {
+            let (sender, calls) = mpsc::unbounded_channel();
+            let work = task::run(Link { setup, calls: sender }, Arc::clone(&self.shared), state.task);
+            Task { handle: tokio::spawn(work), calls, call: None }
+        });
     }
 
     pub(crate) const fn is_busy(&self) -> bool {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use millstream_binlog::{Column, ColumnType, TableSchema};
 
+use crate::schema::charset::as_shown;
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::is_among;
 use crate::verify::context::Context;
@@ -81,12 +82,11 @@ fn difference(stored: Table<'_>, catalog: Table<'_>, excluded: &[String]) -> Opt
 }
 
 fn is_same_type(stored: &ColumnType, catalog: &ColumnType) -> bool {
-    // information_schema shows `?` for each character of four bytes; a label from an ALTER in the binlog has the real one.
-    let shown = |label: &String| label.replace(|c: char| c.len_utf8() == 4, "?");
+    // MySQL 5 may not reveal a label that no row uses. A label from an ALTER in the binlog is exact.
     match (stored, catalog) {
         (ColumnType::Enum { labels: was, .. }, ColumnType::Enum { labels: now, .. })
         | (ColumnType::Set { labels: was, .. }, ColumnType::Set { labels: now, .. }) => {
-            was.len() == now.len() && was.iter().zip(now.iter()).all(|(was, now)| was == now || shown(was) == *now)
+            was.len() == now.len() && was.iter().zip(now.iter()).all(|(was, now)| was == now || as_shown(was) == *now)
         }
         _ => stored == catalog,
     }

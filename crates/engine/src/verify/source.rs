@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 
 use crate::key::KeyRange;
 use crate::schema::catalog::{self, CatalogTable};
+use crate::schema::exact;
 use crate::schema::ident::quoted;
 use crate::snapshot::pool::{Failure, TableReader};
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
@@ -72,7 +73,9 @@ impl Source {
         let excluded = config.table_rules.excluded_names(&schema.database, &schema.table, case);
         let read = catalog::read_table(&mut connection, (&schema.database, &schema.table), excluded, case).await;
         let found = read.map_err(|e| match e.connection() {
-            Some(cause) if cause.is_retryable() || cause.is_transport() => Halt::Away(format!("{e}: {cause}")),
+            Some(cause) if cause.is_retryable() || cause.is_transport() || exact::is_locked(cause) => {
+                Halt::Away(format!("{e}: {cause}"))
+            }
             Some(cause) => Halt::Failed(format!("{e}: {cause}")),
             None => Halt::Failed(e.to_string()),
         })?;
@@ -121,6 +124,37 @@ impl Source {
             connection = self.connection().await?;
         }
         Ok((read, self.high(connection).await?))
+    }
+
+    /// The server's own count of the rows in a range. `None` if that takes too long for one statement.
+    pub(crate) async fn count(
+        &mut self,
+        table: &TableReader,
+        KeyRange { lo, hi }: &KeyRange,
+        judged: &Judged,
+    ) -> Result<Option<u64>, Halt> {
+        /// Less than the connection's read timeout.
+        const SECONDS: u32 = 240;
+        let count = table.sql.count(lo.as_ref(), hi.as_ref()).map_err(|e| Halt::Failed(e.to_string()))?;
+        let mut connection = self.low(judged).await?;
+        let statement = if connection.version().is_mariadb() {
+            format!("SET STATEMENT max_statement_time = {SECONDS} FOR SELECT {count}")
+        } else {
+            format!("SELECT /*+ MAX_EXECUTION_TIME({SECONDS}000) */ {count}")
+        };
+        let counted = match connection.query_all(&statement).await {
+            Ok(rows) => rows.scalar().and_then(|count| count.parse().ok()),
+            Err(e) if e.server_error().is_some_and(|e| matches!(e.code, 1969 | 3024)) => {
+                tracing::warn!(
+                    table = table.sql.table(),
+                    "counting the table's rows took more than {SECONDS} s; it is verified without that check"
+                );
+                None
+            }
+            Err(e) => return Err(wire(e).into()),
+        };
+        self.high(connection).await?;
+        Ok(counted)
     }
 
     /// The few rows that fulfil a condition.

@@ -87,11 +87,13 @@ impl Sweep {
     }
 }
 
-/// Which of the two sweeps.
+/// The kinds of sweeps, in the order in which they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Slot {
     /// The one that somebody waits for. It goes first.
     Once,
+    /// The comparison of an unchecked table.
+    Check,
     Continuous,
 }
 
@@ -114,6 +116,8 @@ impl Proof {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct State {
     pub(crate) once: Option<Sweep>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) check: Option<Sweep>,
     pub(crate) continuous: Option<Sweep>,
     /// By table and target.
     proofs: BTreeMap<String, BTreeMap<String, Proof>>,
@@ -137,8 +141,13 @@ impl State {
     pub(crate) const fn slot(&mut self, slot: Slot) -> &mut Option<Sweep> {
         match slot {
             Slot::Once => &mut self.once,
+            Slot::Check => &mut self.check,
             Slot::Continuous => &mut self.continuous,
         }
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        self.running().is_some() || self.check.as_ref().and_then(Sweep::current).is_some() || self.continuous.is_some()
     }
 
     /// The sweep that somebody waits for, unless it is over.
@@ -148,7 +157,11 @@ impl State {
 
     /// The target under way is over; unless it was refused, in this way.
     pub(crate) fn finish(&mut self, slot: Slot, stage: Stage) {
-        let sweep = if slot == Slot::Once { &mut self.once } else { &mut self.continuous };
+        let sweep = match slot {
+            Slot::Once => &mut self.once,
+            Slot::Check => &mut self.check,
+            Slot::Continuous => &mut self.continuous,
+        };
         let Some(sweep) = sweep else { return };
         let Some(TargetReport { table, target, mode, outcome }) = sweep.targets.get_mut(sweep.at) else { return };
         (sweep.at, sweep.cursor, sweep.waiting) = (sweep.at.saturating_add(1), Cursor::default(), None);

@@ -20,12 +20,12 @@ const BEING_READ: &str = "its snapshot is not complete; verify it when `millstre
 const NOT_FOLLOWED: &str = "it is not replicated; run `millstream status` for the reason";
 const QUARANTINED: &str = "it is quarantined; run `millstream status` for the reason and the fix";
 
-fn is_being_read(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
+pub(super) fn is_being_read(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
     !dispatcher.merge().is_live(target.group) || target.table != target.visible
 }
 
 /// Why a target cannot be verified now.
-fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &OpenLoad) -> Option<&'static str> {
+pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &OpenLoad) -> Option<&'static str> {
     match &setup.config.sink {
         Sink::Doris(doris) if doris.group_commit == GroupCommit::Async => {
             Some("asynchronous group commit does not report when a load is visible; change sink.group_commit")

@@ -23,6 +23,7 @@ const REFUSALS: u32 = 5;
 pub(crate) async fn run(link: Link, shared: Arc<Shared>, task: u64) {
     let progress = |slot| Progress { shared: Arc::clone(&shared), task, slot };
     sweep(&link, &progress(Slot::Once)).await;
+    sweep(&link, &progress(Slot::Check)).await;
     let progress = progress(Slot::Continuous);
     while let Some((options, began)) =
         progress.state(|state| state.continuous.as_ref().map(|s| (s.options.clone(), s.began)))
@@ -84,6 +85,8 @@ async fn stopped_at_end(link: &Link, progress: &Progress) -> Vec<TargetReport> {
 fn log(progress: &Progress, table: &str, stage: &Stage) {
     let (rows, differ) = progress.with(|outcome, _| (outcome.rows(), outcome.findings.len()));
     match stage {
+        // Its result is logged when the loop acts on it.
+        _ if progress.slot == Slot::Check => {}
         _ if progress.with(|outcome, _| outcome.schema_differs) => {
             tracing::warn!(
                 table,
@@ -111,7 +114,7 @@ async fn persist(context: &mut Context, journal: &mut JournalReader, report: &Ta
             refusals = 0;
         }
         // A rebuild may take hours. Only a continuous sweep gives up on it, as it returns to the table later.
-        if matches!(halt, Halt::Changed(_)) && context.progress.slot == Slot::Once {
+        if matches!(halt, Halt::Changed(_)) && context.progress.slot != Slot::Continuous {
             (stuck, refusals) = (None, 0);
         }
         let (_, since) = *stuck.get_or_insert_with(|| (cells, Instant::now()));

@@ -142,7 +142,7 @@ impl Watch {
     /// The next changes. With a mark they reach up to a boundary at or beyond `hw`; without one there are more.
     pub(crate) async fn next(&mut self, hw: Option<HighWatermark>) -> Result<(Tapped, Option<Mark>), Halt> {
         let subject = Arc::clone(&self.subject);
-        let hurries = self.idle.is_some() && self.progress.slot == Slot::Once;
+        let hurries = self.idle.is_some() && self.progress.slot != Slot::Continuous;
         let reason = if hw.is_some() { BEHIND } else { "a load is not yet visible in Doris" };
         self.progress.waits(Some(reason));
         let taken = self.link.call(move |stream, loads| {

@@ -83,6 +83,7 @@ fn difference(mode: TableMode, found: &Finding, show_values: bool) -> String {
         (TableMode::Append, _) => {
             format!("{} loaded, Doris has {}", rows(found.rows_expected), count(found.rows_found))
         }
+        (_, Kind::Missing) if found.rows_expected > 1 => format!("{} source rows become this key", found.rows_expected),
         (_, Kind::Missing) => "missing in Doris".to_owned(),
         (_, Kind::Extra) => "exists only in Doris".to_owned(),
         (_, Kind::Doubled) => format!("Doris has this key {} times", found.rows_found),
@@ -122,6 +123,16 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
     let mut lines = Vec::from_iter(
         (repaired > 0).then(|| format!("{} repaired; old and new rows are in {}", count(repaired), kept.display())),
     );
+    if outcome.findings.iter().any(|found| *mode == TableMode::Upsert && found.rows_expected > 1) {
+        lines.push(
+            "different source keys become one key in Doris, which keeps only one of their rows. Correct those keys in \
+             the source, or use an append target"
+                .to_owned(),
+        );
+        if outcome.findings.iter().all(|found| found.repaired || found.rows_expected > 1) {
+            return lines;
+        }
+    }
     let why_not = match &outcome.not_repaired {
         _ if outcome.schema_differs => Some("a schema change was not replicated"),
         _ if left == 0 => return lines,

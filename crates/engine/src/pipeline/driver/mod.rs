@@ -537,7 +537,8 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     fn goal_reached(&self) -> bool {
-        if !self.dispatcher.is_live() || self.dispatcher.topology().is_busy() {
+        let topology = self.dispatcher.topology();
+        if !self.dispatcher.is_live() || topology.is_busy() || topology.unchecked().next().is_some() {
             return false;
         }
         match &self.goal {

@@ -34,7 +34,9 @@ impl<B: Backend> Driver<'_, B> {
     pub(super) fn serve_verifier(&mut self) -> Result<(), RunError> {
         let at_boundary = !(self.dispatcher.is_inside() || self.dispatcher.is_held() || self.pausing || self.ending);
         let Self { dispatcher, sink, collations, verifier, .. } = self;
-        verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary })
+        verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary })?;
+        let checked = at_boundary.then(|| verifier.check_copies(dispatcher)).flatten();
+        checked.map_or(Ok(()), |event| self.lifecycle().apply(event))
     }
 
     pub(super) fn on_verify_request(&mut self, request: Value) -> Value {

@@ -13,6 +13,7 @@ use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::pipeline::targets::{StartMode, ToCapture};
+use crate::pipeline::upgrade::is_outdated;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
@@ -51,7 +52,8 @@ pub(crate) async fn persist<B: Backend>(
         let holders = targets.iter().filter(|t| !whole.contains(&t.target) && !pending.begins_empty(t));
         holders.for_each(|t| recovered.get_mut(&t.target).into_iter().for_each(|state| state.may_hold_more = true));
     }
-    let stored: HashSet<_> = state.tables.iter().map(|t| crate::pipeline::targets::name(&t.schema)).collect();
+    let current = state.tables.iter().filter(|t| !is_outdated(t));
+    let stored: HashSet<_> = current.map(|t| crate::pipeline::targets::name(&t.schema)).collect();
     let new_tables: Vec<StoredTable> = tables
         .iter()
         .map(ToCapture::stored)

@@ -100,6 +100,9 @@ impl Change<'_> {
         }
         self.note(target, &columns, read, notes);
         may_read(read, self.policy, notes)?;
+        if self.evolution.copied && upsert && target.shapes.is_some() && read != Read::Rebuild {
+            notes.request_check();
+        }
         match read {
             Read::Rebuild => Ok(Plan::rebuild()),
             _ => Ok(Plan { done: self.words(upsert, read, &columns, notes), steps: columns.steps, read }),

@@ -60,13 +60,15 @@ impl<V: Value> State<V> {
 struct History<V> {
     read: State<V>,
     optional: bool,
+    /// Several rows of the source were read with this key, and Doris can hold only one.
+    shared: bool,
     /// What each load does to the key, ascending.
     changes: Vec<(LoadNo, State<V>)>,
 }
 
 impl<V> Default for History<V> {
     fn default() -> Self {
-        Self { read: State::Absent, optional: false, changes: Vec::new() }
+        Self { read: State::Absent, optional: false, shared: false, changes: Vec::new() }
     }
 }
 
@@ -78,6 +80,9 @@ impl<V: Value> History<V> {
 
     /// What the key counts as; `None`: it differs.
     fn judge(&self, stored: &[StoredRow<V>], window: &Window, kept_up_to: Option<i64>) -> Option<Tally> {
+        if self.shared && self.changes.is_empty() && !self.optional {
+            return None;
+        }
         let shown = match stored {
             [] => Some(State::Absent),
             [row] => Some(State::Row(row.value.clone())),
@@ -122,6 +127,7 @@ impl<V: Value> RowLedger<V> {
         for SourceRow { key, value, optional } in rows {
             if self.wants(&key, None) {
                 let history = self.keys.entry(key).or_default();
+                history.shared = history.read != State::Absent;
                 (history.read, history.optional) = (State::Row(value), optional);
             }
         }

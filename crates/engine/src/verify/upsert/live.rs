@@ -1,6 +1,8 @@
 //! Implements the comparison's `Sides` trait with the real source, stream and Doris.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::verify::{RowHash, RowText, SinkKey, SinkRange, StoredRow, Sums};
@@ -13,8 +15,9 @@ use crate::verify::link::Halt;
 use crate::verify::proof::{
     Change, Chunk, Difference, Ledger, LoadNo, Mark, Repair, Sides, SourceRow, Tally, Terms, subtract,
 };
-use crate::verify::report::MOST_FINDINGS;
+use crate::verify::report::{Finding, Kind, MOST_FINDINGS, count};
 use crate::verify::subject::Subject;
+use crate::verify::upsert::count::RowCount;
 use crate::verify::upsert::order::SourceOrder;
 use crate::verify::upsert::rewrite::Rewrite;
 use crate::verify::upsert::rows::{Keyed, Rows};
@@ -28,6 +31,13 @@ const HASH_BYTES: usize = 256;
 /// Keys in one statement.
 const MOST_KEYS: usize = 200;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Counting {
+    Due,
+    Reading,
+    Read,
+}
+
 pub(super) struct Live<'c> {
     context: &'c mut Context,
     subject: Arc<Subject>,
@@ -38,6 +48,10 @@ pub(super) struct Live<'c> {
     order: Option<SourceOrder>,
     kept_up_to: Option<i64>,
     scan: Scan,
+    /// Of the first scan of a range, and how far that is.
+    count: Option<(RowCount, Counting)>,
+    /// Keys in Doris that several rows of the last look-up have, with the number of those rows.
+    shared_keys: BTreeMap<SinkKey, u64>,
     /// Of the last read, until the stream has passed it.
     hw: Option<HighWatermark>,
     /// A report may rest on the last read.
@@ -64,6 +78,8 @@ impl<'c> Live<'c> {
             order,
             kept_up_to,
             scan: Scan::default(),
+            count: None,
+            shared_keys: BTreeMap::new(),
             hw: None,
             decisive: false,
         })
@@ -71,6 +87,9 @@ impl<'c> Live<'c> {
 
     fn feed<L: Ledger>(&mut self, tapped: &Tapped, ledger: &mut L) {
         self.rows.each_change(tapped, |rows, Keyed { load, key, before, after }| {
+            if let Some((count, _)) = self.count.as_mut().filter(|_| before.is_none() || after.is_none()) {
+                count.inserted_or_deleted(&key);
+            }
             let order = match (&mut self.order, after.or(before)) {
                 (Some(order), Some(row)) if L::NEEDS_ORDER => order.of(rows, row),
                 _ => self.ordered.then_some(key.0.as_slice()),
@@ -80,6 +99,28 @@ impl<'c> Live<'c> {
                 ledger.apply(Change { load, key: &key, order, before, after });
             }
         });
+    }
+
+    /// Asks the server to count the rows that the scan is about to read.
+    async fn count_rows(&mut self, count: &mut RowCount) -> Result<(), Halt> {
+        let (table, judged) = (Arc::clone(&self.rows.table), self.watch.judged.clone());
+        let mut counting = Box::pin(self.context.source.count(&table, self.scan.range(), &judged));
+        count.counted = loop {
+            match tokio::time::timeout(Duration::from_millis(200), &mut counting).await {
+                Ok(counted) => break counted?,
+                // A whole table may take minutes. Nothing of it is read yet, so its changes need not be kept.
+                Err(_) if !self.ordered => {
+                    let (tapped, _) = self.watch.next(None).await?;
+                    self.rows.each_change(&tapped, |_, Keyed { key, before, after, .. }| {
+                        if before.is_none() || after.is_none() {
+                            count.inserted_or_deleted(&key);
+                        }
+                    });
+                }
+                Err(_) => {}
+            }
+        };
+        Ok(())
     }
 
     async fn select(&mut self, keys: &[SinkKey]) -> Result<(Vec<Row>, HighWatermark), Halt> {
@@ -115,6 +156,8 @@ impl Sides for Live<'_> {
             }
             self.feed(&tapped, ledger);
             if let Some(mark) = mark {
+                let finished = self.count.take_if(|(_, counting)| *counting == Counting::Read);
+                finished.map_or(Ok(()), |(count, _)| count.check()).map_err(Halt::Failed)?;
                 return Ok(mark);
             }
         }
@@ -129,13 +172,22 @@ impl Sides for Live<'_> {
     }
 
     fn begin_scan(&mut self, range: &SinkRange, again: bool) {
-        self.scan.begin(&mut self.rows, range, self.ordered, again);
+        let range = self.scan.begin(&mut self.rows, range, self.ordered, again);
+        self.count = (!again).then(|| (RowCount::new(range), Counting::Due));
     }
 
     async fn scan(&mut self) -> Result<Chunk, Halt> {
         // So that no labels pile up during a long scan. An error comes again where the answer is needed.
         self.watch.visible().await.ok();
+        if let Some((mut count, _)) = self.count.take_if(|(_, counting)| *counting == Counting::Due) {
+            self.count_rows(&mut count).await?;
+            self.count = Some((count, Counting::Reading));
+        }
         let (chunk, hw) = Box::pin(self.scan.next(self.context, &mut self.rows, &self.watch.judged)).await?;
+        if let Some((rows, counting)) = &mut self.count {
+            rows.read(count(chunk.rows.len()));
+            *counting = if chunk.last { Counting::Read } else { Counting::Reading };
+        }
         self.hw = hw;
         Ok(chunk)
     }
@@ -143,7 +195,14 @@ impl Sides for Live<'_> {
     async fn look_up(&mut self, keys: &[SinkKey]) -> Result<Vec<SourceRow<RowText>>, Halt> {
         let (rows, hw) = self.select(keys).await?;
         (self.hw, self.decisive) = (Some(hw), true);
-        Ok(self.rows.selected(&rows, RowText::clone))
+        let rows = self.rows.selected(&rows, RowText::clone);
+        self.shared_keys.clear();
+        for row in &rows {
+            let sharing = self.shared_keys.entry(row.key.clone()).or_default();
+            *sharing = sharing.saturating_add(1);
+        }
+        self.shared_keys.retain(|_, rows| *rows > 1);
+        Ok(rows)
     }
 
     async fn rewrite(&mut self, differences: &[Difference]) -> Result<(), Halt> {
@@ -182,8 +241,15 @@ impl Sides for Live<'_> {
 
     fn report(&mut self, differences: Vec<Difference>) -> Result<(), Halt> {
         let (at, era) = (self.watch.point(), self.context.link.setup.era);
+        let finding = |difference: &Difference| {
+            let finding = findings::finding(&self.rows.layout, difference, &at, era);
+            match self.shared_keys.get(&difference.key) {
+                Some(&rows_expected) => Finding { kind: Kind::Missing, rows_expected, values: Vec::new(), ..finding },
+                None => finding,
+            }
+        };
         let found = self.context.progress.with(|outcome, _| {
-            outcome.findings.extend(differences.iter().map(|d| findings::finding(&self.rows.layout, d, &at, era)));
+            outcome.findings.extend(differences.iter().map(finding));
             outcome.findings.len()
         });
         if found > MOST_FINDINGS { Err(Halt::too_many()) } else { Ok(()) }

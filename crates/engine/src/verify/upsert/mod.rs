@@ -1,5 +1,6 @@
 //! Verifies an upsert target: splits it into cells (key ranges), compares them, and repairs differences on request.
 
+mod count;
 mod findings;
 mod keys;
 mod live;
@@ -66,8 +67,12 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
         _ if sql.is_filtered() => Omitted::Marked,
         _ => Omitted::None,
     };
-    let table = Arc::new(TableReader { schema: Arc::clone(schema), codec: codec.clone(), sql: sql.marked() });
-    Ok(Rows { table, defaults: Arc::clone(&subject.table.defaults), layout, omitted })
+    let defaults = Arc::clone(&subject.table.defaults);
+    let converted = rows::converted(schema, &defaults);
+    let names = converted.iter().filter_map(|ordinal| Some(schema.columns.get(*ordinal)?.name.as_str()));
+    let (trailing, sql) = (usize::from(sql.is_filtered()), sql.for_verification(names));
+    let table = Arc::new(TableReader { schema: Arc::clone(schema), codec: codec.clone(), sql });
+    Ok(Rows { table, defaults, layout, omitted, converted, trailing })
 }
 
 /// Where cells end. Any keys would do: these make them about equally large.
@@ -88,7 +93,8 @@ async fn repair(live: &mut Live<'_>, progress: &Progress, target: &str, total: u
             outcome.not_repaired = Some("more than 1% of the rows differ".to_owned());
             return Vec::new();
         }
-        let open = outcome.findings.iter().filter(|found| !found.repaired && !found.foreign);
+        let open =
+            outcome.findings.iter().filter(|found| !found.repaired && !found.foreign && found.rows_expected <= 1);
         open.map(|found| SinkKey(found.bytes.clone())).collect()
     });
     for keys in keys.chunks(live.terms().most_rows) {

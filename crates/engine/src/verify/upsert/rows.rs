@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use millstream_binlog::{Charset, Column, ColumnValue, TableSchema};
 use millstream_doris_sink::verify::{Layout, RowText, SinkKey};
 use millstream_wire::{Row, Value};
 
-use crate::dispatch::selected;
 use crate::dispatch::verify::{Tapped, TappedRow};
 use crate::schema::default::ColumnDefault;
+use crate::schema::exact::labels;
 use crate::snapshot::pool::TableReader;
+use crate::snapshot::values::select_values;
 use crate::verify::proof::{LoadNo, SourceRow};
 
 /// Which rows the snapshot has left out.
@@ -34,24 +36,59 @@ pub(super) struct Rows {
     pub(super) defaults: Arc<[ColumnDefault]>,
     pub(super) layout: Layout,
     pub(super) omitted: Omitted,
+    /// Ordinals of the columns whose text the server converts. It follows the other values of a row.
+    pub(super) converted: Vec<usize>,
+    /// The number of values after those texts.
+    pub(super) trailing: usize,
+}
+
+/// The columns whose text millstream derives from its own metadata: labels, and text that is not in UTF-8. A
+/// verification takes their text from the server, so that wrong metadata cannot make both sides look equal.
+pub(super) fn converted(schema: &TableSchema, defaults: &[ColumnDefault]) -> Vec<usize> {
+    let is_derived = |c: &Column| labels(&c.ty).is_some() || c.charset != Charset::Binary && !c.charset.is_utf8();
+    let is_read = |ordinal: usize| defaults.get(ordinal) != Some(&ColumnDefault::Excluded);
+    schema
+        .columns
+        .iter()
+        .enumerate()
+        .filter(|(at, column)| is_derived(column) && is_read(*at))
+        .map(|(at, _)| at)
+        .collect()
+}
+
+/// The values of a selected row, with the server's text for the `converted` columns.
+fn values<'r>(schema: &'r TableSchema, row: &'r Row, converted: &[usize], trailing: usize) -> Vec<ColumnValue<'r>> {
+    let mut values: Vec<_> = select_values(schema, row).map(|value| value.unwrap_or(ColumnValue::Null)).collect();
+    if !converted.is_empty() {
+        let first = row.values().count().saturating_sub(trailing).saturating_sub(converted.len());
+        for (ordinal, text) in converted.iter().zip(row.values().skip(first)) {
+            // A text that exceeds max_allowed_packet comes as NULL.
+            if let (Some(value), Ok(Value::Bytes(bytes))) = (values.get_mut(*ordinal), text) {
+                *value = ColumnValue::Text { bytes, charset: Charset::Utf8mb4 };
+            }
+        }
+    }
+    values
 }
 
 impl Rows {
     pub(super) fn key(&mut self, row: &Row) -> SinkKey {
-        self.layout.key(|ordinal| selected(&self.table.schema, row).nth(ordinal).map(|(_, value)| value))
+        let values = values(&self.table.schema, row, &self.converted, self.trailing);
+        self.layout.key(|ordinal| values.get(ordinal).copied())
     }
 
     /// Each with what `keep` makes of its text.
     pub(super) fn selected<V>(&mut self, rows: &[Row], keep: fn(&RowText) -> V) -> Vec<SourceRow<V>> {
         let mut text = RowText::default();
         let one = |row: &Row| {
-            self.layout.write(selected(&self.table.schema, row), &mut text);
+            let values = values(&self.table.schema, row, &self.converted, self.trailing);
+            self.layout.write(values.iter().copied().enumerate(), &mut text);
             let optional = match self.omitted {
                 Omitted::None => false,
                 Omitted::Marked => !matches!(row.values().last(), Some(Ok(Value::Int(1) | Value::UInt(1)))),
                 Omitted::All => true,
             };
-            SourceRow { key: self.key(row), value: keep(&text), optional }
+            SourceRow { key: self.layout.key(|ordinal| values.get(ordinal).copied()), value: keep(&text), optional }
         };
         rows.iter().map(one).collect()
     }

@@ -40,11 +40,22 @@ type Read = (Vec<Row>, Option<Reach>, Option<HighWatermark>);
 
 impl Scan {
     /// A bound that the source's types cannot hold is none: more is read, and the ledger passes it over.
-    pub(super) fn begin(&mut self, rows: &mut Rows, range: &SinkRange, ordered: bool, again: bool) {
+    /// Returns the range that is read.
+    pub(super) fn begin(&mut self, rows: &mut Rows, range: &SinkRange, ordered: bool, again: bool) -> SinkRange {
         let mut bound = |key: &Option<SinkKey>| keys::bound(&rows.table, &mut rows.layout, key.as_ref()?);
         let end = range.hi.clone().map_or(Reach::End, |hi| Reach::UpTo(hi.0));
-        let range = KeyRange { lo: bound(&range.lo), hi: bound(&range.hi) };
-        *self = Self { range, end, ordered, again, pieces: None, row_bytes: self.row_bytes };
+        let (lo, hi) = (bound(&range.lo), bound(&range.hi));
+        let read = SinkRange {
+            lo: lo.as_ref().and_then(|_| range.lo.clone()),
+            hi: hi.as_ref().and_then(|_| range.hi.clone()),
+        };
+        *self = Self { range: KeyRange { lo, hi }, end, ordered, again, pieces: None, row_bytes: self.row_bytes };
+        read
+    }
+
+    /// What is left to read.
+    pub(super) const fn range(&self) -> &KeyRange {
+        &self.range
     }
 
     pub(super) async fn next(

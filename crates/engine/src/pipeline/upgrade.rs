@@ -1,0 +1,50 @@
+//! Completes a table that an earlier release stored.
+//!
+//! Such a table lacks its default collation. Its labels and defaults came from `information_schema`, so they have `?`
+//! in place of 4-byte characters.
+
+use std::sync::Arc;
+
+use millstream_binlog::ColumnType;
+
+use crate::checkpoint::StoredTable;
+use crate::schema::catalog::CatalogTable;
+use crate::schema::charset::as_shown;
+use crate::schema::default::{ColumnDefault, set_table_collation, table_collation};
+use crate::schema::exact::labels;
+
+/// Whether an earlier release stored the table.
+pub(crate) fn is_outdated(table: &StoredTable) -> bool {
+    !matches!(table.defaults.last(), Some(ColumnDefault::TableCollation(_)))
+}
+
+/// Completes `table` from the catalog. Returns whether text was corrected, which means that Doris may have wrong values.
+pub(crate) fn complete(table: &mut StoredTable, catalog: &CatalogTable) -> bool {
+    let is_garbled = |stored: &String, exact: &String| stored != exact && *stored == as_shown(exact);
+    // The oldest format has no defaults.
+    let had_defaults = !table.defaults.is_empty();
+    table.defaults.resize(table.defaults.len().max(table.schema.columns.len()), ColumnDefault::Unknown);
+    let mut corrected = false;
+    for (column, default) in table.schema.columns.iter_mut().zip(&mut table.defaults) {
+        let mut now = catalog.schema.columns.iter().zip(&catalog.defaults);
+        let Some((now, exact_default)) = now.find(|(now, _)| now.name == column.name) else { continue };
+        if let (Some(stored), Some(exact)) = (labels(&column.ty), labels(&now.ty)) {
+            // The catalog may have more labels by now.
+            let fixed =
+                |(at, label): (usize, &String)| exact.get(at).filter(|e| is_garbled(label, e)).unwrap_or(label).clone();
+            let fixed: Arc<[String]> = stored.iter().enumerate().map(fixed).collect();
+            corrected |= fixed != *stored;
+            if let ColumnType::Enum { labels, .. } | ColumnType::Set { labels, .. } = &mut column.ty {
+                *labels = fixed;
+            }
+        }
+        let is_wrong =
+            matches!((&*default, exact_default), (ColumnDefault::Text(a), ColumnDefault::Text(b)) if is_garbled(a, b));
+        if is_wrong || !had_defaults && matches!(exact_default, ColumnDefault::Generated { .. }) {
+            default.clone_from(exact_default);
+        }
+        corrected |= is_wrong;
+    }
+    set_table_collation(&mut table.defaults, table_collation(&catalog.defaults).unwrap_or(0));
+    corrected
+}

@@ -1,0 +1,84 @@
+//! Tables whose upsert targets are not known to be right, because a copy replaced the source table in an online
+//! migration. They are compared with the source in the background, and rebuilt if that cannot repair them.
+
+use super::event::{CheckResult, Context};
+use super::state::SourceTable;
+use super::{KEEPS_ROWS, MUST_ASK, Topology};
+use crate::checkpoint::TableUpdate;
+use crate::config::Reread;
+use crate::delivery::{TableMode, TargetState};
+use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
+
+const CAUSE: &str = "an online migration";
+
+impl Topology {
+    /// The tables that wait for their comparison, each with the id of that request.
+    pub(crate) fn unchecked(&self) -> impl Iterator<Item = (&QualifiedName, &SourceTable, u64)> {
+        let waiting = self.unchecked.iter().filter(|name| !self.differing.contains_key(*name));
+        waiting
+            .filter_map(|name| self.sources.get(name).and_then(|source| Some((name, source, source.notes.unchecked?))))
+    }
+
+    pub(super) fn reindex_check(&mut self, name: &QualifiedName) {
+        if self.sources.get(name).is_some_and(|source| source.is_captured() && source.notes.unchecked.is_some()) {
+            self.unchecked.insert(name.clone());
+        } else {
+            self.unchecked.remove(name);
+            self.differing.remove(name);
+        }
+    }
+
+    pub(super) fn checked(
+        &mut self,
+        name: &QualifiedName,
+        id: u64,
+        result: CheckResult,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        // The table may have been migrated again, or replaced.
+        if !self.unchecked().any(|(table, _, wanted)| table == name && wanted == id) {
+            return Ok(());
+        }
+        let notes = &mut self.source_mut(name)?.notes;
+        match result {
+            CheckResult::Equal => {
+                notes.unchecked = None;
+                let update = self.update(name, [])?;
+                self.commit(update);
+            }
+            // The request stays in the state until the rebuild replaces it, so a restart compares again.
+            CheckResult::Differs(why) => drop(self.differing.insert(name.clone(), why)),
+            CheckResult::SchemaDiffers(why) => {
+                notes.unchecked = None;
+                return self.rows_do_not_fit(name, &format!("{CAUSE} ({why})"), context);
+            }
+        }
+        Ok(())
+    }
+
+    /// At a barrier: rebuilds the upsert targets of a table that was found to differ.
+    pub(super) fn rebuild_differing(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
+        let why = self.differing.remove(name).unwrap_or_default();
+        let source = self.source(name)?;
+        let upserts = self.targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined());
+        let upserts: Vec<_> = upserts.map(|(no, _)| no).collect();
+        let must_ask = (context.policy)(name).reread == Reread::Ask;
+        let obstacle = must_ask.then_some(MUST_ASK).or_else(|| source.notes.keeps_rows.then_some(KEEPS_ROWS));
+        let (mut leftovers, mut rebuilt) = (Vec::new(), Vec::new());
+        for no in upserts {
+            if let Some(obstacle) = obstacle {
+                self.wait_for_resync(no, (CAUSE, &format!("{why}; {obstacle}")), context)?;
+                continue;
+            }
+            tracing::warn!(table = %self.destination(no)?.name, reason = why, "rebuilding the target after {CAUSE}");
+            leftovers.extend(self.rebuild(no, (false, CAUSE), context)?);
+            rebuilt.push((no, TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() }));
+        }
+        self.source_mut(name)?.notes.unchecked = None;
+        let update = self.update(name, rebuilt.iter().map(|(no, state)| (*no, Some(state.clone()))))?;
+        self.commit(TableUpdate { leftovers, ..update });
+        self.reconfigure(rebuilt, true);
+        self.recover_if_unserved(name, context)
+    }
+}

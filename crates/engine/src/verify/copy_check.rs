@@ -1,0 +1,85 @@
+//! Compares and repairs the tables that the topology lists as unchecked, one at a time.
+
+use crate::delivery::TableMode;
+use crate::dispatch::Dispatcher;
+use crate::topology::{CheckResult, SourceTable, TableEvent};
+use crate::verify::report::{Options, Outcome, Stage, TargetReport};
+use crate::verify::state::Sweep;
+use crate::verify::{Verifier, subject};
+
+impl Verifier {
+    /// At every turn of the loop. Starts the next comparison, and returns the result of one that has ended.
+    pub(crate) fn check_copies(&mut self, dispatcher: &Dispatcher) -> Option<TableEvent> {
+        let topology = dispatcher.topology();
+        if !self.is_checking && topology.unchecked().next().is_none() {
+            return None;
+        }
+        let mut state = self.shared.lock();
+        let rows_per_second = self.setup.as_ref().map_or(0, |setup| setup.config.snapshot.rows_per_second);
+        let is_wanted = |sweep: &Sweep| topology.unchecked().find(|(.., id)| *id == sweep.id);
+        let current = state.check.as_ref().and_then(|sweep| Some((is_wanted(sweep)?, sweep)));
+        if let Some(((table, _, id), sweep)) = current {
+            self.is_checking = true;
+            let ended = sweep.current().is_none().then(|| result(table, sweep));
+            return ended.map(|result| {
+                state.check = None;
+                TableEvent::Checked { table: table.clone(), id, result }
+            });
+        }
+        let next = topology.unchecked().find_map(|(table, source, id)| {
+            let targets = self.targets_to_check(dispatcher, &table.to_string(), source)?;
+            tracing::info!(%table, "comparing the table with Doris in the background");
+            Some(Sweep { id, ..Sweep::new(Options { repair: true, rows_per_second, ..Options::default() }, targets) })
+        });
+        self.is_checking = next.is_some();
+        let is_changed = core::mem::replace(&mut state.check, next).is_some() || self.is_checking;
+        // A verification that somebody waits for goes first, and the same task then continues with this one.
+        let restarts = is_changed && state.running().is_none();
+        drop(state);
+        if restarts {
+            self.restart();
+        }
+        None
+    }
+
+    /// The upsert targets of a table. `None` while one of them is being altered or read.
+    fn targets_to_check(
+        &self,
+        dispatcher: &Dispatcher,
+        table: &str,
+        source: &SourceTable,
+    ) -> Option<Vec<TargetReport>> {
+        let mut reports = Vec::new();
+        for (no, destination) in dispatcher.topology().targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert) {
+            let (Some(target), Some(setup)) = (dispatcher.numbered(no), &self.setup) else { continue };
+            if destination.is_changing() || subject::is_being_read(dispatcher, target) {
+                return None;
+            }
+            let refusal = subject::refusal(dispatcher, setup, target);
+            let stage = refusal.map_or(Stage::Open, |reason| Stage::Refused(reason.to_owned()));
+            let outcome = Outcome { stage, ..Outcome::default() };
+            reports.push(TargetReport {
+                table: table.to_owned(),
+                target: target.name(),
+                mode: destination.mode,
+                outcome,
+            });
+        }
+        Some(reports)
+    }
+}
+
+fn result(table: &impl core::fmt::Display, sweep: &Sweep) -> CheckResult {
+    let mut repaired = 0_usize;
+    for TargetReport { outcome, .. } in &sweep.targets {
+        match &outcome.stage {
+            Stage::Unfinished(reason) if outcome.schema_differs => return CheckResult::SchemaDiffers(reason.clone()),
+            _ if outcome.unrepaired() > 0 => return CheckResult::Differs("too many rows differ to repair".to_owned()),
+            Stage::Done => repaired = repaired.saturating_add(outcome.findings.len()),
+            // The reason may quote keys, so it is not logged.
+            _ => return CheckResult::Differs("the target cannot be compared with the source".to_owned()),
+        }
+    }
+    tracing::info!(%table, repaired, "the background comparison is complete; Doris equals the source");
+    CheckResult::Equal
+}
