@@ -12,5 +12,6 @@
 
 mod client;
 mod encode;
+mod fuzz;
 mod image;
 mod support;

@@ -1,0 +1,8 @@
+//! The output of `SHOW CREATE TABLE` in Doris.
+#![no_main]
+
+#[path = "../../crates/doris-sink/tests/fuzz.rs"]
+#[allow(dead_code, reason = "the bodies of both targets")]
+mod fuzz;
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| fuzz::definition(data));
