@@ -44,6 +44,7 @@ mod snapshot_values;
 mod standby;
 mod start_and_until;
 mod statements;
+mod stored;
 mod torture;
 mod variants;
 mod verify;

@@ -116,7 +116,7 @@ fn goes_on(name: &str, kills: &[u64]) {
     put_state(&rig, name);
     for _ in 0..2 {
         let output = rig.run();
-        assert!(output.stderr.contains("the state directory is an old copy"), "{}", output.stderr);
+        assert!(output.stderr.contains("state directory is an old copy"), "{}", output.stderr);
     }
     rig.begin_anew();
     rig.run_well();

@@ -159,6 +159,11 @@ impl<'s> Bed<'s> {
         output.stdout
     }
 
+    /// Empty if the command fails.
+    pub(crate) fn status_json(&self) -> String {
+        self.rig.home.finish(Some(&self.rig.config()), &["status", "--json"], PATIENCE).stdout
+    }
+
     pub(crate) fn status(&self) -> String {
         self.rig.home.finish(Some(&self.rig.config()), &["status"], PATIENCE).stdout
     }

@@ -6,6 +6,7 @@
 mod bed;
 mod columns;
 mod definitions;
+mod differential;
 mod doris;
 mod names;
 mod policy;
@@ -16,3 +17,4 @@ mod source;
 mod statements;
 mod tables;
 mod tools;
+mod values;

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use millstream_tests::rig::PATIENCE;
+
 use crate::schema_changes::bed::{assert_says, beds, is_long, plain, report};
 
 /// What gh-ost does to `$` before it copies rows.
@@ -25,10 +27,12 @@ fn a_migration_outlives_a_restart_and_a_second_try() {
     for bed in beds("sc_ghost", &plain(&["t"])) {
         bed.rig.run_well();
         bed.sql(&(begin("t", "drop w") + &begin("t", "add z int default 7")));
-        assert_says(&bed.rig.run_well().stderr, &["left out", "sc_ghost._t_gho"]);
+        assert_says(&bed.rig.run_well().stderr, &["table skipped", "sc_ghost._t_gho"]);
         assert_says(&bed.status(), &["sc_ghost._t_ghc, sc_ghost._t_gho"]);
         bed.sql(&finish("t"));
-        assert_eq!(report(&bed.ends_equal(&["t"]))["chunks"], 0);
+        let output = bed.ends_equal(&["t"]);
+        assert_eq!(report(&output)["chunks"], 0);
+        assert_says(&output.stderr, &["Doris equals the source", "repaired=0"]);
         assert!(!bed.rig.sim().tables(&bed.up).iter().any(|table| table.starts_with("_t_")));
         assert_eq!(bed.history("t"), "r1 r2 c9");
     }
@@ -46,6 +50,59 @@ fn migrations_that_may_have_lost_rows_are_rebuilds() {
         bed.ends_equal(&["seen", "early", "hand"]);
         assert!(bed.rig.table(&bed.up, "_early_gho").is_none());
         assert_eq!(bed.history("early"), "r1 r2 c9");
+    }
+}
+
+/// Replaces a table with a copy under pt-online-schema-change's names. `fill` writes the copy.
+fn swap(table: &str, fill: &str) -> String {
+    format!(
+        "CREATE TABLE _$_new LIKE $; ALTER TABLE _$_new ADD INDEX (v); {fill}; RENAME TABLE $ TO _$_old, _$_new TO $;
+         DROP TABLE _$_old;"
+    )
+    .replace('$', table)
+}
+
+fn many_rows(table: &str) -> String {
+    let rows: Vec<String> = (3..300).map(|id| format!("({id}, 0, 0)")).collect();
+    format!("INSERT INTO {table} VALUES {};", rows.join(", "))
+}
+
+#[test]
+fn a_copy_is_not_trusted_by_its_name() {
+    let labeled = "CREATE TABLE labels (id INT PRIMARY KEY, e ENUM('a','b')); INSERT INTO labels VALUES (1, 'a');";
+    for mut bed in beds("sc_copy", &(plain(&["few", "many"]) + &many_rows("many") + labeled)) {
+        bed.rig.appends = false;
+        bed.rig.run_well();
+        bed.sql(&swap("few", "INSERT INTO _$_new VALUES (2, 20, 7), (3, 3, 3)"));
+        let output = bed.ends_equal(&["few"]);
+        assert_says(&output.stderr, &["repaired=3"]);
+        assert_eq!(report(&output)["chunks"], 0);
+
+        bed.sql(&swap("many", "INSERT INTO _$_new SELECT * FROM $ WHERE id < 9"));
+        bed.sql(
+            "CREATE TABLE _labels_new (id INT PRIMARY KEY, e ENUM('b','a')); ALTER TABLE _labels_new ADD INDEX (e);
+             INSERT INTO _labels_new SELECT * FROM labels; RENAME TABLE labels TO _labels_old, _labels_new TO labels",
+        );
+        assert_says(&bed.ends_equal(&["many", "labels"]).stderr, &["too many rows differ to repair", "ENUM('b','a')"]);
+        assert!(!bed.status().contains("being compared"), "{}", bed.status());
+    }
+}
+
+#[test]
+fn the_comparison_of_a_copy_outlives_a_crash_and_respects_reread_ask() {
+    for mut bed in beds("sc_copy_ask", &(plain(&["t"]) + &many_rows("t"))) {
+        bed.rig.run_well();
+        bed.rig.sink = "[schema]\nreread = \"ask\"".to_owned();
+        let unthrottled = std::mem::replace(&mut bed.rig.snapshot, "rows_per_second = 1".to_owned());
+        let mut engine = bed.start();
+        bed.sql(&swap("t", "INSERT INTO _$_new SELECT * FROM $ WHERE id < 150"));
+        engine.wait_for_log("the comparison", PATIENCE, |log| log.contains("comparing the table with Doris"));
+        assert_says(&bed.status(), &["being compared with the source"]);
+        engine.kill9().unwrap();
+        bed.rig.snapshot = unthrottled;
+        assert_says(&bed.rig.run().stderr, &["quarantined", "too many rows differ to repair"]);
+        bed.follow_advice("t");
+        bed.ends_equal(&["t"]);
     }
 }
 

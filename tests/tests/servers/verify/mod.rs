@@ -3,6 +3,7 @@
 mod append;
 mod bed;
 mod command;
+mod independence;
 mod model;
 mod schema;
 mod settings;

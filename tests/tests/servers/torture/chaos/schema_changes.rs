@@ -153,6 +153,11 @@ fn online_migration(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     source.run(&format!("CREATE TABLE {copy} LIKE {table}"));
     source.run(&format!("ALTER TABLE {copy} ADD {} {}", column.name, column.ty));
     source.run(&format!("INSERT IGNORE INTO {copy} ({names}) SELECT {names} FROM {table}"));
+    // A copy with other values: nothing in the binlog of the table says so.
+    let (at, _) = two_columns(table, rng);
+    if rng.bool() && source.attempt(&format!("UPDATE {copy} SET {} = DEFAULT", table.columns[at].name)) {
+        table.columns[at].since = table.tick();
+    }
     source.run(&format!("RENAME TABLE {table} TO {old}, {copy} TO {table}"));
     source.run(&format!("DROP TABLE {old}"));
     table.columns.push(column);

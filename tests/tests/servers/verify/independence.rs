@@ -1,0 +1,68 @@
+//! `verify` finds what is wrong even if the stream and the snapshot share the mistake.
+
+use millstream_binlog::Charset;
+use millstream_engine::checkpoint::StoredTable;
+use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::server;
+
+use crate::stored::{edit_table, set_labels};
+use crate::verify::bed::assert_has;
+
+fn finish(rig: &Rig, command: &str) -> (i32, String) {
+    let output = rig.home.finish(Some(&rig.config()), &command.split(' ').collect::<Vec<_>>(), PATIENCE);
+    (output.exit.code, output.stdout + &output.stderr)
+}
+
+#[test]
+fn wrong_metadata_is_a_difference() {
+    type Corruption = fn(&mut StoredTable);
+    let cases: [(&str, Corruption, &str); 5] = [
+        ("labels", |t| set_labels(t, "e", &["?", "a"]), "ENUM('?','a') in millstream's stored schema"),
+        // The schema check has to accept this, so only the server's own text of the rows reveals it.
+        ("hidden", |t| set_labels(t, "e", &["a", "🌱"]), "e differs"),
+        ("swapped", |t| t.schema.columns.swap(2, 3), "at position"),
+        (
+            "charset",
+            |t| (t.schema.columns[2].charset, t.schema.columns[2].collation) = (Charset::Cp1251, 51),
+            "in cp1251",
+        ),
+        ("lacking", |t| drop((t.schema.columns.pop(), t.defaults.remove(3))), "has a column `b`"),
+    ];
+    let Some(server) = server::shared() else { return };
+    server.sql("CREATE DATABASE corrupt");
+    for (table, ..) in cases {
+        server.sql(&format!(
+            "SET NAMES utf8mb4; USE corrupt; CREATE TABLE {table} (id INT PRIMARY KEY, e ENUM('a','?') CHARSET utf8mb4, \
+             a VARCHAR(9), b VARCHAR(9)) CHARSET latin1; INSERT INTO {table} VALUES (1, 2, 'café', 'x')"
+        ));
+    }
+    let Some(mut rig) = Rig::simulated(server, &["corrupt.*"]) else { return };
+    rig.appends = false;
+    assert_eq!(finish(&rig, "run --until current --verify").0, 0);
+    for (table, corrupt, _) in cases {
+        edit_table(&rig, table, corrupt);
+    }
+    // After this, Doris agrees with the wrong metadata.
+    assert_eq!(finish(&rig, "resync --all").0, 0);
+    let (code, said) = finish(&rig, "run --until current --verify");
+    assert_eq!(code, 3, "{said}");
+    for (table, _, expected) in cases {
+        let (_, result) =
+            said.split_once(&format!("corrupt.{table} -> up_corrupt.{table} ")).unwrap_or_else(|| panic!("{said}"));
+        assert_has(result.split("\ncorrupt.").next().unwrap(), &[expected]);
+    }
+}
+
+#[test]
+fn source_rows_that_become_one_key_are_a_difference() {
+    let Some(server) = server::shared() else { return };
+    server.sql(
+        "CREATE DATABASE merged; USE merged; CREATE TABLE t (day DATE PRIMARY KEY, v INT); SET sql_mode = '';
+         INSERT INTO t VALUES ('0000-00-00', 1), ('2024-00-00', 1), ('2024-01-01', 1)",
+    );
+    let Some(mut rig) = Rig::simulated(server, &["merged.*"]) else { return };
+    rig.sink = "on_invalid_date = \"epoch\"".to_owned();
+    let (code, said) = finish(&rig, "run --until current --verify");
+    assert_eq!(code, 3, "{said}");
+    assert_has(&said, &["1 key differs, of 3 rows", "2 source rows become this key"]);
+}
