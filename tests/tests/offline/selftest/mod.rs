@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use millstream_engine::config::{Config, Sink};
 use millstream_engine::selftest::{Options, Report, SelfTest, Status};
-use millstream_tests::doris::{DorisSim, Fault, Knob, Profile, SimOptions};
+use millstream_tests::doris::{DorisSim, Fault, Knob, Profile, Role, SimOptions};
 use millstream_wire::{ByteStream, Dial, Dialer, Dialing};
 
 const SECURITY: &str = include_str!("../../../../docs/security.md");
@@ -36,7 +36,7 @@ struct Cluster {
 
 impl Cluster {
     fn new(profile: Profile) -> Self {
-        let sim = Arc::new(DorisSim::in_memory(SimOptions::profile(profile)));
+        let sim = Arc::new(DorisSim::in_memory(SimOptions { fe_role: Role::Follower, ..SimOptions::profile(profile) }));
         sim.sql(&format!("CREATE USER 'millstream' IDENTIFIED BY '{PASSWORD}'")).unwrap();
         let grants = ["GRANT SELECT_PRIV", "GRANT USAGE_PRIV"];
         for start in &grants[..if profile == Profile::Cloud { 2 } else { 1 }] {
@@ -166,4 +166,29 @@ async fn the_database_comes_from_the_routes_and_the_privileges() {
     cluster.rest += "[[route]]\nmatch = 'shop_1.orders'\nto = 'ods.{table}'\n";
     assert_eq!(database(&cluster, "'shop_*.*'", None).await.unwrap(), "ods");
     assert!(cluster.sim.tables("ods").is_empty(), "preparing changes nothing");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_report_hides_a_password_that_doris_quotes() {
+    let cluster = Cluster::new(Profile::V4_0);
+    let text = format!("I/O error on \"http://millstream:se%3Acr%40t%2F%C3%A9%20pass@fe/api\"\nfor {PASSWORD}");
+    cluster.sim.set(Knob::always(Fault::FrontendRefuses { text }));
+    let report = cluster.run(&["upsert.delete"]).await;
+    let line = report.checks[0].to_string();
+    assert!(line.starts_with("FAILED") && line.contains("I/O error") && !line.contains('\n'), "{line}");
+    for output in [line, serde_json::to_string(&report).unwrap()] {
+        assert!(!output.contains("se:cr") && !output.contains("se%3Acr"), "{output}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_string_limit_is_that_of_the_version_unless_it_is_configured() {
+    for (profile, rest, ok) in
+        [(Profile::V3_0, "", true), (Profile::V4_0, "", true), (Profile::V3_0, "string_limit = '1025KiB'", false)]
+    {
+        let cluster = Cluster { rest: rest.to_owned(), ..Cluster::new(profile) };
+        let report = cluster.run(&["types.long_text"]).await;
+        assert_eq!(report.ok, ok, "{profile:?}: {}", report.checks[0]);
+        assert!(report.checks[0].to_string().len() < 1500);
+    }
 }

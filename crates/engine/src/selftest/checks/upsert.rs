@@ -66,6 +66,8 @@ async fn sequence(cx: &Context<'_>) -> Verdict {
 
 async fn partial(cx: &Context<'_>) -> Verdict {
     let table = Table::with(cx, Mode::Upsert, &[column("v", SHORT_TEXT), column("Count", INT)]).await?;
+    // The source may spell a name in another case than Doris does.
+    let table = table.reshaped(&[column("v", SHORT_TEXT), column("count", INT)])?;
     table.load(&[1, 2].map(|id| Change::new(Op::Create, id, [Int(id), text("a"), Int(7)]))).await?;
     let set = |seq, id, ordinal, value| Change { op: Op::Update, seq, values: vec![(0, Int(id)), (ordinal, value)] };
     table.load_as(Encoding::Auto, &[set(10, 1, 2, Int(8))]).await?;
