@@ -161,7 +161,7 @@ fn positions_bound_what_is_read() {
     let inside = run(&file, &["--start-pos", "1000"]);
     assert_eq!(inside.status.code(), Some(2));
     assert!(
-        stderr(&inside).contains("no event begins at 1000: the nearest events begin at 991 and 1031"),
+        stderr(&inside).contains("no event begins at 1000; the nearest events begin at 991 and 1031"),
         "{}",
         stderr(&inside)
     );
@@ -273,7 +273,7 @@ fn wrong_usage_exits_with_2() {
         (&["--type", "rowz"], "is not an event type"),
         (&["--start-time", "yesterday"], "a time"),
         (&["--gtid", "x:1"], "GTID"),
-        (&["--start-pos", "x"], "offset"),
+        (&["--start-pos", "x"], "OFFSET or FILE:OFFSET"),
         (&["--format", "xml"], "text"),
         (&["--no-such-option"], "--no-such-option"),
     ] {

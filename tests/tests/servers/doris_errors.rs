@@ -69,7 +69,9 @@ fn a_partial_update_reaches_a_column_in_another_case() {
             if v == 2 { "ALTER TABLE a ADD other INT;" } else { "" }
         ));
         rig.wait_for_rows(&mut engine, "up_de_case", "a2", v);
-        assert_eq!(rig.rows("up_de_case", "a2")[0][1], Some(v.to_string()), "{change}\n{}", engine.stderr());
+        // The partial update travels in a load of its own, which may become visible after the insert.
+        let updated = |_: &str| rig.rows("up_de_case", "a2")[0][1] == Some(v.to_string());
+        engine.wait_for_log(&format!("update after {change}"), PATIENCE, updated);
     }
 }
 

@@ -332,8 +332,8 @@ fn empty_tables_one_row_and_rows_of_eight_mebibytes() {
     let output = rig.run_well();
     rig.assert_exact(&server.endpoint(), "va_sizes", &tables);
     println!("rows of 8 MiB: peak RSS {} MiB", output.peak_rss / MIB);
-    // A value that Doris does not take stops by name, and goes when the row is changed and the state begins anew.
-    server.sql("UPDATE va_sizes.wide SET c1 = REPEAT('x', 1048577) WHERE id = 1");
+    // Doris 4.0 stores strings of up to 10 MiB. A longer value is reported with its column.
+    server.sql("UPDATE va_sizes.wide SET c1 = REPEAT('x', 10485761) WHERE id = 1");
     let output = rig.run();
     assert_eq!(output.exit.code, 1, "{}", output.stderr);
     for word in ["va_sizes.wide", "c1", "longer than its column"] {

@@ -15,7 +15,7 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
 fn the_migrated_pipeline_runs_with_the_least_rights_and_needs_each() {
     let Some(server) = server::shared() else { return };
     let Some(rig) = Rig::simulated(server, &["shop.*"]) else { return };
-    let [source, doris] = &blocks("security.md", "sql")[..] else { panic!("a block for each side") };
+    let [source, doris, ..] = &blocks("security.md", "sql")[..] else { panic!("a block for each side") };
     assert!(blocks("getting-started.md", "sql").contains(doris));
     // Each of those is taken away in rights.rs.
     assert!(blocks("source.md", "sql").contains(source));

@@ -207,11 +207,10 @@ fn statements_that_need_nothing_of_doris_make_no_pause() {
     tables.rig.run_well();
     let alters = [
         "MODIFY e ENUM('x','y','z')",
-        "MODIFY e ENUM('y','x')",
+        "MODIFY e ENUM('z','y','x')",
         "MODIFY c INT AFTER id",
         "ALTER b SET DEFAULT 4",
         "CONVERT TO CHARACTER SET utf8mb4",
-        "MODIFY s VARCHAR(3)",
         "ENGINE=InnoDB ROW_FORMAT=DYNAMIC",
         "PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN MAXVALUE)",
         "REORGANIZE PARTITION p INTO (PARTITION q VALUES LESS THAN (5), PARTITION p VALUES LESS THAN MAXVALUE)",

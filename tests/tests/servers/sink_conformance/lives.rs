@@ -178,7 +178,7 @@ fn t15_forgotten_transactions_are_found_out_from_the_data() {
         (options.limits.keep_count, options.limits.keep_ms) = (100, 600_000);
         let bed = Bed::simulated_with("t15", options).await.unwrap();
         let warnings = DorisClient::new(bed.options()).unwrap().probe().await.unwrap().warnings.join("\n");
-        for name in ["label_num_threshold is 100", "streaming_label_keep_max_second is 600"] {
+        for name in ["label_num_threshold is only 100", "streaming_label_keep_max_second is only 600"] {
             assert!(warnings.contains(name), "{warnings}");
         }
     });

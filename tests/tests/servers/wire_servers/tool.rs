@@ -159,7 +159,7 @@ fn passwords_stay_out_of_sight_and_refusals_are_told() {
         (&["mysql://repl:${NO_SUCH}@127.0.0.1", "--follow"], 2, "NO_SUCH is not set"),
         (&[&url(server)], 2, "--follow"),
         (&[&url(server), "--from", "now"], 2, "earliest"),
-        (&[&url(server), "x", "--follow"], 2, "alone"),
+        (&[&url(server), "x", "--follow"], 2, "cannot be combined"),
         (&[&url(server), "--follow", "--stop-pos", "7"], 2, "FILE:OFFSET"),
         (&["binlog.000001", "--follow"], 2, "need a server as the source"),
         (&[&format!("mysql://repl:${{WRONG}}@{at}"), "--from", "earliest"], 1, "Access denied"),
