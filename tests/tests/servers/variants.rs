@@ -336,7 +336,7 @@ fn empty_tables_one_row_and_rows_of_eight_mebibytes() {
     server.sql("UPDATE va_sizes.wide SET c1 = REPEAT('x', 10485761) WHERE id = 1");
     let output = rig.run();
     assert_eq!(output.exit.code, 1, "{}", output.stderr);
-    for word in ["va_sizes.wide", "c1", "longer than its column"] {
+    for word in ["va_sizes.wide", "c1", "the limit is 10485760"] {
         assert!(output.stderr.contains(word), "{word}: {}", output.stderr);
     }
 }

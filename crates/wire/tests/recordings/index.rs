@@ -87,7 +87,7 @@ fn of_its_kind(name: &str, replay: &Replay) {
             assert_eq!((logged(" columns"), replay.oks.len()), (2, 4));
         }
         "local-infile-refused" => {
-            assert_eq!(logged("asked for the local file \"/etc/passwd\""), 1);
+            assert_eq!(logged("requested the local file \"/etc/passwd\""), 1);
             // The session goes on after it.
             assert!(replay.log.last().unwrap().starts_with("done"));
         }
