@@ -257,16 +257,10 @@ impl Table<'_> {
         let before = |name: &str| self.known.schema.columns.iter().position(|c| same(&c.name, name));
         let added = |name: &str| self.items.iter().position(|item| item.was.is_none() && same(&item.column.name, name));
         match clause {
-            // MariaDB lets a statement redefine a column that it adds.
+            // MariaDB lets a statement redefine a column that it adds. The first definition's position is forgotten.
             Clause::Defines { column, definition, .. } if before(column).is_none() && added(column).is_some() => {
-                let at = added(column)?;
-                self.items.remove(at);
-                self.add(definition, false)?;
-                if definition.place.is_none() {
-                    let item = self.items.pop()?;
-                    self.items.insert(at, item);
-                }
-                Some(())
+                self.items.remove(added(column)?);
+                self.add(definition, false)
             }
             Clause::Loses { column, if_exists }
             | Clause::Names { column, if_exists, .. }

@@ -585,6 +585,7 @@ fn what_a_table_is_behind_an_alter_is_predicted() {
         ("ADD made TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE NOW()", STRICT, "made TIMESTAMP = Unknown; !"),
         ("ADD n INT AS (total * 2) STORED NOT NULL", STRICT, "n INT NOT NULL = Generated { logged: true }; !"),
         ("DROP COLUMN vat, ADD vat TEXT", STRICT, "vat TEXT = Null"),
+        ("ADD x INT FIRST, ADD y INT, MODIFY x BIGINT", STRICT, "y INT = Null; x BIGINT = Null"),
         (
             "RENAME COLUMN total TO name, RENAME COLUMN name TO total",
             STRICT,
