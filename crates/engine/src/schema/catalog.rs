@@ -347,7 +347,7 @@ async fn make_exact(
     let problem = |column: String| {
         format!(
             "{name}: cannot read the labels of column {column}, because the server shows \"?\" for characters such as \
-             emoji. On MySQL 5, each label with a \"?\" must be used by at least one row. Insert such rows, or exclude \
+             emoji. A label with a \"?\" can still be read from a row that uses it. Insert such rows, or exclude \
              the column ([[table]] match = \"{name}\", exclude = [\"{column}\"])"
         )
     };

@@ -64,6 +64,16 @@ fn needs_catalog(clauses: &[String], columns: &[Column]) -> bool {
         || converts && columns.iter().any(|column| has_odd_labels(&column.definition))
 }
 
+/// Whether MariaDB would store labels that are not valid text: 4-byte characters from a utf8mb3 session, or bytes in a
+/// binary column. That ends in a rejected table or a quarantine (`docs/types.md`).
+fn has_malformed_labels(table: &Table, settings: &str, statement: &str) -> bool {
+    let is_binary = |sql: &str| sql.contains("CHARSET binary") || sql.contains("CHARACTER SET binary");
+    let is_cut = settings.starts_with("NAMES utf8,") && statement.chars().any(|c| c.len_utf8() == 4);
+    (statement.contains("ENUM(") || statement.contains("SET("))
+        && !statement.is_ascii()
+        && (is_cut || is_binary(statement) || table.trace.iter().any(|sql| is_binary(sql)))
+}
+
 pub(super) struct Source {
     runtime: tokio::runtime::Runtime,
     connection: Connection,
@@ -144,6 +154,9 @@ impl Source {
                 continue;
             }
             let (settings, statement) = (self.settings(), format!("ALTER TABLE {} {}", table.name, clauses.join(", ")));
+            if self.flavor.is_mariadb() && has_malformed_labels(table, &settings, &statement) {
+                continue;
+            }
             if self.attempt(table, &settings, &statement) {
                 (table.key, table.columns) = (key, columns);
                 break;
