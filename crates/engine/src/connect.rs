@@ -30,10 +30,12 @@ fn granting(code: u16, text: &str) -> String {
     let command = text.split_once(" command denied").map(|(command, _)| command);
     // "Access denied; you need (at least one of) the SUPER, BACKUP_ADMIN privilege(s) for this operation"
     let needed =
-        text.split_once(") the ").and_then(|(_, rest)| rest.split_once(" privilege")).map(|(rights, _)| rights);
+        text.split_once(") the ").and_then(|(_, rest)| rest.split_once(" privilege")).map(|(privileges, _)| privileges);
     match (code, command, needed) {
         (_, Some(command), _) => format!("; GRANT {command} on that table to the user in source.url"),
-        (_, _, Some(rights)) => format!("; GRANT {} ON *.* to the user in source.url", rights.replace(", ", " or ")),
+        (_, _, Some(privileges)) => {
+            format!("; GRANT {} ON *.* to the user in source.url", privileges.replace(", ", " or "))
+        }
         // LOCK TABLES names the database alone.
         (1044, ..) => "; GRANT LOCK TABLES on the database to the user in source.url".to_owned(),
         // A dump is refused with the text of a failed login.

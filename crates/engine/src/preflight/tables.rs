@@ -69,13 +69,13 @@ pub(super) async fn look(
     }
     if let Some(table) = unlocked {
         // MySQL 8.0.1 to 8.0.21.
-        let rights = match facts.kind() {
+        let privileges = match facts.kind() {
             SourceKind::Gtid => "XA_RECOVER_ADMIN",
             SourceKind::Position => "BACKUP_ADMIN, XA_RECOVER_ADMIN",
         };
         let problem = format!(
             "{account} can read tables such as {table}, but cannot lock their rows. On this server, a snapshot needs \
-             row locks unless the user has {rights}. Run: GRANT {rights} ON *.* TO {account}"
+             row locks unless the user has {privileges}. Run: GRANT {privileges} ON *.* TO {account}"
         );
         // A pipeline whose tables are live reads none of them.
         if found.known.is_none() { found.problems.push(problem) } else { found.warnings.push(problem) }

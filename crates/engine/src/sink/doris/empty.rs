@@ -6,7 +6,7 @@ use millstream_doris_sink::client::{DorisClient, Right};
 use crate::error::chain;
 use crate::topology::names::name_hash;
 
-/// Whether an error passes by itself: Doris is away, or the table has a job, whoever began it.
+/// Whether an error is temporary: Doris is unreachable, or a schema change job is running on the table.
 pub(crate) fn passes(error: &SinkError) -> bool {
     error.is_retryable() || chain(error).contains("is not NORMAL")
 }

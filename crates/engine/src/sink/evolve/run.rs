@@ -210,10 +210,10 @@ impl Work {
         if differences.is_empty() {
             return self.clear().await;
         }
-        let anew =
+        let replacement =
             TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
-        self.create_beside(&found.table, &anew, &ExtraColumns { own, ..ExtraColumns::default() }).await?;
-        client.replace_table(database, table, &anew.table).await?;
+        self.create_beside(&found.table, &replacement, &ExtraColumns { own, ..ExtraColumns::default() }).await?;
+        client.replace_table(database, table, &replacement.table).await?;
         tracing::info!(table = %self.destination.name, "emptied and recreated the table: {}", differences.join("; "));
         Ok(())
     }
