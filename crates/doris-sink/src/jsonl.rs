@@ -11,7 +11,9 @@
 
 use millstream_binlog::{ColumnValue, TableSchema};
 
-use crate::encode::{EncodeError, EncodeOptions, Fault, Op, Quoting, RowMeta, ValuePlan, key_text, push_json_string};
+use crate::encode::{
+    EncodeError, EncodeOptions, Fault, Op, Quoting, RowMeta, ValuePlan, ValueRules, key_text, push_json_string,
+};
 
 /// Writes change events of one table.
 #[derive(Clone, Debug)]
@@ -24,21 +26,42 @@ pub struct EventEncoder {
     /// `"name":` and the value's plan, by ordinal.
     columns: Vec<(Vec<u8>, ValuePlan)>,
     scratch: Vec<u8>,
+    rules: ValueRules,
 }
 
 impl EventEncoder {
     /// Creates an encoder for `schema`. Of the options, only `invalid_date` and `binary` are used.
     #[must_use]
     pub fn new(schema: &TableSchema, options: &EncodeOptions) -> Self {
+        Self::with_rules(schema, options, ValueRules::default())
+    }
+
+    /// The rules by which it writes values.
+    #[must_use]
+    pub const fn rules(&self) -> &ValueRules {
+        &self.rules
+    }
+
+    /// Like [`new`](Self::new), with the rules of the table.
+    #[must_use]
+    pub fn with_rules(schema: &TableSchema, options: &EncodeOptions, rules: ValueRules) -> Self {
         let mut names_json = b",\"db\":".to_vec();
         push_json_string(&mut names_json, &schema.database);
         names_json.extend_from_slice(b",\"table\":");
         push_json_string(&mut names_json, &schema.table);
-        let columns = schema.columns.iter().map(|column| {
+        let columns = schema.columns.iter().enumerate().map(|(ordinal, column)| {
             let mut label = Vec::new();
             push_json_string(&mut label, &column.name);
             label.push(b':');
-            (label, ValuePlan::new(column, None, true, Quoting::SixtyFour, options))
+            (
+                label,
+                ValuePlan::new(column, None, true, Quoting::SixtyFour, options).with_rules(
+                    &rules,
+                    column,
+                    None,
+                    schema.key.contains(&ordinal),
+                ),
+            )
         });
         Self {
             table: format!("{}.{}", schema.database, schema.table),
@@ -47,6 +70,7 @@ impl EventEncoder {
             key: schema.key.clone(),
             columns: columns.collect(),
             scratch: Vec::new(),
+            rules,
         }
     }
 

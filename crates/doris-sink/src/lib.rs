@@ -51,7 +51,8 @@ pub use classify::{AbortOutcome, CommitOutcome};
 pub use client::{ClientOptions, DorisClient, Load, LoadStyle, Loaded};
 pub use cluster::Cluster;
 pub use encode::{
-    Binary, EncodeError, EncodeOptions, Extent, Format, ImageEncoder, InvalidDate, KeySpan, Op, RowEncoder, RowMeta,
+    Binary, Conversion, EncodeError, EncodeOptions, Extent, Format, ImageEncoder, InvalidDate, KeySpan, Op, RowEncoder,
+    RowMeta, ValueRules,
 };
 pub use error::{Domain, SinkError};
 pub use jsonl::EventEncoder;

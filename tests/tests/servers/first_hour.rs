@@ -178,7 +178,7 @@ fn commands_need_no_passwords_name_the_real_file_and_accept_patterns() {
     let text = String::from_utf8(elsewhere.stderr).unwrap();
     assert!(text.contains(&format!("there is a state under {}.", rig.home.path().display())), "{text}");
 
-    server.sql("SET sql_mode = ''; INSERT INTO fh_status.orders VALUES (2, '0000-00-00'); DELETE FROM fh_status.orders WHERE id = 2");
+    server.sql("SET sql_mode = ''; INSERT INTO fh_status.orders VALUES (2, '2024-00-00'); DELETE FROM fh_status.orders WHERE id = 2");
     until_status(3);
     let advice = "`millstream resync -c 'my shop.toml' fh_status.orders`";
     logged(&mut engine, advice);

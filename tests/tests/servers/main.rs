@@ -46,6 +46,7 @@ mod start_and_until;
 mod statements;
 mod stored;
 mod torture;
+mod values;
 mod variants;
 mod verify;
 mod wire_live;

@@ -65,7 +65,7 @@ fn a_poisoned_table_is_left_out_and_the_others_go_on() {
     sim.sql("DROP TABLE up_sf_q.dropped").unwrap();
     sim.set(Knob::always(Fault::FilterRows { rows: 1 }).table("log_sf_q.filtered"));
     fill(100);
-    server.sql("SET sql_mode = ''; INSERT INTO sf_q.dates VALUES (777, '0000-00-00')");
+    server.sql("SET sql_mode = ''; INSERT INTO sf_q.dates VALUES (777, '2024-00-00')");
     fill(200);
     let output = rig.run();
     assert_eq!(output.exit.code, 1, "{}", output.stderr);

@@ -13,6 +13,8 @@ pub(crate) enum Fault {
     Null,
     /// Bytes that are no text of the column's character set.
     BadText,
+    /// Bytes that are to be stored as text, and are not UTF-8.
+    NotUtf8,
     /// The character set cannot be decoded.
     UnknownCharset,
     /// Longer than the target column, in bytes.
@@ -40,6 +42,10 @@ impl fmt::Display for Fault {
             }
             Self::Null => f.write_str("the value is NULL, which the target column does not allow"),
             Self::BadText => f.write_str("the value is not valid text in the column's character set"),
+            Self::NotUtf8 => f.write_str(
+                "the value is not valid UTF-8, but the column is replicated with binary = \"text\"; correct the \
+                 value, or set binary = \"hex\" for this column",
+            ),
             Self::UnknownCharset => f.write_str("the column's character set is not supported"),
             Self::TooLong { len, limit } => write!(
                 f,

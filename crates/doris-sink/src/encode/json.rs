@@ -11,7 +11,7 @@ use super::csv;
 use super::label::Label;
 use super::temporal::push_utc;
 use super::value::{push_null, push_text};
-use super::{EncodeError, EncodeOptions, Fault, Format, Op, Quoting, RowMeta, ValuePlan, push_json_string};
+use super::{EncodeError, EncodeOptions, Fault, Format, Op, Quoting, RowMeta, ValuePlan, ValueRules, push_json_string};
 use crate::table::{Meta, Mode, Source, TargetTable, quote_name};
 use crate::verify::is_hashed;
 
@@ -135,6 +135,7 @@ pub(super) struct RowPlan {
     pub(super) to_json: Option<ToJson>,
     /// Bytes of a line beside those of its values.
     frame: usize,
+    pub(super) rules: ValueRules,
 }
 
 /// What numbers, dates and quotes take more as text than in an image, in bytes.
@@ -147,7 +148,30 @@ impl RowEncoder {
     /// schema.
     #[must_use]
     pub fn new(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions) -> Self {
-        Self::of(RowPlan::new(schema, target, options))
+        Self::with_rules(schema, target, options, ValueRules::default(), false)
+    }
+
+    /// Like [`new`](Self::new), or like [`auto`](Self::auto) if `auto` is set, for a `target` that `rules` have
+    /// [retyped](ValueRules::retype).
+    #[must_use]
+    pub fn with_rules(
+        schema: &TableSchema,
+        target: &TargetTable,
+        options: &EncodeOptions,
+        rules: ValueRules,
+        auto: bool,
+    ) -> Self {
+        if !auto {
+            return Self::of(RowPlan::new(schema, target, options, rules));
+        }
+        let plan = RowPlan::new(schema, target, &EncodeOptions { format: Format::Csv, ..*options }, rules);
+        Self::of(RowPlan { to_json: Some(ToJson::new(plan.csv_fields(target))), ..plan })
+    }
+
+    /// The rules by which it writes values.
+    #[must_use]
+    pub fn rules(&self) -> &ValueRules {
+        &self.plan.rules
     }
 
     /// Creates an encoder with the automatic format, ignoring `options.format`. A [`Batch`](crate::Batch) of its rows
@@ -155,8 +179,7 @@ impl RowEncoder {
     /// produced. Both use the same `columns` header. Outside a batch, this behaves like a CSV encoder.
     #[must_use]
     pub fn auto(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions) -> Self {
-        let plan = RowPlan::new(schema, target, &EncodeOptions { format: Format::Csv, ..*options });
-        Self::of(RowPlan { to_json: Some(ToJson::new(plan.csv_fields(target))), ..plan })
+        Self::with_rules(schema, target, options, ValueRules::default(), true)
     }
 
     fn of(plan: RowPlan) -> Self {
@@ -304,7 +327,7 @@ impl RowEncoder {
 }
 
 impl RowPlan {
-    fn new(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions) -> Self {
+    fn new(schema: &TableSchema, target: &TargetTable, options: &EncodeOptions, rules: ValueRules) -> Self {
         let upsert = target.mode == Mode::Upsert;
         let key_is_prefix = schema.key.iter().copied().eq(0..schema.key.len());
         let key_prefix = (upsert && key_is_prefix).then_some(schema.key.len());
@@ -315,7 +338,12 @@ impl RowPlan {
             let apart = upsert && key_prefix.is_none();
             ColumnPlan {
                 label: Label::new(&column.name),
-                value: ValuePlan::new(column, doris_type, nullable, Quoting::Wide, options),
+                value: ValuePlan::new(column, doris_type, nullable, Quoting::Wide, options).with_rules(
+                    &rules,
+                    column,
+                    doris_type,
+                    schema.key.contains(&ordinal),
+                ),
                 hashed: doris_type.is_some_and(is_hashed),
                 ends_key: key_prefix == Some(ordinal.saturating_add(1)),
                 key_part: if apart { schema.key.iter().position(|key| *key == ordinal) } else { None },
@@ -341,6 +369,7 @@ impl RowPlan {
             csv: options.format == Format::Csv,
             to_json: None,
             frame: 0,
+            rules,
         };
         Self { frame: plan.frame(), ..plan }
     }

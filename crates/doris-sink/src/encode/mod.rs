@@ -13,6 +13,7 @@ mod json;
 mod label;
 mod pieces;
 mod reference;
+mod rules;
 mod temporal;
 mod value;
 mod value_pieces;
@@ -22,6 +23,8 @@ pub use error::EncodeError;
 pub use image::ImageEncoder;
 pub use json::{Extent, KeySpan, RowEncoder};
 pub use pieces::PiecedRow;
+pub(crate) use rules::unpadded;
+pub use rules::{Conversion, ValueRules};
 
 pub(crate) use float::float_text;
 pub(crate) use image::Encoded;

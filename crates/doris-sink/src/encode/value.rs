@@ -1,10 +1,13 @@
 //! Encodes one value as JSON or as a CSV field. Shared by the Stream Load encoder and the change-event sink.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use millstream_binlog::value::{
     Compressed, Decimal, JsonBinary, is_plain_json, push_short, push_signed, push_unsigned, write_inet4, write_inet6,
     write_uuid,
 };
-use millstream_binlog::{Charset, Column, ColumnType, ColumnValue};
+use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Date, DateTime};
 
 use millstream_wire::codec::ParseError;
 
@@ -12,7 +15,7 @@ use super::csv;
 use super::error::Fault;
 use super::escape::{LARGE, make_room, push_escaped, push_hex, push_json_text};
 use super::temporal::{push_valid_date, push_valid_datetime, push_valid_time, push_valid_timestamp};
-use super::{Binary, EncodeOptions, InvalidDate};
+use super::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, unpadded};
 use crate::types::DorisType;
 
 /// Which integers are written as JSON strings.
@@ -51,6 +54,10 @@ pub(super) enum Kind {
         fsp: u8,
     },
     Text,
+    /// Bytes that are UTF-8 text, perhaps followed by the padding of a `BINARY(n)`.
+    Utf8 {
+        padded: bool,
+    },
     /// Hex, padded with zeros to so many bytes.
     Binary {
         pad: usize,
@@ -76,9 +83,19 @@ pub(crate) struct ValuePlan {
     /// Longest text, in bytes of UTF-8.
     pub(super) limit: u32,
     invalid_date: InvalidDate,
+    /// Set if zero dates become NULL. It counts them.
+    zero_dates: Option<Arc<AtomicU64>>,
     /// Bytes as base64.
     pub(super) base64: bool,
 }
+
+/// Binary values are a VARCHAR only in a key, and keys are always hex.
+fn is_base64(binary: Binary, target: Option<DorisType>) -> bool {
+    binary == Binary::Base64 && !matches!(target, Some(DorisType::VarChar(_)))
+}
+
+const ZERO_DATE: Date = Date { year: 0, month: 0, day: 0 };
+const ZERO_DATETIME: DateTime = DateTime { date: ZERO_DATE, hour: 0, minute: 0, second: 0, micros: 0 };
 
 /// Appends the text of a document. That of a large one is written apart first, as its length is not known before.
 fn write_document<'a>(
@@ -164,8 +181,27 @@ impl ValuePlan {
             Some(_) => options.string_limit,
             None => u32::MAX,
         };
-        let base64 = options.binary == Binary::Base64 && !matches!(target, Some(DorisType::VarChar(_)));
-        Self { kind, nullable, limit, invalid_date: options.invalid_date, base64 }
+        let base64 = is_base64(options.binary, target);
+        Self { kind, nullable, limit, invalid_date: options.invalid_date, zero_dates: None, base64 }
+    }
+
+    /// Applies the table's rules to the plan of `column`. `is_key`: it is part of the source's key.
+    pub(crate) fn with_rules(
+        mut self,
+        rules: &ValueRules,
+        column: &Column,
+        target: Option<DorisType>,
+        is_key: bool,
+    ) -> Self {
+        if self.nullable && !is_key && self.invalid_date == InvalidDate::Fail {
+            self.zero_dates.clone_from(&rules.zero_dates);
+        }
+        match rules.conversion(&column.name) {
+            None => {}
+            Some(Conversion::Text) => self.kind = Kind::Utf8 { padded: matches!(column.ty, ColumnType::Binary { .. }) },
+            Some(Conversion::Encoded(binary)) => self.base64 = is_base64(binary, target),
+        }
+        self
     }
 
     /// Appends `value` as a JSON value, with `scratch` for texts that must be converted first. After an error, what was
@@ -238,12 +274,14 @@ impl ValuePlan {
                 Ok(())
             }
             (Kind::DateTime { fsp }, ColumnValue::DateTime(at)) => {
-                self.write_dated::<CSV>(out, *fsp, |out| push_valid_datetime(out, &at, *fsp))
+                self.write_dated::<CSV>(out, *fsp, at == ZERO_DATETIME, |out| push_valid_datetime(out, &at, *fsp))
             }
             (Kind::Timestamp { fsp }, ColumnValue::Timestamp(at)) => {
-                self.write_dated::<CSV>(out, *fsp, |out| push_valid_timestamp(out, at, *fsp))
+                self.write_dated::<CSV>(out, *fsp, at.is_zero(), |out| push_valid_timestamp(out, at, *fsp))
             }
-            (Kind::Date, ColumnValue::Date(date)) => self.write_dated::<CSV>(out, 0, |out| push_valid_date(out, date)),
+            (Kind::Date, ColumnValue::Date(date)) => {
+                self.write_dated::<CSV>(out, 0, date == ZERO_DATE, |out| push_valid_date(out, date))
+            }
             (Kind::Time { fsp }, ColumnValue::Time(at)) => {
                 quote::<CSV>(out);
                 if !push_valid_time(out, at, *fsp) {
@@ -270,6 +308,11 @@ impl ValuePlan {
                 Ok(())
             }
             (Kind::Binary { pad }, ColumnValue::Bytes(bytes)) => self.write_hex::<CSV>(out, bytes, *pad),
+            (Kind::Utf8 { padded }, ColumnValue::Bytes(bytes)) => {
+                let text = if *padded { unpadded(bytes) } else { bytes };
+                let written = self.write_text::<CSV>(out, scratch, text, Charset::Utf8mb4);
+                written.map_err(|fault| if fault == Fault::BadText { Fault::NotUtf8 } else { fault })
+            }
             (Kind::Geometry, ColumnValue::Geometry(bytes)) => self.write_hex::<CSV>(out, bytes, 0),
             (Kind::Enum { labels }, ColumnValue::Enum(n)) => write_enum::<CSV>(out, labels, n),
             (Kind::Set { labels }, ColumnValue::Set(bits)) => write_set::<CSV>(out, labels, bits),
@@ -333,7 +376,9 @@ impl ValuePlan {
     pub(super) fn write_field(&self, out: &mut Vec<u8>, field: &[u8]) {
         match self.kind {
             _ if field == csv::NULL => push_null::<false>(out),
-            Kind::Text | Kind::Json | Kind::Enum { .. } | Kind::Set { .. } => push_json_text(out, field),
+            Kind::Text | Kind::Utf8 { .. } | Kind::Json | Kind::Enum { .. } | Kind::Set { .. } => {
+                push_json_text(out, field)
+            }
             _ => quoted_if::<false>(self.is_quoted(), out, |out| out.extend_from_slice(field)),
         }
     }
@@ -426,6 +471,7 @@ impl ValuePlan {
         &self,
         out: &mut Vec<u8>,
         fsp: u8,
+        is_zero: bool,
         push: impl FnOnce(&mut Vec<u8>) -> bool,
     ) -> Result<(), Fault> {
         quote::<CSV>(out);
@@ -435,6 +481,10 @@ impl ValuePlan {
         }
         if !CSV {
             out.pop();
+        }
+        if let (true, Some(count)) = (is_zero, &self.zero_dates) {
+            count.fetch_add(1, Ordering::Relaxed);
+            return self.write_null::<CSV>(out);
         }
         self.write_invalid_date::<CSV>(out, fsp)
     }
@@ -619,7 +669,7 @@ mod tests {
     fn every_type_is_written_as_documented() {
         use ColumnType as M;
         use ColumnValue as V;
-        let labels = || -> std::sync::Arc<[String]> { ["a", "b\"", "c"].map(str::to_owned).into() };
+        let labels = || -> Arc<[String]> { ["a", "b\"", "c"].map(str::to_owned).into() };
         let date = Date { year: 2026, month: 1, day: 2 };
         let at = DateTime { date, hour: 3, minute: 4, second: 5, micros: 678_900 };
         let varchar = || M::VarChar { max_bytes: 400 };
@@ -701,7 +751,7 @@ mod tests {
     fn what_has_no_faithful_form_is_an_error() {
         use ColumnType as M;
         use ColumnValue as V;
-        let labels = || -> std::sync::Arc<[String]> { ["a"].map(str::to_owned).into() };
+        let labels = || -> Arc<[String]> { ["a"].map(str::to_owned).into() };
         let b = Charset::Binary;
         let u = Charset::Utf8mb4;
         let long = "é".repeat(20_000);

@@ -42,6 +42,9 @@ impl ValuePlan {
         let mut text = |bytes, charset| cut(bytes, letter_behind_piece(bytes, charset, scratch));
         Some(match (value, &self.kind) {
             (ColumnValue::Bytes(bytes), Kind::Binary { pad: 0 }) => cut(bytes, PIECE)?.map(ColumnValue::Bytes),
+            (ColumnValue::Bytes(bytes), Kind::Utf8 { padded: false }) => {
+                text(bytes, Charset::Utf8mb4)?.map(ColumnValue::Bytes)
+            }
             (ColumnValue::Geometry(bytes), _) => cut(bytes, PIECE)?.map(ColumnValue::Geometry),
             (ColumnValue::JsonText(bytes), _) => text(bytes, Charset::Utf8mb4)?.map(ColumnValue::JsonText),
             (ColumnValue::Text { bytes, charset }, _) => {

@@ -7,7 +7,7 @@ use super::dialect::printed;
 use super::text::framed;
 use super::value::Printer;
 use super::{Dialect, Field, RowText, SinkKey, SinkRange};
-use crate::encode::{Binary, EncodeOptions, InvalidDate};
+use crate::encode::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules};
 use crate::table::{ExistingTable, TargetTable, quote_name};
 use crate::types::DorisType;
 
@@ -99,7 +99,8 @@ impl Layout {
                 continue;
             };
             let (base64, epoch) = (options.binary == Binary::Base64, options.invalid_date == InvalidDate::Epoch);
-            let printer = Printer { source: column.ty.clone(), stored, base64: base64 && !is_key, epoch };
+            let printer =
+                Printer { source: column.ty.clone(), stored, base64: base64 && !is_key, epoch, conversion: None };
             columns.push(Compared { name: column.name.clone(), ordinal, nullable: there.nullable, printer });
         }
         let own = found.columns.iter().filter(|there| !source.columns.iter().any(|c| same(&c.name, &there.name)));
@@ -107,6 +108,25 @@ impl Layout {
         let key = source.key.iter().filter_map(|i| columns.iter().find(|c| c.ordinal == *i)).cloned().collect();
         let table = format!("{}.{}", quote_name(&plan.database), quote_name(&plan.table));
         Ok(Self { table, columns, key, left_out, dialect: dialect.clone(), scratch: Vec::new() })
+    }
+
+    /// Compares values as an encoder with these rules stores them.
+    #[must_use]
+    pub fn with_rules(mut self, rules: &ValueRules) -> Self {
+        let key: Vec<usize> = self.key.iter().map(|column| column.ordinal).collect();
+        for Compared { name, ordinal, printer, .. } in self.columns.iter_mut().chain(&mut self.key) {
+            printer.conversion = rules.conversion(name);
+            if let Some(Conversion::Encoded(binary)) = printer.conversion {
+                printer.base64 = binary == Binary::Base64 && !key.contains(ordinal);
+            }
+        }
+        self
+    }
+
+    /// The columns of a key as the default type mapping prints them; `None` for one that no source value can give.
+    #[must_use]
+    pub fn unconverted(&self, key: &SinkKey) -> Vec<Option<String>> {
+        self.key.iter().zip(key.parts()).map(|(column, part)| column.printer.unconverted(part.text()?)).collect()
     }
 
     /// Columns that are not compared.

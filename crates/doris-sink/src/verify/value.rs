@@ -5,6 +5,7 @@ use millstream_binlog::value::Decimal;
 use millstream_binlog::{Charset, ColumnType, ColumnValue, Date, DateTime};
 
 use super::Dialect;
+use crate::encode::{Conversion, unpadded};
 use crate::types::DorisType;
 
 const EPOCH: Date = Date { year: 1970, month: 1, day: 1 };
@@ -20,6 +21,7 @@ pub(super) struct Printer {
     pub(super) base64: bool,
     /// Dates that Doris lacks are 1970-01-01, not NULL.
     pub(super) epoch: bool,
+    pub(super) conversion: Option<Conversion>,
 }
 
 impl Printer {
@@ -44,7 +46,7 @@ impl Printer {
             ColumnValue::Text { bytes, charset } => charset.decode(bytes, out).ok()?,
             ColumnValue::JsonText(text) => out.extend_from_slice(text),
             ColumnValue::Json(document) => document.write_to(out).ok()?,
-            ColumnValue::Bytes(bytes) | ColumnValue::Geometry(bytes) => self.binary(bytes, out),
+            ColumnValue::Bytes(bytes) | ColumnValue::Geometry(bytes) => self.binary(bytes, out)?,
             ColumnValue::Enum(0) => {}
             ColumnValue::Enum(n) => push(self.labels().get(usize::from(n).checked_sub(1)?)?),
             ColumnValue::Set(bits) => {
@@ -64,7 +66,7 @@ impl Printer {
             ColumnValue::Compressed { value, charset } => {
                 let mut bytes = Vec::new();
                 value.inflate(MAX_INFLATED, &mut bytes).ok()?;
-                if charset == Charset::Binary { self.binary(&bytes, out) } else { charset.decode(&bytes, out).ok()? }
+                if charset == Charset::Binary { self.binary(&bytes, out)? } else { charset.decode(&bytes, out).ok()? }
             }
         }
         if let DorisType::Decimal { scale, .. } = self.stored {
@@ -81,7 +83,22 @@ impl Printer {
         }
     }
 
-    fn binary(&self, bytes: &[u8], out: &mut Vec<u8>) {
+    /// The text that a key value would have without a conversion or a time zone. `text` is what Doris prints.
+    pub(super) fn unconverted(&self, text: &str) -> Option<String> {
+        let mut out = Vec::new();
+        match self.conversion {
+            Some(Conversion::Text) => Self { conversion: None, ..self.clone() }.binary(text.as_bytes(), &mut out)?,
+            _ => return Some(text.to_owned()),
+        }
+        String::from_utf8(out).ok()
+    }
+
+    fn binary(&self, bytes: &[u8], out: &mut Vec<u8>) -> Option<()> {
+        if self.conversion == Some(Conversion::Text) {
+            let text = if matches!(self.source, ColumnType::Binary { .. }) { unpadded(bytes) } else { bytes };
+            out.extend_from_slice(str::from_utf8(text).ok()?.as_bytes());
+            return Some(());
+        }
         let length =
             if let ColumnType::Binary { bytes } = self.source { bytes.try_into().unwrap_or(0) } else { 0_usize };
         let padded = bytes.iter().copied().chain(core::iter::repeat_n(0, length.saturating_sub(bytes.len())));
@@ -91,6 +108,7 @@ impl Printer {
             let digit = |n: u8| n.wrapping_add(if n < 10 { b'0' } else { b'a' - 10 });
             out.extend(padded.flat_map(|b| [digit(b >> 4), digit(b & 15)]));
         }
+        Some(())
     }
 
     fn moment(&self, at: DateTime, out: &mut Vec<u8>) -> Option<()> {

@@ -277,6 +277,11 @@ impl<B: Backend> Store<B> {
         Ok(self.backend.value(state::AUTO_FORMAT)?.is_some())
     }
 
+    /// Whether zero dates become NULL by default. In a pipeline that began before that default, they stay an error.
+    pub(crate) fn nulls_zero_dates(&self) -> Result<bool, StoreError> {
+        Ok(self.backend.value(state::NULL_ZERO_DATES)?.is_some())
+    }
+
     /// Whether the state file existed but was empty. Either a process was killed while it created the file, or the
     /// state was lost; in the second case the targets contain rows.
     ///

@@ -13,6 +13,8 @@ use crate::merge::XaCheckpoint;
 pub(crate) const FORMAT: &str = "format";
 /// There in states whose default for `sink.format` is `auto`.
 pub(crate) const AUTO_FORMAT: &str = "auto_format";
+/// There in states whose zero dates become NULL by default.
+pub(crate) const NULL_ZERO_DATES: &str = "null_zero_dates";
 const PIPELINE: &str = "pipeline";
 pub(crate) const REPLICA_UUID: &str = "replica_uuid";
 pub(crate) const NAME: &str = "name";
@@ -211,6 +213,7 @@ pub(crate) fn write(state: &StoredState) -> Result<Vec<(String, String)>, StoreE
     let mut batch = vec![
         encode(FORMAT, &CURRENT)?,
         encode(AUTO_FORMAT, &true)?,
+        encode(NULL_ZERO_DATES, &true)?,
         pipeline(state.pipeline)?,
         encode(REPLICA_UUID, &state.replica_uuid)?,
         encode(NAME, &state.name)?,

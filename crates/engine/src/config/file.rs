@@ -7,6 +7,7 @@ use millstream_doris_sink::{Binary, Format, GroupCommit};
 use millstream_wire::Compression;
 use toml::Table;
 
+use super::values::ValueSettings;
 use crate::config::address::{self, HostPort, HttpEndpoint, MysqlUrl};
 use crate::config::expand::Context;
 use crate::config::pacing::{self, Pacing};
@@ -164,13 +165,16 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut pacing =
         Pacing { loads_per_minute: of_sink.integer(r, "loads_per_minute", 0, 10_000_000), ..Pacing::default() };
     pacing.retry_quarantined = of_sink.duration(r, "retry_quarantined", Duration::ZERO, Duration::from_secs(86_400));
+    let mut values = ValueSettings::read(&of_sink);
     let sink = sink(of_sink, r);
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();
     let routes = route_sections.into_iter().filter_map(|s| route(r, s, &mut pacing)).collect();
     let mut schema = schema(top.section(r, "schema"), r);
     let mut tables = Vec::new();
-    for (rule, policy) in top.sections(r, "table").into_iter().filter_map(|s| table_rule(r, s, &mut pacing)) {
+    for (rule, policy) in
+        top.sections(r, "table").into_iter().filter_map(|s| table_rule(r, s, &mut pacing, &mut values))
+    {
         schema.tables.push((rule.pattern.clone(), policy));
         tables.push(rule);
     }
@@ -180,7 +184,8 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let remote = remote::read(r, &mut state);
     state.finish(r);
     let auto_format = if let Sink::Doris(doris) = &sink { doris.format.map(|format| format.is_none()) } else { None };
-    let added = Added { auto_format, operation: operation::read(r, &mut top), pacing, remote, warnings: Vec::new() };
+    let added =
+        Added { auto_format, operation: operation::read(r, &mut top), pacing, values, remote, warnings: Vec::new() };
     top.finish(r);
     RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }
 }
@@ -413,7 +418,12 @@ fn route(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<Rou
     Some(route)
 }
 
-fn table_rule(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<(TableRule, SomePolicy)> {
+fn table_rule(
+    r: &mut Reading<'_>,
+    mut s: Section,
+    pacing: &mut Pacing,
+    values: &mut ValueSettings,
+) -> Option<(TableRule, SomePolicy)> {
     let pattern = s.string(r, "match");
     if pattern.is_none() {
         r.problems.push(
@@ -434,6 +444,7 @@ fn table_rule(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Optio
     let key = columns(r, &mut s, "key");
     let mode = s.choice(r, "mode", &MODES);
     let policy = policy(r, &mut s);
+    values.read_table(r, &mut s, pattern.as_ref());
     pacing.tables.extend(pattern.clone().zip(pacing::own_interval(r, &mut s)));
     s.finish(r);
     Some((TableRule { pattern: pattern?, filter, exclude, key, mode }, policy))

@@ -29,6 +29,7 @@ mod syntax;
 mod table;
 mod text_file;
 mod units;
+mod values;
 
 use core::time::Duration;
 use std::path::{Path, PathBuf};
@@ -48,6 +49,7 @@ pub(crate) use schema::{Changes, Drops, Reread, SchemaPolicy};
 pub use source_url::SourceUrl;
 pub use table::{TableRule, TableRules};
 pub(crate) use table::{column_names, is_key};
+pub(crate) use values::{TableValues, ValueSettings};
 
 /// A validated configuration, with all defaults applied.
 #[derive(Clone, Debug)]
@@ -80,6 +82,7 @@ pub(crate) struct Added {
     pub(crate) auto_format: Option<bool>,
     pub(crate) operation: Operation,
     pacing: pacing::Pacing,
+    values: ValueSettings,
     remote: Option<remote::RemoteState>,
     /// What is allowed, and hardly meant.
     pub(crate) warnings: Vec<String>,
@@ -391,6 +394,17 @@ impl Config {
     /// With the pipeline's own default for a file without `sink.format`: `auto`, or else `json`.
     pub(crate) fn with_default_format(mut self, auto: bool) -> Self {
         self.routes.added.auto_format.get_or_insert(auto);
+        self
+    }
+
+    /// The settings that change how values are stored.
+    pub(crate) const fn values(&self) -> &ValueSettings {
+        &self.routes.added.values
+    }
+
+    /// With the pipeline's own default for a file without `sink.on_invalid_date`: whether zero dates become NULL.
+    pub(crate) fn with_default_for_zero_dates(mut self, null: bool) -> Self {
+        self.routes.added.values.zero_dates.get_or_insert(null);
         self
     }
 

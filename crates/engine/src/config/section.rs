@@ -93,14 +93,29 @@ impl Section {
         choices: &[(&str, T)],
     ) -> Option<T> {
         let text = self.string(r, key)?;
-        let found = choices.iter().find(|(name, _)| *name == text).map(|(_, value)| *value);
-        if found.is_none() {
-            let allowed: Vec<String> = choices.iter().map(|(name, _)| format!("\"{name}\"")).collect();
-            let hint = suggest(&text, choices.iter().map(|(name, _)| *name))
-                .map_or_else(String::new, |s| format!("; did you mean \"{s}\"?"));
-            r.problems.push(self.key(key), format!("\"{text}\" is not allowed: {}{hint}", allowed.join(" | ")));
-        }
-        found
+        chosen(r, self.key(key), &text, choices)
+    }
+
+    /// Whether the key's value is a table.
+    pub(crate) fn is_table(&self, key: &str) -> bool {
+        self.table.get(key).is_some_and(Value::is_table)
+    }
+
+    /// A table whose values are words. `choices` gives those that an entry may have, or what is wrong with its name.
+    pub(crate) fn choices<T: Copy + 'static>(
+        &mut self,
+        r: &mut Reading<'_>,
+        key: &'static str,
+        choices: impl Fn(&str) -> Result<&'static [(&'static str, T)], String>,
+    ) -> Vec<(String, T)> {
+        let Self { path, table, .. } = self.section(r, key);
+        let entry = |(name, value): (String, Value)| {
+            let key = format!("{path}.{name}");
+            let choices = choices(&name).map_err(|message| r.problems.push(key.clone(), message)).ok()?;
+            let text = string_of(r, &key, value, Context::Plain)?;
+            Some((name, chosen(r, key, &text, choices)?))
+        };
+        table.into_iter().filter_map(entry).collect()
     }
 
     /// A whole number within bounds.
@@ -261,6 +276,17 @@ impl Section {
         r.problems.push_unknown(self.key(key), &advice);
         true
     }
+}
+
+fn chosen<T: Copy>(r: &mut Reading<'_>, key: String, text: &str, choices: &[(&str, T)]) -> Option<T> {
+    let found = choices.iter().find(|(name, _)| *name == text).map(|(_, value)| *value);
+    if found.is_none() {
+        let allowed: Vec<String> = choices.iter().map(|(name, _)| format!("\"{name}\"")).collect();
+        let hint = suggest(text, choices.iter().map(|(name, _)| *name))
+            .map_or_else(String::new, |s| format!("; did you mean \"{s}\"?"));
+        r.problems.push(key, format!("\"{text}\" is not allowed: {}{hint}", allowed.join(" | ")));
+    }
+    found
 }
 
 fn string_of(r: &mut Reading<'_>, key: &str, value: Value, context: Context) -> Option<String> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::jsonl::EventEncoder;
-use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, RowEncoder, SinkError, TargetTable};
+use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, RowEncoder, SinkError, TargetTable, ValueRules};
 use millstream_wire::Connection;
 
 use crate::checkpoint::{PendingChanges, ResyncRequest, StoredState, StoredTable, StoredTarget, TableNotes};
@@ -34,6 +34,7 @@ use crate::sink::schedule::millis;
 use crate::sink::sequence::era_above;
 use crate::sink::spill::{Pieces, Spilled};
 use crate::sink::throttle::Throttle;
+use crate::sink::values;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::sql::TableSql;
 use crate::source::identity::SourceFacts;
@@ -81,6 +82,7 @@ pub(crate) struct ToCapture {
     whole: bool,
     /// How its server compares names.
     case: NameCase,
+    values: config::TableValues,
 }
 
 impl ToCapture {
@@ -93,7 +95,8 @@ impl ToCapture {
         let StoredTable { schema, index, defaults, whole } = table;
         let excluded = hidden::excluded(&config.table_rules, &schema, &defaults, &notes.excluded, case);
         let excluded = excluded.map_err(|e| StopReason::TableRefused.refused(e.join("\n")))?;
-        Ok(Self { schema: Arc::new(schema), index, defaults: defaults.into(), excluded, whole, case })
+        let values = config.values().of(&schema.database, &schema.table, case);
+        Ok(Self { schema: Arc::new(schema), index, defaults: defaults.into(), excluded, whole, case, values })
     }
 
     /// What is kept of it in the state.
@@ -109,8 +112,14 @@ impl ToCapture {
 
     /// The table in Doris that it needs under this name.
     pub(crate) fn plan(&self, (database, table): (&str, &str), mode: TableMode) -> Result<TargetTable, RunError> {
-        TargetTable::plan(self.mapping().schema(), database, table, sink_mode(mode))
+        let mapping = self.mapping();
+        values::plan(mapping.schema(), &self.values(&mapping), (database, table), sink_mode(mode))
             .map_err(|e| StopReason::TableRefused.refused(e.to_string()))
+    }
+
+    /// How the values of its mapped rows are stored.
+    pub(crate) fn values(&self, mapping: &RowMapping) -> ValueRules {
+        values::rules(&self.values, &self.schema, mapping)
     }
 
     /// What images that lack columns are completed by.
@@ -563,15 +572,15 @@ pub(crate) fn output(
     let mut staging = None;
     let (writer, columns) = match &config.sink {
         config::Sink::Jsonl(_) => {
-            let encoder = Box::new(EventEncoder::new(schema, &EncodeOptions::default()));
+            let encoder = Box::new(EventEncoder::with_rules(schema, &EncodeOptions::default(), table.values(&mapping)));
             (Writer::Jsonl { encoder }, String::new())
         }
         config::Sink::Doris(doris) => {
             let mut plan = table.plan((&database, destination.loads_into()), mode)?;
             staging = Staging::of(doris, pipeline, no, &plan).map(Arc::new);
             plan.staged = staging.is_some();
-            let make = if config.chooses_format() { RowEncoder::auto } else { RowEncoder::new };
-            let encoder = Box::new(make(schema, &plan, &encode_options(config)));
+            let (options, auto) = (encode_options(config), config.chooses_format());
+            let encoder = Box::new(RowEncoder::with_rules(schema, &plan, &options, table.values(&mapping), auto));
             let columns = encoder.columns_header(&plan);
             (Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Box::new(plan) }, columns)
         }

@@ -17,6 +17,7 @@ mod settings;
 mod sink;
 mod state;
 mod tables;
+mod values;
 mod xa;
 
 use core::fmt;
@@ -115,6 +116,8 @@ struct Findings {
     away: Vec<(Side, String)>,
     /// No pipeline has begun on this state.
     fresh: bool,
+    /// Without `sink.on_invalid_date`, zero dates become NULL.
+    nulls_zero_dates: bool,
     /// The pipeline's engine runs beside this check.
     running: bool,
     /// `binlog_row_image`, if it was asked for.
@@ -156,7 +159,8 @@ impl Findings {
         let mut seen: Vec<String> = store.remark(Remark::ProtectedTables).unwrap_or_default();
         seen.extend(columns.keys().map(|(database, table)| format!("{database}.{table}")));
         seen.extend(pending.renewals.iter().map(|renewal| format!("{}.{}", renewal.database, renewal.table)));
-        Self { fresh, known, columns, seen, notes: pending.notes, ..Self::default() }
+        let nulls_zero_dates = fresh || store.nulls_zero_dates().unwrap_or_default();
+        Self { fresh, nulls_zero_dates, known, columns, seen, notes: pending.notes, ..Self::default() }
     }
 
     /// A server has failed; `passes`: it may be back soon.
@@ -259,6 +263,7 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
     if let Some(catalog) = &catalog {
         images(config, catalog, &plans, &mut found);
         rules::describe(config, catalog, &mut found);
+        values::check(config, catalog, &mut found);
     }
     let Findings { lines, warnings, problems, away, ddl, .. } = found;
     if problems.is_empty() { Ok(Checked { lines, warnings, ddl }) } else { Err(Refused { problems, away, ddl }) }

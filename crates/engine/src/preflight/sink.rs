@@ -14,6 +14,8 @@ use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
 use crate::schema::catalog::Catalog;
 use crate::schema::hidden;
+use crate::sink::mapping::RowMapping;
+use crate::sink::values;
 use crate::status::Side;
 
 pub(crate) fn jsonl(jsonl: &Jsonl, found: &mut Findings) {
@@ -59,12 +61,10 @@ pub(crate) async fn doris(
         let Ok(excluded) = read else {
             continue;
         };
-        match TargetTable::plan(
-            &crate::sink::mapping::shown_schema(&table.schema, &excluded),
-            &target.database,
-            &target.table,
-            mode,
-        ) {
+        let mapping = RowMapping::new(&table.schema, &excluded);
+        let settings = config.values().of(&table.schema.database, &table.schema.table, catalog.case);
+        let rules = values::rules(&settings, &table.schema, &mapping);
+        match values::plan(mapping.schema(), &rules, (&target.database, &target.table), mode) {
             Ok(planned) => targets.push(Planned { schema: &table.schema, excluded, target: planned }),
             Err(refused) => {
                 let (database, name) = (&table.schema.database, &table.schema.table);

@@ -117,11 +117,6 @@ impl<'a, R: Iterator<Item = (usize, ColumnValue<'a>)>> Iterator for MappedRow<'_
     }
 }
 
-/// A source table as its targets know it: without the columns with these ordinals (ascending, none of the key).
-pub(crate) fn shown_schema(schema: &TableSchema, excluded: &[usize]) -> TableSchema {
-    RowMapping::new(schema, excluded).schema
-}
-
 /// Columns that no target gets, and this one has: they would lose their values row by row.
 pub(crate) fn excluded_there(schema: &TableSchema, excluded: &[usize], found: &FoundTable) -> Vec<String> {
     let names = excluded.iter().filter_map(|i| schema.columns.get(*i)).map(|column| column.name.as_str());

@@ -16,6 +16,7 @@ pub(crate) mod sequence;
 pub(crate) mod spill;
 mod targets;
 pub(crate) mod throttle;
+pub(crate) mod values;
 pub(crate) mod verify;
 
 use millstream_doris_sink::client::{LoadBody, NameSum};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millstream_doris_sink::ValueRules;
 use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::jsonl::EventEncoder;
 use millstream_doris_sink::{Batch, Format, Label, RowEncoder, TargetTable};
@@ -53,6 +54,16 @@ pub(crate) enum Writer {
     Doris { encoder: Box<RowEncoder>, batch: Batch, plan: Box<TargetTable> },
     /// Change events, all tables in one buffer ([`Batcher::lines`](crate::sink::batcher::Outputs::lines)).
     Jsonl { encoder: Box<EventEncoder> },
+}
+
+impl Writer {
+    /// The rules by which it writes values.
+    pub(crate) fn values(&self) -> &ValueRules {
+        match self {
+            Self::Doris { encoder, .. } => encoder.rules(),
+            Self::Jsonl { encoder } => encoder.rules(),
+        }
+    }
 }
 
 /// One target table.

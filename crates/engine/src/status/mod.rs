@@ -11,6 +11,7 @@ mod print;
 mod snapshot;
 mod time;
 mod watchdog;
+pub(crate) mod zero_dates;
 
 pub(crate) use board::{Board, Pulse, Side};
 pub(crate) use freshness::{Freshness, Reached};

@@ -102,6 +102,9 @@ pub(crate) struct Table {
     /// Row changes that the stream has carried since the start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) changes: Option<u64>,
+    /// Zero dates that were written as NULL since the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) zero_dates: Option<u64>,
     /// When the source committed the last of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last_change: Option<Time>,

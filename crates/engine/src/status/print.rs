@@ -196,6 +196,7 @@ fn table_details(table: &Table, now: Time) -> String {
             .changes
             .zip(table.last_change)
             .map(|(n, last)| format!("{}, last change {} ago", plural(n, "change"), span(now.since(last)))),
+        table.zero_dates.map(|n| format!("{} written as NULL", plural(n, "zero date"))),
         table.lag_seconds.map(|lag| format!("{} behind", span(lag))),
         table.verified.and_then(|verified| match verified.differing {
             0 => verified.proved_since.map(|since| format!("verified {} ago", span(now.since(since)))),

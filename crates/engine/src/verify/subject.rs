@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millstream_doris_sink::ValueRules;
 use millstream_doris_sink::{GroupCommit, TargetTable};
 
 use crate::config::selection::{Selected, select};
@@ -82,6 +83,7 @@ pub(crate) struct Subject {
     pub(crate) group: GroupId,
     pub(crate) table: TableVersion,
     pub(crate) plan: TargetTable,
+    pub(crate) values: ValueRules,
     pub(crate) collations: Collations,
 }
 
@@ -110,6 +112,7 @@ impl Subject {
                 group: target.group,
                 table: table.version.clone(),
                 plan: (**plan).clone(),
+                values: target.writer.values().clone(),
                 collations: stream.collations.clone(),
             }),
             _ => Err(Halt::Away("the table is being altered, or replication has not reached it yet".to_owned())),

@@ -32,7 +32,7 @@ fn rows_and_keys_are_quoted_only_where_log_values_says_so() {
         shop.rig.run_well();
         shop.rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table(&format!("{database}.b")));
         shop.sql(
-            "SET sql_mode = ''; INSERT INTO d VALUES ('private-key', '0000-00-00'); INSERT INTO b VALUES (2, 'private-row'); \
+            "SET sql_mode = ''; INSERT INTO d VALUES ('private-key', '2024-00-00'); INSERT INTO b VALUES (2, 'private-row'); \
              SET binlog_format = STATEMENT; INSERT INTO s VALUES (1, 'private-literal')",
         );
         let output = shop.rig.run();

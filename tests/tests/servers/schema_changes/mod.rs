@@ -3,7 +3,7 @@
 //! `MILLSTREAM_LONG` (`.ci/long schema`) adds servers, statements and tables. Deaths and races at chosen places are in `hooks/schema.rs`;
 //! docs/internals/schema-changes.md says which test shows what.
 
-mod bed;
+pub(crate) mod bed;
 mod columns;
 mod definitions;
 mod differential;

@@ -10,7 +10,7 @@ use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report, wait_unt
 
 const DATED: &str =
     "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT, d DATE); INSERT INTO t (id, v, w) VALUES (1, 1, 1), (2, 2, 2);";
-const BAD_ROW: &str = "SET sql_mode = ''; INSERT INTO t (id, d) VALUES (9, '0000-00-00');";
+const BAD_ROW: &str = "SET sql_mode = ''; INSERT INTO t (id, d) VALUES (9, '2024-00-00');";
 
 #[test]
 fn a_bad_row_among_the_last_changes_of_a_run_is_reported_at_the_position_that_doris_has() {

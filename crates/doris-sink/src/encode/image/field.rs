@@ -126,6 +126,9 @@ impl Field {
                 let longest = if shortest > 0 { shortest.min(limit / 2) } else { limit / 2 };
                 Self::Hex { counted: Counted::of(&column.ty, longest)?, shortest }
             }
+            (T::VarBinary { .. } | T::Blob { .. }, Kind::Utf8 { padded: false }) => {
+                Self::Text { counted: Counted::of(&column.ty, limit)?, charset: Charset::Utf8mb4, limit }
+            }
             (T::Json, Kind::Json) => Self::Json { counted: Counted::of(&column.ty, u32::MAX)?, limit },
             (T::Enum { bytes: bytes @ 1..=2, .. }, Kind::Enum { labels }) => {
                 Self::Enum { bytes: *bytes, labels: short(labels)? }

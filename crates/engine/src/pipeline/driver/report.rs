@@ -12,6 +12,7 @@ use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::TableKey;
 use crate::pipeline::driver::Driver;
+use crate::status::zero_dates::ZeroDates;
 use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
 /// An idle source sends a heartbeat every second. It counts as idle for so long after one.
@@ -45,6 +46,7 @@ pub(super) struct Reporter {
     kept: Instant,
     /// The report's list of quarantined targets may be out of date.
     pub(super) quarantines_changed: bool,
+    pub(super) zero_dates: ZeroDates,
 }
 
 impl Reporter {
@@ -62,6 +64,7 @@ impl Reporter {
             counted: None,
             kept: now,
             quarantines_changed: true,
+            zero_dates: ZeroDates::default(),
         }
     }
 
@@ -246,6 +249,7 @@ impl<B: Backend> Driver<'_, B> {
             let ages =
                 targets.filter_map(|t| reporter.freshness.behind_since(t.no)).map(|since| Time::now().since(since));
             table.changes = Some(activity.changes);
+            table.zero_dates = reporter.zero_dates.of(&table.table);
             table.last_change = activity.last.map(|micros| reporter.local(micros));
             table.lag_seconds = ages.reduce(f64::max);
             table.snapshot_percent =

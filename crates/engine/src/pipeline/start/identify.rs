@@ -82,6 +82,7 @@ pub(crate) async fn identify<B: Backend>(
     }
     let doris = doris_client(config, store.lease())?;
     let config = as_the_cluster_is(config, doris.as_deref()).await?.with_default_format(store.has_auto_format()?);
+    let config = config.with_default_for_zero_dates(store.nulls_zero_dates()?);
     let state = match &doris {
         Some(client) => have_taken_place(store, client, state).await?,
         None => state,

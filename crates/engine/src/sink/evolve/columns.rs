@@ -5,7 +5,7 @@
 
 use millstream_binlog::{Column, ColumnValue, TableSchema};
 use millstream_doris_sink::table::{Source, TargetColumn};
-use millstream_doris_sink::{DorisType, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable};
+use millstream_doris_sink::{DorisType, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable, ValueRules};
 
 use crate::checkpoint::Step;
 use crate::config::Drops;
@@ -20,6 +20,7 @@ pub(crate) const SWAPPED: &str = "_ms_swap_";
 pub(crate) struct Shape<'a> {
     pub(crate) table: &'a TargetTable,
     pub(crate) mapping: &'a RowMapping,
+    pub(crate) values: &'a ValueRules,
 }
 
 impl Shape<'_> {
@@ -72,10 +73,11 @@ pub(crate) fn changes(
         let (name, ty) = (now.name.clone(), now.doris_type.to_string());
         let converts = |before: &TargetColumn| {
             before.doris_type != now.doris_type && !is_same_kind(before.doris_type, now.doris_type)
+                || old.values.conversion(&before.name) != new.values.conversion(&now.name)
         };
         // In a history what is there keeps its old form, beside a new column.
         let Some(before) = was.and_then(|i| old.of(i)).filter(|before| upsert || !converts(before)) else {
-            let default = if upsert { in_old_rows(evolution, ordinal, now.doris_type, options) } else { Some(None) };
+            let default = if upsert { in_old_rows(evolution, ordinal, now, (options, new.values)) } else { Some(None) };
             all.needs_refill |= default.is_none();
             last.push(Step::Add { name, ty, default: default.flatten() });
             continue;
@@ -134,11 +136,11 @@ fn in_turn(mut pairs: Vec<(String, String)>) -> Vec<Step> {
 fn in_old_rows(
     evolution: &Evolution,
     ordinal: usize,
-    ty: DorisType,
-    options: &EncodeOptions,
+    target: &TargetColumn,
+    encoding: (&EncodeOptions, &ValueRules),
 ) -> Option<Option<String>> {
     let column = evolution.schema.columns.get(ordinal).filter(|_| evolution.was.get(ordinal) == Some(&None))?;
-    let text = match encoded(column, ty, evolution.defaults.get(ordinal)?.as_ref()?.value(column)?, options)? {
+    let text = match encoded(column, target, evolution.defaults.get(ordinal)?.as_ref()?.value(column)?, encoding)? {
         serde_json::Value::Null => return Some(None),
         serde_json::Value::String(text) => text,
         // These may have more digits than a parsed number of JSON keeps.
@@ -147,7 +149,7 @@ fn in_old_rows(
     };
     // Doris gives some words a meaning, and SHOW CREATE TABLE does not escape a default.
     let word = text.to_ascii_uppercase();
-    let is_plain = ty.takes_default(&text)
+    let is_plain = target.doris_type.takes_default(&text)
         && !word.starts_with("CURRENT_")
         && word != "NULL"
         && !text.contains(|c: char| c.is_control() || "\"'\\".contains(c));
@@ -157,27 +159,34 @@ fn in_old_rows(
 /// A value as a load would bring it.
 fn encoded(
     column: &Column,
-    doris_type: DorisType,
+    TargetColumn { name, doris_type, .. }: &TargetColumn,
     value: ColumnValue<'_>,
-    options: &EncodeOptions,
+    (options, rules): (&EncodeOptions, &ValueRules),
 ) -> Option<serde_json::Value> {
     if let ColumnValue::DecimalText(text) = value {
         return Some(String::from_utf8_lossy(text).into());
     }
-    let column = Column { name: "c".to_owned(), nullable: true, ..column.clone() };
+    let column = Column { name: name.clone(), nullable: true, ..column.clone() };
     let schema = TableSchema { database: String::new(), table: String::new(), columns: vec![column], key: Vec::new() };
     let target = TargetTable {
         database: String::new(),
         table: String::new(),
         mode: Mode::Upsert,
-        columns: vec![TargetColumn { name: "c".to_owned(), doris_type, nullable: true, source: Source::Column(0) }],
+        columns: vec![TargetColumn {
+            name: name.clone(),
+            doris_type: *doris_type,
+            nullable: true,
+            source: Source::Column(0),
+        }],
         key_columns: 0,
         staged: false,
     };
     let options = EncodeOptions { format: Format::Json, ..*options };
     let mut line = Vec::new();
     let meta = RowMeta { seq: 0, op: Op::Read, gtid: None, file: "", pos: 0, row: 0, ts_micros: None };
-    RowEncoder::new(&schema, &target, &options).encode([(0, value)], &meta, &mut line).ok()?;
+    RowEncoder::with_rules(&schema, &target, &options, rules.clone(), false)
+        .encode([(0, value)], &meta, &mut line)
+        .ok()?;
     let line: serde_json::Value = serde_json::from_slice(&line).ok()?;
-    line.get("c").cloned()
+    line.get(name).cloned()
 }

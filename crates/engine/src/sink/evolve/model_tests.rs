@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
-use millstream_doris_sink::{EncodeOptions, Mode, TargetTable};
+use millstream_doris_sink::{EncodeOptions, Mode, TargetTable, ValueRules};
 
 use super::columns::Shape;
 use super::fit::{ExtraColumns, fitted};
@@ -160,7 +160,8 @@ impl Run {
         let before = &self.table.schema;
         let forms = [before, &evolution.schema]
             .map(|schema| (planned(schema), RowMapping::new(&Arc::new(schema.clone()), &[])));
-        let shapes = Some(forms.each_ref().map(|(table, mapping)| Shape { table, mapping }));
+        let values = &ValueRules::default();
+        let shapes = Some(forms.each_ref().map(|(table, mapping)| Shape { table, mapping, values }));
         let (partly_read, rebuilding) = (!self.merge.is_live(GROUP), self.destination().rebuild.is_some());
         let policy = SchemaPolicy { drops, ..SchemaPolicy::default() };
         let change = Change {

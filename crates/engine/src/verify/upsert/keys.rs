@@ -35,7 +35,7 @@ pub(super) fn of_values(table: &TableReader, layout: &mut Layout, values: &[KeyV
 /// The values that give this key; `None`: no row of the source can have it.
 pub(super) fn values(table: &TableReader, layout: &mut Layout, key: &SinkKey) -> Option<Vec<KeyValue>> {
     let values: Vec<_> =
-        columns(table).zip(key.parts()).map(|(c, part)| parse(c, part.text()?)).collect::<Option<_>>()?;
+        columns(table).zip(layout.unconverted(key)).map(|(c, text)| parse(c, &text?)).collect::<Option<_>>()?;
     (of_values(table, layout, &values) == *key).then_some(values)
 }
 

@@ -61,7 +61,8 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
 fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) -> Result<Rows, Halt> {
     let TableReader { schema, codec, sql } = &*subject.table.access;
     let layout = Layout::new(schema, &subject.plan, found, &setup.encoding, dialect)
-        .map_err(|e| Halt::Failed(format!("column `{}` cannot be compared: {}", e.column, e.reason)))?;
+        .map_err(|e| Halt::Failed(format!("column `{}` cannot be compared: {}", e.column, e.reason)))?
+        .with_rules(&subject.values);
     let omitted = match setup.config.snapshot.mode {
         SnapshotMode::Never => Omitted::All,
         _ if sql.is_filtered() => Omitted::Marked,

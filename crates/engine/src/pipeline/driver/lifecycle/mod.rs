@@ -159,13 +159,17 @@ impl<B: Backend> Lifecycle<'_, B> {
 
     /// A target as it writes rows of `table` into its destination.
     fn output(&self, no: TargetNo, table: &ToCapture, state: TargetState) -> Result<OpenLoad, RunError> {
-        output(
+        let target = output(
             &self.preparer.config,
             self.dispatcher.outputs().pipeline(),
             table,
             (no, self.dispatcher.topology()),
             state,
-        )
+        )?;
+        if let Some(counter) = &target.writer.values().zero_dates {
+            self.reporter.zero_dates.watch(QualifiedName::of(&table.schema).to_string(), no, counter);
+        }
+        Ok(target)
     }
 
     fn index_of(&self, no: TargetNo) -> Result<usize, RunError> {

@@ -237,11 +237,15 @@ impl<B: Backend> Lifecycle<'_, B> {
         notes: &mut TableNotes,
     ) -> Result<Plan, String> {
         let (merge, mapping) = (self.dispatcher.merge(), table.mapping());
+        let values = table.values(&mapping);
         let new;
         let shapes = match &target.writer {
             Writer::Doris { plan, .. } => {
                 new = table.plan((&target.database, &target.table), target.mode).map_err(|e| e.to_string())?;
-                Some([Shape { table: plan, mapping: &target.mapping }, Shape { table: &new, mapping: &mapping }])
+                Some([
+                    Shape { table: plan, mapping: &target.mapping, values: target.writer.values() },
+                    Shape { table: &new, mapping: &mapping, values: &values },
+                ])
             }
             Writer::Jsonl { .. } => None,
         };

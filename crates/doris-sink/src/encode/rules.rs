@@ -1,0 +1,87 @@
+//! The settings that change how the values of one table are stored, compared with the default type mapping.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
+
+use super::Binary;
+use crate::table::{Source, TargetTable};
+use crate::types::{DorisType, VARCHAR_MAX};
+
+/// Another way to store the values of a column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Conversion {
+    /// Binary values are UTF-8 text. The zero bytes that pad a `BINARY(n)` are removed, and invalid UTF-8 is an error.
+    Text,
+    /// Binary values have this encoding, whatever [`EncodeOptions::binary`](super::EncodeOptions::binary) says.
+    Encoded(Binary),
+}
+
+impl Conversion {
+    /// Whether the column has a type that this conversion accepts.
+    #[must_use]
+    pub fn applies_to(self, column: &Column) -> bool {
+        match (self, &column.ty) {
+            (Self::Text | Self::Encoded(_), ColumnType::Compressed { .. }) => column.charset == Charset::Binary,
+            (Self::Text | Self::Encoded(_), ty) => {
+                matches!(ty, ColumnType::Binary { .. } | ColumnType::VarBinary { .. } | ColumnType::Blob { .. })
+            }
+        }
+    }
+
+    /// The column's type in Doris; `None` if it is the default one.
+    fn doris_type(self, ty: &ColumnType, is_key: bool) -> Option<DorisType> {
+        Some(match (self, ty) {
+            (Self::Encoded(_), _) => return None,
+            (Self::Text, ColumnType::Binary { bytes } | ColumnType::VarBinary { max_bytes: bytes })
+                if *bytes <= VARCHAR_MAX =>
+            {
+                DorisType::VarChar((*bytes).max(1))
+            }
+            (Self::Text, _) if is_key => DorisType::VarChar(VARCHAR_MAX),
+            (Self::Text, _) => DorisType::String,
+        })
+    }
+}
+
+/// How the values of one table are stored. The default is the mapping of [`doris_type`](crate::types::doris_type).
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ValueRules {
+    /// Conversions by column name, spelled as in the schema.
+    pub conversions: Vec<(String, Conversion)>,
+    /// If set, `0000-00-00` in a non-key column is written as NULL where it would otherwise be an error. The counter is
+    /// increased each time.
+    pub zero_dates: Option<Arc<AtomicU64>>,
+}
+
+impl ValueRules {
+    /// The conversion of the column with this name.
+    #[must_use]
+    pub fn conversion(&self, column: &str) -> Option<Conversion> {
+        self.conversions.iter().find(|(name, _)| name == column).map(|(_, conversion)| *conversion)
+    }
+
+    /// Gives the columns of `target`, which was planned from `schema`, the types that these rules need.
+    pub fn retype(&self, schema: &TableSchema, target: &mut TargetTable) {
+        for (position, planned) in target.columns.iter_mut().enumerate() {
+            let Source::Column(ordinal) = planned.source else { continue };
+            let Some(column) = schema.columns.get(ordinal) else { continue };
+            let is_key = position < target.key_columns;
+            let converted = self.conversion(&column.name).and_then(|to| to.doris_type(&column.ty, is_key));
+            planned.doris_type = converted.unwrap_or(planned.doris_type);
+            let has_old_format = matches!(column.ty, ColumnType::OldDateTime { .. } | ColumnType::OldTimestamp { .. });
+            planned.nullable |= has_old_format && !is_key && self.zero_dates.is_some();
+        }
+    }
+}
+
+/// A `BINARY(n)` value without its padding.
+pub(crate) fn unpadded(mut bytes: &[u8]) -> &[u8] {
+    while let [rest @ .., 0] = bytes {
+        bytes = rest;
+    }
+    bytes
+}

@@ -1,0 +1,53 @@
+//! Checks the settings that change how values are stored, and reports their effect.
+
+use millstream_binlog::{Column, ColumnType};
+use millstream_doris_sink::Conversion;
+
+use super::Findings;
+use crate::config::Config;
+use crate::schema::catalog::{Catalog, CatalogTable};
+use crate::text::plural;
+
+pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
+    binary_columns(config, catalog, found);
+    zero_dates(config, catalog, found);
+}
+
+/// A misspelled name would leave its column in the wrong encoding. A running pipeline may have seen the column dropped.
+fn binary_columns(config: &Config, catalog: &Catalog, found: &mut Findings) {
+    for (pattern, section) in &config.values().tables {
+        let tables = catalog.tables.iter().map(|table| &table.schema);
+        let tables: Vec<_> = tables.filter(|t| pattern.matches(&t.database, &t.table, catalog.case)).collect();
+        for name in section.binary_columns().filter(|_| !tables.is_empty()) {
+            let is_it = |c: &Column| c.name.to_lowercase() == name.to_lowercase() && Conversion::Text.applies_to(c);
+            if !tables.iter().any(|table| table.columns.iter().any(is_it)) {
+                let list = if found.fresh && pattern.is_exact() { &mut found.problems } else { &mut found.warnings };
+                list.push(format!(
+                    "table.binary: no table that matches \"{pattern}\" has a BINARY, VARBINARY or BLOB column \
+                     \"{name}\". Correct the name, or remove the entry"
+                ));
+            }
+        }
+    }
+}
+
+fn zero_dates(config: &Config, catalog: &Catalog, found: &mut Findings) {
+    use ColumnType as T;
+    let dates = |table: &CatalogTable| {
+        let schema = &table.schema;
+        let is_date = |ty: &T| {
+            matches!(
+                ty,
+                T::Date | T::DateTime { .. } | T::Timestamp { .. } | T::OldDateTime { .. } | T::OldTimestamp { .. }
+            )
+        };
+        schema.columns.iter().enumerate().filter(|(at, c)| is_date(&c.ty) && !schema.key.contains(at)).count()
+    };
+    let columns: usize = catalog.tables.iter().map(dates).sum();
+    if columns > 0 && config.values().zero_dates.unwrap_or(found.nulls_zero_dates) {
+        found.lines.push(format!(
+            "values   zero dates (0000-00-00) become NULL in {}; sink.on_invalid_date changes this",
+            plural(columns as u64, "non-key date column")
+        ));
+    }
+}

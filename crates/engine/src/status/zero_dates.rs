@@ -1,0 +1,42 @@
+//! Counts the zero dates that were written as NULL, for each source table.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::delivery::TargetNo;
+
+/// Every encoder has its own counter, and a target gets a new encoder when its table changes.
+#[derive(Default)]
+struct OfTarget {
+    /// What encoders that no longer exist have counted.
+    earlier: u64,
+    counters: Vec<Arc<AtomicU64>>,
+}
+
+impl OfTarget {
+    fn total(&self) -> u64 {
+        self.counters.iter().map(|counter| counter.load(Ordering::Relaxed)).fold(self.earlier, u64::saturating_add)
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct ZeroDates(Mutex<BTreeMap<String, BTreeMap<TargetNo, OfTarget>>>);
+
+impl ZeroDates {
+    /// Includes the counter of a new encoder.
+    pub(crate) fn watch(&self, table: String, target: TargetNo, counter: &Arc<AtomicU64>) {
+        let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let of_target = tables.entry(table).or_default().entry(target).or_default();
+        for unused in of_target.counters.extract_if(.., |counter| Arc::strong_count(counter) == 1) {
+            of_target.earlier = of_target.earlier.saturating_add(unused.load(Ordering::Relaxed));
+        }
+        of_target.counters.push(Arc::clone(counter));
+    }
+
+    /// The count of a table, unless it is 0. Its targets get the same values, so their counts are not added.
+    pub(crate) fn of(&self, table: &str) -> Option<u64> {
+        let tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        tables.get(table)?.values().map(OfTarget::total).max().filter(|count| *count > 0)
+    }
+}
