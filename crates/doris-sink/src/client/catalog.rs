@@ -133,7 +133,11 @@ impl DorisClient {
     }
 
     pub(super) async fn counted(&self, what: &str, sql: &str) -> Result<u64, SinkError> {
-        let count = Self::number(what, &self.sql.query(what, sql).await?)?;
+        Self::row_count(what, &self.sql.query(what, sql).await?)
+    }
+
+    pub(super) fn row_count(what: &str, result: &ResultSet) -> Result<u64, SinkError> {
+        let count = Self::number(what, result)?;
         count.and_then(|count| u64::try_from(count).ok()).ok_or_else(|| {
             SinkError::new(Kind::Unexpected {
                 what: what.to_owned(),

@@ -19,6 +19,7 @@ mod spelling;
 mod sql;
 mod state;
 mod stored_names;
+mod sweep;
 mod transaction;
 
 use std::collections::VecDeque;
@@ -38,6 +39,7 @@ pub use options::ClientOptions;
 pub(crate) use pool::IDLE;
 pub use probe::Probe;
 pub use proof::Right;
+pub use sweep::StaleRows;
 pub use transaction::{Begun, POSITIONS, PositionRow, SqlCommit, SqlTransaction, StagedRows};
 
 use ::http::{HeaderMap, HeaderName, HeaderValue};

@@ -138,7 +138,7 @@ fn broken(secrets: &Secrets, what: String, error: Error) -> SinkError {
 
 impl DorisClient {
     /// The error of a statement in a transaction.
-    fn statement_failed(&self, what: String, error: Error) -> SinkError {
+    pub(super) fn statement_failed(&self, what: String, error: Error) -> SinkError {
         match error.server_error().map(|e| classify_statement(&e.message)) {
             Some(StatementRefusal::Fatal { cause, message }) => {
                 let text = self.shown(self.sql.secrets.hide(&message.to_string()), "");

@@ -20,6 +20,8 @@ use crate::schema::migration::Migrations;
 pub(super) const ALTERING: &str = "altering/";
 pub(super) const BESIDE: &str = "beside/";
 pub(super) const REBUILD: &str = "rebuild/";
+pub(super) const SWEEP: &str = "sweep/";
+pub(super) const SWEEP_REQUEST: &str = "sweep_request/";
 pub(super) const RENEWAL: &str = "renewal/";
 pub(super) const RECOVER: &str = "recover/";
 pub(super) const LEFTOVER: &str = "leftover/";
@@ -67,6 +69,8 @@ pub(crate) enum Step {
     Clear,
     /// It is used as it is: created if it is missing. A history also gets the columns that it lacks.
     Adopt,
+    /// Its [`Sweep`] is carried out.
+    Sweep,
 }
 
 impl Step {
@@ -82,7 +86,14 @@ impl Step {
             Self::Modify { name, ty, nullable } => {
                 SchemaStep::Modify { name: name.clone(), doris_type: parse(ty)?, nullable: *nullable }
             }
-            Self::Describe | Self::Empty | Self::Create | Self::Replace | Self::Reset | Self::Clear | Self::Adopt => {
+            Self::Describe
+            | Self::Empty
+            | Self::Create
+            | Self::Replace
+            | Self::Reset
+            | Self::Clear
+            | Self::Adopt
+            | Self::Sweep => {
                 return None;
             }
         })
@@ -117,6 +128,22 @@ pub(crate) struct Rebuild {
     pub(crate) requested: bool,
 }
 
+/// The removal of the rows that a refill has not written again. It is stored when the refill begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Sweep {
+    /// The last sequence number before the refill.
+    pub(crate) up_to: i64,
+    /// The target's shape has changed, so the source may still have the stale rows. Otherwise a resync asked for it.
+    pub(crate) reshaped: bool,
+}
+
+impl Sweep {
+    /// For a refill whose rows are numbered from `next` on.
+    pub(crate) const fn before(next: i64, reshaped: bool) -> Self {
+        Self { up_to: next.saturating_sub(1), reshaped }
+    }
+}
+
 /// Everything that is under way.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PendingChanges {
@@ -127,6 +154,7 @@ pub(crate) struct PendingChanges {
     pub(crate) notes: BTreeMap<(String, String), TableNotes>,
     pub(crate) migrations: Migrations,
     pub(crate) rebuilds: BTreeMap<TargetNo, Rebuild>,
+    pub(crate) sweeps: BTreeMap<TargetNo, Sweep>,
     pub(crate) requests: BTreeMap<QualifiedName, Request>,
     pub(crate) refusals: Vec<NotFollowed>,
     /// Tables of abandoned rebuilds that are still to be dropped.
@@ -170,8 +198,8 @@ pub(super) fn named(kind: &str, database: &str, table: &str) -> String {
 }
 
 /// The values that go with a target.
-pub(crate) fn keys_of(target: TargetNo) -> [String; 3] {
-    [ALTERING, BESIDE, REBUILD].map(|kind| numbered(kind, target))
+pub(crate) fn keys_of(target: TargetNo) -> [String; 4] {
+    [ALTERING, BESIDE, REBUILD, SWEEP].map(|kind| numbered(kind, target))
 }
 
 /// And with a table.
@@ -285,6 +313,10 @@ impl<B: Backend> Store<B> {
                 } else {
                     Request::REFILL
                 });
+            } else if let Some(target) = number(&key, SWEEP) {
+                found.sweeps.insert(target, decode(&key, &text)?);
+            } else if let Some(table) = name(&key, SWEEP_REQUEST) {
+                found.requests.entry(table).or_default().join(Request::SWEEP);
             } else if let Some(table) = name(&key, RECOVER) {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
             } else if let Some(table) = name(&key, LEFTOVER) {

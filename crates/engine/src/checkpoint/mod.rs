@@ -21,7 +21,7 @@ mod table_write;
 
 use std::collections::BTreeMap;
 
-pub(crate) use change::{Altering, PendingChanges, Rebuild, Step};
+pub(crate) use change::{Altering, PendingChanges, Rebuild, Step, Sweep};
 pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub use file::FileBackend;
 pub use memory::MemoryBackend;

@@ -12,6 +12,8 @@ use crate::schema::ident::QualifiedName;
 pub(crate) struct Request {
     /// Read its upsert targets again, over the rows that they have.
     pub(crate) refill: bool,
+    /// After that, remove the rows that were not written again.
+    pub(crate) sweep: bool,
     /// Empty all of its targets first.
     pub(crate) truncate: bool,
     /// Recover its quarantined targets. Every other request does that too.
@@ -21,11 +23,13 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(crate) const REFILL: Self = Self { refill: true, truncate: false, recover: false, discard: false };
+    pub(crate) const REFILL: Self =
+        Self { refill: true, sweep: false, truncate: false, recover: false, discard: false };
+    pub(crate) const SWEEP: Self = Self { sweep: true, ..Self::REFILL };
     pub(crate) const TRUNCATE: Self = Self { truncate: true, ..Self::REFILL };
 
     pub(crate) const fn recover(discard: bool) -> Self {
-        Self { refill: false, truncate: false, recover: true, discard }
+        Self { refill: false, recover: true, discard, ..Self::REFILL }
     }
 
     pub(crate) const fn is_any(self) -> bool {
@@ -34,6 +38,7 @@ impl Request {
 
     pub(crate) const fn join(&mut self, other: Self) {
         self.refill |= other.refill;
+        self.sweep |= other.sweep;
         self.truncate |= other.truncate;
         self.recover |= other.recover;
         self.discard |= other.discard;

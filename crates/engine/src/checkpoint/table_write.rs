@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::checkpoint::change::{
-    ALTERING, Altering, BESIDE, LEFTOVER, NOTES, REBUILD, RECOVER, RENEWAL, Rebuild, keys_of, keys_of_table, named,
-    numbered, written,
+    ALTERING, Altering, BESIDE, LEFTOVER, NOTES, REBUILD, RECOVER, RENEWAL, Rebuild, SWEEP, SWEEP_REQUEST, Sweep,
+    keys_of, keys_of_table, named, numbered, written,
 };
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTarget, Renewal, Request};
@@ -57,6 +57,7 @@ pub(crate) struct TargetUpdate {
     pub(crate) quarantine: Option<Quarantine>,
     pub(crate) altering: Option<Altering>,
     pub(crate) rebuild: Option<Rebuild>,
+    pub(crate) sweep: Option<Sweep>,
     /// The greatest sequence number that it holds from an earlier table.
     pub(crate) last: Option<i64>,
 }
@@ -81,6 +82,7 @@ impl Batch {
         let (database, table) = name.pair();
         let resync = ResyncRequest { database, table, truncate: request.truncate };
         self.set(resync.key(), request.refill.then_some(&resync))?;
+        self.set(key(SWEEP_REQUEST, name), request.sweep.then_some(&true))?;
         self.set(key(RECOVER, name), request.recover.then_some(&request.discard))
     }
 
@@ -149,6 +151,7 @@ impl<B: Backend> Store<B> {
             batch.set(numbered(ALTERING, target.no), target.altering.as_ref())?;
             batch.set(numbered(BESIDE, target.no), target.rebuild.as_ref().map(|_| &visible))?;
             batch.set(numbered(REBUILD, target.no), target.rebuild.as_ref())?;
+            batch.set(numbered(SWEEP, target.no), target.sweep.as_ref())?;
         }
         Ok(())
     }
@@ -174,6 +177,7 @@ impl<B: Backend> Store<B> {
         if let Some(stored) = self.decoded::<ResyncRequest>(&state::resync_key(&name.database, &name.table))? {
             request.join(if stored.truncate { Request::TRUNCATE } else { Request::REFILL });
         }
+        request.sweep |= self.backend.value(&key(SWEEP_REQUEST, name))?.is_some();
         if let Some(discard) = self.decoded(&key(RECOVER, name))? {
             request.join(Request::recover(discard));
         }

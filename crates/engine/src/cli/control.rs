@@ -13,6 +13,7 @@ use crate::control::command::Answer;
 pub(super) use crate::control::command::Command;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status};
 use crate::control::resync::Asking;
+use crate::control::resync::Options;
 use crate::control::{exchange, store_request, stored_tables, whole_status};
 use crate::standby;
 use crate::status::{Overview, Ownership, Phase, Role, Time, View};
@@ -245,17 +246,18 @@ pub(super) fn set_speed(pipeline: &Locator, settings: &[Setting]) -> Result<Stri
 /// # Errors
 /// Says which table cannot be resynced, and why. No table is resynced in that case.
 pub fn resync(config: &Config, resync: Resync) -> Result<String, String> {
-    ask_for_resync(&config.into(), resync, false)
+    ask_for_resync(&config.into(), resync, Options::default())
 }
 
-/// The same, perhaps for quarantined targets only.
-pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, only_quarantined: bool) -> Result<String, String> {
-    let asking = Asking { resync: &resync.clone(), only_quarantined, running: false };
-    match if only_quarantined {
-        hold(pipeline, &Command::Recover(resync))
-    } else {
-        hold(pipeline, &Request::Resync(resync))
-    }? {
+/// The same with more options.
+pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, options: Options) -> Result<String, String> {
+    let asking = Asking { resync: &resync.clone(), options, running: false };
+    let holder = match options {
+        Options { only_quarantined: true, .. } => hold(pipeline, &Command::Recover(resync)),
+        Options { sweep: true, .. } => hold(pipeline, &Command::Sweep(resync)),
+        _ => hold(pipeline, &Request::Resync(resync)),
+    };
+    match holder? {
         Holder::Engine(Reply::Done(text)) => Ok(text),
         Holder::Engine(other) => Err(unexpected(other)),
         Holder::Remote(head) => {

@@ -19,6 +19,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::config::Until;
 use crate::control::protocol::Resync;
+use crate::control::resync::Options as ResyncOptions;
 use crate::reason::StopReason;
 use crate::status::Paused;
 use crate::text::advice::with_file;
@@ -100,6 +101,7 @@ enum Commands {
     /// Take a new snapshot of tables. If the pipeline is not running, the next run does it
     #[command(after_help = "Examples:
   millstream resync shop.orders
+  millstream resync --sweep shop.orders
   millstream resync --truncate 'shop.*' '!shop.audit_log'
   millstream resync --all --quarantined")]
     Resync {
@@ -108,6 +110,10 @@ enum Commands {
         /// Resync only quarantined targets. With --truncate, the other targets of their tables are not emptied
         #[arg(long)]
         quarantined: bool,
+        /// Write all rows of the upsert targets again, then remove the rows that exist only in Doris. The targets stay
+        /// complete meanwhile. Append targets are not changed
+        #[arg(long, conflicts_with_all = ["truncate", "quarantined"])]
+        sweep: bool,
     },
     /// Compare the Doris tables with the source while replication continues
     Verify(verify::VerifyArgs),
@@ -136,7 +142,9 @@ impl Program {
             Commands::Verify(args) => return verify::verify(&args),
             Commands::Check { args, ddl } => return check::check(&args, ddl),
             Commands::Set(args) => Command::Set(args),
-            Commands::Resync { args, quarantined } => return resync(&args, quarantined),
+            Commands::Resync { args, quarantined, sweep } => {
+                return resync(&args, ResyncOptions { only_quarantined: quarantined, sweep });
+            }
             Commands::Selftest(args) => return selftest::selftest(&args),
             Commands::Binlog(args) => Command::Binlog(args),
             Commands::Status { args, options } => return status::show(&args, &options),
@@ -356,14 +364,14 @@ pub fn execute(cli: &Cli) -> Result<(), Failure> {
         Command::Check(args) => check::check(args, false),
         Command::Status(args) => status::show(args, &status::Options::default()),
         Command::Set(args) => print_reply(control::set_speed(&locate(&args.config)?, &args.settings)),
-        Command::Resync(args) => resync(args, false),
+        Command::Resync(args) => resync(args, ResyncOptions::default()),
         Command::Binlog(args) => binlog(args),
     }
 }
 
-fn resync(args: &ResyncArgs, only_quarantined: bool) -> Result<(), Failure> {
+fn resync(args: &ResyncArgs, options: ResyncOptions) -> Result<(), Failure> {
     let resync = Resync { tables: args.tables.clone(), all: args.all, truncate: args.truncate };
-    print_reply(control::ask_for_resync(&locate(&args.config)?, resync, only_quarantined))
+    print_reply(control::ask_for_resync(&locate(&args.config)?, resync, options))
 }
 
 /// Prints what a request came to.

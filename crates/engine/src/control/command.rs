@@ -15,6 +15,8 @@ pub(crate) enum Command {
     Resume(Paused),
     /// `resync --quarantined`.
     Recover(Resync),
+    /// `resync --sweep`.
+    Sweep(Resync),
     /// The tables that the process's `exclude` rules name. `check` cannot read them from a locked state.
     Protected,
     /// As `verify::protocol` has it.

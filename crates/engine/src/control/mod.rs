@@ -50,8 +50,8 @@ pub(crate) enum Asked {
     Request(Request, oneshot::Sender<Reply>),
     /// To read the board, and to write its tables there.
     Refresh(oneshot::Sender<()>),
-    /// A resync of quarantined targets only.
-    Recover(protocol::Resync, oneshot::Sender<Result<String, String>>),
+    /// A resync with options that [`Request::Resync`] does not have.
+    Resync(protocol::Resync, resync::Options, oneshot::Sender<Result<String, String>>),
     Verify(serde_json::Value, oneshot::Sender<serde_json::Value>),
 }
 
@@ -194,13 +194,20 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
         Command::Verify { request } => {
             ask_loop(observer, |reply| Asked::Verify(request, reply)).await.map_or_else(Answer::Error, Answer::Verify)
         }
-        Command::Recover(resync) => ask_loop(observer, |reply| Asked::Recover(resync, reply))
-            .await
-            .flatten()
-            .map_or_else(Answer::Error, Answer::Done),
+        Command::Recover(resync) => {
+            ask_for_resync(observer, resync, resync::Options { only_quarantined: true, sweep: false }).await
+        }
+        Command::Sweep(resync) => {
+            ask_for_resync(observer, resync, resync::Options { only_quarantined: false, sweep: true }).await
+        }
         Command::Pause(what) => Answer::Done(observer.pause(what, true).await),
         Command::Resume(what) => Answer::Done(observer.pause(what, false).await),
     }
+}
+
+async fn ask_for_resync(observer: &Observer, resync: protocol::Resync, options: resync::Options) -> Answer {
+    let answer = ask_loop(observer, |reply| Asked::Resync(resync, options, reply)).await;
+    answer.flatten().map_or_else(Answer::Error, Answer::Done)
 }
 
 /// A request that is not answered in time is not carried out later: its way back is closed.

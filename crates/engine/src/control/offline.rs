@@ -90,6 +90,8 @@ fn status_and_topology<B: Backend>(store: &Store<B>, state: &StoredState) -> Res
         table.reason = topology.activity(source, |_| None).or_else(|| source.notes.summary(&name, &pending.migrations));
         if topology.request(&name).is_any() {
             table.state = TableState::Requested;
+        } else if topology.targets_of(source).any(|(_, destination)| destination.sweep.is_some()) {
+            table.state = TableState::Resync;
         }
     }
     status.tables.extend(uncaptured(&topology));
@@ -160,7 +162,7 @@ pub fn request_when_stopped<B: Backend>(
     resync: &Resync,
 ) -> Result<String, String> {
     let is_doris = matches!(config.sink, Sink::Doris(_));
-    store_request(is_doris, store, state, Asking { resync, only_quarantined: false, running: false })
+    store_request(is_doris, store, state, Asking { resync, options: resync::Options::default(), running: false })
 }
 
 pub(crate) fn store_request<B: Backend>(

@@ -19,6 +19,9 @@ pub(crate) struct Known {
     name: QualifiedName,
     /// Its append targets that get rows.
     append: Vec<String>,
+    /// It has an upsert target, and whether such targets keep rows that the source does not have.
+    has_upsert: bool,
+    keeps_rows: bool,
     /// It is read by a full table scan.
     whole: bool,
     /// Its targets that get no rows, and whether only emptying them helps.
@@ -35,12 +38,18 @@ impl Known {
         Self {
             name,
             append: Vec::new(),
+            has_upsert: false,
+            keeps_rows: false,
             whole: false,
             quarantined: Vec::new(),
             must_discard: false,
             waits: false,
             gone: false,
         }
+    }
+
+    const fn has_only_histories(&self) -> bool {
+        !self.has_upsert && !self.append.is_empty() && self.quarantined.is_empty()
     }
 
     fn of(topology: &Topology, name: &QualifiedName, source: &SourceTable) -> Self {
@@ -50,7 +59,9 @@ impl Known {
             ..Self::new(name.clone())
         };
         known.whole = matches!(source.state, CaptureState::Captured { whole: true, .. });
+        known.keeps_rows = source.notes.keeps_rows;
         for (_, destination) in topology.targets_of(source) {
+            known.has_upsert |= destination.mode == TableMode::Upsert;
             if destination.is_quarantined() {
                 known.quarantined.push(destination.name.to_string());
             } else if destination.mode == TableMode::Append {
@@ -69,12 +80,20 @@ pub(crate) fn known(topology: &Topology, renewals: &[Renewal]) -> Vec<Known> {
     topology.sources().map(|(name, source)| Known::of(topology, name, source)).chain(gone).collect()
 }
 
+/// The options of `millstream resync` that [`Resync`] does not have.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Options {
+    /// `--quarantined`.
+    pub(crate) only_quarantined: bool,
+    /// `--sweep`.
+    pub(crate) sweep: bool,
+}
+
 /// A request as the user has made it.
 #[derive(Clone, Copy)]
 pub(crate) struct Asking<'r> {
     pub(crate) resync: &'r Resync,
-    /// `--quarantined`.
-    pub(crate) only_quarantined: bool,
+    pub(crate) options: Options,
     pub(crate) running: bool,
 }
 
@@ -99,7 +118,11 @@ impl Asking<'_> {
         let Resync { tables, all, truncate } = self.resync;
         let names: Vec<String> = known.iter().map(|k| k.name.to_string()).collect();
         let (selected, unmatched) = select(tables, &Vec::from_iter(names.iter().map(|name| [name.as_str()])), case);
-        let applies = |k: &Known| (!k.gone || *truncate) && !(self.only_quarantined && k.quarantined.is_empty());
+        let applies = |k: &Known| {
+            let Options { only_quarantined, sweep } = self.options;
+            let is_skipped = only_quarantined && k.quarantined.is_empty() || sweep && k.has_only_histories();
+            (!k.gone || *truncate) && !is_skipped
+        };
         let is_meant = |(k, how): &(&Known, Selected)| {
             *how == Selected::ByName || (*all || *how == Selected::ByPattern) && applies(k)
         };
@@ -118,7 +141,10 @@ impl Asking<'_> {
             }
         }
         if problems.is_empty() && requests.is_empty() {
-            let problem = match (self.only_quarantined, all) {
+            let problem = match (self.options.only_quarantined, all) {
+                _ if self.options.sweep && known.iter().any(Known::has_only_histories) => {
+                    "--sweep applies to upsert targets, and none is selected"
+                }
                 (true, true) => "no target is quarantined",
                 (true, false) => "none of these tables has a quarantined target",
                 (false, true) => "no table is captured",
@@ -135,7 +161,7 @@ impl Asking<'_> {
 
     /// Lines that are written cannot be taken back one table at a time, nor under an engine that writes to them.
     fn check_sink(self, is_doris: bool) -> Result<(), String> {
-        let is_whole = self.resync.all && self.resync.truncate && !self.only_quarantined;
+        let is_whole = self.resync.all && self.resync.truncate && !self.options.only_quarantined;
         if is_doris || is_whole && !self.running {
             return Ok(());
         }
@@ -147,13 +173,23 @@ impl Asking<'_> {
 
     fn request(self, k: &Known) -> Result<Request, String> {
         let (name, truncate) = (&k.name, self.resync.truncate);
-        match (k.quarantined.is_empty(), self.only_quarantined) {
+        match (k.quarantined.is_empty(), self.options.only_quarantined) {
             (_, false) if truncate => Ok(Request::TRUNCATE),
             (true, true) => Err(format!("{name} has no quarantined target")),
             _ if k.must_discard && !truncate => Err(format!(
                 "{name}: its target has rows that the source no longer has, and a rebuild would lose them. Copy \
                  the rows that you want to keep, then run the command that `millstream status` shows"
             )),
+            _ if self.options.sweep && k.keeps_rows => Err(format!(
+                "{name}: its target keeps rows that the source no longer has (dropped partitions, sink.on_existing), and \
+                 --sweep would remove them. Resync without --sweep to keep them, or with --truncate to remove them"
+            )),
+            _ if self.options.sweep && k.has_only_histories() => Err(format!(
+                "{name}: --sweep applies to upsert targets, and {} is an append target; give --truncate instead to start \
+                 a new history",
+                k.append.join(", ")
+            )),
+            _ if self.options.sweep => Ok(Request::SWEEP),
             (false, _) => Ok(Request::recover(truncate)),
             _ if !k.append.is_empty() => Err(format!(
                 "{name}: its append target {} would contain every row twice; give --truncate to empty all \
@@ -184,7 +220,11 @@ impl Asking<'_> {
                      that the source does not have."
                 }
                 _ if k.waits => "Existing upsert targets are rebuilt.",
-                _ => "Rows already deleted in the source stay in Doris. Add --truncate to remove them.",
+                Request { sweep: true, .. } => {
+                    "The upsert targets stay complete, and rows that exist only in Doris are removed at the end. Append \
+                     targets are not changed, unless they are quarantined."
+                }
+                _ => "Rows already deleted in the source stay in Doris. Add --sweep or --truncate to remove them.",
             };
             kinds.entry(how).or_default().push(k.name.to_string());
         }
@@ -221,7 +261,9 @@ mod tests {
         ];
         let resync =
             Resync { tables: tables.iter().map(ToString::to_string).collect(), all: tables.is_empty(), truncate };
-        let (requests, _) = Asking { resync: &resync, only_quarantined, running: true }.requests(&captured, case)?;
+        let (requests, _) =
+            Asking { resync: &resync, options: Options { only_quarantined, sweep: false }, running: true }
+                .requests(&captured, case)?;
         Ok(requests.into_iter().map(|(name, request)| (name.to_string(), request)).collect())
     }
 
@@ -274,7 +316,7 @@ mod tests {
             (false, true, false, false),
         ] {
             let resync = &Resync { tables: Vec::new(), all, truncate };
-            let suits = Asking { resync, only_quarantined: false, running }.check_sink(false);
+            let suits = Asking { resync, options: Options::default(), running }.check_sink(false);
             assert_eq!(suits.is_ok(), may, "{all} {truncate} {running}: {suits:?}");
         }
     }

@@ -153,6 +153,14 @@ impl TablePreparer {
         })
     }
 
+    /// Where the source's binlog ends now.
+    pub(crate) async fn log_end(&self) -> Result<Position, PrepareError> {
+        let mut connection = self.connection().await?;
+        let end = reader::high_watermark(&mut connection).await?;
+        connection.close().await;
+        Ok(end)
+    }
+
     /// A connection to the server that the stream comes from.
     async fn connection(&self) -> Result<Connection, PrepareError> {
         let mut connection = crate::connect::connect(&self.connect).await?;

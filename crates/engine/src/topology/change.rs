@@ -23,6 +23,10 @@ pub(crate) const KEEPS_ROWS: &str = "it must be rebuilt, and would lose rows tha
 
 impl Destination {
     pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
+        if steps.iter().any(|step| matches!(step, Step::Create | Step::Reset | Step::Clear)) {
+            // No stale row is left, and a full table scan numbers its rows below the sweep's limit.
+            self.sweep = None;
+        }
         self.state = if steps.is_empty() {
             DestinationState::Open
         } else {
@@ -96,7 +100,9 @@ impl Topology {
         notes.retries = core::mem::take(&mut source.notes.retries);
         source.notes = notes;
         self.set_schema(Arc::new(table.schema.clone()), Some(table.whole))?;
-        let plans: Vec<_> = plans.into_iter().filter_map(|(no, plan)| Some((no, plan.ok()?))).collect();
+        let plans = plans.into_iter().filter_map(|(no, plan)| Some((no, plan.ok()?)));
+        let plans =
+            plans.map(|(no, plan)| Ok((no, self.sweep_or_rebuild(no, plan)?))).collect::<Result<Vec<_>, RunError>>()?;
         let mut leftovers = Vec::new();
         for (no, plan) in &plans {
             let destination = self.destination_mut(*no)?;
@@ -110,6 +116,7 @@ impl Topology {
             if plan.steps.first() == Some(&Step::Create) {
                 leftovers.extend(self.rebuild(*no, (false, statement), context)?);
             } else {
+                plan.sweep.into_iter().for_each(|sweep| destination.add_sweep(sweep));
                 destination.alter(plan.steps.clone(), statement);
             }
         }
@@ -134,8 +141,8 @@ impl Topology {
 
     pub(super) fn filled(&mut self, no: TargetNo) -> Result<(), RunError> {
         let destination = self.destination_mut(no)?;
-        if destination.state != DestinationState::Open || destination.rebuild.is_none() || destination.interrupted {
-            return Err(impossible(format_args!("{} is filled, and is not being rebuilt", destination.name)));
+        if destination.state != DestinationState::Open || !destination.has_last_step() || destination.interrupted {
+            return Err(impossible(format_args!("{} is filled, and is neither rebuilt nor swept", destination.name)));
         }
         destination.state = DestinationState::Draining;
         self.actions.push(TableAction::Advance(no));
@@ -149,13 +156,16 @@ impl Topology {
         if destination.state != DestinationState::Draining {
             return Err(impossible(format_args!("{} is drained, and was not draining", destination.name)));
         }
+        if destination.sweep.is_some() {
+            return self.begin_sweep(no, context);
+        }
         let statement = "the end of its rebuild".to_owned();
         let swap = Altering { steps: vec![Step::Replace], next: 0, statement, keep_as: Some(old) };
         destination.state = DestinationState::Altering(swap);
         self.advance(no, true)
     }
 
-    fn advance(&mut self, no: TargetNo, durably: bool) -> Result<(), RunError> {
+    pub(super) fn advance(&mut self, no: TargetNo, durably: bool) -> Result<(), RunError> {
         if durably {
             let update = self.update(self.source_of(no)?, [(no, None)])?;
             self.commit(update);
@@ -174,6 +184,7 @@ impl Topology {
         };
         let is_swap = change.steps.get(change.next) == Some(&Step::Replace);
         match outcome {
+            Outcome::Done if change.steps.get(change.next) == Some(&Step::Sweep) => return self.end_sweep(no),
             Outcome::Done if !is_swap => change.next = change.next.saturating_add(1),
             Outcome::Fitted { steps, kept } if !is_swap => {
                 let mode = destination.mode;

@@ -9,13 +9,15 @@ use crate::schema::ident::QualifiedName;
 fn broken(destination: &Destination) -> Option<&'static str> {
     let is_rebuilt = destination.rebuild.is_some();
     match &destination.state {
-        DestinationState::Quarantined(_) if is_rebuilt || destination.interrupted => {
+        DestinationState::Quarantined(_) if destination.has_last_step() || destination.interrupted => {
             Some("is quarantined and has work")
         }
         _ if destination.retry_due && !destination.is_quarantined() => Some("is retried and is not quarantined"),
-        DestinationState::Draining if !is_rebuilt => Some("is draining without a rebuild"),
+        _ if is_rebuilt && destination.sweep.is_some() => Some("is swept during a rebuild"),
+        DestinationState::Draining if !destination.has_last_step() => Some("is draining without a rebuild or a sweep"),
         DestinationState::Altering(change) => match change.steps.get(change.next) {
             Some(Step::Create | Step::Replace) if !is_rebuilt => Some("has the step of a rebuild, and none"),
+            Some(Step::Sweep) if destination.sweep.is_none() => Some("has the step of a sweep, and none"),
             Some(Step::Reset) if is_rebuilt => Some("is emptied during a rebuild"),
             _ => None,
         },

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use millstream_binlog::{Position, TableSchema};
 
+use crate::checkpoint::Sweep;
 use crate::checkpoint::{Renewal, Request, Step, StoredTable, TableNotes, TableWrite};
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
@@ -98,6 +99,8 @@ pub(crate) struct TargetPlan {
     pub(crate) steps: Vec<Step>,
     /// Its rows are read again; into a new table if `steps` begin with [`Step::Create`].
     pub(crate) reread: bool,
+    /// Stale rows are removed after that refill.
+    pub(crate) sweep: Option<Sweep>,
     /// Its position after the statement.
     pub(crate) state: TargetState,
 }
@@ -200,7 +203,12 @@ pub(crate) enum TableEvent {
     /// Doris does not accept a target's loads, so no barrier can come.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),
-    /// A rebuild has read its last row.
+    /// The answer to [`TableAction::FindLogEnd`].
+    LogEnd {
+        ticket: u64,
+        end: Position,
+    },
+    /// A rebuild, or the refill before a sweep, has read its last row.
     Filled(TargetNo),
     /// And that row is committed.
     Drained(TargetNo),
@@ -226,6 +234,8 @@ pub(crate) enum TableAction {
     Advance(TargetNo),
     /// Drop the table of an abandoned rebuild, and answer with [`TableEvent::LeftoverDropped`].
     DropLeftover(QualifiedName),
+    /// Ask the source where its binlog ends, and answer with [`TableEvent::LogEnd`].
+    FindLogEnd { ticket: u64 },
     /// Count a table that cannot be captured.
     CountRefusal,
 }

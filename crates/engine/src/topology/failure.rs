@@ -79,7 +79,8 @@ impl Topology {
         let target = Quarantined::new(name.to_string(), destination.name.to_string(), &why.at, why.reason.clone());
         let destination = self.destination_mut(no)?;
         let leftovers = Vec::from_iter(destination.abandon_rebuild());
-        (destination.state, destination.interrupted) = (DestinationState::Quarantined(why), false);
+        (destination.state, destination.interrupted, destination.sweep) =
+            (DestinationState::Quarantined(why), false, None);
         let source = self.source_mut(&name)?;
         if let CaptureState::Captured { schema, .. } = &source.state {
             source.notes.froze(schema.columns.iter().map(|column| column.name.clone()));

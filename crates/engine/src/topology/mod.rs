@@ -26,6 +26,8 @@
 //!    `--------------> Quarantined --- resync, Retry ---> Altering (create, or reset)
 //! ```
 //!
+//! A refill with a [sweep] takes the path of a rebuild, and ends with the sweep instead of the swap.
+//!
 //! Snapshot progress stays in `Merge`, late loads in `Delivery`, and pacing in `Throttle`.
 
 mod capture;
@@ -45,6 +47,7 @@ mod retry;
 #[cfg(test)]
 mod retry_tests;
 mod state;
+mod sweep;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -114,6 +117,7 @@ pub(crate) struct Topology {
     destinations: BTreeMap<DestinationId, Destination>,
     /// Accepted resync requests.
     requests: BTreeMap<QualifiedName, Request>,
+    sweep_fence: sweep::Fence,
     /// Tables of abandoned rebuilds that are still to be dropped.
     leftovers: BTreeSet<QualifiedName>,
     /// The highest target number ever used, and the last ticket of a description.
@@ -178,6 +182,7 @@ impl Topology {
             TableEvent::Checked { table, id, result } => self.checked(&table, id, result, context)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,
+            TableEvent::LogEnd { ticket, end } => self.sweep_fence.found(ticket, end),
             TableEvent::Filled(target) => self.filled(target)?,
             TableEvent::Drained(target) => self.drained(target, context)?,
             TableEvent::StepEnded(target, outcome) => self.step_ended(target, outcome, context)?,
@@ -250,7 +255,7 @@ impl Topology {
         !self.pending.is_empty() || !self.leftovers.is_empty()
     }
 
-    /// Targets whose destinations are being altered or rebuilt.
+    /// Targets whose destinations are being altered, rebuilt or swept.
     pub(crate) fn changing(&self) -> impl Iterator<Item = (TargetNo, &Destination)> {
         self.changing.iter().filter_map(|no| Some((*no, self.destination(*no).ok()?)))
     }

@@ -3,7 +3,7 @@
 //!
 //! An epoch is one step here, and the stream waits for a table that is being altered. `tests/tests/offline/model`
 //! covers delivery, and `sink::evolve` covers the columns. At the end, the user runs the commands that `status`
-//! recommends, once.
+//! recommends, once, and asks for a sweep of the tables from which rows were deleted without logging.
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
 use fastrand::Rng;
@@ -38,6 +38,8 @@ enum Logged {
 #[derive(Clone, Debug, Default)]
 struct DorisTable {
     rows: Rows,
+    /// The sequence number with which each row was last written.
+    numbers: BTreeMap<u8, i64>,
     history: Option<u64>,
 }
 
@@ -53,6 +55,10 @@ struct World {
     store: Store<MemoryBackend>,
     /// The stream's durable position.
     at: usize,
+    /// The last sequence number.
+    sequence: i64,
+    /// Tables with rows that were deleted without logging, and for which no sweep was requested since.
+    stale: BTreeSet<&'static str>,
     /// Actions that are left before the crash, and how many there were.
     fuse: Option<usize>,
     actions: usize,
@@ -66,6 +72,7 @@ struct Run {
     attached: BTreeMap<TargetNo, TargetState>,
     describing: Vec<(QualifiedName, u64)>,
     leftovers: Vec<QualifiedName>,
+    log_ends: Vec<u64>,
 }
 
 fn name(table: &str) -> QualifiedName {
@@ -84,6 +91,8 @@ impl World {
             histories,
             store: new_store(),
             at: 0,
+            sequence: 0,
+            stale: BTreeSet::new(),
             fuse,
             actions: 0,
             run,
@@ -152,6 +161,7 @@ impl World {
                 assert!(self.run.attached.contains_key(&no) && self.run.topology.gate(no).takes_rows())
             }
             TableAction::DropLeftover(table) => self.run.leftovers.push(table),
+            TableAction::FindLogEnd { ticket } => self.run.log_ends.push(ticket),
             TableAction::CountRefusal => {}
         }
         Ok(())
@@ -161,13 +171,17 @@ impl World {
         if !self.doris.contains_key(table) {
             let history = (mode == TableMode::Append).then(|| self.rng.u64(..));
             self.histories.extend(history.filter(|_| !table.starts_with("ms_new_")).map(|id| (id, source.to_owned())));
-            self.doris.insert(table.to_owned(), DorisTable { rows: Rows::new(), history });
+            self.doris.insert(table.to_owned(), DorisTable { history, ..DorisTable::default() });
         }
     }
 
     fn write(&mut self) {
         let table = TABLES[self.rng.usize(..TABLES.len())];
         let row = self.rng.u8(..6);
+        if self.rng.u8(..6) == 0 && self.source.get_mut(table).is_some_and(|rows| rows.remove(&row)) {
+            self.stale.insert(table);
+            return;
+        }
         let logged = match (self.source.get_mut(table), self.rng.u8(..12)) {
             (None, _) => Logged::Create,
             (Some(rows), kind @ 0..=2) => {
@@ -203,10 +217,12 @@ impl World {
             Logged::Row(row, is_there) => {
                 for (no, destination) in targets {
                     let TargetState { done, may_hold_more, .. } = &self.run.attached[&no];
-                    let rows = &mut self.doris.get_mut(destination.loads_into()).unwrap().rows;
+                    let DorisTable { rows, numbers, .. } = self.doris.get_mut(destination.loads_into()).unwrap();
                     if !done.is_empty() || *may_hold_more {
                         rows.retain(|other| *other != row);
                         rows.extend(is_there.then_some(row));
+                        self.sequence += 1;
+                        numbers.insert(row, self.sequence);
                     }
                 }
             }
@@ -225,6 +241,7 @@ impl World {
                         Ok(TargetPlan {
                             steps,
                             reread,
+                            sweep: None,
                             state: if reread { TargetState::default() } else { self.run.attached[no].clone() },
                         }),
                     )
@@ -251,7 +268,11 @@ impl World {
         else {
             return Ok(());
         };
-        self.doris.get_mut(topology.destination(no).unwrap().loads_into()).unwrap().rows.extend(rows);
+        let target = self.doris.get_mut(topology.destination(no).unwrap().loads_into()).unwrap();
+        target.rows.extend(rows);
+        self.sequence += 1;
+        // A full table scan numbers its rows below all changes.
+        target.numbers.extend(rows.iter().map(|row| (*row, if &*table == "whole" { 0 } else { self.sequence })));
         if &*table == "whole" {
             self.survive()?;
             if is_wild && self.rng.u8(..4) == 0 {
@@ -269,7 +290,7 @@ impl World {
         let source = self.run.topology.source_of(no).unwrap().table.clone();
         let (visible, table) = (destination.name.table.to_string(), destination.loads_into());
         let Some(change) = destination.altering() else {
-            let is_filled = destination.rebuild.is_some() && !self.run.attached[&no].done.is_empty();
+            let is_filled = destination.has_last_step() && !self.run.attached[&no].done.is_empty();
             return match destination.state {
                 DestinationState::Draining => self.apply(TableEvent::Drained(no)),
                 _ if is_filled => self.apply(TableEvent::Filled(no)),
@@ -281,6 +302,18 @@ impl World {
             Step::Drop { .. } if is_wild && self.rng.u8(..4) == 0 => outcome = Outcome::Refused("no".into()),
             Step::Create | Step::Adopt => self.create(table, destination.mode, &source),
             Step::Clear => self.doris.get_mut(table).unwrap().rows.clear(),
+            Step::Sweep if is_wild && self.rng.u8(..8) == 0 => outcome = Outcome::Refused("no".into()),
+            Step::Sweep => {
+                let DorisTable { rows, numbers, .. } = self.doris.get_mut(table).unwrap();
+                for row in rows.extract_if(.., |row| numbers[row] <= destination.sweep.unwrap().up_to) {
+                    let is_to_come = self.log[self.at..].iter().any(|(other, _)| **other == *source);
+                    assert!(
+                        is_to_come || !self.source[&*source].contains(&row),
+                        "{table} misses {row}: {:?}",
+                        self.log
+                    );
+                }
+            }
             Step::Reset => {
                 self.doris.insert(table.to_owned(), DorisTable::default());
             }
@@ -312,6 +345,9 @@ impl World {
         if self.run.topology.source(&name(table)).is_err() {
             return Ok(());
         }
+        if request.sweep {
+            self.stale.remove(table);
+        }
         if request.truncate || request.discard {
             self.histories.retain(|_, source| source != table);
         }
@@ -326,7 +362,14 @@ impl World {
                 self.apply(TableEvent::Failed(no, failure(Cause::Destination)))?;
             }
             (5, _) if is_wild => {
-                let requests = [Request::REFILL, Request::TRUNCATE, Request::recover(false), Request::recover(true)];
+                let requests = [
+                    Request::REFILL,
+                    Request::SWEEP,
+                    Request::SWEEP,
+                    Request::TRUNCATE,
+                    Request::recover(false),
+                    Request::recover(true),
+                ];
                 let (table, request) = (self.rng.choice(TABLES).unwrap(), self.rng.choice(requests).unwrap());
                 self.request(table, request)?;
             }
@@ -339,7 +382,15 @@ impl World {
                 }
             }
             (8..12, _) => self.describe()?,
-            (12..16, _) => self.apply(barrier(self.at))?,
+            (12..16, _) => {
+                let TableEvent::Barrier(barrier) = barrier(self.at) else { unreachable!() };
+                self.apply(TableEvent::Barrier(Barrier { sequence: (0, self.sequence + 1), ..barrier }))?;
+            }
+            (32, _) => {
+                if let Some(ticket) = self.run.log_ends.pop() {
+                    self.apply(TableEvent::LogEnd { ticket, end: position(self.log.len()) })?;
+                }
+            }
             (16, _) => self.apply(TableEvent::Passed(position(self.at)))?,
             (17..32, Some(no)) => self.step(no, is_wild)?,
             _ => self.read_event()?,
@@ -374,6 +425,9 @@ impl World {
                 self.fuse = Some(self.actions + self.rng.usize(1..20));
             }
             self.or_restart(|world| world.turn(true));
+        }
+        for table in self.stale.clone() {
+            self.or_restart(|world| world.request(table, Request::SWEEP));
         }
         self.settle();
         for QuarantinedTarget { target, way_out } in self.run.topology.quarantined() {

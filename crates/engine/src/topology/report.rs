@@ -4,6 +4,7 @@
 use super::Topology;
 use super::names::utc;
 use super::state::{CaptureState, SourceTable};
+use crate::checkpoint::{Altering, Step};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::metrics::Quarantined;
 use crate::reason::StopReason;
@@ -120,6 +121,14 @@ impl Topology {
         hindrance: impl Fn(TargetNo) -> Option<&'h str>,
     ) -> Option<String> {
         self.targets_of(source).find_map(|(no, destination)| {
+            let is_swept = |change: &Altering| change.steps == [Step::Sweep];
+            if destination.sweep.is_some() && destination.altering().is_none_or(is_swept) {
+                let hindrance = hindrance(no).map_or_else(String::new, |why| format!(" ({why})"));
+                return Some(format!(
+                    "stale rows are removed from {} when all rows have been written again{hindrance}",
+                    destination.name
+                ));
+            }
             if let Some(change) = destination.altering() {
                 let hindrance = hindrance(no).map_or_else(String::new, |why| format!(" ({why})"));
                 return Some(format!("its table in Doris is being changed for {:?}{hindrance}", change.statement));

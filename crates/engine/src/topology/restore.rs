@@ -86,6 +86,7 @@ impl Topology {
             notes.emptied();
             self.outdated.insert(no);
         } else {
+            destination.sweep = pending.sweeps.get(&no).copied().filter(|_| visible.is_none());
             if let Some(change) = pending.altering.get(&no) {
                 destination.state = DestinationState::Altering(change.clone());
             }
@@ -127,6 +128,9 @@ impl Topology {
             } else {
                 self.describe(&name);
             }
+        }
+        if self.requests.values().any(|request| request.sweep) {
+            self.actions.push(self.sweep_fence.renew());
         }
         while let Some(no) = self.due_retry(context.now) {
             self.retry(no, context)?;

@@ -3,6 +3,7 @@
 //! | request | targets that get rows | quarantined targets |
 //! |---|---|---|
 //! | `refill` | upsert targets are reloaded in place | rebuilt |
+//! | `sweep` | the same, and then [swept](super::sweep) | rebuilt |
 //! | `recover` | untouched | rebuilt; with `discard`, emptied |
 //! | `truncate` | emptied | emptied |
 //! | none, but a [retry](super::retry) is due | untouched | that one is rebuilt |
@@ -16,6 +17,7 @@ use super::Topology;
 use super::event::{Barrier, Context};
 use super::state::{CaptureState, Destination, SourceTable};
 use crate::checkpoint::{Request, Step, TableWrite, restarted};
+use crate::checkpoint::{Sweep, TableUpdate};
 use crate::config::Drops;
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
@@ -28,6 +30,9 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         self.persist(TableWrite::Requests(requests.clone()));
+        if requests.iter().any(|(_, request)| request.sweep) {
+            self.actions.push(self.sweep_fence.renew());
+        }
         for (name, request) in requests {
             let source = self.source_mut(&name)?;
             if request.truncate {
@@ -83,9 +88,15 @@ impl Topology {
     }
 
     fn next_ready(&self, here: Option<&Position>, may_add: bool) -> Option<(&QualifiedName, &SourceTable)> {
-        self.pending.iter().filter_map(|name| self.sources.get_key_value(name)).find(|(_, source)| {
+        self.pending.iter().filter_map(|name| self.sources.get_key_value(name)).find(|(name, source)| {
+            let request = self.request(name);
             match &source.state {
                 CaptureState::Described(description) => may_add && here.is_some_and(|here| *here >= description.fence),
+                CaptureState::Captured { .. }
+                    if request.sweep && !request.truncate && !self.sweep_fence.is_passed(here) =>
+                {
+                    false
+                }
                 CaptureState::Captured { .. } => !self.targets_of(source).any(|(_, destination)| destination.is_held()),
                 _ => false,
             }
@@ -100,12 +111,12 @@ impl Topology {
             CaptureState::Described(description) => self.add(&name, description.clone(), barrier, context),
             _ if self.request(&name).truncate => self.release_for_resync(&name, context),
             _ if self.differing.contains_key(&name) => self.rebuild_differing(&name, context),
-            _ => self.read_again(&name, context),
+            _ => self.read_again(&name, &barrier, context),
         }
     }
 
     /// Refills, recovers or rescans the targets of a table that stays captured.
-    fn read_again(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
+    fn read_again(&mut self, name: &QualifiedName, barrier: &Barrier, context: &Context<'_>) -> Result<(), RunError> {
         let request = self.requests.remove(name).unwrap_or_default();
         let retried = self.begin_retries(name, context.now)?;
         let source = self.source(name)?;
@@ -116,7 +127,9 @@ impl Topology {
         let served = self.targets_of(source).find(|(_, destination)| !destination.is_quarantined());
         let sibling = served.and_then(|(no, _)| (context.committed)(no).ahead);
         let (mut rescanned, mut refilled, mut recovered) = (Vec::new(), Vec::new(), Vec::new());
+        let mut leftovers = Vec::new();
         for no in source.targets.clone() {
+            let cannot_be_swept = self.cannot_be_swept(no)?;
             let destination = self.destination_mut(no)?;
             let (table, mode) = (destination.name.clone(), destination.mode);
             if destination.is_quarantined() {
@@ -134,7 +147,13 @@ impl Topology {
             } else if core::mem::take(&mut destination.interrupted) {
                 destination.alter(vec![Step::Clear], "an interrupted full table scan");
                 rescanned.push((no, restarted(mode, &(context.committed)(no), true)));
+            } else if request.sweep && mode == TableMode::Upsert && cannot_be_swept {
+                leftovers.extend(self.rebuild(no, (true, "resync --sweep"), context)?);
+                rescanned.push((no, restarted(mode, &(context.committed)(no), true)));
             } else if request.refill && mode == TableMode::Upsert && !whole {
+                if request.sweep {
+                    destination.add_sweep(Sweep::before(barrier.sequence.1, false));
+                }
                 destination.alter(vec![Step::Adopt], "resync");
                 refilled.push((no, restarted(mode, &(context.committed)(no), false)));
             }
@@ -156,7 +175,7 @@ impl Topology {
         tracing::info!(table = %name, "resync started");
         let all = rescanned.iter().chain(&refilled).chain(&recovered);
         let update = self.update(name, all.map(|(no, state)| (*no, Some(state.clone()))))?;
-        self.commit(update);
+        self.commit(TableUpdate { leftovers, ..update });
         self.reconfigure(rescanned, true);
         self.reconfigure(refilled, true);
         self.attach_targets(name, recovered);

@@ -6,6 +6,7 @@ use millstream_binlog::{Position, TableSchema};
 
 use super::Policy;
 use super::event::Description;
+use crate::checkpoint::Sweep;
 use crate::checkpoint::{Altering, Quarantine, Rebuild, Renewal, Step, TableNotes, TargetUpdate};
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::mutants::Broken;
@@ -79,6 +80,8 @@ pub(crate) struct Destination {
     pub(crate) state: DestinationState,
     /// Set while loads go into a new table that will replace it.
     pub(crate) rebuild: Option<Rebuild>,
+    /// Set from the start of a refill until its stale rows are removed.
+    pub(crate) sweep: Option<Sweep>,
     /// Its full table scan broke off: it is emptied and read again at the next barrier. Not stored, since a start sees that the scan
     /// is not complete.
     pub(crate) interrupted: bool,
@@ -91,7 +94,7 @@ pub(crate) enum DestinationState {
     Open,
     /// Statements run in Doris, one at a time. It gets no load until the last one is done.
     Altering(Altering),
-    /// Its rebuild has all rows, and the last loads are being committed. Stored as `Open`.
+    /// Its rebuild, or the refill before a sweep, has all rows, and the last loads are being committed. Stored as `Open`.
     Draining,
     /// It gets no rows until it is resynced or retried.
     Quarantined(Quarantine),
@@ -99,7 +102,15 @@ pub(crate) enum DestinationState {
 
 impl Destination {
     pub(super) const fn new(name: QualifiedName, mode: TableMode) -> Self {
-        Self { name, mode, state: DestinationState::Open, rebuild: None, interrupted: false, retry_due: false }
+        Self {
+            name,
+            mode,
+            state: DestinationState::Open,
+            rebuild: None,
+            sweep: None,
+            interrupted: false,
+            retry_due: false,
+        }
     }
 
     /// The table that loads go into.
@@ -130,7 +141,12 @@ impl Destination {
     }
 
     pub(crate) const fn is_changing(&self) -> bool {
-        self.is_held() || self.rebuild.is_some()
+        self.is_held() || self.has_last_step()
+    }
+
+    /// Whether a swap or a sweep follows when its snapshot is complete.
+    pub(crate) const fn has_last_step(&self) -> bool {
+        self.rebuild.is_some() || self.sweep.is_some()
     }
 
     pub(super) fn is_atomic(&self, policy: &Policy) -> bool {
@@ -151,6 +167,7 @@ impl Destination {
             quarantine: self.quarantine().cloned(),
             altering: self.altering().cloned(),
             rebuild: self.rebuild.clone(),
+            sweep: self.sweep,
             last: None,
         }
     }

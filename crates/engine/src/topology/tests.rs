@@ -137,8 +137,10 @@ impl Bench {
     }
 
     fn changed(steps: Vec<Step>) -> TableEvent {
-        let plans =
-            vec![(UPSERT, Ok(TargetPlan { reread: steps == [Step::Create], steps, state: TargetState::default() }))];
+        let plans = vec![(
+            UPSERT,
+            Ok(TargetPlan { reread: steps == [Step::Create], steps, sweep: None, state: TargetState::default() }),
+        )];
         let (table, notes) = (Box::new(table("t", false)), Box::default());
         TableEvent::Changed { proof: proof(), table, notes, statement: "ALTER".into(), plans }
     }
@@ -173,6 +175,12 @@ impl Bench {
             "rebuilding" => from("creating a rebuild", &|_| TableEvent::StepEnded(UPSERT, Outcome::Done)),
             "draining" => from("rebuilding", &|_| TableEvent::Filled(UPSERT)),
             "swapping" => from("draining", &|_| TableEvent::Drained(UPSERT)),
+            "sweep requested" => from("open", &|_| TableEvent::ResyncRequested(vec![(t(), Request::SWEEP)])),
+            "sweep fenced" => from("sweep requested", &|_| TableEvent::LogEnd { ticket: 1, end: position(10) }),
+            "adopting" => from("sweep fenced", &|_| barrier(10)),
+            "refilling" => from("adopting", &|_| TableEvent::StepEnded(UPSERT, Outcome::Done)),
+            "refilled" => from("refilling", &|_| TableEvent::Filled(UPSERT)),
+            "sweeping" => from("refilled", &|_| TableEvent::Drained(UPSERT)),
             "quarantined" => from("open", &|_| TableEvent::Failed(UPSERT, failure(Cause::Destination))),
             "all quarantined" => from("quarantined", &|_| TableEvent::Failed(HISTORY, failure(Cause::Destination))),
             "released" => from("rebuilding", &|_| Self::replaced(false)),
@@ -186,8 +194,9 @@ impl Bench {
 fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
     const UNCAPTURED: [&str; 8] =
         ["unknown", "describing", "invisible", "refused", "described", "creating", "released", "gone"];
-    const OPEN: [&str; 5] = ["open", "interrupted", "requested", "rebuilding", "draining"];
-    const ALTERED: [&str; 3] = ["altering", "creating a rebuild", "swapping"];
+    const OPEN: [&str; 8] =
+        ["sweep requested", "refilling", "refilled", "open", "interrupted", "requested", "rebuilding", "draining"];
+    const ALTERED: [&str; 4] = ["sweeping", "altering", "creating a rebuild", "swapping"];
     const QUARANTINED: [&str; 2] = ["quarantined", "all quarantined"];
     let served = [&OPEN[..], &ALTERED].concat();
     let captured = [&served[..], &QUARANTINED].concat();
@@ -218,16 +227,21 @@ fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
             (TableEvent::RowsDoNotFit { table: t(), what: "rows".into() }, &all),
             (TableEvent::Failed(UPSERT, failure(Cause::Source)), &captured),
             (requested(Request::REFILL), &known),
+            (requested(Request::SWEEP), &known),
+            (TableEvent::LogEnd { ticket: 1, end: position(9) }, &all),
             (requested(Request::TRUNCATE), &known),
             (requested(Request::recover(false)), &known),
             (requested(Request::recover(true)), &known),
             (TableEvent::Retry(UPSERT), &all),
             (TableEvent::Blocked(UPSERT), &captured),
             (TableEvent::ScanInterrupted(UPSERT), &served),
-            (TableEvent::Filled(UPSERT), &["rebuilding"]),
-            (TableEvent::Drained(UPSERT), &["draining"]),
-            (ended(Outcome::Done), &["altering", "creating a rebuild"]),
-            (ended(Outcome::Fitted { steps: Vec::new(), kept: Vec::new() }), &["altering", "creating a rebuild"]),
+            (TableEvent::Filled(UPSERT), &["rebuilding", "refilling"]),
+            (TableEvent::Drained(UPSERT), &["draining", "refilled"]),
+            (ended(Outcome::Done), &["altering", "creating a rebuild", "sweeping"]),
+            (
+                ended(Outcome::Fitted { steps: Vec::new(), kept: Vec::new() }),
+                &["altering", "creating a rebuild", "sweeping"],
+            ),
             (Bench::swapped(), &["swapping"]),
             (ended(Outcome::WouldLose(vec!["own".into()])), &ALTERED),
             (ended(Outcome::Refused("no".into())), &ALTERED),
@@ -334,4 +348,33 @@ fn discarding_kept_rows_rebuilds_a_quarantined_history_instead_of_emptying_it() 
     let [upsert, history] = [UPSERT, HISTORY].map(|no| bench.topology.destination(no).unwrap());
     assert!(upsert.is_reset() && history.rebuild.is_some());
     assert!(!bench.topology.source(&t()).unwrap().notes.keeps_rows);
+}
+
+#[test]
+fn a_sweep_starts_after_the_stream_has_passed_the_latest_request() {
+    let mut bench = Bench::in_state("sweep fenced");
+    let starts_at = |bench: &Bench, at| bench.topology.wants_barrier(Some(&position(at)), true);
+    assert!(starts_at(&bench, 10) && !starts_at(&bench, 9));
+    bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::SWEEP)]));
+    bench.apply(TableEvent::LogEnd { ticket: 1, end: position(10) });
+    assert!(!starts_at(&bench, 20));
+    bench.apply(TableEvent::LogEnd { ticket: 2, end: position(20) });
+    assert!(starts_at(&bench, 20) && !starts_at(&bench, 19));
+}
+
+#[test]
+fn rows_that_a_target_begins_to_keep_during_the_refill_are_not_swept() {
+    for reshaped in [false, true] {
+        let mut bench = Bench::in_state("refilling");
+        let TableEvent::Changed { proof, table, statement, mut plans, .. } = Bench::changed(Vec::new()) else {
+            unreachable!()
+        };
+        plans[0].1.as_mut().unwrap().sweep = reshaped.then_some(crate::checkpoint::Sweep::before(9, true));
+        let notes = Box::new(TableNotes { keeps_rows: true, ..TableNotes::default() });
+        bench.apply(TableEvent::Changed { proof, table, notes, statement, plans });
+        bench.apply(TableEvent::Filled(UPSERT));
+        bench.apply(TableEvent::Drained(UPSERT));
+        let destination = bench.topology.destination(UPSERT).unwrap();
+        assert_eq!((destination.is_changing(), destination.is_quarantined()), (false, reshaped));
+    }
 }

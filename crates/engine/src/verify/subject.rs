@@ -14,6 +14,7 @@ use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::{OpenLoad, Writer};
 use crate::topology::CaptureState;
+use crate::topology::Destination;
 use crate::verify::link::{Halt, Setup, Stream};
 use crate::verify::report::{Outcome, Stage, TargetReport};
 
@@ -22,7 +23,8 @@ const NOT_FOLLOWED: &str = "it is not replicated; run `millstream status` for th
 const QUARANTINED: &str = "it is quarantined; run `millstream status` for the reason and the fix";
 
 pub(super) fn is_being_read(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
-    !dispatcher.merge().is_live(target.group) || target.table != target.visible
+    !dispatcher.merge().is_live(target.group)
+        || dispatcher.topology().destination(target.no).is_ok_and(Destination::has_last_step)
 }
 
 /// Why a target cannot be verified now.

@@ -15,6 +15,7 @@ mod reasons;
 mod recovery;
 mod source;
 mod statements;
+mod sweep;
 mod tables;
 mod tools;
 mod values;

@@ -4,6 +4,7 @@ use tokio::time::Instant;
 
 use crate::checkpoint::Backend;
 use crate::control::protocol::{Reply, Request, Resync, Speed, Status, TableState, TableStatus};
+use crate::control::resync::Options;
 use crate::control::resync::{self, Asking};
 use crate::control::{Asked, left_out, uncaptured};
 use crate::error::RunError;
@@ -23,9 +24,9 @@ impl<B: Backend> Driver<'_, B> {
                 }
                 return Ok(());
             }
-            Asked::Recover(resync, reply) => {
+            Asked::Resync(resync, options, reply) => {
                 if !reply.is_closed() {
-                    reply.send(self.request_resync(&resync, true)?).ok();
+                    reply.send(self.request_resync(&resync, options)?).ok();
                 }
                 return Ok(());
             }
@@ -41,7 +42,9 @@ impl<B: Backend> Driver<'_, B> {
         let answer = match request {
             Request::Status => Reply::Status(Box::new(self.status())),
             Request::Set(speed) => self.set_speed(speed),
-            Request::Resync(resync) => self.request_resync(&resync, false)?.map_or_else(Reply::Error, Reply::Done),
+            Request::Resync(resync) => {
+                self.request_resync(&resync, Options::default())?.map_or_else(Reply::Error, Reply::Done)
+            }
         };
         // Whoever asked may be gone by now.
         reply.send(answer).ok();
@@ -71,11 +74,11 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     /// Stores the request; it is carried out at the next barrier.
-    fn request_resync(&mut self, resync: &Resync, only_quarantined: bool) -> Result<Result<String, String>, RunError> {
+    fn request_resync(&mut self, resync: &Resync, options: Options) -> Result<Result<String, String>, RunError> {
         if self.ending {
             return Ok(Err("millstream is stopping; try again after it has stopped".to_owned()));
         }
-        let asked = Asking { resync, only_quarantined, running: true };
+        let asked = Asking { resync, options, running: true };
         let known = resync::known(self.dispatcher.topology(), &[]);
         let is_doris = matches!(self.preparer.config.sink, crate::config::Sink::Doris(_));
         let (requests, answer) = match asked.accept(is_doris, &known, self.preparer.case) {
@@ -104,11 +107,13 @@ impl<B: Backend> Driver<'_, B> {
             *count = count.saturating_add(1);
         }
         let is_rebuilt = topology.targets_of(source).any(|(_, destination)| destination.rebuild.is_some());
+        let is_swept = topology.targets_of(source).any(|(_, destination)| destination.sweep.is_some());
         let state = match (
             groups().all(|g| merge.is_live(g.id)) && !is_rebuilt,
             groups().any(|g| merge.keeps_emitting(g.id)),
         ) {
             _ if topology.request(name).is_any() => TableState::Requested,
+            _ if is_swept => TableState::Resync,
             (true, _) => TableState::Live,
             (false, true) => TableState::Resync,
             (false, false) => TableState::Snapshot,

@@ -1,6 +1,8 @@
 //! Checks the features of merge-on-write tables that keep an upsert target equal to its source.
 
+use millstream_binlog::ColumnType;
 use millstream_binlog::ColumnValue::{Int, Null};
+use millstream_doris_sink::client::StaleRows;
 use millstream_doris_sink::{Mode, Op};
 
 use crate::selftest::check::Check;
@@ -32,6 +34,12 @@ pub(super) const CHECKS: &[Check] = &[
         "a partial update of a missing key is rejected",
         "rows with made-up NULLs can appear, unless the source has binlog_row_image = FULL",
         |cx| Box::pin(missing_key(cx)),
+    ),
+    Check::new(
+        "upsert.sweep",
+        "INSERT … SELECT removes the rows below a sequence number, and no others",
+        "resync --sweep and a changed filter quarantine the target, or leave stale rows",
+        |cx| Box::pin(sweep(cx)),
     ),
 ];
 
@@ -84,4 +92,21 @@ async fn missing_key(cx: &Context<'_>) -> Verdict {
     let missing = table.load(&[Change::simple(Op::Update, 3, 2, "c")]).await;
     expect_rejection(missing, "Doris accepted a partial update of a key that is not in the table")?;
     table.expect("the rows after the rejected update", &["1|b|7"]).await
+}
+
+async fn sweep(cx: &Context<'_>) -> Verdict {
+    let table =
+        Table::with(cx, Mode::Upsert, &[column("v", SHORT_TEXT), column("at", ColumnType::DateTime { fsp: 0 })])
+            .await?;
+    let row = |seq, id| Change::new(Op::Read, seq, [Int(id), text("a"), Null]);
+    let place = (cx.database, table.name());
+    table.load(&[1, 2, 3, 4].map(|id| row(id, id))).await?;
+    cx.client.sweep(place, 1, StaleRows::Mark { column: "at", value: "2026-01-02 03:04:05" }).await?;
+    cx.client.sweep(place, 2, StaleRows::DeleteUnmarked("at")).await?;
+    let rows = ["1|a|2026-01-02 03:04:05", "3|a|NULL", "4|a|NULL"];
+    table.expect("the rows after a sweep that skips marked rows", &rows).await?;
+    cx.client.sweep(place, 3, StaleRows::Delete).await?;
+    table.expect("the rows after a sweep", &["4|a|NULL"]).await?;
+    table.load(&[row(5, 1)]).await?;
+    table.expect("the rows after a swept key was loaded again", &["1|a|NULL", "4|a|NULL"]).await
 }

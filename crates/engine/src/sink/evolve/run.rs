@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_doris_sink::client::StaleRows;
 use millstream_doris_sink::client::{Carried, DorisClient, Right};
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model, Source, TargetColumn};
 use millstream_doris_sink::txn::TxnStatus;
@@ -73,7 +74,7 @@ impl Work {
     async fn run(&self) -> Result<Option<Outcome>, SinkError> {
         let (client, database, table) = (&self.client, self.plan.database.as_str(), self.plan.table.as_str());
         let Some(step) = self.change.steps.get(self.change.next) else { return Ok(Some(Outcome::Done)) };
-        if let (Step::Replace | Step::Reset | Step::Clear, Some(label)) = (step, self.last)
+        if let (Step::Replace | Step::Reset | Step::Clear | Step::Sweep, Some(label)) = (step, self.last)
             && client.label_status(database, label).await? == TxnStatus::Committed
         {
             return Ok(None);
@@ -92,6 +93,7 @@ impl Work {
             (Step::Reset, _) => self.reset().await.map(|()| Outcome::Done)?,
             (Step::Clear, _) => self.clear().await.map(|()| Outcome::Done)?,
             (Step::Adopt, _) => self.adopt().await?,
+            (Step::Sweep, _) => self.sweep().await.map(|()| Outcome::Done)?,
             _ => Outcome::Refused(format!("the state contains a schema change step that cannot be executed: {step:?}")),
         }))
     }
@@ -232,6 +234,13 @@ impl Work {
             table = %self.destination.name,
             "emptied the table, except for the history of the earlier table with the same name"
         );
+        Ok(())
+    }
+
+    async fn sweep(&self) -> Result<(), SinkError> {
+        let Some(sweep) = self.destination.sweep else { return Ok(()) };
+        let rows = self.client.sweep((&self.plan.database, &self.plan.table), sweep.up_to, StaleRows::Delete).await?;
+        tracing::info!(table = %self.destination.name, rows, "sweep done: the stale rows are removed");
         Ok(())
     }
 

@@ -13,6 +13,7 @@ pub(super) type Event = fn(&mut Run<'_>, &mut Rng);
 
 pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("resync", 3, resync),
+    kind("sweep", 3, sweep),
     kind("follow_advice", 3, |run, _| run.start("status --json")),
     kind("verify", 4, verify),
     kind("verify_continuously", 1, |run, _| run.start("verify --continuous --every 2s")),
@@ -36,6 +37,11 @@ fn resync(run: &mut Run<'_>, rng: &mut Rng) {
     let (table, has_history) = run.victims[rng.usize(..run.victims.len())].clone();
     let truncate = if rng.bool() || has_history { "--truncate" } else { "" };
     run.start(&format!("resync {truncate} {table}"));
+}
+
+fn sweep(run: &mut Run<'_>, rng: &mut Rng) {
+    let (table, _) = run.victims[rng.usize(..run.victims.len())].clone();
+    run.start(&format!("resync --sweep {table}"));
 }
 
 fn verify(run: &mut Run<'_>, rng: &mut Rng) {

@@ -14,6 +14,7 @@ use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::key::Collations;
 use crate::pipeline::add_table::PrepareError;
+use crate::pipeline::add_table::TablePreparer;
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::queue::Steps;
 use crate::sink::evolve::run::{StepResult, passes};
@@ -27,7 +28,7 @@ const CONCURRENT_DESCRIPTIONS: usize = 2;
 pub(crate) enum Finished {
     Described(Box<Answer>),
     Step(TargetNo, StepResult),
-    Dropped(QualifiedName),
+    Event(Box<TableEvent>),
 }
 
 pub(crate) struct Answer {
@@ -44,7 +45,8 @@ pub(crate) struct Background {
     /// Tables whose next description waits a moment, as the last one came to nothing.
     postponed: BTreeMap<QualifiedName, Instant>,
     describing: JoinSet<Finished>,
-    dropping: JoinSet<Finished>,
+    /// Tasks that end with an event for the topology.
+    others: JoinSet<Finished>,
     pub(crate) steps: Steps,
     /// Something may be ready to begin.
     pub(crate) is_due: bool,
@@ -67,7 +69,7 @@ impl Background {
             biased;
             (target, result) = self.steps.next() => Finished::Step(target, result),
             finished = next_of(&mut self.describing) => finished,
-            finished = next_of(&mut self.dropping) => finished,
+            finished = next_of(&mut self.others) => finished,
         }
     }
 
@@ -84,7 +86,7 @@ impl Background {
     }
 
     pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, table: QualifiedName) {
-        self.dropping.spawn(async move {
+        self.others.spawn(async move {
             while let Some(client) = &client
                 && let Err(e) = client.drop_table(&table.database, &table.table).await
             {
@@ -98,7 +100,19 @@ impl Background {
                 }
                 tokio::time::sleep(PAUSE).await;
             }
-            Finished::Dropped(table)
+            Finished::Event(Box::new(TableEvent::LeftoverDropped(table)))
+        });
+    }
+
+    pub(super) fn find_log_end(&mut self, preparer: Arc<TablePreparer>, ticket: u64) {
+        self.others.spawn(async move {
+            loop {
+                match preparer.log_end().await {
+                    Ok(end) => return Finished::Event(Box::new(TableEvent::LogEnd { ticket, end })),
+                    Err(reason) => tracing::warn!(?reason, "cannot read the binlog position for a resync; retrying"),
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
         });
     }
 }
@@ -132,7 +146,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         match finished {
             Finished::Described(answer) => self.described(*answer),
             Finished::Step(no, result) => self.step_ended(no, result),
-            Finished::Dropped(table) => self.apply(TableEvent::LeftoverDropped(table)),
+            Finished::Event(event) => self.apply(*event),
         }
     }
 

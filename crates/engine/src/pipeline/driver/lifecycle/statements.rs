@@ -134,6 +134,7 @@ impl<B: Backend> Lifecycle<'_, B> {
                 state: plan.state(target.mode, now),
                 reread: plan.read != Read::No,
                 steps: plan.steps,
+                sweep: None,
             };
             placed.push((no, plan.map(place)));
         }

@@ -48,9 +48,9 @@ impl<B: Backend> Lifecycle<'_, B> {
         })
     }
 
-    /// Takes rebuilds that have all of their rows towards the swap.
+    /// Takes rebuilds and refills that have all of their rows towards the swap or the sweep.
     pub(crate) fn finish_rebuilds(&mut self, settled: Option<AllCommitted>) -> Result<(), RunError> {
-        let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.rebuild.is_some());
+        let rebuilt = self.dispatcher.topology().changing().filter(|(_, destination)| destination.has_last_step());
         for no in rebuilt.map(|(no, _)| no).collect::<Vec<_>>() {
             let Some(target) = self.dispatcher.numbered(no) else { continue };
             let is_filled =

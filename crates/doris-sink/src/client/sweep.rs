@@ -1,0 +1,115 @@
+//! The sweep: removes the rows of an upsert table whose sequence numbers show that a new snapshot did not write them.
+//!
+//! It inserts delete markers that carry a sequence number, so a statement that Doris repeats or runs late loses against
+//! every newer row. `DELETE` would not do: Doris runs it without the sequence column, and it wins against any row.
+
+use core::time::Duration;
+
+use super::DorisClient;
+use super::catalog::name;
+use super::sql::literal;
+use crate::classify::{FatalCause, StatementRefusal, classify_statement};
+use crate::error::{Kind, SinkError};
+use crate::table::{DELETE_SIGN, FoundTable, SEQUENCE_COL, quote_name};
+
+/// The most rows that one statement removes.
+const ROWS_PER_STATEMENT: u64 = 1_000_000;
+/// The timeout of each statement. It may have to scan the whole table.
+const TIMEOUT: Duration = Duration::from_secs(1800);
+
+/// What a sweep does with a stale row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StaleRows<'a> {
+    /// Deletes it.
+    Delete,
+    /// Deletes it if this column is NULL.
+    DeleteUnmarked(&'a str),
+    /// Keeps it, and sets `column` to `value` if it is NULL.
+    Mark {
+        /// The column that holds the time of the deletion.
+        column: &'a str,
+        /// The time, as Doris reads a DATETIME.
+        value: &'a str,
+    },
+}
+
+/// The statements that count the stale rows of a table, and that remove some of them.
+fn statements(table: &str, found: &FoundTable, up_to: i64, stale: StaleRows<'_>) -> [String; 2] {
+    let sequence = quote_name(SEQUENCE_COL);
+    let mut rows = format!("FROM {table} WHERE {sequence} <= {up_to}");
+    if let StaleRows::DeleteUnmarked(column) | StaleRows::Mark { column, .. } = stale {
+        rows.push_str(&format!(" AND {} IS NULL", quote_name(column)));
+    }
+    let copied = found.table.columns.iter().filter(|c| match stale {
+        StaleRows::Mark { column, .. } => !c.name.eq_ignore_ascii_case(column),
+        // Doris checks NOT NULL for a delete marker too.
+        _ => c.key || !c.nullable && !found.filled.contains(&c.name),
+    });
+    let copied = copied.map(|column| quote_name(&column.name)).collect::<Vec<_>>().join(", ");
+    let (column, value) = match stale {
+        StaleRows::Mark { column, value } => (quote_name(column), literal(value)),
+        _ => (quote_name(DELETE_SIGN), "1".to_owned()),
+    };
+    [
+        format!("SELECT COUNT(*) {rows}"),
+        format!(
+            "INSERT INTO {table} ({copied}, {column}, {sequence}) SELECT {copied}, {value}, {up_to} {rows} LIMIT \
+             {ROWS_PER_STATEMENT}"
+        ),
+    ]
+}
+
+impl DorisClient {
+    /// Removes the rows of an upsert table whose sequence numbers are at most `up_to`, and returns how many there were.
+    /// Every load with such numbers must be visible. The call is safe to repeat, and never affects a newer row.
+    ///
+    /// # Errors
+    /// Returns an `is_retryable` error if the SQL port is unreachable or the removal is not visible yet, and a permanent
+    /// error if the table does not exist or Doris rejects a statement.
+    pub async fn sweep(
+        &self,
+        (database, table): (&str, &str),
+        up_to: i64,
+        stale: StaleRows<'_>,
+    ) -> Result<u64, SinkError> {
+        let what = format!("removing stale rows from {database}.{table}");
+        let Some(found) = self.find_table(database, table).await? else {
+            let text = "the table does not exist".to_owned();
+            return Err(SinkError::new(Kind::Refused { what, cause: FatalCause::UnknownTable, text }));
+        };
+        let [count, insert] = statements(&name(database, table), &found, up_to, stale);
+        let failed = |error| self.sql.refused(&count, &what, error);
+        let mut session = self.sql.session(&what, TIMEOUT).await?;
+        let seconds = TIMEOUT.as_secs();
+        // Any of these may have another global value.
+        let settings = format!(
+            "SET enable_insert_strict = true, enable_unique_key_partial_update = false, show_hidden_columns = false, \
+             insert_timeout = {seconds}, query_timeout = {seconds}"
+        );
+        session.execute(&settings).await.map_err(failed)?;
+        let (mut first, mut before) = (None, None);
+        loop {
+            // A follower FE may not know of the latest loads yet.
+            session.execute("SYNC").await.map_err(failed)?;
+            let left = Self::row_count(&what, &session.query_all(&count).await.map_err(failed)?)?;
+            let total = *first.get_or_insert(left);
+            if left == 0 {
+                session.close().await;
+                return Ok(total);
+            }
+            if before.replace(left).is_some_and(|before| left >= before) {
+                let text = format!("{left} of them are still visible");
+                return Err(SinkError::new(Kind::GaveUp { what, text }));
+            }
+            self.fence_holds().await?;
+            if let Err(error) = session.execute(&insert).await
+                && !error
+                    .server_error()
+                    .is_some_and(|e| matches!(classify_statement(&e.message), StatementRefusal::VisibleLater))
+            {
+                return Err(self.statement_failed(what, error));
+            }
+        }
+    }
+}

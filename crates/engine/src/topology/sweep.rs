@@ -1,0 +1,95 @@
+//! Transitions for the sweep, which removes an upsert target's stale rows while the table stays complete for readers.
+//!
+//! A refill writes every row of the source with a new sequence number. Once that is committed, each row that still has
+//! a number from before the refill is stale.
+//!
+//! | Rule | Without it |
+//! |---|---|
+//! | The sweep is stored by the write that starts the refill, and removed after its step | a crash leaves stale rows |
+//! | It waits until the refill is complete and committed | rows are missing meanwhile |
+//! | `resync --sweep` starts after the stream has passed the request | an older change gives a stale row a new number |
+//! | A full table scan rebuilds the target instead | its rows, which are numbered below all changes, are removed |
+//! | A target that keeps rows on purpose is not swept | they are lost |
+
+use millstream_binlog::Position;
+
+use super::{CaptureState, Context, Destination, DestinationState, TableAction, TargetPlan, Topology};
+use crate::checkpoint::{Step, Sweep};
+use crate::delivery::{TargetNo, TargetState};
+use crate::error::RunError;
+
+const STATEMENT: &str = "the removal of its stale rows";
+
+/// Where the binlog ended after the latest request for a sweep. Not stored, since a start asks again.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Fence {
+    ticket: u64,
+    end: Option<Position>,
+}
+
+impl Fence {
+    pub(super) fn renew(&mut self) -> TableAction {
+        *self = Self { ticket: self.ticket.wrapping_add(1), end: None };
+        TableAction::FindLogEnd { ticket: self.ticket }
+    }
+
+    pub(super) fn found(&mut self, ticket: u64, end: Position) {
+        if ticket == self.ticket {
+            self.end = Some(end);
+        }
+    }
+
+    pub(super) fn is_passed(&self, here: Option<&Position>) -> bool {
+        self.end.as_ref().zip(here).is_some_and(|(end, here)| here >= end)
+    }
+}
+
+impl Destination {
+    /// A refill begins. Its sweep includes that of an earlier refill.
+    pub(super) fn add_sweep(&mut self, sweep: Sweep) {
+        let reshaped = sweep.reshaped || self.sweep.is_some_and(|earlier| earlier.reshaped);
+        self.sweep = Some(Sweep { reshaped, ..sweep });
+    }
+}
+
+impl Topology {
+    /// Whether a target needs a new rebuild where a refill and a sweep are wanted. The table of a rebuild that is under way
+    /// has no readers, so starting again is simpler than sweeping it.
+    pub(super) fn cannot_be_swept(&self, no: TargetNo) -> Result<bool, RunError> {
+        let source = self.source(self.source_of(no)?)?;
+        let is_scanned = matches!(source.state, CaptureState::Captured { whole: true, .. });
+        Ok(is_scanned && !source.notes.keeps_rows || self.destination(no)?.rebuild.is_some())
+    }
+
+    /// The plan for a schema change, or a rebuild if the target has a sweep to come that cannot work.
+    pub(super) fn sweep_or_rebuild(&self, no: TargetNo, plan: TargetPlan) -> Result<TargetPlan, RunError> {
+        if plan.sweep.or(self.destination(no)?.sweep).is_none() || !self.cannot_be_swept(no)? {
+            return Ok(plan);
+        }
+        let state = TargetState { ahead: plan.state.ahead, ..TargetState::default() };
+        Ok(TargetPlan { steps: vec![Step::Create], reread: true, sweep: None, state })
+    }
+
+    /// The refill is committed.
+    pub(super) fn begin_sweep(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
+        let name = self.source_of(no)?.clone();
+        if !self.source(&name)?.notes.keeps_rows {
+            self.destination_mut(no)?.alter(vec![Step::Sweep], STATEMENT);
+            return self.advance(no, true);
+        }
+        let why = "they cannot be told from the rows that it keeps on purpose";
+        let destination = self.destination(no)?;
+        if destination.sweep.is_some_and(|sweep| sweep.reshaped) {
+            self.wait_for_resync(no, (STATEMENT, why), context)?;
+            return self.recover_if_unserved(&name, context);
+        }
+        tracing::warn!(table = %destination.name, "stale rows stay in this target, because {why}");
+        self.end_sweep(no)
+    }
+
+    pub(super) fn end_sweep(&mut self, no: TargetNo) -> Result<(), RunError> {
+        let destination = self.destination_mut(no)?;
+        (destination.state, destination.sweep) = (DestinationState::Open, None);
+        self.advance(no, true)
+    }
+}

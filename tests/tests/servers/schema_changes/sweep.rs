@@ -1,0 +1,77 @@
+//! `resync --sweep`.
+
+use millstream_tests::doris::{Fault, Knob};
+use millstream_tests::rig::PATIENCE;
+
+use super::bed::{Bed, assert_says, beds, plain, wait_until};
+
+const ROWS: &str = "INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 3 UNION ALL SELECT i + 1 FROM n WHERE i < 400) \
+                    SELECT i, i, i FROM n";
+
+fn unlogged(bed: &Bed<'_>, statements: &str) {
+    bed.sql(&format!("SET sql_log_bin = 0; {statements}; SET sql_log_bin = 1"));
+}
+
+#[test]
+fn stale_rows_are_removed_under_writes_and_kills_and_no_other_row_is_ever_missing() {
+    for mut bed in beds("sweep_kills", &format!("{} {ROWS}", plain(&["t"]))) {
+        bed.rig.run_well();
+        let history = bed.rig.row_count(&bed.log, "t");
+        // This change is still to be read when the resync is requested, and must not save its row.
+        bed.sql("UPDATE t SET v = 0 WHERE id = 399");
+        unlogged(&bed, "DELETE FROM t WHERE id > 300; UPDATE t SET v = -1 WHERE id = 7");
+        assert_says(&bed.command(&["resync", "--sweep", "sweep_kills.t"]), &["stay complete"]);
+        bed.rig.snapshot = "chunk_rows = 25\nrows_per_second = 200\nworkers = 1".to_owned();
+        let count = |condition: &str| -> u64 {
+            let sql = format!("SELECT COUNT(*) FROM {}.t WHERE {condition}", bed.up);
+            bed.rig.sql(&sql).unwrap().1[0][0].as_deref().unwrap().parse().unwrap()
+        };
+        let first = bed.rig.sql(&format!("SELECT MAX(__DORIS_SEQUENCE_COL__) FROM {}.t", bed.up)).unwrap().1;
+        let rewritten = format!("__DORIS_SEQUENCE_COL__ > {}", first[0][0].as_deref().unwrap());
+        for (round, rows) in [(1, 50), (2, 150), (3, 300)] {
+            let mut engine = bed.start();
+            bed.sql(&format!("UPDATE t SET w = {round} WHERE id IN (1, 299); INSERT INTO t VALUES (-{round}, 0, 0)"));
+            wait_until(&mut engine, "progress", || {
+                assert_eq!(count("id >= 1 AND id <= 300"), 300);
+                count(&rewritten) >= rows
+            });
+            engine.kill9().unwrap();
+            engine.finish(PATIENCE);
+        }
+        bed.ends_equal(&["t"]);
+        assert_eq!(bed.rig.row_count(&bed.log, "t"), history + 10, "the history has each change, and no new snapshot");
+    }
+}
+
+#[test]
+fn a_running_pipeline_retries_the_sweep_and_rebuilds_a_table_that_needs_a_full_scan() {
+    let scanned =
+        "CREATE TABLE s (id VARCHAR(40), v INT, PRIMARY KEY (id(5))); INSERT INTO s VALUES ('a', 1), ('b', 2)";
+    for bed in beds("sweep_running", &format!("{} {scanned}", plain(&["t"]))) {
+        bed.sql("GRANT LOCK TABLES ON sweep_running.* TO repl@'%'");
+        bed.rig.run_well();
+        let mut engine = bed.start();
+        unlogged(&bed, "DELETE FROM t WHERE id = 1; DELETE FROM s WHERE id = 'a'");
+        bed.rig.sim().set(Knob::always(Fault::IgnoreStatement { containing: "INSERT INTO".to_owned() }));
+        bed.command(&["resync", "--sweep", "--all"]);
+        wait_until(&mut engine, "retry", || bed.status().contains("still visible"));
+        assert_says(&bed.status(), &["resync", "stale rows are removed"]);
+        bed.sql("INSERT INTO t VALUES (1, 11, 111); DELETE FROM t WHERE id = 2");
+        bed.rig.sim().clear_knobs();
+        bed.stop_when_equal(engine, &["t", "s"]);
+    }
+}
+
+#[test]
+fn a_target_with_kept_rows_is_not_swept() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (2), \
+                  PARTITION b VALUES LESS THAN MAXVALUE); INSERT INTO t VALUES (1), (2)";
+    for bed in beds("sweep_kept", tables) {
+        bed.rig.run_well();
+        bed.sql("ALTER TABLE t DROP PARTITION a");
+        bed.rig.run_well();
+        let output = bed.rig.home.finish(Some(&bed.rig.config()), &["resync", "--sweep", "sweep_kept.t"], PATIENCE);
+        assert!(!output.exit.success());
+        assert_says(&output.stderr, &["sweep_kept.t", "--sweep would remove them"]);
+    }
+}
