@@ -52,7 +52,7 @@ pub use client::{ClientOptions, DorisClient, Load, LoadStyle, Loaded};
 pub use cluster::Cluster;
 pub use encode::{
     Binary, Conversion, EncodeError, EncodeOptions, Extent, Format, ImageEncoder, InvalidDate, KeySpan, Op, RowEncoder,
-    RowMeta, ValueRules,
+    RowMeta, UnknownZone, ValueRules, Zone,
 };
 pub use error::{Domain, SinkError};
 pub use jsonl::EventEncoder;

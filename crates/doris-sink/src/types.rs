@@ -52,6 +52,10 @@ pub enum DorisType {
     VarChar(u32),
     /// STRING.
     String,
+    /// JSON.
+    Json,
+    /// VARIANT.
+    Variant,
 }
 
 impl fmt::Display for DorisType {
@@ -72,6 +76,8 @@ impl fmt::Display for DorisType {
             Self::Char(n) => write!(f, "CHAR({n})"),
             Self::VarChar(n) => write!(f, "VARCHAR({n})"),
             Self::String => f.write_str("STRING"),
+            Self::Json => f.write_str("JSON"),
+            Self::Variant => f.write_str("VARIANT"),
         }
     }
 }
@@ -181,6 +187,9 @@ fn parse_described(described: &str) -> Option<DorisType> {
         "char" | "character" => DorisType::Char(arg()?),
         "varchar" => arg().map_or(DorisType::String, DorisType::VarChar),
         "string" | "text" => DorisType::String,
+        "json" | "jsonb" => DorisType::Json,
+        // Doris 4 may print its properties.
+        _ if name.split('<').next() == Some("variant") => DorisType::Variant,
         _ => return None,
     })
 }

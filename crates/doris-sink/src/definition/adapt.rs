@@ -75,6 +75,7 @@ fn default_fits(default: &DefaultValue, was: Option<DorisType>, now: DorisType) 
                 && fraction.len() <= usize::from(scale)
         }
         D::Date | D::DateTime { .. } => was.is_some_and(is_temporal),
+        D::Json | D::Variant => false,
         D::Char(bytes) | D::VarChar(bytes) => u32::try_from(text.len()).is_ok_and(|length| length <= bytes),
         D::String => true,
     }

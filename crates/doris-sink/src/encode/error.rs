@@ -15,6 +15,10 @@ pub(crate) enum Fault {
     BadText,
     /// Bytes that are to be stored as text, and are not UTF-8.
     NotUtf8,
+    /// A number that the column's type from `types` cannot hold. It holds 0 to `max`.
+    OutOfRange { max: u64 },
+    /// A document that Doris' JSON and VARIANT cannot hold.
+    JsonLimit,
     /// The character set cannot be decoded.
     UnknownCharset,
     /// Longer than the target column, in bytes.
@@ -45,6 +49,15 @@ impl fmt::Display for Fault {
             Self::NotUtf8 => f.write_str(
                 "the value is not valid UTF-8, but the column is replicated with binary = \"text\"; correct the \
                  value, or set binary = \"hex\" for this column",
+            ),
+            Self::OutOfRange { max } => write!(
+                f,
+                "the value is outside 0 to {max}, the range of the Doris type that \"types\" selects; correct the \
+                 value, or remove the entry from \"types\""
+            ),
+            Self::JsonLimit => f.write_str(
+                "the document has a member name of more than 255 bytes or more than 100 levels, which Doris' JSON \
+                 and VARIANT cannot store; correct the value, or remove json from \"types\"",
             ),
             Self::UnknownCharset => f.write_str("the column's character set is not supported"),
             Self::TooLong { len, limit } => write!(

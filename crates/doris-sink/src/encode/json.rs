@@ -9,9 +9,11 @@ use millstream_binlog::{ColumnValue, TableSchema};
 use super::auto::{ABSENT, ToJson, put_placeholders};
 use super::csv;
 use super::label::Label;
-use super::temporal::push_utc;
+use super::temporal::push_valid_datetime;
 use super::value::{push_null, push_text};
-use super::{EncodeError, EncodeOptions, Fault, Format, Op, Quoting, RowMeta, ValuePlan, ValueRules, push_json_string};
+use super::{
+    EncodeError, EncodeOptions, Fault, Format, Op, Quoting, RowMeta, ValuePlan, ValueRules, Zone, push_json_string,
+};
 use crate::table::{Meta, Mode, Source, TargetTable, quote_name};
 use crate::verify::is_hashed;
 
@@ -576,7 +578,7 @@ impl RowPlan {
         out.push(b'{');
         for (i, (which, label)) in self.change_labels.iter().enumerate() {
             label.push_behind(out, i > 0);
-            write_meta(out, *which, meta);
+            write_meta(out, *which, meta, &self.rules.zone);
         }
         out.extend_from_slice(origin);
     }
@@ -729,13 +731,13 @@ impl Origin {
                 if plan.csv {
                     self.text.push(csv::COLUMN);
                     let at = self.text.len();
-                    if write_meta_csv(&mut self.text, *which, meta).is_err() {
+                    if write_meta_csv(&mut self.text, *which, meta, &plan.rules.zone).is_err() {
                         put_placeholders(self.text.get_mut(at..).unwrap_or_default());
                         self.placeholders = true;
                     }
                 } else {
                     label.push(&mut self.text);
-                    write_meta(&mut self.text, *which, meta);
+                    write_meta(&mut self.text, *which, meta, &plan.rules.zone);
                 }
             }
             meta.file.clone_into(&mut self.file);
@@ -753,25 +755,26 @@ impl Origin {
 }
 
 /// `false`, and nothing is written, if it is not known.
-fn push_commit_time(out: &mut Vec<u8>, meta: &RowMeta<'_>) -> bool {
+fn push_commit_time(out: &mut Vec<u8>, meta: &RowMeta<'_>, zone: &Zone) -> bool {
     meta.ts_micros.is_some_and(|micros| {
-        push_utc(out, micros / 1_000_000, u32::try_from(micros % 1_000_000).unwrap_or_default(), 6)
+        let local = zone.at((micros / 1_000_000).cast_signed(), u32::try_from(micros % 1_000_000).unwrap_or_default());
+        local.is_some_and(|local| push_valid_datetime(out, &local, 6))
     })
 }
 
 /// One of the fields that [`Origin`] has.
-pub(super) fn write_meta_csv(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) -> Result<(), Fault> {
+pub(super) fn write_meta_csv(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>, zone: &Zone) -> Result<(), Fault> {
     match (which, meta.gtid) {
         (Meta::File, _) => return push_text::<true>(out, meta.file.as_bytes()),
         (Meta::Gtid, Some(gtid)) => return push_text::<true>(out, gtid.as_bytes()),
-        (Meta::Ts, _) if push_commit_time(out, meta) => {}
+        (Meta::Ts, _) if push_commit_time(out, meta, zone) => {}
         (Meta::Gtid | Meta::Ts, _) => push_null::<true>(out),
-        _ => write_meta(out, which, meta),
+        _ => write_meta(out, which, meta, zone),
     }
     Ok(())
 }
 
-fn write_meta(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) {
+fn write_meta(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>, zone: &Zone) {
     match which {
         Meta::Seq => push_signed(out, meta.seq),
         Meta::Op => push_json_string(out, meta.op.letter().encode_utf8(&mut [0; 4])),
@@ -786,7 +789,7 @@ fn write_meta(out: &mut Vec<u8>, which: Meta, meta: &RowMeta<'_>) {
         Meta::Ts => {
             let start = out.len();
             out.push(b'"');
-            if push_commit_time(out, meta) {
+            if push_commit_time(out, meta, zone) {
                 out.push(b'"');
             } else {
                 out.truncate(start);

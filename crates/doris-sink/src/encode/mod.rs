@@ -10,6 +10,7 @@ mod escape;
 mod float;
 mod image;
 mod json;
+mod json_limits;
 mod label;
 mod pieces;
 mod reference;
@@ -17,14 +18,16 @@ mod rules;
 mod temporal;
 mod value;
 mod value_pieces;
+mod zone;
 
 pub use auto::{Converting, ToJson};
 pub use error::EncodeError;
 pub use image::ImageEncoder;
 pub use json::{Extent, KeySpan, RowEncoder};
 pub use pieces::PiecedRow;
-pub(crate) use rules::unpadded;
 pub use rules::{Conversion, ValueRules};
+pub(crate) use rules::{unpadded, uuid};
+pub use zone::{UnknownZone, Zone};
 
 pub(crate) use float::float_text;
 pub(crate) use image::Encoded;

@@ -232,7 +232,7 @@ fn hashed_head(plan: &RowPlan, meta: &RowMeta<'_>) -> Vec<u8> {
     for (which, _) in &plan.origin_labels {
         head.push(csv::COLUMN);
         // What CSV cannot carry is written all the same.
-        write_meta_csv(&mut head, *which, meta).ok();
+        write_meta_csv(&mut head, *which, meta, &plan.rules.zone).ok();
     }
     head.push(csv::COLUMN);
     push_unsigned(&mut head, meta.row.into());

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 
 use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
 
-use super::Binary;
+use super::{Binary, Zone};
 use crate::table::{Source, TargetTable};
 use crate::types::{DorisType, VARCHAR_MAX};
 
@@ -17,6 +17,18 @@ pub enum Conversion {
     Text,
     /// Binary values have this encoding, whatever [`EncodeOptions::binary`](super::EncodeOptions::binary) says.
     Encoded(Binary),
+    /// A `BINARY(16)` is the text of a UUID, with the bytes in their order.
+    Uuid,
+    /// JSON is Doris' JSON.
+    Json,
+    /// JSON is a VARIANT.
+    Variant,
+    /// A `BIGINT UNSIGNED` is a BIGINT. Values from 2^63 are an error.
+    BigInt,
+    /// A `BIGINT UNSIGNED` is a `DECIMAL(20,0)`.
+    Decimal,
+    /// A TINYINT is a BOOLEAN. Values other than 0 and 1 are an error.
+    Boolean,
 }
 
 impl Conversion {
@@ -24,6 +36,10 @@ impl Conversion {
     #[must_use]
     pub fn applies_to(self, column: &Column) -> bool {
         match (self, &column.ty) {
+            (Self::Uuid, ty) => *ty == ColumnType::Binary { bytes: 16 },
+            (Self::Json | Self::Variant, ty) => *ty == ColumnType::Json,
+            (Self::BigInt | Self::Decimal, ty) => *ty == ColumnType::BigInt { unsigned: true },
+            (Self::Boolean, ty) => matches!(ty, ColumnType::TinyInt { .. }),
             (Self::Text | Self::Encoded(_), ColumnType::Compressed { .. }) => column.charset == Charset::Binary,
             (Self::Text | Self::Encoded(_), ty) => {
                 matches!(ty, ColumnType::Binary { .. } | ColumnType::VarBinary { .. } | ColumnType::Blob { .. })
@@ -42,6 +58,12 @@ impl Conversion {
             }
             (Self::Text, _) if is_key => DorisType::VarChar(VARCHAR_MAX),
             (Self::Text, _) => DorisType::String,
+            (Self::Uuid, _) => DorisType::VarChar(36),
+            (Self::Json, _) => DorisType::Json,
+            (Self::Variant, _) => DorisType::Variant,
+            (Self::BigInt, _) => DorisType::BigInt,
+            (Self::Decimal, _) => DorisType::Decimal { precision: 20, scale: 0 },
+            (Self::Boolean, _) => DorisType::Boolean,
         })
     }
 }
@@ -55,6 +77,8 @@ pub struct ValueRules {
     /// If set, `0000-00-00` in a non-key column is written as NULL where it would otherwise be an error. The counter is
     /// increased each time.
     pub zero_dates: Option<Arc<AtomicU64>>,
+    /// The time zone of TIMESTAMP values and of commit times.
+    pub zone: Zone,
 }
 
 impl ValueRules {
@@ -84,4 +108,11 @@ pub(crate) fn unpadded(mut bytes: &[u8]) -> &[u8] {
         bytes = rest;
     }
     bytes
+}
+
+/// A `BINARY(16)` value, whose trailing zero bytes may be missing.
+pub(crate) fn uuid(bytes: &[u8]) -> Option<[u8; 16]> {
+    let mut uuid = [0; 16];
+    uuid.get_mut(..bytes.len())?.copy_from_slice(bytes);
+    Some(uuid)
 }

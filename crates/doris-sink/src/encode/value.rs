@@ -15,7 +15,7 @@ use super::csv;
 use super::error::Fault;
 use super::escape::{LARGE, make_room, push_escaped, push_hex, push_json_text};
 use super::temporal::{push_valid_date, push_valid_datetime, push_valid_time, push_valid_timestamp};
-use super::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, unpadded};
+use super::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, Zone, json_limits, unpadded, uuid};
 use crate::types::DorisType;
 
 /// Which integers are written as JSON strings.
@@ -54,6 +54,15 @@ pub(super) enum Kind {
         fsp: u8,
     },
     Text,
+    /// A TIMESTAMP in a zone other than UTC.
+    Zoned {
+        fsp: u8,
+        zone: Zone,
+    },
+    /// An integer whose Doris type holds only 0 to `max`.
+    Bounded {
+        max: u64,
+    },
     /// Bytes that are UTF-8 text, perhaps followed by the padding of a `BINARY(n)`.
     Utf8 {
         padded: bool,
@@ -87,6 +96,8 @@ pub(crate) struct ValuePlan {
     zero_dates: Option<Arc<AtomicU64>>,
     /// Bytes as base64.
     pub(super) base64: bool,
+    /// Documents go to a JSON or VARIANT column.
+    pub(super) is_parsed: bool,
 }
 
 /// Binary values are a VARCHAR only in a key, and keys are always hex.
@@ -182,7 +193,7 @@ impl ValuePlan {
             None => u32::MAX,
         };
         let base64 = is_base64(options.binary, target);
-        Self { kind, nullable, limit, invalid_date: options.invalid_date, zero_dates: None, base64 }
+        Self { kind, nullable, limit, invalid_date: options.invalid_date, zero_dates: None, base64, is_parsed: false }
     }
 
     /// Applies the table's rules to the plan of `column`. `is_key`: it is part of the source's key.
@@ -196,8 +207,15 @@ impl ValuePlan {
         if self.nullable && !is_key && self.invalid_date == InvalidDate::Fail {
             self.zero_dates.clone_from(&rules.zero_dates);
         }
+        if let (Kind::Timestamp { fsp }, false) = (&self.kind, rules.zone.is_utc()) {
+            self.kind = Kind::Zoned { fsp: *fsp, zone: rules.zone.clone() };
+        }
         match rules.conversion(&column.name) {
-            None => {}
+            None | Some(Conversion::Decimal) => {}
+            Some(Conversion::Uuid) => self.kind = Kind::Address,
+            Some(Conversion::Json | Conversion::Variant) => self.is_parsed = true,
+            Some(Conversion::BigInt) => self.kind = Kind::Bounded { max: i64::MAX.unsigned_abs() },
+            Some(Conversion::Boolean) => self.kind = Kind::Bounded { max: 1 },
             Some(Conversion::Text) => self.kind = Kind::Utf8 { padded: matches!(column.ty, ColumnType::Binary { .. }) },
             Some(Conversion::Encoded(binary)) => self.base64 = is_base64(binary, target),
         }
@@ -279,6 +297,19 @@ impl ValuePlan {
             (Kind::Timestamp { fsp }, ColumnValue::Timestamp(at)) => {
                 self.write_dated::<CSV>(out, *fsp, at.is_zero(), |out| push_valid_timestamp(out, at, *fsp))
             }
+            (Kind::Zoned { fsp, zone }, ColumnValue::Timestamp(at)) => {
+                self.write_dated::<CSV>(out, *fsp, at.is_zero(), |out| {
+                    zone.local(at).is_some_and(|local| push_valid_datetime(out, &local, *fsp))
+                })
+            }
+            (Kind::Bounded { max }, ColumnValue::UInt(n)) => push_bounded(out, Some(n), *max),
+            (Kind::Bounded { max }, ColumnValue::Int(n)) => push_bounded(out, n.try_into().ok(), *max),
+            (Kind::Json, _)
+                if self.is_parsed
+                    && let Err(fault) = json_limits::check(value) =>
+            {
+                Err(fault)
+            }
             (Kind::Date, ColumnValue::Date(date)) => {
                 self.write_dated::<CSV>(out, 0, date == ZERO_DATE, |out| push_valid_date(out, date))
             }
@@ -341,6 +372,11 @@ impl ValuePlan {
                 quoted::<CSV>(out, |out| write_uuid(uuid, out));
                 Ok(())
             }
+            (Kind::Address, ColumnValue::Bytes(bytes)) => {
+                let uuid = uuid(bytes).ok_or(Fault::Malformed)?;
+                quoted::<CSV>(out, |out| write_uuid(uuid, out));
+                Ok(())
+            }
             (Kind::Address, ColumnValue::Inet4(address)) => {
                 quoted::<CSV>(out, |out| write_inet4(address, out));
                 Ok(())
@@ -387,7 +423,12 @@ impl ValuePlan {
     pub(super) const fn is_quoted(&self) -> bool {
         !matches!(
             self.kind,
-            Kind::Int { quoted: false } | Kind::Bit { quoted: false } | Kind::Year | Kind::Float | Kind::Double
+            Kind::Int { quoted: false }
+                | Kind::Bit { quoted: false }
+                | Kind::Bounded { .. }
+                | Kind::Year
+                | Kind::Float
+                | Kind::Double
         )
     }
 
@@ -396,10 +437,11 @@ impl ValuePlan {
         let (text, is_quoted) = match &self.kind {
             _ if self.nullable => return push_null::<CSV>(out),
             Kind::Int { quoted } | Kind::Bit { quoted } => ("0", *quoted),
-            Kind::Year | Kind::Float | Kind::Double => ("0", false),
+            Kind::Bounded { .. } | Kind::Year | Kind::Float | Kind::Double => ("0", false),
+            Kind::Json if self.is_parsed => ("{}", true),
             Kind::Decimal => ("0", true),
             Kind::Date => ("1970-01-01", true),
-            Kind::DateTime { .. } | Kind::Timestamp { .. } => ("1970-01-01 00:00:00", true),
+            Kind::DateTime { .. } | Kind::Timestamp { .. } | Kind::Zoned { .. } => ("1970-01-01 00:00:00", true),
             Kind::Time { .. } => ("00:00:00", true),
             _ => ("", true),
         };
@@ -602,6 +644,10 @@ fn quoted<const CSV: bool>(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) 
 #[inline]
 fn quoted_if<const CSV: bool>(is_quoted: bool, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     if is_quoted && !CSV { quoted::<CSV>(out, write) } else { write(out) }
+}
+
+fn push_bounded(out: &mut Vec<u8>, n: Option<u64>, max: u64) -> Result<(), Fault> {
+    n.filter(|n| *n <= max).map(|n| push_unsigned(out, n)).ok_or(Fault::OutOfRange { max })
 }
 
 /// Large numbers without the plus of their exponent.

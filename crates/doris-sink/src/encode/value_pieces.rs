@@ -4,7 +4,7 @@ use millstream_binlog::{Charset, ColumnValue};
 
 use super::escape::push_escaped;
 use super::value::{Kind, ValuePlan};
-use super::{Fault, csv};
+use super::{Fault, csv, json_limits};
 
 /// Bytes of a value that are written at a time. A multiple of three, for base64.
 pub(super) const PIECE: usize = 3 << 10;
@@ -60,6 +60,13 @@ impl ValuePlan {
         value: ColumnValue<'_>,
         take: &mut dyn FnMut(Piece<'_>) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
+        if self.is_parsed {
+            // The limits apply to the whole document, not to its pieces.
+            json_limits::check(value)?;
+            let mut unchecked = self.clone();
+            unchecked.is_parsed = false;
+            return unchecked.pieces(value, take);
+        }
         let mut length = 0_usize;
         match (value, &self.kind) {
             (ColumnValue::Compressed { value, charset }, _) => {

@@ -138,6 +138,7 @@ impl Dialect {
         match ty {
             DorisType::Double => self.double.is_some(),
             DorisType::Float => self.float.is_some(),
+            DorisType::Json | DorisType::Variant => false,
             _ => !self.other.contains(&discriminant(&ty)),
         }
     }

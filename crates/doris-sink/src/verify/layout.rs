@@ -7,7 +7,7 @@ use super::dialect::printed;
 use super::text::framed;
 use super::value::Printer;
 use super::{Dialect, Field, RowText, SinkKey, SinkRange};
-use crate::encode::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules};
+use crate::encode::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, Zone};
 use crate::table::{ExistingTable, TargetTable, quote_name};
 use crate::types::DorisType;
 
@@ -89,6 +89,10 @@ impl Layout {
             let there = found.columns.iter().find(|there| same(&there.name, &column.name));
             let there = there.ok_or_else(|| because("the column does not exist in Doris".to_owned()))?;
             let is_key = source.key.contains(&ordinal);
+            if matches!(stored_type(&there.type_text), Some(DorisType::Json | DorisType::Variant)) {
+                left_out.push(because("Doris does not keep the text of JSON and VARIANT values".to_owned()));
+                continue;
+            }
             let Some(stored) = stored_type(&there.type_text).filter(|ty| dialect.prints(*ty)) else {
                 let unknown =
                     because(format!("this Doris version prints {} values in an unrecognized format", there.type_text));
@@ -99,8 +103,14 @@ impl Layout {
                 continue;
             };
             let (base64, epoch) = (options.binary == Binary::Base64, options.invalid_date == InvalidDate::Epoch);
-            let printer =
-                Printer { source: column.ty.clone(), stored, base64: base64 && !is_key, epoch, conversion: None };
+            let printer = Printer {
+                source: column.ty.clone(),
+                stored,
+                base64: base64 && !is_key,
+                epoch,
+                conversion: None,
+                zone: Zone::default(),
+            };
             columns.push(Compared { name: column.name.clone(), ordinal, nullable: there.nullable, printer });
         }
         let own = found.columns.iter().filter(|there| !source.columns.iter().any(|c| same(&c.name, &there.name)));
@@ -116,6 +126,7 @@ impl Layout {
         let key: Vec<usize> = self.key.iter().map(|column| column.ordinal).collect();
         for Compared { name, ordinal, printer, .. } in self.columns.iter_mut().chain(&mut self.key) {
             printer.conversion = rules.conversion(name);
+            printer.zone = rules.zone.clone();
             if let Some(Conversion::Encoded(binary)) = printer.conversion {
                 printer.base64 = binary == Binary::Base64 && !key.contains(ordinal);
             }

@@ -1,11 +1,11 @@
 //! Formats a source value as the text that Doris prints for its column (docs/types.md).
 
 use base64::Engine as _;
-use millstream_binlog::value::Decimal;
+use millstream_binlog::value::{Decimal, write_uuid};
 use millstream_binlog::{Charset, ColumnType, ColumnValue, Date, DateTime};
 
 use super::Dialect;
-use crate::encode::{Conversion, unpadded};
+use crate::encode::{Conversion, Zone, unpadded, uuid};
 use crate::types::DorisType;
 
 const EPOCH: Date = Date { year: 1970, month: 1, day: 1 };
@@ -22,6 +22,7 @@ pub(super) struct Printer {
     /// Dates that Doris lacks are 1970-01-01, not NULL.
     pub(super) epoch: bool,
     pub(super) conversion: Option<Conversion>,
+    pub(super) zone: Zone,
 }
 
 impl Printer {
@@ -56,7 +57,7 @@ impl Printer {
             ColumnValue::Date(date) => self.moment(midnight(date), out)?,
             ColumnValue::DateTime(at) => self.moment(at, out)?,
             ColumnValue::Timestamp(at) if at.is_zero() => self.moment(midnight(Date { day: 0, ..EPOCH }), out)?,
-            ColumnValue::Timestamp(at) => self.moment(at.to_utc(), out)?,
+            ColumnValue::Timestamp(at) => self.moment(self.zone.local(at)?, out)?,
             ColumnValue::Time(time) => match self.source {
                 ColumnType::Time { fsp } | ColumnType::OldTime { fsp } => time.write_to(fsp, out),
                 _ => return None,
@@ -88,12 +89,21 @@ impl Printer {
         let mut out = Vec::new();
         match self.conversion {
             Some(Conversion::Text) => Self { conversion: None, ..self.clone() }.binary(text.as_bytes(), &mut out)?,
+            Some(Conversion::Uuid) => return Some(text.replace('-', "")),
+            // It stands for the zero value, which has no zone.
+            _ if self.epoch && text.starts_with("1970-01-01 00:00:00") => return Some(text.to_owned()),
+            _ if matches!(self.source, ColumnType::Timestamp { .. } | ColumnType::OldTimestamp { .. }) => {
+                return self.zone.utc_text(text);
+            }
             _ => return Some(text.to_owned()),
         }
         String::from_utf8(out).ok()
     }
 
     fn binary(&self, bytes: &[u8], out: &mut Vec<u8>) -> Option<()> {
+        if self.conversion == Some(Conversion::Uuid) {
+            return uuid(bytes).map(|uuid| write_uuid(uuid, out));
+        }
         if self.conversion == Some(Conversion::Text) {
             let text = if matches!(self.source, ColumnType::Binary { .. }) { unpadded(bytes) } else { bytes };
             out.extend_from_slice(str::from_utf8(text).ok()?.as_bytes());

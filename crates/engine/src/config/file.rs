@@ -117,7 +117,7 @@ pub(crate) struct Flush {
     pub(crate) bytes: Option<u64>,
 }
 
-const DORIS_KEYS: [&str; 27] = [
+const DORIS_KEYS: [&str; 28] = [
     "fe",
     "be",
     "sql",
@@ -145,6 +145,7 @@ const DORIS_KEYS: [&str; 27] = [
     "replication_num",
     "buckets",
     "time_zone",
+    "types",
 ];
 const SSL_MODES: [(&str, SslMode); 5] = [
     ("disabled", SslMode::Disabled),
@@ -165,8 +166,8 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut pacing =
         Pacing { loads_per_minute: of_sink.integer(r, "loads_per_minute", 0, 10_000_000), ..Pacing::default() };
     pacing.retry_quarantined = of_sink.duration(r, "retry_quarantined", Duration::ZERO, Duration::from_secs(86_400));
-    let mut values = ValueSettings::read(&of_sink);
-    let sink = sink(of_sink, r);
+    let mut values = ValueSettings::default();
+    let sink = sink(of_sink, r, &mut values);
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();
     let routes = route_sections.into_iter().filter_map(|s| route(r, s, &mut pacing)).collect();
@@ -290,11 +291,12 @@ fn snapshot(mut s: Section, r: &mut Reading<'_>) -> Snapshot {
     snapshot
 }
 
-fn sink(mut s: Section, r: &mut Reading<'_>) -> Sink {
+fn sink(mut s: Section, r: &mut Reading<'_>, values: &mut ValueSettings) -> Sink {
     let kind = s.string(r, "type");
     let sink = match kind.as_deref() {
         Some("doris") => {
             s.elsewhere(r, &["path"], "is only valid with sink.type = \"jsonl\"");
+            *values = ValueSettings::read(r, &mut s);
             Sink::Doris(Box::new(doris(r, &mut s)))
         }
         Some("jsonl") => {
@@ -331,14 +333,6 @@ fn doris(r: &mut Reading<'_>, s: &mut Section) -> Doris {
             ("at-least-once", Delivery::AtLeastOnce),
         ],
     );
-    if let Some(zone) = s.string(r, "time_zone")
-        && zone != "UTC"
-    {
-        r.problems.push(
-            s.key("time_zone"),
-            format!("\"{zone}\" is not supported; TIMESTAMP values are always written in \"UTC\""),
-        );
-    }
     Doris {
         fe,
         be,

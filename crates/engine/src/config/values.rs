@@ -1,7 +1,7 @@
-//! The settings that change how values are stored: `binary`, and the default for zero dates.
+//! The settings that change how values are stored: `time_zone`, `types`, `binary`, and the default for zero dates.
 
 use millstream_binlog::Column;
-use millstream_doris_sink::{Binary, Conversion};
+use millstream_doris_sink::{Binary, Conversion, Zone};
 
 use super::pattern::{NameCase, Pattern};
 use super::section::{Reading, Section};
@@ -12,6 +12,34 @@ const BINARY: [(&str, Conversion); 3] = [
     ("text", Conversion::Text),
 ];
 
+/// A source type that `types` can map, and what it may become. `None` is the default mapping.
+type Mapped = (&'static str, &'static [(&'static str, Option<Conversion>)]);
+
+const TYPES: [Mapped; 3] = [
+    ("json", &[("json", Some(Conversion::Json)), ("variant", Some(Conversion::Variant)), ("string", None)]),
+    (
+        "bigint unsigned",
+        &[("bigint", Some(Conversion::BigInt)), ("decimal(20,0)", Some(Conversion::Decimal)), ("largeint", None)],
+    ),
+    ("binary(16)", &[("uuid", Some(Conversion::Uuid)), ("string", None)]),
+];
+
+/// The entries of a section's `types`.
+type Types = Vec<(String, Option<Conversion>)>;
+
+fn types(r: &mut Reading<'_>, s: &mut Section) -> Types {
+    s.choices(r, "types", |name| {
+        TYPES.iter().find(|(source, _)| name.eq_ignore_ascii_case(source)).map(|(_, choices)| *choices).ok_or_else(
+            || {
+                format!(
+                    "this type cannot be mapped; these can: {}",
+                    TYPES.map(|(name, _)| format!("\"{name}\"")).join(", ")
+                )
+            },
+        )
+    })
+}
+
 /// The name that stands for all other columns in `binary = { … }`.
 const OTHERS: &str = "*";
 
@@ -20,6 +48,7 @@ const OTHERS: &str = "*";
 pub(crate) struct SectionValues {
     /// `binary`, by column name or [`OTHERS`].
     binary: Vec<(String, Conversion)>,
+    types: Types,
 }
 
 impl SectionValues {
@@ -29,7 +58,7 @@ impl SectionValues {
         } else {
             Vec::from_iter(s.choice(r, "binary", &BINARY).map(|all| (OTHERS.to_owned(), all)))
         };
-        Self { binary }
+        Self { binary, types: types(r, s) }
     }
 
     /// The columns that `binary` names.
@@ -43,17 +72,29 @@ impl SectionValues {
 pub(crate) struct ValueSettings {
     /// Whether zero dates become NULL; `None` until the state has said so, if the file has no `on_invalid_date`.
     pub(crate) zero_dates: Option<bool>,
+    /// `sink.time_zone`.
+    pub(crate) zone: Option<Zone>,
+    /// `sink.types`.
+    types: Types,
+    is_doris: bool,
     pub(crate) tables: Vec<(Pattern, SectionValues)>,
 }
 
 impl ValueSettings {
     /// Reads `[sink]`.
-    pub(super) fn read(sink: &Section) -> Self {
-        Self { zero_dates: sink.typed("on_invalid_date").map(|_| false), tables: Vec::new() }
+    pub(super) fn read(r: &mut Reading<'_>, sink: &mut Section) -> Self {
+        let zone = sink.string(r, "time_zone").and_then(|text| {
+            text.parse::<Zone>().map_err(|e| r.problems.push(sink.key("time_zone"), e.to_string())).ok()
+        });
+        let zero_dates = sink.typed("on_invalid_date").map(|_| false);
+        Self { zero_dates, zone, types: types(r, sink), is_doris: true, tables: Vec::new() }
     }
 
     /// Reads a `[[table]]` section.
     pub(super) fn read_table(&mut self, r: &mut Reading<'_>, s: &mut Section, pattern: Option<&Pattern>) {
+        if !self.is_doris {
+            s.elsewhere(r, &["types"], "is only valid with sink.type = \"doris\"");
+        }
         let values = SectionValues::read(r, s);
         self.tables.extend(pattern.filter(|_| values != SectionValues::default()).map(|p| (p.clone(), values)));
     }
@@ -63,7 +104,9 @@ impl ValueSettings {
         let sections = self.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
         TableValues {
             zero_dates: self.zero_dates == Some(true),
-            binary: sections.flat_map(|(_, section)| section.binary.clone()).collect(),
+            zone: self.zone.clone().unwrap_or_default(),
+            binary: sections.clone().flat_map(|(_, section)| section.binary.clone()).collect(),
+            types: sections.flat_map(|(_, section)| &section.types).chain(&self.types).cloned().collect(),
         }
     }
 }
@@ -72,7 +115,9 @@ impl ValueSettings {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TableValues {
     pub(crate) zero_dates: bool,
+    pub(crate) zone: Zone,
     binary: Vec<(String, Conversion)>,
+    types: Types,
 }
 
 impl TableValues {
@@ -82,6 +127,10 @@ impl TableValues {
             let entry = self.binary.iter().find(|(entry, _)| entry.to_lowercase() == name.to_lowercase());
             entry.map(|(_, conversion)| *conversion).filter(|conversion| conversion.applies_to(column))
         };
-        entry(name).or_else(|| entry(OTHERS))
+        let of_type = |(source, _): &Mapped| {
+            let (_, conversion) = self.types.iter().find(|(entry, _)| entry.eq_ignore_ascii_case(source))?;
+            conversion.filter(|conversion| conversion.applies_to(column))
+        };
+        entry(name).or_else(|| TYPES.iter().find_map(of_type)).or_else(|| entry(OTHERS))
     }
 }

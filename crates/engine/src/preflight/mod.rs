@@ -383,6 +383,7 @@ async fn examine(
     let to_try = found.to_try(&catalog);
     found.warnings.extend(cascades::warnings(connection, &facts, &to_try).await?);
     found.warnings.extend(generated::warnings(facts.number(), &config.table_rules, &catalog));
+    found.warnings.extend(values::zone_warning(config, &facts, &catalog));
     found.warnings.extend(environment::statements(connection).await?);
     found.warnings.extend(environment::schema_changes(connection, &catalog).await?);
     found.warnings.extend(xa::warnings(connection, &account).await);

@@ -16,7 +16,9 @@ pub(crate) struct Facts {
     pub(crate) not_logged: Vec<String>,
 }
 
-const SETTINGS: [&str; 21] = [
+const SETTINGS: [&str; 23] = [
+    "time_zone",
+    "system_time_zone",
     "aurora_version",
     "basedir",
     "binlog_expire_logs_auto_purge",

@@ -1,16 +1,37 @@
 //! Checks the settings that change how values are stored, and reports their effect.
 
 use millstream_binlog::{Column, ColumnType};
-use millstream_doris_sink::Conversion;
+use millstream_doris_sink::{Conversion, Zone};
 
 use super::Findings;
-use crate::config::Config;
+use super::settings::Facts;
+use crate::config::{Config, Sink};
 use crate::schema::catalog::{Catalog, CatalogTable};
+use crate::sink::values::is_timestamp;
 use crate::text::plural;
 
 pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
     binary_columns(config, catalog, found);
     zero_dates(config, catalog, found);
+    found
+        .lines
+        .extend(config.values().zone.as_ref().map(|zone| format!("values   TIMESTAMP values are written in {zone}")));
+}
+
+/// Without `sink.time_zone`, readers see other times in Doris than in a source that does not run in UTC.
+pub(super) fn zone_warning(config: &Config, facts: &Facts, catalog: &Catalog) -> Option<String> {
+    let zone = match facts.setting("time_zone") {
+        "SYSTEM" => facts.setting("system_time_zone"),
+        zone => zone,
+    };
+    let is_utc = zone.is_empty() || zone.parse::<Zone>().is_ok_and(|zone| zone.is_utc());
+    let has_timestamps = catalog.tables.iter().any(|table| table.schema.columns.iter().any(is_timestamp));
+    (matches!(config.sink, Sink::Doris(_)) && config.values().zone.is_none() && has_timestamps && !is_utc).then(|| {
+        format!(
+            "the source's time zone is {zone}, but TIMESTAMP columns are written to Doris in UTC. Set sink.time_zone \
+             to the zone in which they are read, such as \"Asia/Shanghai\" or \"+08:00\", or to \"UTC\" to keep this"
+        )
+    })
 }
 
 /// A misspelled name would leave its column in the wrong encoding. A running pipeline may have seen the column dropped.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use millstream_binlog::TableSchema;
-use millstream_doris_sink::{Mode, Refused, TargetTable, ValueRules};
+use millstream_binlog::{Column, ColumnType, TableSchema};
+use millstream_doris_sink::types::RefusedColumn;
+use millstream_doris_sink::{Mode, Refused, TargetTable, ValueRules, Zone};
 
 use crate::config::TableValues;
 use crate::sink::mapping::RowMapping;
@@ -12,6 +13,7 @@ use crate::sink::mapping::RowMapping;
 pub(crate) fn rules(settings: &TableValues, source: &TableSchema, mapping: &RowMapping) -> ValueRules {
     let mut rules = ValueRules::default();
     rules.zero_dates = settings.zero_dates.then(Arc::default);
+    rules.zone = settings.zone.clone();
     for (ordinal, original) in source.columns.iter().enumerate() {
         let Some(column) = mapping.ordinal(ordinal).and_then(|at| mapping.schema().columns.get(at)) else { continue };
         rules.conversions.extend(settings.conversion(&original.name, column).map(|to| (column.name.clone(), to)));
@@ -28,5 +30,30 @@ pub(crate) fn plan(
 ) -> Result<TargetTable, Refused> {
     let mut plan = TargetTable::plan(schema, database, table, mode)?;
     rules.retype(schema, &mut plan);
-    Ok(plan)
+    let columns = if mode == Mode::Upsert { ambiguous_keys(schema, &rules.zone) } else { Vec::new() };
+    if columns.is_empty() {
+        return Ok(plan);
+    }
+    Err(Refused { tables: format!("{}.{} to {database}.{table}", schema.database, schema.table), columns })
+}
+
+pub(crate) const fn is_timestamp(column: &Column) -> bool {
+    matches!(column.ty, ColumnType::Timestamp { .. } | ColumnType::OldTimestamp { .. })
+}
+
+/// Where clocks go back, two TIMESTAMP values have one local time, and two rows would become one.
+fn ambiguous_keys(schema: &TableSchema, zone: &Zone) -> Vec<RefusedColumn> {
+    let refused = |column: &Column| {
+        let reason = format!(
+            "it is a TIMESTAMP in the key, and two values can have the same local time in {zone}. Use a fixed \
+             offset, such as sink.time_zone = \"{}\"",
+            zone.standard_offset()?
+        );
+        Some(RefusedColumn {
+            column: column.name.clone(),
+            reason: reason.into(),
+            hint: "or set \"key\" to another unique key",
+        })
+    };
+    schema.key.iter().filter_map(|at| schema.columns.get(*at)).filter(|c| is_timestamp(c)).filter_map(refused).collect()
 }

@@ -1,6 +1,8 @@
 //! Settings that change how values are stored.
 
 mod binary;
+mod time_zone;
+mod types;
 mod zero_dates;
 
 use millstream_tests::rig::PATIENCE;

@@ -10,6 +10,7 @@ use super::number::{self, DecimalShape};
 use super::temporal::{self, Fraction};
 use super::text::{self, ShortLabel};
 use super::window::Window;
+use crate::encode::Zone;
 use crate::encode::value::{Kind, Member, ValuePlan};
 
 /// A value that has its length before it.
@@ -67,6 +68,7 @@ pub(super) enum Field {
     Time(Fraction),
     DateTime(Fraction),
     Timestamp(Fraction),
+    Zoned(Fraction, Zone),
     Text {
         counted: Counted,
         charset: Charset,
@@ -129,7 +131,12 @@ impl Field {
             (T::VarBinary { .. } | T::Blob { .. }, Kind::Utf8 { padded: false }) => {
                 Self::Text { counted: Counted::of(&column.ty, limit)?, charset: Charset::Utf8mb4, limit }
             }
-            (T::Json, Kind::Json) => Self::Json { counted: Counted::of(&column.ty, u32::MAX)?, limit },
+            (T::Timestamp { fsp }, Kind::Zoned { fsp: shown, zone }) if fsp == shown => {
+                Self::Zoned(Fraction::new(*fsp)?, zone.clone())
+            }
+            (T::Json, Kind::Json) if !plan.is_parsed => {
+                Self::Json { counted: Counted::of(&column.ty, u32::MAX)?, limit }
+            }
             (T::Enum { bytes: bytes @ 1..=2, .. }, Kind::Enum { labels }) => {
                 Self::Enum { bytes: *bytes, labels: short(labels)? }
             }
@@ -178,6 +185,10 @@ impl Field {
             }
             Self::Timestamp(digits) => {
                 let at = temporal::utc(out, at, u32::from_be_bytes(image.get(from)))?;
+                fraction(*digits, 4, out, at)?
+            }
+            Self::Zoned(digits, zone) => {
+                let at = temporal::local(out, at, u32::from_be_bytes(image.get(from)), zone)?;
                 fraction(*digits, 4, out, at)?
             }
             Self::Text { counted, charset, limit } => {

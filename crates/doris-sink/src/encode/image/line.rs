@@ -143,7 +143,7 @@ impl LinePlan {
                 }
                 (Meta::Pos, ..) => number::unsigned(out, at, meta.pos),
                 (Meta::Ts, .., Some(micros)) => {
-                    let at = temporal::utc(out, at, u32::try_from(micros / 1_000_000).ok()?)?;
+                    let at = temporal::local(out, at, u32::try_from(micros / 1_000_000).ok()?, &self.rows.rules.zone)?;
                     let at = out.put(at, *b".");
                     number::six(out, at, (micros % 1_000_000) as u32)
                 }

@@ -2,6 +2,7 @@
 
 use super::number::six;
 use super::window::Window;
+use crate::encode::Zone;
 use crate::encode::temporal::two;
 
 /// The fraction of a second of a column.
@@ -91,4 +92,10 @@ pub(super) fn utc(out: &mut Window, at: usize, seconds: u32) -> Option<usize> {
     let at = any_day(out, at, [year + next, month - 12 * next, day]);
     let at = out.put(at, *b" ");
     Some(out.put(at, triple([clock / 3600, clock / 60 % 60, clock % 60], b':')))
+}
+
+/// The same in a time zone.
+#[inline(always)]
+pub(super) fn local(out: &mut Window, at: usize, seconds: u32, zone: &Zone) -> Option<usize> {
+    utc(out, at, seconds.checked_add_signed(zone.offset(seconds.into())).filter(|_| seconds > 0)?)
 }

@@ -11,6 +11,7 @@ use crate::checkpoint::Step;
 use crate::config::Drops;
 use crate::schema::ddl::Evolution;
 use crate::sink::mapping::RowMapping;
+use crate::sink::values::is_timestamp;
 
 /// How the names begin that columns have while others take theirs.
 pub(crate) const SWAPPED: &str = "_ms_swap_";
@@ -24,6 +25,11 @@ pub(crate) struct Shape<'a> {
 }
 
 impl Shape<'_> {
+    /// Whether the column's values are converted to the time zone.
+    fn is_timestamp(&self, column: &TargetColumn) -> bool {
+        matches!(column.source, Source::Column(at) if self.mapping.schema().columns.get(at).is_some_and(is_timestamp))
+    }
+
     /// The target's column that has the source's with this ordinal.
     fn of(&self, ordinal: usize) -> Option<&TargetColumn> {
         let shown = self.mapping.ordinal(ordinal)?;
@@ -74,6 +80,7 @@ pub(crate) fn changes(
         let converts = |before: &TargetColumn| {
             before.doris_type != now.doris_type && !is_same_kind(before.doris_type, now.doris_type)
                 || old.values.conversion(&before.name) != new.values.conversion(&now.name)
+                || !new.values.zone.is_utc() && old.is_timestamp(before) != new.is_timestamp(now)
         };
         // In a history what is there keeps its old form, beside a new column.
         let Some(before) = was.and_then(|i| old.of(i)).filter(|before| upsert || !converts(before)) else {

@@ -1,0 +1,68 @@
+//! `sink.time_zone`.
+
+use millstream_tests::server::{Server, ServerOptions, or_skip};
+
+use super::{lose_and_repair, rows, verify};
+use crate::schema_changes::bed::{Bed, assert_says, beds};
+
+#[test]
+fn timestamps_are_local_times_across_clock_changes() {
+    let Some(server) = or_skip(Server::start(ServerOptions::new().flag("--default-time-zone=+03:00"))) else { return };
+    // New York's clocks went forward at 07:00 UTC on 10 March 2024, and back at 06:00 UTC on 3 November.
+    let moments = [
+        ("1970-01-01 00:00:01.000", "1969-12-31 19:00:01.000"),
+        ("2024-03-10 06:59:59.999", "2024-03-10 01:59:59.999"),
+        ("2024-03-10 07:00:00.000", "2024-03-10 03:00:00.000"),
+        ("2024-11-03 05:30:00.000", "2024-11-03 01:30:00.000"),
+        ("2024-11-03 06:30:00.000", "2024-11-03 01:30:00.000"),
+    ];
+    let insert = |first: usize| {
+        let rows: Vec<_> = (first..).zip(moments).map(|(id, (utc, _))| format!("({id}, '{utc}', '{utc}')")).collect();
+        format!("SET time_zone = '+00:00'; INSERT INTO t VALUES {}", rows.join(", "))
+    };
+    let tables = format!("CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP(3) NULL, at DATETIME(3)); {}", insert(0));
+    let Some(mut bed) = Bed::new(&server, "val_zone", &tables) else { return };
+    assert_says(&bed.command(&["check"]), &["the source's time zone is +03:00"]);
+    bed.rig.sink = "time_zone = \"America/New_York\"".to_owned();
+    assert!(!bed.command(&["check"]).contains("the source's time zone"));
+    bed.rig.run_well();
+    bed.sql(&insert(5));
+    bed.sql("ALTER TABLE t ADD later TIMESTAMP NULL DEFAULT '2024-07-01 15:00:00'");
+    bed.rig.run_well();
+    let expected = moments.iter().cycle().zip(0..10);
+    let expected: Vec<_> =
+        expected.map(|((utc, local), id)| format!("{id}|{local}|{utc}|2024-07-01 08:00:00")).collect();
+    assert_eq!(rows(&bed, "t"), expected);
+    verify(&bed);
+    lose_and_repair(&bed, "t", "id > 6");
+
+    // The same digits, which are no longer converted.
+    bed.sql("SET time_zone = '+00:00'; ALTER TABLE t MODIFY ts DATETIME(3)");
+    bed.rig.run_well();
+    assert_eq!(rows(&bed, "t")[1], format!("1|{0}|{0}|2024-07-01 08:00:00", moments[1].0));
+    verify(&bed);
+}
+
+#[test]
+fn a_timestamp_key_needs_a_fixed_offset() {
+    let tables = "SET time_zone = '+00:00'; CREATE TABLE t (ts TIMESTAMP(1) PRIMARY KEY, v INT);
+        INSERT INTO t VALUES ('1991-09-14 16:30:00.5', 1), ('1991-09-14 17:30:00.5', 2)";
+    for mut bed in beds("val_zone_key", tables) {
+        bed.rig.sink = "time_zone = \"CST\"".to_owned();
+        assert_says(&bed.rig.run().stderr, &["sink.time_zone", "is not a time zone"]);
+        bed.rig.sink = "time_zone = \"Asia/Shanghai\"".to_owned();
+        assert_says(&bed.rig.run().stderr, &["`ts`: it is a TIMESTAMP in the key", "sink.time_zone = \"+08:00\""]);
+        bed.rig.sink = "time_zone = \"+08:00\"".to_owned();
+        bed.rig.run_well();
+        let now = || bed.sql("SELECT CONVERT_TZ(UTC_TIMESTAMP(6), '+00:00', '+08:00')").concat().concat();
+        let before = now();
+        bed.sql("UPDATE t SET v = 3 WHERE v = 2");
+        let after = now();
+        bed.rig.run_well();
+        assert_eq!(rows(&bed, "t"), ["1991-09-15 00:30:00.5|1", "1991-09-15 01:30:00.5|3"]);
+        let committed = bed.history_of("t", &["_ms_ts"]).concat().pop().flatten().unwrap();
+        assert!(before.get(..19) <= committed.get(..19) && committed <= after, "{before} {committed} {after}");
+        verify(&bed);
+        lose_and_repair(&bed, "t", "v = 1");
+    }
+}

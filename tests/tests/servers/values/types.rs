@@ -1,0 +1,41 @@
+//! `types`.
+
+use millstream_tests::server;
+
+use super::{lose_and_repair, rows, verify};
+use crate::schema_changes::bed::{Bed, assert_says, plain, report};
+
+#[test]
+fn each_mapped_type_at_its_limits() {
+    let Some(server) = server::shared() else { return };
+    let row = |id: &str| format!("(X'{id}', 9223372036854775807, JSON_OBJECT(REPEAT('n', 255), 1))");
+    let tables = format!(
+        "CREATE TABLE t (id BINARY(16) PRIMARY KEY, n BIGINT UNSIGNED, doc JSON); INSERT INTO t VALUES {};
+         CREATE TABLE wide (n BIGINT UNSIGNED PRIMARY KEY, doc JSON); INSERT INTO wide VALUES (18446744073709551615, '[1]'); {}",
+        row("00112233445566778899aabbccdd0000"),
+        plain(&["other"])
+    );
+    let Some(mut bed) = Bed::new(server, "val_types", &tables) else { return };
+    bed.rig.sink = r#"types = { json = "json", "bigint unsigned" = "bigint", "binary(16)" = "uuid" }"#.to_owned();
+    bed.rig.top = "[[table]]\nmatch = \"val_types.wide\"\n".to_owned()
+        + r#"types = { json = "variant", "bigint unsigned" = "decimal(20,0)" }"#;
+    let created = ["`id` VARCHAR(36)", "`n` BIGINT", "`doc` JSON", "`n` DECIMAL(20,0)", "`doc` VARIANT"];
+    assert_says(&bed.command(&["check", "--ddl"]), &created);
+    bed.rig.run_well();
+    bed.sql(&format!(
+        "INSERT INTO t VALUES {}; ALTER TABLE wide ADD more JSON",
+        row("ff000000000000000000000000000000")
+    ));
+    bed.rig.run_well();
+    let rest = format!("9223372036854775807|{{\"{}\": 1}}", "n".repeat(255));
+    let ids = ["00112233-4455-6677-8899-aabbccdd0000", "ff000000-0000-0000-0000-000000000000"];
+    assert_eq!(rows(&bed, "t"), ids.map(|id| format!("{id}|{rest}")));
+    assert_eq!(rows(&bed, "wide"), ["18446744073709551615|[1]|NULL"]);
+    assert_says(&verify(&bed), &["doc"]);
+    lose_and_repair(&bed, "t", "n > 0");
+
+    bed.sql("UPDATE t SET n = n + 1; UPDATE wide SET doc = JSON_OBJECT(REPEAT('n', 256), 1)");
+    let output = bed.rig.run();
+    assert_says(&output.stderr, &["column `n`: the value is outside 0 to 9223372036854775807", "more than 255 bytes"]);
+    assert_eq!(report(&output)["quarantined"].as_array().unwrap().len(), 4);
+}
