@@ -4,6 +4,9 @@ use core::fmt;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+/// The most problems that a message lists.
+const SHOWN: usize = 50;
+
 /// All problems found in a configuration. Each one is shown with its file, its key and how to fix it.
 #[derive(Debug)]
 pub struct ConfigError(Box<Inner>);
@@ -43,7 +46,7 @@ impl ConfigError {
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, Problem { key, message }) in self.0.problems.iter().enumerate() {
+        for (i, Problem { key, message }) in self.0.problems.iter().enumerate().take(SHOWN) {
             let newline = if i == 0 { "" } else { "\n" };
             write!(f, "{newline}{}: ", self.0.file.display())?;
             if !key.is_empty() {
@@ -51,7 +54,10 @@ impl fmt::Display for ConfigError {
             }
             f.write_str(&crate::text::one_line(message))?;
         }
-        Ok(())
+        match self.0.problems.len().saturating_sub(SHOWN) {
+            0 => Ok(()),
+            more => write!(f, "\n{}: and {more} more problems; check that it is the right file", self.0.file.display()),
+        }
     }
 }
 

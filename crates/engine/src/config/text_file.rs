@@ -5,8 +5,8 @@ use std::path::Path;
 
 use crate::config::units::show_size;
 
-/// Bytes of a configuration at most: room for millions of patterns.
-pub(super) const CONFIG_LIMIT: u64 = 128 << 20;
+/// The size limit of a configuration. 100,000 routes take less than 5 MB, and parsing needs many times the size in memory.
+pub(super) const CONFIG_LIMIT: u64 = 8 << 20;
 /// Bytes of a secret at most: tokens of cloud providers take a few KiB.
 const SECRET_LIMIT: u64 = 64 << 10;
 
