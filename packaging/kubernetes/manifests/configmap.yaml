@@ -24,4 +24,5 @@ data:
     dir = "/var/lib/millstream"
 
     [http]
-    listen = "0.0.0.0:9870"
+    # IPv6 and IPv4.
+    listen = "[::]:9870"

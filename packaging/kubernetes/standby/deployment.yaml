@@ -62,7 +62,8 @@ spec:
             timeoutSeconds: 5
           # Sized for the default, memory = "128MiB".
           resources:
-            requests: { cpu: 250m, memory: 256Mi }
+            # Rows that wait for Doris are spilled to the emptyDir.
+            requests: { cpu: 250m, memory: 256Mi, ephemeral-storage: 4Gi }
             limits: { memory: 512Mi }
           securityContext:
             allowPrivilegeEscalation: false

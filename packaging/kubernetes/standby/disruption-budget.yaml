@@ -6,6 +6,8 @@ metadata:
     app.kubernetes.io/name: millstream
 spec:
   maxUnavailable: 1
+  # An outage of Doris makes both pods unready, and must not block node drains.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: millstream
