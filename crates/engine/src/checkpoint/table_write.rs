@@ -96,7 +96,8 @@ fn key(kind: &str, name: &QualifiedName) -> String {
 }
 
 impl<B: Backend> Store<B> {
-    /// Makes one transition durable.
+    /// Stores one transition. In an object store it travels with the next write, which precedes every commit and every
+    /// step in Doris, so that many tables share one write.
     pub(crate) fn write_table(&mut self, era: u32, write: &TableWrite) -> Result<(), StoreError> {
         self.own(era)?;
         let mut batch = Batch::default();
@@ -117,7 +118,12 @@ impl<B: Backend> Store<B> {
             TableWrite::Refusals(tables) => return self.set_not_followed(era, tables),
             TableWrite::LeftoverDropped(name) => batch.removed.push(key(LEFTOVER, name)),
         }
-        self.apply(&batch.values, &batch.removed)
+        // A user is told that a request is stored.
+        if matches!(write, TableWrite::Requests(_)) {
+            self.apply(&batch.values, &batch.removed)
+        } else {
+            self.stage(&batch.values, &batch.removed)
+        }
     }
 
     fn update(&self, update: &TableUpdate, batch: &mut Batch) -> Result<(), StoreError> {

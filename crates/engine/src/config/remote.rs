@@ -7,8 +7,17 @@ use crate::config::password::Password;
 use crate::config::section::{Reading, Section};
 use crate::config::text_file;
 
-const KEYS: [&str; 8] =
-    ["endpoint", "region", "access_key", "secret_key", "secret_key_file", "credentials", "tls_ca", "lease"];
+const KEYS: [&str; 9] = [
+    "endpoint",
+    "virtual_hosted",
+    "region",
+    "access_key",
+    "secret_key",
+    "secret_key_file",
+    "credentials",
+    "tls_ca",
+    "lease",
+];
 
 /// Whose protocol a store speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,15 +39,19 @@ impl Provider {
     /// Sets of variables, each of which is enough to log in.
     const fn variables(self) -> &'static [&'static [&'static str]] {
         match self {
-            Self::S3 => {
-                &[&["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"], &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"]]
-            }
+            Self::S3 => &[
+                &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
+                &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
+                &["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
+                &["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"],
+            ],
             Self::Google => {
                 &[&["GOOGLE_APPLICATION_CREDENTIALS"], &["GOOGLE_SERVICE_ACCOUNT"], &["GOOGLE_SERVICE_ACCOUNT_KEY"]]
             }
             Self::Azure => &[
                 &["AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_ACCOUNT_KEY"],
                 &["AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_SAS_TOKEN"],
+                &["AZURE_STORAGE_ACCOUNT_NAME", "AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE"],
             ],
         }
     }
@@ -53,6 +66,8 @@ pub(crate) struct RemoteState {
     pub(crate) prefix: String,
     pub(crate) endpoint: Option<String>,
     pub(crate) region: Option<String>,
+    /// S3: the bucket is part of the host name, not of the path.
+    pub(crate) virtual_hosted: bool,
     /// `access_key` and `secret_key`; `None`: the environment's, or the machine's role.
     pub(crate) keys: Option<(String, Password)>,
     pub(crate) tls_ca: Option<String>,
@@ -95,6 +110,7 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section) -> Option<RemoteState> 
     if region.as_deref().is_some_and(|region| !is_plain(region)) {
         r.problems.push("state.region", "must be a region name, such as \"eu-central-1\"");
     }
+    let virtual_hosted = s.boolean(r, "virtual_hosted").unwrap_or(false);
     let (keys, tls_ca) = (keys(r, s, provider), s.path(r, "tls_ca"));
     let lease =
         s.duration(r, "lease", Duration::from_secs(1), Duration::from_secs(3600)).unwrap_or(Duration::from_secs(15));
@@ -104,6 +120,7 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section) -> Option<RemoteState> 
         prefix,
         endpoint,
         region,
+        virtual_hosted,
         keys,
         tls_ca,
         lease,

@@ -20,6 +20,9 @@ pub(crate) enum Failure {
     /// The keys, their rights or the bucket will not do.
     #[error("{0}")]
     Denied(String),
+    /// The store limits the rate of requests.
+    #[error("it returned HTTP 429 (too many requests)")]
+    Throttled,
     /// No answer, or "later". A write may still be carried out.
     #[error("{0}")]
     Away(String),

@@ -30,8 +30,15 @@ pub(super) struct Cloud {
 
 impl Cloud {
     pub(super) fn open(state: &RemoteState) -> Result<Self, String> {
-        let store = build(state, client_options(state)?)
-            .map_err(|e| format!("the credentials are unusable: {}", root_cause(&e)))?;
+        let store = build(state, client_options(state)?).map_err(|e| {
+            match root_cause(&e) {
+    cause if cause.contains("external_account") => {
+        "Google's external_account credentials are not supported; use a service account key, or state.credentials = \
+         \"instance\" with GKE Workload Identity".to_owned()
+    }
+    cause => format!("the credentials are unusable: {cause}"),
+}
+        })?;
         // SeaweedFS lets the loser of a race wait for 2 s.
         let patience = state.lease.div_f32(3.0).clamp(Duration::from_secs(3), Duration::from_secs(20));
         Ok(Self { store, prefix: state.prefix.clone(), patience })
@@ -121,11 +128,18 @@ fn build(state: &RemoteState, options: ClientOptions) -> Result<Arc<dyn ObjectSt
         Provider::S3 => {
             let with = |(name, secret)| AmazonS3Builder::new().with_access_key_id(name).with_secret_access_key(secret);
             let store = state.region.iter().fold(keys.map_or_else(aws_from_env, with), AmazonS3Builder::with_region);
-            let store = endpoint.fold(store, |store, at| store.with_config(AmazonS3ConfigKey::S3Endpoint, at));
+            let is_hosted =
+                store.get_config_value(&AmazonS3ConfigKey::VirtualHostedStyleRequest).is_some_and(|set| set == "true");
+            // For virtual-hosted requests, the library expects the bucket in the endpoint.
+            let host = if state.virtual_hosted { format!("://{}.", state.bucket) } else { "://".to_owned() };
+            let store = endpoint.fold(store, |store, at| {
+                store.with_config(AmazonS3ConfigKey::S3Endpoint, at.replacen("://", &host, 1))
+            });
             Arc::new(
                 store
                     .with_bucket_name(&state.bucket)
                     .with_disable_bulk_delete(true)
+                    .with_virtual_hosted_style_request(state.virtual_hosted || is_hosted)
                     .with_retry(once)
                     .with_client_options(options)
                     .build()?,
@@ -190,6 +204,21 @@ fn failure(error: &Error) -> Failure {
     };
     let answer = format!("it returned HTTP {status} {}", code(&text)).trim_end().to_owned();
     let way_out = match status {
+        "429" => return Failure::Throttled,
+        // Temporary credentials are renewed, and the service that issues them has outages too.
+        _ if matches!(
+            code(&text),
+            "ExpiredToken" | "ExpiredTokenException" | "TokenRefreshRequired" | "IDPCommunicationError"
+        ) =>
+        {
+            return Failure::Away(format!("{answer}; the temporary credentials have expired or cannot be renewed"));
+        }
+        _ if matches!(code(&text), "InvalidToken" | "InvalidIdentityToken" | "IDPRejectedClaim") => {
+            "check the session token, or the role's trust policy and identity provider"
+        }
+        _ if matches!(code(&text), "SecondLevelDomainForbidden" | "PathStyleDomainForbidden") => {
+            "it needs state.virtual_hosted = true. Alibaba OSS cannot be used at all, as it has no conditional writes"
+        }
         "400" | "405" if code(&text) != "RequestTimeout" => "check state.endpoint and state.region",
         "401" | "403" => {
             "check the credentials, the system clock, and the permissions to read, write, list and delete objects \

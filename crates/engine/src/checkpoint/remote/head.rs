@@ -1,6 +1,7 @@
 //! Reads and replaces the state object, and finds out whether a failed write was applied.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -59,6 +60,8 @@ pub(crate) struct Head {
     /// URL and endpoint, for messages.
     pub(crate) place: String,
     pub(crate) lease: Duration,
+    /// The store has limited the rate of requests, so writes are a second apart from now on.
+    pub(crate) throttled: Arc<AtomicBool>,
 }
 
 #[cfg(feature = "remote-state")]
@@ -78,7 +81,7 @@ impl Head {
         let place =
             state.endpoint.as_ref().map_or_else(|| state.to_string(), |endpoint| format!("{state} at {endpoint}"));
         match bucket(state) {
-            Ok(bucket) => Ok(Self { bucket, place, lease: state.lease }),
+            Ok(bucket) => Ok(Self { bucket, place, lease: state.lease, throttled: Arc::default() }),
             Err(reason) => Err(StoreError::Unusable { place, reason }),
         }
     }
@@ -86,6 +89,15 @@ impl Head {
     /// How often an owner writes at least, and a standby says that it is there.
     pub(crate) fn heartbeat(&self) -> Duration {
         self.lease.div_f32(3.0).min(Duration::from_secs(5))
+    }
+
+    /// The least time between the end of one write and the start of the next. Google and R2 allow one per second.
+    pub(super) fn spacing(&self) -> Duration {
+        if self.throttled.load(Ordering::Relaxed) {
+            Duration::from_secs(1).min(self.heartbeat())
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// The object as it is now; no bytes are moved if that is `known`.
@@ -142,6 +154,14 @@ impl Head {
         let (began, mut backoff) = (Instant::now(), Backoff::new(Duration::from_millis(20), Duration::from_secs(1)));
         loop {
             match request() {
+                Err(Failure::Throttled) if began.elapsed() < self.lease.saturating_sub(self.heartbeat()) => {
+                    if !self.throttled.swap(true, Ordering::Relaxed) {
+                        tracing::info!(
+                            "the state store limits the rate of writes; writing the state at most once per second"
+                        );
+                    }
+                    std::thread::sleep(self.spacing().div_f32(2.0));
+                }
                 Err(Failure::Away(_)) if began.elapsed() < self.lease.saturating_sub(self.heartbeat()) => {}
                 answer => return answer,
             }

@@ -17,12 +17,35 @@ use crate::checkpoint::remote::head::{Head, Miss, Seen};
 use crate::checkpoint::remote::object::{Engine, Header, Releases, Values};
 use crate::checkpoint::remote::unanswered::Unanswered;
 use crate::checkpoint::{Backend, StoreError};
+use rustix::time::{ClockId, clock_gettime};
 
 /// Leases after which an ALTER without an answer is given up for lost.
 const UNANSWERED_LEASES: u32 = 20;
 
 /// This process's writes, over all of its leases.
 static WRITES: AtomicU64 = AtomicU64::new(0);
+
+/// Writes that are not checkpoints wait until this long after the previous write, so that many of them share one.
+const LINGER: Duration = Duration::from_millis(250);
+
+/// A moment on a clock that keeps running while the machine is suspended, as a standby's clock does.
+#[derive(Clone, Copy)]
+struct BootTime(Duration);
+
+impl BootTime {
+    fn now() -> Self {
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        const CLOCK: ClockId = ClockId::Boottime;
+        // On macOS this one includes sleep.
+        #[cfg(not(any(target_os = "linux", target_os = "android")))]
+        const CLOCK: ClockId = ClockId::Monotonic;
+        Self(clock_gettime(CLOCK).try_into().unwrap_or_default())
+    }
+
+    fn elapsed(self) -> Duration {
+        Self::now().0.saturating_sub(self.0)
+    }
+}
 
 /// The ownership of a state in an object store. It lasts until it is released or lost.
 #[derive(Clone)]
@@ -48,7 +71,7 @@ struct Held {
     wanted: u64,
     written: u64,
     /// When the last write began that succeeded, and how long it took.
-    last: (Instant, Duration),
+    last: (BootTime, Duration),
     releasing: bool,
     end: Option<Result<(), Miss>>,
 }
@@ -64,7 +87,7 @@ impl Lease {
             changed: 1,
             wanted: 1,
             written: 0,
-            last: (began, Duration::ZERO),
+            last: (BootTime::now(), Duration::ZERO),
             releasing: false,
             end: None,
         });
@@ -89,7 +112,7 @@ impl Lease {
             held.releasing |= Arc::strong_count(&self.0) == 1;
             held.unanswered
                 .expire(self.0.began.elapsed().saturating_sub(self.head().lease.saturating_mul(UNANSWERED_LEASES)));
-            let (began, header, change) = (Instant::now(), self.header(&held), held.changed);
+            let (began, header, change) = (BootTime::now(), self.header(&held), held.changed);
             let body = held.values.encode(&header).map_err(|e| Miss::Store(Failure::Away(e.to_string())))?;
             let obsolete = core::mem::take(&mut held.obsolete);
             drop(held);
@@ -100,6 +123,7 @@ impl Lease {
             }
             self.change(|held| (held.written, held.last) = (change, (began, began.elapsed())));
             seen = Some((header.write, version));
+            std::thread::sleep(self.head().spacing());
         }
     }
 
@@ -185,6 +209,22 @@ impl Lease {
         self.clone().reached(self.flush(true))
     }
 
+    /// Waits until what is staged is durable, with `anew` by a write that begins after this call.
+    pub(crate) fn write_soon(&self, anew: bool) -> impl Future<Output = Result<(), StoreError>> + use<> {
+        let this = self.clone();
+        let change = self.change(|held| {
+            held.changed = held.changed.saturating_add(anew.into());
+            held.changed
+        });
+        async move {
+            if this.held().written < change {
+                tokio::time::sleep(LINGER.saturating_sub(this.last_write().0)).await;
+            }
+            this.change(|held| held.wanted = held.wanted.max(change));
+            this.reached(change).await
+        }
+    }
+
     /// Waits for the end of the lease: an error, unless it was released.
     pub(crate) async fn ended(&self) -> Result<(), StoreError> {
         let lost = self.clone().reached(u64::MAX).await;
@@ -254,7 +294,7 @@ impl Fence for Lease {
             let admitted = self.held().unanswered.admit(statement, self.0.began.elapsed());
             let longest = humantime::format_duration(self.head().lease.saturating_mul(UNANSWERED_LEASES));
             admitted.map_err(|why| format!("{why}; the next statement waits for up to {longest}"))?;
-            self.renew().await.map_err(|e| e.to_string())?;
+            self.write_soon(true).await.map_err(|e| e.to_string())?;
             // The process may have slept while the answer came.
             self.holds().await
         })

@@ -96,6 +96,18 @@ impl Head {
                 Ok(version)
             }
             (_, Some(_)) => Err(broken("a read did not return the last successful write")),
+            // S3 may reject both of two writes that collide, but not a single one.
+            (_, None) if seen.is_some() && answers.iter().all(|answer| matches!(answer, Err(Failure::Condition))) => {
+                self.bucket.put(name, seen, unique()).map_err(|failure| {
+                    match failure {
+        Failure::Condition => Failure::Denied(
+            "it rejects a conditional write that names the current version. Some Ceph-based stores do not accept \
+             a quoted ETag in If-Match; upgrade the object store, or use one listed in docs/operations.md".to_owned(),
+        ),
+        other => other,
+    }
+                })
+            }
             (_, None) => {
                 let why = answers.iter().filter_map(|answer| answer.as_ref().err()).map(ToString::to_string);
                 Err(Failure::Away(format!(

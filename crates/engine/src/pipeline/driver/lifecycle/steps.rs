@@ -82,7 +82,11 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.background.is_due |= self.background.will_empty;
         for no in due {
             let (work, hooks) = (self.work(no)?, self.hooks.clone());
+            let stored = self.store.lease().map(|lease| lease.write_soon(false));
             self.background.steps.spawn(no, async move {
+                if let Some(stored) = stored {
+                    stored.await.map_err(|e| e.to_string())?;
+                }
                 let Some(work) = work else { return Ok(Outcome::Done) };
                 work.take(&hooks).await
             });
