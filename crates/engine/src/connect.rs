@@ -2,7 +2,7 @@
 
 use millstream_wire::{ConnectOptions, Connection, Error};
 
-/// Connects, and overrides the server's `sql_select_limit` so that results are never cut short.
+/// Connects, reads the server's own version, and overrides its `sql_select_limit` so that results are never cut short.
 ///
 /// # Errors
 /// As [`Connection::connect`].
@@ -12,8 +12,20 @@ pub(crate) async fn connect(options: &ConnectOptions) -> Result<Connection, Erro
 
 /// The second half of [`connect`].
 pub(crate) async fn prepare(mut connection: Connection) -> Result<Connection, Error> {
+    connection.refresh_version().await?;
     connection.execute("SET SESSION sql_select_limit = 18446744073709551615").await?;
     Ok(connection)
+}
+
+/// Whether only the user can fix an error: a login, a privilege, TLS settings, or binlogs that are gone. Once a
+/// pipeline has run, every other error of the source is an outage.
+pub(crate) fn is_permanent(e: &Error) -> bool {
+    e.is_auth() || e.is_access_denied() || e.is_tls() || e.is_position_lost()
+}
+
+/// The same for a snapshot query. SQLSTATE class 42 means that the statement itself is wrong, such as a `where`.
+pub(crate) fn rejects_query(e: &Error) -> bool {
+    is_permanent(e) || !e.is_retryable() && e.server_error().is_some_and(|e| e.sqlstate().starts_with("42"))
 }
 
 /// The fix for a denied login or a missing privilege, to append to a message. Empty for other errors.

@@ -9,7 +9,16 @@ use crate::reason::StopReason;
 pub(crate) const KEEP_LONGER: &str =
     "keep binlogs longer (binlog_expire_logs_seconds, or \"binlog retention hours\" on Amazon RDS and Aurora)";
 
-/// How to recover when the binlog is missing or cannot be replicated. This needs no old binlogs.
+/// How to recover when the binlog is missing or cannot be replicated. This needs no old binlogs, and empties no target.
+pub(crate) const REBUILD_HINT: &str =
+    "resync all tables (`millstream resync -c FILE --all --rebuild`, then `millstream run`)";
+
+/// How to declare transactions harmless.
+pub(crate) fn accept_hint(gtids: impl fmt::Display) -> String {
+    format!("run `millstream accept -c FILE {gtids}`")
+}
+
+/// How to recover when the targets do not match the state.
 pub(crate) const RESYNC_HINT: &str =
     "resync all tables (`millstream resync -c FILE --all --truncate`, then `millstream run`)";
 
@@ -21,6 +30,7 @@ struct Inner {
     text: String,
     inside: Option<TxnId>,
     source_lost: bool,
+    better_host: Option<usize>,
     reason: Option<StopReason>,
     source: Option<Box<dyn core::error::Error + Send + Sync>>,
 }
@@ -54,7 +64,15 @@ impl RunError {
     }
 
     fn of(kind: RunErrorKind, text: impl Into<String>) -> Self {
-        Self(Box::new(Inner { kind, text: text.into(), inside: None, source_lost: false, reason: None, source: None }))
+        Self(Box::new(Inner {
+            kind,
+            text: text.into(),
+            inside: None,
+            source_lost: false,
+            better_host: None,
+            reason: None,
+            source: None,
+        }))
     }
 
     /// Notes that this transaction was open and had rows in the output already.
@@ -79,6 +97,17 @@ impl RunError {
     /// Whether another host of the source may help.
     pub(crate) fn is_source_lost(&self) -> bool {
         self.0.source_lost
+    }
+
+    /// Notes which host of the source the next attempt should use.
+    #[must_use]
+    pub(crate) fn with_better_host(mut self, index: usize) -> Self {
+        self.0.better_host = Some(index);
+        self
+    }
+
+    pub(crate) fn better_host(&self) -> Option<usize> {
+        self.0.better_host
     }
 
     #[must_use]

@@ -57,17 +57,18 @@ reasons! {
     OtherSource "E0102" "the source is a different server, or has lost transactions"
         "The server at `source.url` lacks transactions that were already replicated. It may be a different server, a \
          replica that does not catch up, or a restored backup, or its binlog was reset. No data from it was written."
-        "Point `source.url` at the correct server. If the old transactions no longer exist, run `millstream resync -c \
-         FILE --all --truncate`, then start millstream again.";
+        "Point `source.url` at the correct server. If the missing transactions changed no captured table, run the \
+     `millstream accept` command in the message. If the old transactions no longer exist, run `millstream resync -c \
+         FILE --all --rebuild`, then start millstream again.";
     LogPurged "E0103" "required binlogs were purged"
         "The pipeline was stopped or lagging for longer than the source keeps its binlogs, or an XA transaction \
          stayed prepared for that long."
-        "To copy every table again, run `millstream resync -c FILE --all --truncate`, then start millstream again. To \
+        "To copy every table again, run `millstream resync -c FILE --all --rebuild`, then start millstream again. To \
          prevent this error, increase `binlog_expire_logs_seconds`, or the binlog retention setting of your managed \
          service.";
     GtidsTurnedOff "E0104" "GTIDs were turned off on the source"
         "The pipeline started with `gtid_mode = ON`, and tracks its position only by GTIDs."
-        "Set `gtid_mode = ON` again. Or, to copy every table again, run `millstream resync -c FILE --all --truncate`, \
+        "Set `gtid_mode = ON` again. Or, to copy every table again, run `millstream resync -c FILE --all --rebuild`, \
          then start millstream again.";
     StartPosition "E0105" "a binlog position cannot be used"
         "`source.start` or `--until` names a position that the source does not have, or uses a format that the source \
@@ -78,12 +79,12 @@ reasons! {
          pipeline started reading, or millstream could not list prepared transactions or store their rows."
         "Commit or roll back the transactions that `XA RECOVER` lists, and grant `XA_RECOVER_ADMIN` to the user in \
          `source.url`. If the run stopped while it was reading the binlog, run `millstream resync -c FILE --all \
-         --truncate`, then start millstream again.";
+         --rebuild`, then start millstream again.";
     UnreadableLog "E0107" "a binlog event cannot be replicated"
         "An event is damaged, has an unsupported type, or does not match its table. The message names the file, the \
          offset and the reason."
         "Inspect the event with `millstream binlog BINLOG --start-pos OFFSET`. To copy every table again and continue \
-         from the current position, run `millstream resync -c FILE --all --truncate`, then start millstream again. If \
+         from the current position, run `millstream resync -c FILE --all --rebuild`, then start millstream again. If \
          the binlog is valid, please report a bug.";
     Statement "E0108" "a statement changed a table in a way that cannot be replicated"
         "Either a session logged a change as a statement (its `binlog_format` was not ROW), or millstream cannot or \

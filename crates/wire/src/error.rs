@@ -247,18 +247,19 @@ impl Error {
     }
 
     /// Reconnecting later may succeed. This covers network errors, too many connections, a server that is starting or
-    /// shutting down, a killed session, and a duplicate replica (back off in that case).
+    /// shutting down, a killed session, a duplicate replica (back off in that case), a router or proxy without a
+    /// server behind it, a Galera node without quorum, and an Aurora reader that is about to become the writer.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
+        const SERVER: [u16; 16] =
+            [1040, 1053, 1077, 1079, 1152, 1158, 1159, 1160, 1161, 1184, 1203, 1226, 1317, 1927, 3168, 3169];
+        const CLUSTER: [u16; 3] = [1047, 3032, 4031];
+        // Routers pass on the client errors of their own connections.
+        const PROXY: [u16; 7] = [2002, 2003, 2005, 2006, 2013, 9001, 9002];
         self.is_transport()
             || self.is_duplicate_replica()
-            || matches!(
-                self.code(),
-                Some(
-                    1040 | 1053 | 1077 | 1079 | 1152 | 1158
-                        ..=1161 | 1184 | 1203 | 1226 | 1317 | 1927 | 3032 | 3168 | 3169 | 4031
-                )
-            )
+            || self.dump_error(says(&["Binary log is not open"]))
+            || self.code().is_some_and(|code| [&SERVER[..], &CLUSTER, &PROXY].iter().any(|list| list.contains(&code)))
     }
 
     /// Whether the connection can still be used. True for non-fatal errors that the server reported, for a declined

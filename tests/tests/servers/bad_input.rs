@@ -192,7 +192,7 @@ fn a_server_without_tls_and_with_settings_that_will_not_do() {
     says(
         &run(&rig, &plain),
         STOPPED,
-        &["this pipeline was started with gtid_mode=ON", "resync -c millstream.toml --all --truncate"],
+        &["this pipeline was started with gtid_mode=ON", "resync -c millstream.toml --all --rebuild"],
     );
     rig.begin_anew();
     server.sql("INSERT INTO bi_set.t VALUES (3, 30)");
@@ -259,7 +259,7 @@ fn a_position_that_the_source_has_purged() {
         assert!([REFUSED, STOPPED].contains(&output.exit.code), "{}", output.stderr);
         let words = [
             &*format!("missing transactions: {missing})"),
-            "resync -c millstream.toml --all --truncate",
+            "resync -c millstream.toml --all --rebuild",
             "binlog_expire_logs_seconds",
         ];
         says(&output, output.exit.code, &words);
@@ -283,7 +283,7 @@ fn a_position_that_the_source_has_purged() {
     engine.signal("CONT").unwrap();
     let output = engine.finish(PATIENCE);
     let missing = format!("(missing transactions: {uuid}:{first}-{last})");
-    says(&output, STOPPED, &[&missing, "resync -c millstream.toml --all --truncate", "binlog_expire_logs_seconds"]);
+    says(&output, STOPPED, &[&missing, "resync -c millstream.toml --all --rebuild", "binlog_expire_logs_seconds"]);
     assert_eq!(rig.sim().row_count("up_bi_purge", "t"), 5, "nothing was changed");
     rig.begin_anew();
     mended(&rig, &server, "bi_purge", &["t"]);
@@ -449,7 +449,7 @@ fn statements_that_cannot_be_followed_stop_the_run_after_what_came_before() {
         server.sql(&format!("{before}{statement}{after}").replace("DB", &database));
         let file = server.sql("SHOW BINARY LOG STATUS")[0][0].clone();
         let output = engine.finish(PATIENCE);
-        let mut all = vec!["stopped at", &*file, "resync -c millstream.toml --all --truncate"];
+        let mut all = vec!["stopped at", &*file, "resync -c millstream.toml --all --rebuild"];
         all.extend(words);
         says(&output, STOPPED, &all);
         let place = output.stderr.split(&format!("{file}:")).last().unwrap();
@@ -564,7 +564,7 @@ fn a_source_that_lost_what_was_replicated() {
     let output = rig.run();
     assert!([REFUSED, STOPPED].contains(&output.exit.code), "{}", output.stderr);
     let missing = format!("{uuid}:2-{}", set.rsplit('-').next().unwrap());
-    says(&output, output.exit.code, &[&missing, "source.url", "resync -c millstream.toml --all --truncate"]);
+    says(&output, output.exit.code, &[&missing, "source.url", "resync -c millstream.toml --all --rebuild"]);
     assert_eq!(rig.sim().row_count("up_bi_lost", "t"), 2, "nothing was written");
     rig.begin_anew();
     mended(&rig, &server, "bi_lost", &["t"]);

@@ -128,8 +128,7 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
     let known = rows(&rig);
     let output = rig.run();
     assert_eq!(output.exit.code, 3, "{}", output.stderr);
-    for part in
-        [&*format!("(missing transactions: {missing})"), "millstream resync -c millstream.toml --all --truncate"]
+    for part in [&*format!("(missing transactions: {missing})"), "millstream resync -c millstream.toml --all --rebuild"]
     {
         assert!(output.stderr.contains(part), "{part:?} is not in\n{}", output.stderr);
     }

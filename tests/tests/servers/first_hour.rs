@@ -201,7 +201,8 @@ fn a_stop_at_a_schema_change_gives_the_same_advice_in_the_error_and_in_status() 
     rig.top = "schema.changes = \"stop\"".to_owned();
     rig.run_well();
     server.sql("ALTER TABLE fh_stop.orders ADD note INT");
-    let advice = "Set schema.changes = \"follow\", or resync all tables (`millstream resync -c millstream.toml --all --truncate`";
+    let advice =
+        "Set schema.changes = \"follow\", or resync all tables (`millstream resync -c millstream.toml --all --rebuild`";
     expect(&rig.run(), 3, &[advice]);
     let text = expect(&command(&rig, &["status"]), 0, &[&format!("\nfix      {advice}")]);
     assert!(text.matches("millstream resync").count() == 1 && !text.contains("binlog_format"), "{text}");

@@ -26,8 +26,8 @@ pub(super) const RENEWAL: &str = "renewal/";
 pub(super) const RECOVER: &str = "recover/";
 pub(super) const LEFTOVER: &str = "leftover/";
 pub(super) const NOTES: &str = "notes/";
-const MIGRATIONS: &str = "copies";
-const BEFORE: &str = "before/";
+pub(super) const MIGRATIONS: &str = "copies";
+pub(super) const BEFORE: &str = "before/";
 const FOLLOWS: &str = "follows";
 /// So many versions of a table are remembered. Those of one epoch are needed, and of the time that a target may be late.
 const VERSIONS: usize = 100;
@@ -362,7 +362,7 @@ impl<B: Backend> Store<B> {
         self.own(era)?;
         let (mut batch, gone) = written(table, notes)?;
         batch.push(encode(&key, &all)?);
-        self.apply(&batch, &gone)?;
+        self.stage(&batch, &gone)?;
         Ok(true)
     }
 

@@ -10,6 +10,7 @@ mod gtid_base;
 mod memory;
 pub(crate) mod moving;
 mod notes;
+mod relocate;
 mod remark;
 #[doc(hidden)]
 pub mod remote;
@@ -26,6 +27,7 @@ pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, fi
 pub use file::FileBackend;
 pub use memory::MemoryBackend;
 pub(crate) use notes::{LogPlace, Retry, RetryPhase, TableNotes};
+pub(crate) use relocate::Relocation;
 pub(crate) use remark::Remark;
 pub(crate) use renewal::{DetachedTarget, Renewal, Request, Unfinished};
 pub use resync::{Again, restarted, with_interrupted};
@@ -35,6 +37,7 @@ pub(crate) use table_write::{TableUpdate, TableWrite, TargetUpdate};
 
 use crate::delivery::{CommitPermit, EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
 use crate::merge::XaCheckpoint;
+use crate::offset::history::History;
 
 /// The advice that is printed when the state is damaged.
 pub const MEND: &str = "restore the latest copy of the state directory (an older copy is rejected if it is unsafe), \
@@ -596,17 +599,24 @@ impl<B: Backend> Store<B> {
     /// # Errors
     /// [`StoreError::Superseded`] when the writer's era is not the stored one; otherwise [`StoreError`].
     pub fn write_record(&mut self, era: u32, record: &EpochRecord) -> Result<CommitPermit, StoreError> {
-        self.stage_record(era, record)?;
+        self.stage_record(era, record, None)?;
         if self.lease().is_some() {
             self.backend.write(&[])?;
         }
         Ok(CommitPermit::issue(record.epoch))
     }
 
-    /// The same without waiting for an object store: the permit comes when the record is durable.
-    pub(crate) fn begin_record(&mut self, era: u32, record: &EpochRecord) -> Result<Recording, StoreError> {
-        self.stage_record(era, record)?;
-        let (written, epoch) = (self.lease().map(remote::Lease::renew), record.epoch);
+    /// The same with the binlog's history, and without waiting for an object store: the permit comes when the record is
+    /// durable. A record without loads permits nothing, so it travels with the next write.
+    pub(crate) fn begin_record(
+        &mut self,
+        era: u32,
+        record: &EpochRecord,
+        history: &History,
+    ) -> Result<Recording, StoreError> {
+        self.stage_record(era, record, Some(history))?;
+        let lease = self.lease().filter(|_| !record.loads.is_empty());
+        let (written, epoch) = (lease.map(remote::Lease::renew), record.epoch);
         Ok(Box::pin(async move {
             if let Some(written) = written {
                 written.await?;
@@ -617,12 +627,12 @@ impl<B: Backend> Store<B> {
 
     /// Writes values to a file at once, and to an object store with the next write.
     fn stage(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
-        let Some(lease) = self.lease() else { return self.backend.apply(batch, remove) };
+        let Some(lease) = self.lease() else { return self.apply(batch, remove) };
         lease.stage(batch, remove);
         Ok(())
     }
 
-    fn stage_record(&mut self, era: u32, record: &EpochRecord) -> Result<(), StoreError> {
+    fn stage_record(&mut self, era: u32, record: &EpochRecord, history: Option<&History>) -> Result<(), StoreError> {
         self.own(era)?;
         let (mut record, mut bases) = (record.clone(), core::mem::take(&mut self.bases));
         let gtid_base::Changes { mut batch, remove } = bases.shrink(&self.backend, gtid_base::places(&mut record))?;
@@ -631,6 +641,7 @@ impl<B: Backend> Store<B> {
             encode(state::STREAM, &record.next)?,
             encode(state::XA, &record.xa.next)?,
         ]);
+        batch.extend(history.map(|history| encode(Remark::History.key(), history)).transpose()?);
         let mut brought: BTreeMap<TargetNo, i64> = BTreeMap::new();
         for load in &record.loads {
             brought.entry(load.id.target).and_modify(|last| *last = load.seq.1.max(*last)).or_insert(load.seq.1);

@@ -61,6 +61,12 @@ pub(crate) struct TableNotes {
     /// The upsert targets must be compared with the source. The number identifies this request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unchecked: Option<u64>,
+    /// When and where the stream skipped changes, which the append targets therefore lack.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) gaps: Vec<String>,
+    /// A digest of the last mismatch between the binlog's rows and the schema.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) mismatch: Option<u64>,
 }
 
 /// The automatic retries of one target. Times are in Unix seconds.
@@ -120,6 +126,7 @@ impl TableNotes {
 
     /// The targets are emptied: what they kept counts no more.
     pub(crate) fn emptied(&mut self) {
+        self.gaps.clear();
         self.history_end = None;
         add_names(&mut self.superseded, self.kept_columns.drain(..).chain(self.kept_in_history.drain(..)));
         (self.keeps_rows, self.history_lacks_rows, self.rebuild_refused, self.last) = (false, false, false, None);
@@ -198,6 +205,7 @@ impl TableNotes {
                 "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
             }),
             self.history_lacks_rows.then(|| "its append targets lack rows that EXCHANGE PARTITION added".to_owned()),
+            listed("its append targets lack the changes of binlog gaps, which ended at", &self.gaps),
             listed("columns excluded under their old and new names", &self.excluded),
             listed("skipped helper tables of its online schema migration", &of_tools),
         ];

@@ -18,11 +18,20 @@ pub(crate) enum Remark {
     Worker,
     /// The tables that `exclude` rules named at the last start. Such a rule stays valid if its table disappears.
     ProtectedTables,
+    /// The [history](crate::offset::history) of the binlog, as of the last checkpoint.
+    History,
+    /// The GTIDs that `millstream accept` has declared harmless.
+    Accepted,
+    /// `resync --all --rebuild` was requested.
+    Rebuild,
 }
 
 impl Remark {
     pub(super) const fn key(self) -> &'static str {
         match self {
+            Self::History => "remark/history",
+            Self::Accepted => "remark/accepted",
+            Self::Rebuild => "remark/rebuild",
             Self::Worker => "remark/worker",
             Self::ProtectedTables => "remark/protected_tables",
             Self::LastStop => "remark/last_stop",
@@ -40,6 +49,11 @@ impl<B: Backend> Store<B> {
 
     pub(crate) fn set_remark<T: Serialize>(&mut self, remark: Remark, value: &T) -> Result<(), StoreError> {
         self.stage(&[encode(remark.key(), value)?], &[])
+    }
+
+    /// Waits until everything that was set is durable.
+    pub(crate) fn flush(&mut self) -> Result<(), StoreError> {
+        if self.lease().is_some() { self.backend.write(&[]) } else { Ok(()) }
     }
 
     pub(crate) fn clear_remark(&mut self, remark: Remark) -> Result<(), StoreError> {

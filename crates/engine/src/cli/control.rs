@@ -51,7 +51,7 @@ const TRIES: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Who has the state directory.
-enum Holder<R> {
+pub(super) enum Holder<R> {
     /// An engine, which answered.
     Engine(R),
     /// We do: no engine runs.
@@ -72,7 +72,7 @@ pub(super) fn engine_dir(pipeline: &Locator) -> PathBuf {
 }
 
 /// A copy of a state in an object store, and whose it is.
-fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), String> {
+pub(super) fn copy(head: &Head) -> Result<(Store<MemoryBackend>, Ownership), String> {
     let seen = head.read(None).map_err(|e| e.to_string())?;
     let seen = seen.ok_or_else(|| format!("there is no state in {}: this pipeline has not run yet", head.place))?;
     let header = Some(&seen.header).filter(|header| !header.free);
@@ -92,7 +92,7 @@ fn nobody_owns<R>(holder: &Holder<R>) -> Result<(), String> {
     })
 }
 
-fn hold<R: serde::de::DeserializeOwned>(
+pub(super) fn hold<R: serde::de::DeserializeOwned>(
     pipeline: &Locator,
     request: &impl serde::Serialize,
 ) -> Result<Holder<R>, String> {
@@ -119,7 +119,7 @@ fn hold<R: serde::de::DeserializeOwned>(
     ))
 }
 
-fn stored(pipeline: &Locator, store: &Store<impl Backend>) -> Result<StoredState, String> {
+pub(super) fn stored(pipeline: &Locator, store: &Store<impl Backend>) -> Result<StoredState, String> {
     let state = store.read().map_err(|e| e.to_string())?;
     let state = state.ok_or_else(|| format!("the state in {} is empty", pipeline.state_place()))?;
     if state.name == pipeline.name {
@@ -133,7 +133,7 @@ fn stored(pipeline: &Locator, store: &Store<impl Backend>) -> Result<StoredState
     ))
 }
 
-fn unexpected(reply: Reply) -> String {
+pub(super) fn unexpected(reply: Reply) -> String {
     match reply {
         Reply::Error(problem) => problem,
         Reply::Done(text) => text,

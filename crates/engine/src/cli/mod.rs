@@ -6,6 +6,7 @@ pub mod control;
 mod file;
 mod generate;
 mod log;
+mod recovery;
 mod run;
 mod selftest;
 mod state;
@@ -114,7 +115,13 @@ enum Commands {
         /// complete meanwhile. Append targets are not changed
         #[arg(long, conflicts_with_all = ["truncate", "quarantined"])]
         sweep: bool,
+        /// With --all, for a stopped pipeline: continue from the current binlog position without emptying any target.
+        /// Upsert targets are rebuilt, and append targets keep their rows. Use this after binlogs were purged or lost
+        #[arg(long, requires = "all", conflicts_with_all = ["truncate", "quarantined", "sweep", "tables"])]
+        rebuild: bool,
     },
+    /// Declare transactions harmless that the source lacks or has purged, so that the pipeline continues without them
+    Accept(recovery::AcceptArgs),
     /// Compare the Doris tables with the source while replication continues
     Verify(verify::VerifyArgs),
     /// Test the Doris features that replication relies on, in scratch tables. Does not need the source
@@ -142,9 +149,15 @@ impl Program {
             Commands::Verify(args) => return verify::verify(&args),
             Commands::Check { args, ddl } => return check::check(&args, ddl),
             Commands::Set(args) => Command::Set(args),
-            Commands::Resync { args, quarantined, sweep } => {
+            Commands::Resync { args, rebuild: true, .. } => {
+                return print_reply(recovery::rebuild_all(&locate(&args.config)?));
+            }
+            Commands::Resync { args, quarantined, sweep, .. } => {
                 return resync(&args, ResyncOptions { only_quarantined: quarantined, sweep });
             }
+
+            Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),
+
             Commands::Selftest(args) => return selftest::selftest(&args),
             Commands::Binlog(args) => Command::Binlog(args),
             Commands::Status { args, options } => return status::show(&args, &options),
@@ -271,8 +284,8 @@ pub struct ResyncArgs {
     /// that exist only in Doris. The targets are incomplete until the snapshot finishes
     #[arg(long)]
     pub truncate: bool,
-    /// Resync all captured tables. With --truncate on a stopped pipeline, the next run starts from the current binlog
-    /// position. Use this after binlogs were purged, or after a change that cannot be replicated
+    /// Resync all captured tables. With --truncate or --rebuild on a stopped pipeline, the next run starts from the
+    /// current binlog position
     #[arg(long, conflicts_with = "tables")]
     pub all: bool,
     /// Source tables to resync, as names or as patterns like those of source.tables. Quote patterns for the shell

@@ -61,6 +61,7 @@ pub(crate) struct Source {
     pub(crate) compression: Option<Compression>,
     pub(crate) tables: Option<TablePatterns>,
     pub(crate) start: Option<Start>,
+    start_time: Option<std::time::SystemTime>,
 }
 
 pub(crate) struct Snapshot {
@@ -185,8 +186,15 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let remote = remote::read(r, &mut state);
     state.finish(r);
     let auto_format = if let Sink::Doris(doris) = &sink { doris.format.map(|format| format.is_none()) } else { None };
-    let added =
-        Added { auto_format, operation: operation::read(r, &mut top), pacing, values, remote, warnings: Vec::new() };
+    let added = Added {
+        start_time: source.start_time,
+        values,
+        auto_format,
+        operation: operation::read(r, &mut top),
+        pacing,
+        remote,
+        warnings: Vec::new(),
+    };
     top.finish(r);
     RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }
 }
@@ -247,7 +255,11 @@ fn source(mut s: Section, r: &mut Reading<'_>) -> Source {
             None
         }
     });
-    let start = s.string(r, "start").and_then(|text| noted(r, s.key("start"), text.parse::<Start>()));
+    let mut start_time = None;
+    let start = s.string(r, "start").and_then(|text| {
+        let time = super::position::start_time(&text).map(|time| time.map(|time| start_time = Some(time)));
+        noted(r, s.key("start"), time.map_or_else(|| text.parse(), |time| time.map(|()| Start::Earliest)))
+    });
     let ssl_mode = s.choice(r, "ssl_mode", &SSL_MODES);
     let ssl_ca = s.path(r, "ssl_ca");
     let server_id = s.integer(r, "server_id", 1, i64::from(u32::MAX)).and_then(|n| u32::try_from(n).ok());
@@ -274,6 +286,7 @@ fn source(mut s: Section, r: &mut Reading<'_>) -> Source {
         compression,
         tables,
         start,
+        start_time,
     }
 }
 

@@ -83,6 +83,8 @@ pub(crate) struct Added {
     pub(crate) operation: Operation,
     pacing: pacing::Pacing,
     values: ValueSettings,
+    /// `source.start`, if it is a time. [`Source::start`] is then [`Start::Earliest`].
+    start_time: Option<std::time::SystemTime>,
     remote: Option<remote::RemoteState>,
     /// What is allowed, and hardly meant.
     pub(crate) warnings: Vec<String>,
@@ -378,6 +380,11 @@ impl Config {
     /// `state.url`.
     pub(crate) const fn remote_state(&self) -> Option<&remote::RemoteState> {
         self.routes.added.remote.as_ref()
+    }
+
+    /// `source.start`, if it is a time.
+    pub(crate) const fn start_time(&self) -> Option<std::time::SystemTime> {
+        self.routes.added.start_time
     }
 
     /// What the file allows and hardly means, one sentence each.

@@ -17,6 +17,8 @@ pub struct Operation {
     pub log_values: bool,
     /// The address that serves metrics, health checks and the status page; `None` disables the HTTP server.
     pub listen: Option<SocketAddr>,
+    /// The most tables that have metric series of their own.
+    pub(crate) table_metrics: usize,
     /// `run --verify`: the id of the sweep that the run ends with.
     pub(crate) last_sweep: Option<u64>,
 }
@@ -28,6 +30,7 @@ impl Default for Operation {
             connect_timeout: Duration::from_secs(30),
             log_values: false,
             listen: None,
+            table_metrics: 1000,
             last_sweep: None,
         }
     }
@@ -49,12 +52,14 @@ pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
         }
         address
     });
+    let table_metrics = http.integer(r, "table_metrics", 0, 1_000_000).and_then(|n| usize::try_from(n).ok());
     http.finish(r);
     Operation {
         shutdown_timeout: shutdown_timeout.unwrap_or(default.shutdown_timeout),
         connect_timeout: connect_timeout.unwrap_or(default.connect_timeout),
         log_values: log_values.unwrap_or(default.log_values),
         listen,
+        table_metrics: table_metrics.unwrap_or(default.table_metrics),
         last_sweep: None,
     }
 }

@@ -3,6 +3,7 @@
 use core::str::FromStr;
 
 use millstream_binlog::{GtidSet, Position};
+use std::time::{Duration, SystemTime};
 
 /// Where to start reading the binlog when there is no snapshot (`source.start`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +41,7 @@ impl FromStr for Start {
             other => match place(other) {
                 Some(Place::Gtids(set)) => Ok(Self::Gtids(set)),
                 Some(Place::Position(at)) => Ok(Self::Position(at)),
-                None => Err(format!("\"{other}\" is not allowed: current | earliest | a GTID set | FILE:POS")),
+                None => Err(format!("\"{other}\" is not allowed: current | earliest | a GTID set | FILE:POS | a time")),
             },
         }
     }
@@ -59,6 +60,27 @@ impl FromStr for Until {
             },
         }
     }
+}
+
+/// Parses a `source.start` that looks like a date. [`Start`] cannot get a variant for it, as programs match it exhaustively.
+pub(super) fn start_time(text: &str) -> Option<Result<SystemTime, String>> {
+    let text = text.trim();
+    let is_date = matches!(text.as_bytes(), [b'0'..=b'9', _, _, _, b'-', _, _, b'-', ..]);
+    let parse = || {
+        if let Some(utc) = text.strip_suffix(['Z', 'z']) {
+            return humantime::parse_rfc3339_weak(utc).ok();
+        }
+        let (local, offset) = text.split_at_checked(text.len().checked_sub(6)?)?;
+        let (hours, minutes) = offset.strip_prefix(['+', '-'])?.split_once(':')?;
+        let part = |digits: &str, end| digits.parse::<u64>().ok().filter(|number| *number < end);
+        let shift =
+            Duration::from_secs(part(hours, 24)?.checked_mul(60)?.checked_add(part(minutes, 60)?)?.checked_mul(60)?);
+        let local = humantime::parse_rfc3339_weak(local).ok()?;
+        if offset.starts_with('-') { local.checked_add(shift) } else { local.checked_sub(shift) }
+    };
+    let form = "a time needs its UTC offset, as in \"2026-12-01T00:00:00+08:00\" or \"2026-12-01T00:00:00Z\"";
+    let time = || parse().filter(|time| *time >= SystemTime::UNIX_EPOCH);
+    is_date.then(|| time().ok_or_else(|| format!("\"{text}\" is not allowed: {form}")))
 }
 
 enum Place {

@@ -13,6 +13,10 @@ pub(crate) enum Command {
     Overview,
     Pause(Paused),
     Resume(Paused),
+    /// `millstream accept`.
+    Accept {
+        gtids: String,
+    },
     /// `resync --quarantined`.
     Recover(Resync),
     /// `resync --sweep`.

@@ -9,6 +9,7 @@ pub(crate) mod command;
 mod observer;
 mod offline;
 pub mod protocol;
+pub(crate) mod recovery;
 pub(crate) mod resync;
 
 use std::fs::{self, DirBuilder, File, Permissions};
@@ -52,6 +53,7 @@ pub(crate) enum Asked {
     Refresh(oneshot::Sender<()>),
     /// A resync with options that [`Request::Resync`] does not have.
     Resync(protocol::Resync, resync::Options, oneshot::Sender<Result<String, String>>),
+    Accept(String, oneshot::Sender<Result<String, String>>),
     Verify(serde_json::Value, oneshot::Sender<serde_json::Value>),
 }
 
@@ -200,6 +202,10 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
         Command::Sweep(resync) => {
             ask_for_resync(observer, resync, resync::Options { only_quarantined: false, sweep: true }).await
         }
+        Command::Accept { gtids } => ask_loop(observer, |reply| Asked::Accept(gtids, reply))
+            .await
+            .flatten()
+            .map_or_else(Answer::Error, Answer::Done),
         Command::Pause(what) => Answer::Done(observer.pause(what, true).await),
         Command::Resume(what) => Answer::Done(observer.pause(what, false).await),
     }

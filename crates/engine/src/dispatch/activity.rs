@@ -18,6 +18,8 @@ pub(crate) struct Activity {
     times: Option<(u64, u64)>,
     /// The source has said that it has nothing more, and no transaction came since.
     at_end: bool,
+    /// The microseconds that the latest transaction took from its origin to the source.
+    transit: u64,
 }
 
 impl Activity {
@@ -59,6 +61,16 @@ impl Activity {
 
     pub(super) const fn set_at_end(&mut self, at_end: bool) {
         self.at_end = at_end;
+    }
+
+    /// The commit times of a transaction on the source and at its origin. 0 is unknown.
+    pub(super) const fn set_transit(&mut self, immediate: u64, original: u64) {
+        self.transit = if original == 0 { 0 } else { immediate.saturating_sub(original) };
+    }
+
+    /// In whole seconds, because the clocks of two servers differ a little.
+    pub(crate) const fn transit(&self) -> f64 {
+        (self.transit / 1_000_000) as f64
     }
 
     pub(crate) const fn is_at_end(&self) -> bool {

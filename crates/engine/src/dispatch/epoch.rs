@@ -115,7 +115,9 @@ impl Dispatcher {
             return Ok(());
         }
         let (group, source) = (t.group, t.source);
-        let at = self.merge.place(group, self.here(source));
+        let here = self.here(source);
+        self.history.note(&here);
+        let at = self.merge.place(group, here);
         self.outputs.seal_load(target, &mut self.delivery, at, self.merge.durable_ranges(group))
     }
 
@@ -245,6 +247,7 @@ impl Dispatcher {
             t.created = false;
         }
         let previous = core::mem::replace(&mut self.closed_at, next.clone());
+        self.history.close(&next, self.merge.position());
         self.outputs.epoch_closed();
         self.ahead_are_dirty = false;
         let elsewhere = self.outputs.active().filter_map(|(_, t)| t.last.ahead.as_ref());

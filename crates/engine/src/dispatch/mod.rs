@@ -5,6 +5,7 @@ mod activity;
 mod epoch;
 mod full_scan;
 mod groups;
+mod history;
 mod partial_rows;
 mod rows;
 mod statements;
@@ -27,6 +28,7 @@ use rustc_hash::FxHashMap;
 
 use activity::Activity;
 pub(crate) use groups::{Detached, LOGGED_TABLES};
+pub(crate) use history::HistoryTracker;
 use statements::Statements;
 pub(crate) use statements::{ChangedTable, Held};
 use transaction::{GtidText, Names};
@@ -35,7 +37,7 @@ pub(crate) use xa::Xa;
 
 use crate::config::{NameCase, TableRules};
 use crate::delivery::{Delivery, SourceKind, TargetOffset, TxnId};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::{REBUILD_HINT, RunError};
 use crate::key::weight_cache::Weights;
 use crate::merge::{GroupId, Merge, Xid};
 use crate::metrics::Report;
@@ -187,6 +189,7 @@ pub(crate) struct Dispatcher {
     /// Per table: changes of the open transaction seen so far.
     ordinals: Vec<u32>,
     activity: Activity,
+    history: HistoryTracker,
     /// After a lost connection: the transaction that was open, and how many changes of each table were judged.
     again: Option<(TxnId, Vec<u32>)>,
     /// Prepared XA transactions, and their rows.
@@ -253,6 +256,8 @@ impl Dispatcher {
             gtid_text: GtidText::default(),
             ordinals: Vec::new(),
             activity: Activity::default(),
+
+            history: HistoryTracker::default(),
             again: None,
             xa,
             closed_at,
@@ -466,7 +471,7 @@ impl Dispatcher {
             Ok(()) => Ok(()),
             Err(before) => Err(self.stop_for(StopReason::OtherSource, format_args!(
                 "this binlog file was replaced (created at Unix time {created}, not {before}): the binlog was reset, \
-                 or this is a different server. Point source.url at the right server, or {RESYNC_HINT}"
+                 or this is a different server. Point source.url at the right server, or {REBUILD_HINT}"
             ))),
         }
     }
@@ -478,7 +483,10 @@ impl Dispatcher {
                 Ok(())
             }
             EventBody::Rows(ref rows) => self.rows(rows, raw),
-            EventBody::TableMap(ref map) => self.table_map(map),
+            EventBody::TableMap(ref map) => {
+                self.history.table_map(event.header.timestamp);
+                self.table_map(map)
+            }
             // Its events follow.
             EventBody::TransactionPayload(_) => Ok(()),
             EventBody::Gtid(ref gtid) => {
@@ -491,15 +499,27 @@ impl Dispatcher {
                         (SourceKind::Gtid, None) => {
                             return Err(self.stop_for(StopReason::GtidsTurnedOff, format_args!(
                             "found a transaction without a GTID, but the pipeline started with gtid_mode=ON. Set \
-                             gtid_mode=ON again, or {RESYNC_HINT}"
+                             gtid_mode=ON again, or {REBUILD_HINT}"
                         )));
                         }
                     };
+                let offset = self.at.position().offset.saturating_sub(u64::from(event.header.length));
+                self.history.begin(history::Id::MySql(gtid.gtid), gtid.original_commit_micros, offset);
+                self.activity.set_transit(commit, gtid.original_commit_micros);
                 let text = gtid.gtid.map(|gtid| self.gtid_text.of(gtid));
                 self.begin(id, text, ts_micros)
             }
             EventBody::MariaGtid(ref gtid) if self.merge.judged().kind() == SourceKind::Position => {
-                self.begin(TxnId::At(self.begins(event)), Some(gtid.gtid.to_string().into()), written_at(event))?;
+                let begins = self.begins(event);
+                self.history.begin(history::Id::MariaDb(gtid.gtid), 0, begins.offset);
+                // A restart reads again from the start of a transaction that is still prepared.
+                if gtid.flags & MariaGtidEvent::PREPARED_XA != 0
+                    && !self.merge.judged().contains(&TxnId::At(begins.clone()))
+                {
+                    self.history.note(&TargetOffset::boundary(self.merge.judged().clone()));
+                    self.history.note(&TargetOffset::boundary(begins.clone()));
+                }
+                self.begin(TxnId::At(begins), Some(gtid.gtid.to_string().into()), written_at(event))?;
                 if let Some(open) = &mut self.transaction {
                     // No BEGIN follows.
                     open.begun = !gtid.is_standalone();
@@ -527,6 +547,7 @@ impl Dispatcher {
             }
             EventBody::Rotate(_) => {
                 self.maps.clear();
+                self.history.settle(self.merge.position());
                 if self.transaction.is_none() {
                     self.merge.rotated(self.position());
                 }
@@ -535,13 +556,20 @@ impl Dispatcher {
             EventBody::FormatDescription(ref fde) => {
                 self.checksums(fde.checksum);
                 self.statements.written_by(fde);
+                self.history.file_begins(self.at.position(), event.header.timestamp);
                 self.file_begins(event.header.timestamp)
             }
             EventBody::Heartbeat(_) => {
                 self.activity.set_at_end(true);
                 Ok(())
             }
-            EventBody::PreviousGtids(_) | EventBody::GtidList(_) => Ok(()),
+            EventBody::PreviousGtids(_) => Ok(()),
+            EventBody::GtidList(list) => {
+                if self.merge.judged().place().is_some_and(|passed| passed.position <= *self.at.position()) {
+                    self.history.state_is(list.state());
+                }
+                Ok(())
+            }
             EventBody::Stop => {
                 self.report.skip("stop");
                 Ok(())
@@ -565,7 +593,7 @@ impl Dispatcher {
             }
             EventBody::Incident { number, message } => Err(self.stop(format_args!(
                 "the source reports that events are missing from its binlog (incident {number}: {:?}). To recover, \
-                 {RESYNC_HINT}",
+                 {REBUILD_HINT}",
                 String::from_utf8_lossy(message)
             ))),
             EventBody::Ignored { rule } => {

@@ -12,7 +12,7 @@ use millstream_doris_sink::Op;
 use crate::dispatch::epoch::selected;
 use crate::dispatch::rows::Image;
 use crate::dispatch::{BufferedRow, Dispatcher};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::{REBUILD_HINT, RunError};
 use crate::reason::StopReason;
 use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
@@ -199,7 +199,7 @@ impl Dispatcher {
         self.stop_for(
             StopReason::PartialRows,
             format_args!(
-                "{}.{}: {what}; set binlog_row_image = FULL for every session, then {RESYNC_HINT}",
+                "{}.{}: {what}; set binlog_row_image = FULL for every session, then {REBUILD_HINT}",
                 schema.database, schema.table
             ),
         )

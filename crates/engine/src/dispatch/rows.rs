@@ -10,10 +10,11 @@ use millstream_doris_sink::{Op, RowMeta};
 
 use crate::delivery::{PartialTxn, TargetOffset};
 use crate::dispatch::{BufferedRow, Dispatcher, Group, Mapped};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::{REBUILD_HINT, RunError};
 use crate::key::{KeyCodec, KeyError, WeighedPart};
 use crate::merge::{ChangeKind, DeferPolicy, Verdict};
 use crate::reason::StopReason;
+use crate::schema::hidden::with_row_id;
 use crate::schema::ident::QualifiedName;
 use crate::schema::versioned;
 use crate::sink::encoder_job::{Change, same_key};
@@ -46,6 +47,8 @@ impl Dispatcher {
                 // one there, and the key of one that keeps its history has the end of its rows in it.
                 let (logged, known) = (map.schema().ok(), &captured.schema);
                 let schema = logged.as_ref().map_or_else(|| (**known).clone(), |l| captured.unseen.filled(known, l));
+                let may_have_row_id = captured.index.is_some() || captured.access.is_whole();
+                let schema = with_row_id(schema, logged.as_ref().filter(|_| may_have_row_id));
                 let key = logged.map(|schema| schema.key).unwrap_or_default();
                 map.resolve(&TableSchema { key, ..schema }).map(|s| TableSchema { key: known.key.clone(), ..s })
             };
@@ -227,7 +230,7 @@ impl Dispatcher {
         after.complete(before, completed).map_err(|e| {
             let why = std::error::Error::source(&e).map(|e| format!(" ({e})")).unwrap_or_default();
             self.stop(format_args!(
-                "{}.{}: {e}{why}; set binlog_row_value_options = '' on the source, then {RESYNC_HINT}",
+                "{}.{}: {e}{why}; set binlog_row_value_options = '' on the source, then {REBUILD_HINT}",
                 schema.database, schema.table
             ))
         })
@@ -282,7 +285,20 @@ impl Dispatcher {
         after: Option<I>,
     ) -> Result<(), RunError> {
         let Self {
-            tables, merge, outputs, delivery, report, ordinals, again, transaction, at, key, weights, tap, ..
+            tables,
+            merge,
+            outputs,
+            delivery,
+            report,
+            ordinals,
+            again,
+            transaction,
+            at,
+            key,
+            weights,
+            tap,
+            history,
+            ..
         } = self;
         let at = at.position();
         let (Some(captured), Some(ordinal), Some(open)) =
@@ -332,7 +348,7 @@ impl Dispatcher {
             if verdict == Verdict::Emit && image.some() == Some(false) {
                 return Err(StopReason::PartialRows.stopped(format!(
                     "stopped at {at} (transaction {}): {}.{}: an UPDATE changed a row's key, and the binlog lacks the \
-                     row's other columns; set binlog_row_image = FULL for every session, then {RESYNC_HINT}",
+                     row's other columns; set binlog_row_image = FULL for every session, then {REBUILD_HINT}",
                     open.origin.txn, schema.database, schema.table
                 )));
             }
@@ -363,7 +379,7 @@ impl Dispatcher {
                                 return Err(StopReason::PartialRows.stopped(format!(
                                     "stopped at {at} (transaction {}): {}.{}: the binlog lacks some columns of a row \
                                      that changed during a full table scan; set binlog_row_image = FULL for every \
-                                     session, then {RESYNC_HINT}",
+                                     session, then {REBUILD_HINT}",
                                     open.origin.txn, schema.database, schema.table
                                 )));
                             }
@@ -375,13 +391,16 @@ impl Dispatcher {
                         }
                         if whole.is_some() && outputs.has_scan_rows(*target) {
                             // Where the load ends says nothing: nothing of the table is Done.
-                            let at = merge.place(group.id, TargetOffset::boundary(merge.judged().clone()));
+                            let at = TargetOffset::boundary(merge.judged().clone());
+                            history.note(&at);
+                            let at = merge.place(group.id, at);
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
                         }
                         outputs.emit_sized(*target, &meta, size, was, now)?;
                         if outputs.batch_bytes(*target) >= outputs.load_limit(*target) {
                             let partial = PartialTxn { txn: open.origin.txn.clone(), rows: number.saturating_add(1) };
                             let at = TargetOffset { passed: merge.judged().clone(), partial: Some(partial) };
+                            history.note(&at);
                             let at = merge.place(group.id, at);
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
                         }

@@ -16,7 +16,7 @@ use crate::config::{Changes, NameCase};
 use crate::delivery::{TableMode, TargetOffset};
 use crate::dispatch::transaction::Names;
 use crate::dispatch::{Captured, Dispatcher, Transaction};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::{REBUILD_HINT, RunError};
 use crate::reason::StopReason;
 use crate::schema::ddl::{
     self, Certainty, Context, Effect, Evolution, Facts, Follow, Known, Name, Question, Rows, Session, SkipRule,
@@ -310,7 +310,7 @@ impl Dispatcher {
             if !is_change && !is_only_copied && !self.follows_changes(table) {
                 return Err(self.stop_for(StopReason::Statement, format_args!(
                     "{}: {text:?}. Schema changes are not applied (schema.changes = \"stop\"). Set schema.changes = \
-                     \"follow\", or {RESYNC_HINT}",
+                     \"follow\", or {REBUILD_HINT}",
                     harm.what
                 )));
             }
@@ -332,7 +332,7 @@ impl Dispatcher {
                 StopReason::Statement,
                 format_args!(
                     "{what}: {text:?}. Changes that are logged as statements cannot be replicated. To recover, \
-                     {RESYNC_HINT}"
+                     {REBUILD_HINT}"
                 ),
             ));
         }
@@ -420,11 +420,11 @@ impl Dispatcher {
         let targets = || indexes.iter().filter_map(|index| self.target(*index));
         let can_rebuild = targets().all(|t| t.staging.is_none()) && targets().any(|t| t.mode == TableMode::Upsert);
         if self.follows_changes(table) && can_rebuild {
-            self.events.push_back(TableEvent::RowsDoNotFit { table: self.qualified(table)?, what: what.to_owned() });
+            self.events.push_back(TableEvent::RowsDoNotMatch { table: self.qualified(table)?, what: what.to_owned() });
         } else if self.may_go_without(&[table]) {
             self.fail_table(table, StopReason::Statement, what);
         } else {
-            return Err(self.stop_for(StopReason::Statement, format_args!("{what}. To recover, {RESYNC_HINT}")));
+            return Err(self.stop_for(StopReason::Statement, format_args!("{what}. To recover, {REBUILD_HINT}")));
         }
         Ok(())
     }

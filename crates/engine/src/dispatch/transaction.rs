@@ -9,6 +9,7 @@ use crate::config::NameCase;
 use crate::delivery::TxnId;
 use crate::dispatch::{Dispatcher, TABLE_MAPS, Transaction};
 use crate::error::RunError;
+
 use crate::merge::Xid;
 use crate::schema::ddl::{self, Classified, Statement};
 use crate::sink::encoder_job::Origin;
@@ -106,6 +107,7 @@ impl Dispatcher {
         }
         self.report.transactions = self.report.transactions.saturating_add(1);
         self.activity.commit(&self.ordinals, transaction.origin.ts_micros);
+        self.history.commit();
         let was_ahead = self.merge.is_any_ahead();
         self.xa.book.passed(self.at.position());
         self.merge.commit_at(self.at.position());

@@ -7,13 +7,16 @@ use std::sync::Arc;
 use millstream_binlog::Position;
 use millstream_wire::Row;
 
+use crate::delivery::EpochRecord;
 use crate::delivery::{Delivery, SourceOffset, TargetNo, TargetOffset, TxnId};
+use crate::dispatch::HistoryTracker;
 use crate::dispatch::{Activity, BufferedRow, Captured, Dispatcher};
 use crate::error::RunError;
 use crate::key::Key;
 use crate::key::weight_cache::Question;
 use crate::merge::{ChunkId, Covered, GroupId, KeyRange, Merge, Opening, XaTracker, Xid};
 use crate::metrics::Report;
+use crate::offset::history::History;
 use crate::sink::batcher::Batcher;
 use crate::sink::open_load::OpenLoad;
 
@@ -31,6 +34,7 @@ pub(crate) struct Carried {
     pub(crate) plain_doubles: bool,
     /// The source logs XA transactions after their rows can be seen.
     pub(crate) xa_is_logged_late: bool,
+    pub(crate) history: HistoryTracker,
 }
 
 /// What a reader brought of a chunk.
@@ -44,7 +48,8 @@ pub(crate) struct ReadChunk {
 
 impl Dispatcher {
     pub(crate) fn carry(&mut self, carried: Carried) {
-        let Carried { report, barrier, rules, writes_lines, plain_doubles, xa_is_logged_late } = carried;
+        let Carried { report, barrier, rules, writes_lines, plain_doubles, xa_is_logged_late, history } = carried;
+        self.history = history;
         self.statements.writes_lines = writes_lines;
         (self.report, self.barrier, self.rules, self.plain_doubles) = (report, barrier, rules, plain_doubles);
         self.xa.logged_late = xa_is_logged_late;
@@ -127,6 +132,22 @@ impl Dispatcher {
     /// Where the stream stood at the last closed epoch.
     pub(crate) const fn closed_at(&self) -> &TargetOffset {
         &self.closed_at
+    }
+
+    /// The history up to the stream's position.
+    pub(crate) fn history(&self) -> History {
+        self.history.at(self.merge.position())
+    }
+
+    /// The history to store with a checkpoint.
+    pub(crate) fn history_for(&mut self, record: &EpochRecord) -> History {
+        let standing = self.outputs.active().filter_map(|(_, target)| target.last.ahead.as_ref());
+        self.history.checkpoint(record, standing.chain(self.delivery.late_places()))
+    }
+
+    /// The history to store before tables are moved to `end`, the end of the statement that waits.
+    pub(crate) fn history_with(&mut self, end: &TargetOffset) -> Option<History> {
+        self.history.note_end(end)
     }
 
     /// Makes room of the batch that takes most memory. `false`: nothing can be done before the epoch is closed.

@@ -13,7 +13,7 @@ use rustc_hash::FxHashMap;
 use crate::delivery::SourceOffset;
 use crate::dispatch::xa_buffer::{Cursor, Rows, XaBuffer};
 use crate::dispatch::{Dispatcher, INNER_EVENTS_PER_TURN, Mapped};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::{REBUILD_HINT, RunError};
 use crate::merge::GroupId;
 use crate::merge::{Decision, RecentXaDecisions, XaCheckpoint, XaCommit, XaPlaces, XaTracker, Xid};
 use crate::reason::StopReason;
@@ -379,7 +379,7 @@ impl Dispatcher {
                 let name = of.map_or_else(String::new, |t| format!("{}.{}", t.schema.database, t.schema.table));
                 return Err(self.stop_for(StopReason::PreparedXa, format_args!(
                     "XA COMMIT {xid}: its XA PREPARE was not seen, so changes to {name} may be missing. To recover, \
-                     {RESYNC_HINT}. To let millstream find prepared transactions at startup: GRANT XA_RECOVER_ADMIN \
+                     {REBUILD_HINT}. To let millstream find prepared transactions at startup: GRANT XA_RECOVER_ADMIN \
                      ON *.* TO the user of source.url"
                 )));
             }

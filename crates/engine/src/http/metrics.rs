@@ -12,12 +12,16 @@ use prometheus_client::registry::Registry;
 use crate::status::{LinkState, Overview, Ownership, Phase, Role, Table, Time};
 use crate::text::one_line;
 
+/// So many tables with a problem have series even above the limit.
+const PROBLEM_TABLES: usize = 100;
+
 pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-pub(super) fn encode(overview: Overview) -> String {
+/// At most `table_limit` tables get series of their own.
+pub(super) fn encode(overview: Overview, table_limit: usize) -> String {
     let pipeline = ("pipeline".into(), escaped(&overview.pipeline).into());
     let mut registry = Registry::with_prefix_and_labels("millstream", [pipeline].into_iter());
-    registry.register_collector(Box::new(Metrics(overview)));
+    registry.register_collector(Box::new(Metrics(overview, table_limit)));
     let mut out = String::new();
     // Writing to a String cannot fail.
     text::encode(&mut out, &registry).unwrap_or_default();
@@ -30,12 +34,13 @@ fn escaped(value: &str) -> String {
 }
 
 #[derive(Debug)]
-struct Metrics(Overview);
+struct Metrics(Overview, usize);
 
 impl Collector for Metrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = Writer(encoder);
-        [process, ownership, delivery, counters, snapshot, tables].iter().try_for_each(|part| part(&self.0, &mut out))
+        [process, ownership, delivery, counters, snapshot].iter().try_for_each(|part| part(&self.0, &mut out))?;
+        tables(&self.0, self.1, &mut out)
     }
 }
 
@@ -172,10 +177,22 @@ fn snapshot(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     out.gauge("snapshot_remaining_seconds", "Estimated time until every table is live.", left.map(|n| n as f64))
 }
 
-fn tables(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+fn tables(of: &Overview, limit: usize, out: &mut Writer<'_>) -> fmt::Result {
     let tables = &of.detail.tables;
     let states = Table::STATES.map(|state| (state, tables.iter().filter(|t| t.state == state).count() as f64));
     out.family(Gauge, "tables", "Number of source tables in each state.", "state", states)?;
+    // Tables with a problem come first, so that their alerts fire. The order of names keeps the choice stable.
+    let has_series = |t: &&Table| t.changes.is_some_and(|n| n > 0) || t.verified.is_some() || !t.quarantine.is_empty();
+    let mut tables: Vec<&Table> = tables.iter().filter(has_series).collect();
+    tables.sort_by_key(|table| !table.needs_action());
+    let kept = limit.max(tables.iter().take(PROBLEM_TABLES).filter(|table| table.needs_action()).count());
+    let omitted = tables.len().saturating_sub(kept);
+    out.gauge(
+        "tables_without_series",
+        "Tables that have no series because of http.table_metrics.",
+        Some(omitted as f64),
+    )?;
+    tables.truncate(kept);
     let mut by_table = |kind, name, help, value: fn(&Table) -> Option<f64>| {
         out.family(kind, name, help, "table", tables.iter().filter_map(|t| Some((t.table.as_str(), value(t)?))))
     };
@@ -203,7 +220,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_metric_with_its_type() {
-        let text = encode(Overview::default());
+        let text = encode(Overview::default(), 0);
         let declared = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
         let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md")).unwrap();
         let rows = page.lines().filter(|line| line.starts_with("| `millstream_")).filter_map(|line| {
@@ -211,5 +228,18 @@ mod tests {
             Some((name.trim_end_matches("_total"), rest.split_once(' ')?.0))
         });
         assert_eq!(rows.collect::<BTreeSet<_>>(), declared.collect());
+    }
+
+    #[test]
+    fn only_some_tables_have_series_and_those_with_a_problem_always_do() {
+        let table = |n| Table { table: format!("d.t{n}"), changes: Some(1), ..Table::default() };
+        let mut overview = Overview::default();
+        overview.detail.tables = (0..9).map(table).collect();
+        overview.detail.tables[8].state = "refused".to_owned();
+        for (limit, shown) in [(3, &[8, 0, 1][..]), (0, &[8])] {
+            let text = encode(overview.clone(), limit);
+            let has_series = |n: &i32| text.contains(&format!("table=\"d.t{n}\""));
+            assert!(shown.iter().all(has_series) && (0..9).filter(has_series).count() == shown.len(), "{text}");
+        }
     }
 }

@@ -4,7 +4,7 @@
 mod metrics;
 
 use core::convert::Infallible;
-use core::net::SocketAddr;
+use core::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -50,7 +50,14 @@ pub(crate) async fn serve(address: SocketAddr, observer: Observer) {
 async fn bind(address: SocketAddr) -> TcpListener {
     let mut warned = false;
     loop {
-        match TcpListener::bind(address).await {
+        let mut bound = TcpListener::bind(address).await;
+        // "[::]" means all interfaces, also on a system without IPv6.
+        if address.ip() == Ipv6Addr::UNSPECIFIED
+            && bound.as_ref().is_err_and(|e| e.kind() != std::io::ErrorKind::AddrInUse)
+        {
+            bound = TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await;
+        }
+        match bound {
             Ok(listener) => return listener,
             Err(e) if !core::mem::replace(&mut warned, true) => tracing::warn!(
                 %address,
@@ -85,7 +92,9 @@ async fn respond(method: &Method, path: &str, observer: &Observer) -> Response<F
             (StatusCode::METHOD_NOT_ALLOWED, TEXT, "this endpoint is read-only; use GET or HEAD\n".to_owned())
         }
         "/" => (StatusCode::OK, "text/html; charset=utf-8", page()),
-        "/metrics" => (StatusCode::OK, metrics::CONTENT_TYPE, metrics::encode(observer.overview().await)),
+        "/metrics" => {
+            (StatusCode::OK, metrics::CONTENT_TYPE, metrics::encode(observer.overview().await, board.table_metrics()))
+        }
         "/status" => (StatusCode::OK, JSON, serde_json::to_string(&observer.overview().await).unwrap_or_default()),
         "/history" => (StatusCode::OK, JSON, serde_json::to_string(&board.history()).unwrap_or_default()),
         "/health/live" => board.why_dead().map_or_else(|| health(true, "alive"), |why| health(false, &why)),

@@ -1,5 +1,6 @@
 //! Binlog positions of the stream and of each target.
 
+pub(crate) mod history;
 mod source;
 mod target;
 mod xa;

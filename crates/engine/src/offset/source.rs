@@ -216,7 +216,7 @@ struct Fields {
 }
 
 /// As an object of its own.
-mod position_text {
+pub(super) mod position_text {
     use super::{Arc, Deserialize, Deserializer, Fields, Position, Serialize, Serializer};
 
     pub(crate) fn serialize<S: Serializer>(position: &Position, to: S) -> Result<S::Ok, S::Error> {

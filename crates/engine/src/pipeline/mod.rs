@@ -273,7 +273,9 @@ async fn attempts<B: Backend>(
         if *stop.borrow() {
             return Err(error.into_fatal());
         }
-        if error.is_source_lost() {
+        if let Some(index) = error.better_host() {
+            carried.hosts.switch_to(index);
+        } else if error.is_source_lost() {
             carried.hosts.next();
         }
         if began.elapsed() > Duration::from_secs(60) {

@@ -53,13 +53,18 @@ impl FailedTargets {
 
     /// The same for a cause that need not be inside Doris.
     pub(crate) fn add_for(&mut self, target: TargetNo, failure: Failure) -> Result<(), RunError> {
+        self.apply(TableEvent::Failed(target, failure))
+    }
+
+    /// Applies an event, and collects its writes.
+    pub(crate) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {
         let committed = &|no| {
             let state = self.committed.get(&no).cloned().unwrap_or_default();
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.stream.clone())), ..state }
         };
         let context = Context { now: unix_seconds(), committed, policy: &|_| SchemaPolicy::default() };
         // Nothing is attached yet, and the loop finds leftover tables in the state.
-        for action in self.topology.apply(TableEvent::Failed(target, failure), &context)? {
+        for action in self.topology.apply(event, &context)? {
             if let TableAction::Persist(write) = action {
                 self.writes.push(write);
             }

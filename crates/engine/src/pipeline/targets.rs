@@ -157,7 +157,8 @@ impl ToCapture {
     /// As its targets know it.
     pub(crate) fn mapping(&self) -> RowMapping {
         let shown = RowMapping::new(&self.schema, &self.excluded);
-        if self.unseen().are_behind() { shown.bounded(&self.schema) } else { shown }
+        let may_have_row_id = self.index.is_some() || self.whole;
+        if self.unseen().are_behind() || may_have_row_id { shown.bounded(&self.schema) } else { shown }
     }
 
     /// The table as it is until a statement makes it another one.

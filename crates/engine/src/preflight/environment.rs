@@ -1,43 +1,15 @@
-//! Checks for activity on the source that can disrupt replication: sessions that use statement-based logging, online
-//! schema change tools, and replicated changes that are missing from the binlog.
+//! Checks for activity on the source that can disrupt replication: sessions that use statement-based logging, and
+//! online schema change tools.
 
-use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{Connection, Error, Flavor};
 
-use crate::preflight::Findings;
 use crate::preflight::ONE_BY_ONE;
-use crate::preflight::settings::Facts;
+
 use crate::schema::catalog::Catalog;
 use crate::schema::described::among;
 
 /// Accounts named in one message.
 const NAMED: usize = 5;
-
-/// Changes that this server gets as a replica must be in its log.
-pub(crate) async fn upstream(connection: &mut Connection, facts: &Facts, found: &mut Findings) -> Result<(), Error> {
-    if !facts.hides_upstream() {
-        return Ok(());
-    }
-    let sources = match connection.query_all(statement(Ask::ReplicaStatus, connection.version())).await {
-        Ok(sources) => Some(sources.len()),
-        Err(e) if e.is_access_denied() => None,
-        Err(e) => return Err(e),
-    };
-    match sources {
-        Some(1..) => found.problems.push(
-            "the source is a replica with log_replica_updates = OFF (log_slave_updates on older servers), so the \
-             changes that it receives are not in its binlog. Set it to ON and restart the server, or replicate from \
-             its primary"
-                .to_owned(),
-        ),
-        _ => found.warnings.push(
-            "log_replica_updates = OFF on the source: if it is or becomes a replica, the changes that it receives \
-             will be missing from its binlog"
-                .to_owned(),
-        ),
-    }
-    Ok(())
-}
 
 /// Settings of sessions that run now, where the server shows them: SELECT on performance_schema.
 const SESSIONS: &str = "SELECT VARIABLE_NAME AS name, VARIABLE_VALUE AS value, COUNT(*) AS n \

@@ -11,6 +11,7 @@ mod full_scan;
 mod generated;
 pub(crate) mod login;
 pub(crate) mod probe;
+mod replication;
 mod retention;
 mod rules;
 mod settings;
@@ -28,6 +29,7 @@ use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
 use crate::checkpoint::{Backend, MemoryBackend, Remark, Store, TableNotes};
 use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, TableMode, Target};
+use crate::connect::is_permanent;
 use crate::connect::prepare;
 use crate::delivery::SourceKind;
 use crate::error::chain;
@@ -118,6 +120,8 @@ struct Findings {
     fresh: bool,
     /// Without `sink.on_invalid_date`, zero dates become NULL.
     nulls_zero_dates: bool,
+    /// The pipeline has started before.
+    has_run: bool,
     /// The pipeline's engine runs beside this check.
     running: bool,
     /// `binlog_row_image`, if it was asked for.
@@ -150,7 +154,7 @@ impl Findings {
         let tables = state.iter().flatten().flat_map(|state| &state.tables);
         let columns: BTreeMap<_, _> =
             tables.map(|t| ((t.schema.database.clone(), t.schema.table.clone()), t.column_names())).collect();
-        let known = state.ok().flatten().filter(|state| state.source.is_some()).map(|state| {
+        let known: Option<BTreeSet<_>> = state.ok().flatten().filter(|state| state.source.is_some()).map(|state| {
             let left_out = state.left_out();
             let followed = state.tables.iter().filter(|t| !left_out.contains(&(&*t.schema.database, &*t.schema.table)));
             followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect()
@@ -160,7 +164,16 @@ impl Findings {
         seen.extend(columns.keys().map(|(database, table)| format!("{database}.{table}")));
         seen.extend(pending.renewals.iter().map(|renewal| format!("{}.{}", renewal.database, renewal.table)));
         let nulls_zero_dates = fresh || store.nulls_zero_dates().unwrap_or_default();
-        Self { fresh, nulls_zero_dates, known, columns, seen, notes: pending.notes, ..Self::default() }
+        Self {
+            fresh,
+            nulls_zero_dates,
+            has_run: known.is_some(),
+            known,
+            columns,
+            seen,
+            notes: pending.notes,
+            ..Self::default()
+        }
     }
 
     /// A server has failed; `passes`: it may be back soon.
@@ -276,20 +289,25 @@ struct Plan {
     target: Target,
 }
 
-/// Looks at a server that a running pipeline is about to go on from: what it logs, what the user may do there, its tables.
+/// Checks a server that a running pipeline is about to continue from: its settings, privileges and tables.
 ///
 /// # Errors
 /// The outer one is the connection's; the inner one is every problem that was found.
-pub(crate) async fn another_server(config: &Config, connection: &mut Connection) -> Result<Result<(), Refused>, Error> {
-    let mut found = Findings::default();
-    let _: Option<Catalog> = examine(config, &config.source.address, connection, &mut found).await?;
+pub(crate) async fn another_server(
+    config: &Config,
+    address: &Address,
+    connection: &mut Connection,
+) -> Result<Result<(), Refused>, Error> {
+    let mut found = Findings { has_run: true, ..Findings::default() };
+    let _: Option<Catalog> = examine(config, address, connection, &mut found).await?;
     let Findings { problems, away, ddl, .. } = found;
     Ok(if problems.is_empty() { Ok(()) } else { Err(Refused { problems, away, ddl }) })
 }
 
-/// Examines the first host that can be reached.
+/// Examines the first host that can be reached. A pipeline that has run also passes over hosts that it cannot use.
 async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
-    let mut unreached = Vec::new();
+    let has_choice = found.has_run && !config.source.others.is_empty();
+    let (mut passed_over, mut outages) = (Vec::new(), Vec::new());
     for address in config.source.addresses() {
         let connected = match Connection::connect(&config.source.connect_options_to(&address)).await {
             Ok(connection) if connection.server_version() == login::DORIS_VERSION => {
@@ -304,29 +322,37 @@ async fn source(config: &Config, found: &mut Findings) -> Option<Catalog> {
             Ok(connection) => connection,
             Err(e) => {
                 let problem = login::source(config, &address, &e);
-                found.away.extend(passes(&e).then(|| (Side::Source, problem.clone())));
-                unreached.push(problem);
+                outages.extend(found.is_outage(&e).then(|| problem.clone()));
+                passed_over.push(problem);
                 continue;
             }
         };
-        found.away.clear();
-        found.warnings.append(&mut unreached);
-        return match examine(config, &address, &mut connection, found).await {
+        let before = (found.lines.len(), found.warnings.len(), found.problems.len(), found.away.len());
+        let catalog = match examine(config, &address, &mut connection, found).await {
             Ok(catalog) => {
                 connection.close().await;
                 catalog
             }
             Err(e) => {
-                found.failed(
-                    Side::Source,
-                    passes(&e),
-                    format!("the source {address} returned an error: {}", chain(&e)),
-                );
+                let problem = format!("the source {address} returned an error: {}", chain(&e));
+                found.failed(Side::Source, found.is_outage(&e), problem);
                 None
             }
         };
+        if !has_choice || found.problems.len() == before.2 {
+            found.warnings.append(&mut passed_over);
+            return catalog;
+        }
+        found.lines.truncate(before.0);
+        found.warnings.truncate(before.1);
+        outages.extend(found.away.drain(before.3..).map(|(_, problem)| problem));
+        passed_over.extend(found.problems.drain(before.2..).map(|problem| format!("{address}: {problem}")));
     }
-    found.problems.append(&mut unreached);
+    // One host that comes back is enough.
+    let is_outage = |problem: &String| outages.contains(problem) || has_choice && !outages.is_empty();
+    for problem in passed_over {
+        found.failed(Side::Source, is_outage(&problem), problem);
+    }
     None
 }
 
@@ -341,13 +367,19 @@ async fn examine(
         found.problems.push(problem);
         return Ok(None);
     }
+    if found.has_run && facts.is_reader() {
+        let problem = format!("{address} is a read-only instance without a binlog, such as an Aurora reader");
+        found.failed(Side::Source, true, problem);
+        return Ok(None);
+    }
     found.problems.extend(facts.problems(config.source.server_id));
+    found.warnings.extend(facts.durability_warning());
     found.row_image = Some(facts.setting("binlog_row_image").to_ascii_uppercase());
     found.full_images = facts.set("binlog_row_image", "'FULL'");
     let account = Account::read(connection).await?;
     let logs = facts.setting("log_bin").eq_ignore_ascii_case("ON");
-    replication_grants(connection, config, &mut facts, &account, logs, found).await?;
-    environment::upstream(connection, &facts, found).await?;
+    replication_grants(connection, (config, address), &mut facts, &account, logs, found).await?;
+
     let known = |_: &str, _: &str| found.known.is_none();
     let catalog = match catalog::read_known(connection, &config.source.tables, &config.table_rules, known).await {
         Ok(mut catalog) => {
@@ -364,7 +396,7 @@ async fn examine(
                 Some(connection) => {
                     found.failed(
                         Side::Source,
-                        passes(connection),
+                        found.is_outage(connection),
                         format!("cannot read the table definitions from the source: {}", chain(connection)),
                     );
                 }
@@ -380,6 +412,7 @@ async fn examine(
         }
     }
     found.warnings.extend(catalog.warnings.iter().cloned());
+    replication::check(connection, (&config.source.tables, &catalog), &account, found).await?;
     let to_try = found.to_try(&catalog);
     found.warnings.extend(cascades::warnings(connection, &facts, &to_try).await?);
     found.warnings.extend(generated::warnings(facts.number(), &config.table_rules, &catalog));
@@ -411,7 +444,7 @@ async fn examine(
         Err(e) => {
             found.failed(
                 Side::Source,
-                e.is_retryable(),
+                e.connection().is_some_and(|e| found.is_outage(e)),
                 format!("cannot determine the snapshot method for the source: {}", chain(&e)),
             );
             return Ok(None);
@@ -421,6 +454,7 @@ async fn examine(
         "         tracked by {}; chunks: {}",
         match kind {
             SourceKind::Gtid => "GTID",
+            SourceKind::Position if facts.number().is_mariadb() => "binlog position, with failover by GTID",
             SourceKind::Position =>
                 "binlog position (gtid_mode is not ON, so failover to another server is not possible)",
         },
@@ -482,7 +516,7 @@ fn images(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findin
 /// Tries what a run will do: this sees roles, patterns and partial revokes as the server does.
 async fn replication_grants(
     connection: &mut Connection,
-    config: &Config,
+    (config, address): (&Config, &Address),
     facts: &mut Facts,
     account: &Account,
     logs: bool,
@@ -512,7 +546,7 @@ async fn replication_grants(
     }
     let tried = if version.is_mariadb() {
         // The list of replicas needs more there. A dump would end that of a running engine, which has the same id.
-        dump_nothing(config, end.filter(|_| !found.running)).await
+        dump_nothing(config, address, end.filter(|_| !found.running)).await
     } else {
         // This needs what a dump needs.
         connection.execute(statement(Ask::Replicas, version)).await.map(drop)
@@ -528,9 +562,9 @@ async fn replication_grants(
 }
 
 /// A dump of what follows the log's end, without waiting for it.
-async fn dump_nothing(config: &Config, end: Option<(String, u64)>) -> Result<(), Error> {
+async fn dump_nothing(config: &Config, address: &Address, end: Option<(String, u64)>) -> Result<(), Error> {
     let Some((file, position)) = end else { return Ok(()) };
-    let connection = Connection::connect(&config.source.connect_options()).await?;
+    let connection = crate::connect::connect(&config.source.connect_options_to(address)).await?;
     let start = DumpStart::Position { file, position };
     let mut dump = BinlogDump::new(start, config.source.server_id, "00000000-0000-4000-8000-000000000001");
     dump.non_blocking = true;
@@ -543,9 +577,11 @@ async fn dump_nothing(config: &Config, end: Option<(String, u64)>) -> Result<(),
     }
 }
 
-/// Whether waiting may mend it.
-fn passes(e: &Error) -> bool {
-    (e.is_retryable() || e.is_transport() || e.is_connect()) && !e.is_tls() && !e.is_auth()
+impl Findings {
+    /// Whether an error is an outage to wait for. A new pipeline waits only for errors that are known to be temporary.
+    fn is_outage(&self, e: &Error) -> bool {
+        !is_permanent(e) && (self.has_run || e.is_retryable() || e.is_connect())
+    }
 }
 
 /// Where every table goes; two tables into one target are a problem.

@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use millstream_binlog::Position;
-use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{ConnectOptions, Connection, Error};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -61,9 +59,8 @@ async fn probe(board: &Board, options: &ConnectOptions, settings: bool) -> Optio
 }
 
 async fn ask(board: &Board, connection: &mut Connection, settings: bool) -> Result<(), Error> {
-    let files = connection.query_all(statement(Ask::BinlogFiles, connection.version())).await?;
-    let end = |row| Some(Position::new(files.text(row, "Log_name")?, files.text(row, "File_size")?.parse().ok()?));
-    board.source_log(|log| log.files = (0..files.len()).filter_map(end).collect());
+    let files = crate::source::files(connection).await?;
+    board.source_log(|log| log.files = files);
     if settings {
         let before = Time::now().0;
         let clock =

@@ -16,7 +16,7 @@ pub(crate) struct Facts {
     pub(crate) not_logged: Vec<String>,
 }
 
-const SETTINGS: [&str; 23] = [
+const SETTINGS: [&str; 24] = [
     "time_zone",
     "system_time_zone",
     "aurora_version",
@@ -28,16 +28,17 @@ const SETTINGS: [&str; 23] = [
     "binlog_row_metadata",
     "binlog_row_value_options",
     "binlog_space_limit",
+    "binlog_storage_engine",
     "enforce_gtid_consistency",
     "expire_logs_days",
     "gtid_mode",
     "innodb_native_foreign_keys",
+    "innodb_read_only",
     "log_bin",
-    "log_replica_updates",
-    "log_slave_updates",
     "max_binlog_total_size",
     "server_id",
     "server_uuid",
+    "sync_binlog",
     "version",
     "version_comment",
 ];
@@ -169,6 +170,12 @@ impl Facts {
             })
         };
         problems.extend(want("binlog_format", "ROW", "millstream requires row-based logging"));
+        if let engine @ ("innodb" | "InnoDB" | "INNODB") = self.setting("binlog_storage_engine") {
+            problems.push(format!(
+                "binlog_storage_engine = {engine} on the source: MariaDB's InnoDB-based binlog is not supported. \
+                 Restart the server without this option, or replicate from a replica that has a traditional binlog"
+            ));
+        }
         match self.setting("server_id") {
             "0" => problems.push(format!(
                 "server_id = 0 on the source, so it accepts no replicas. To fix this: {}",
@@ -182,9 +189,20 @@ impl Facts {
         problems
     }
 
-    /// Whether changes that this server gets as a replica are missing from its log.
-    pub(crate) fn hides_upstream(&self) -> bool {
-        ["log_replica_updates", "log_slave_updates"].iter().any(|name| self.setting(name).eq_ignore_ascii_case("OFF"))
+    /// Whether this is a reader on shared storage. Aurora's writer endpoint leads to one for a moment after a failover.
+    pub(crate) fn is_reader(&self) -> bool {
+        self.is_on("innodb_read_only") && !self.is_on("log_bin")
+    }
+
+    pub(crate) fn durability_warning(&self) -> Option<String> {
+        let value = Some(self.setting("sync_binlog")).filter(|value| !matches!(*value, "" | "1"))?;
+        (self.is_on("log_bin") && self.managed() != Some(Managed::Aurora)).then(|| {
+            format!(
+                "sync_binlog = {value} on the source: a power failure can lose transactions that were already \
+                 replicated. millstream then stops, and its targets must be rebuilt. To prevent this: {}",
+                self.set("sync_binlog", "1")
+            )
+        })
     }
 
     /// Whether the log leaves a database out (`binlog_do_db`, `binlog_ignore_db`).
@@ -234,8 +252,11 @@ pub(crate) mod tests {
         let old = facts("5.6.24", &[("binlog_format", "MIXED"), ("server_id", "0")]).problems(7);
         assert!(old[0].contains("SET GLOBAL binlog_format = 'ROW', and also set it in"), "{old:?}");
         assert!(old[1].contains("SET GLOBAL server_id = 1"), "{old:?}");
-        assert!(facts("8.0.36", &[("log_replica_updates", "OFF")]).hides_upstream());
-        assert!(!facts("8.0.36", &[]).hides_upstream());
+        assert!(
+            facts("12.3.1-MariaDB", &[("binlog_storage_engine", "innodb")]).problems(7)[0].contains("InnoDB-based")
+        );
+        assert!(facts("8.0.36", &[("sync_binlog", "0")]).durability_warning().is_some());
+        assert_eq!(facts("8.0.36", &[("sync_binlog", "1")]).durability_warning(), None);
     }
 
     #[test]

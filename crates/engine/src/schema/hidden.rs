@@ -164,6 +164,23 @@ fn place(columns: &ResultSet, row: usize) -> Option<usize> {
     columns.text(row, "o").and_then(|o| o.parse::<usize>().ok())?.checked_sub(1)
 }
 
+/// Adds the row ID that Alibaba's RDS logs after the columns of a table without a primary key. Its catalog does not show
+/// that column, and the binlog names it only with `binlog_row_metadata = FULL`.
+pub(crate) fn with_row_id(mut schema: TableSchema, logged: Option<&TableSchema>) -> TableSchema {
+    let is_row_id = |column: &Column| {
+        let is_unnamed = column.name.is_empty() || column.name.starts_with('@');
+        matches!(column.ty, ColumnType::BigInt { .. })
+            && !column.nullable
+            && (is_unnamed || column.name == "__#alibaba_rds_row_id#__")
+    };
+    if let Some([last]) = logged.and_then(|logged| logged.columns.get(schema.columns.len()..))
+        && is_row_id(last)
+    {
+        schema.columns.push(last.clone());
+    }
+    schema
+}
+
 /// The columns of a captured table that only the log knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unseen {

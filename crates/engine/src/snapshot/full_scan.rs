@@ -104,7 +104,7 @@ struct Reading {
 
 impl Reading {
     async fn connection(&self) -> Result<Connection, Failure> {
-        let mut connection = Connection::connect(&self.connect).await.map_err(Failure::Wire)?;
+        let mut connection = crate::connect::connect(&self.connect).await.map_err(Failure::Wire)?;
         let uuid = reader::server_identity(&mut connection).await.map_err(Failure::Read)?;
         if uuid == self.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid)) }
     }

@@ -334,7 +334,7 @@ impl Reader {
         if let Some(connection) = self.connection.take() {
             return Ok(connection);
         }
-        let mut connection = Connection::connect(&self.connect).await.map_err(Failure::Wire)?;
+        let mut connection = crate::connect::connect(&self.connect).await.map_err(Failure::Wire)?;
         reader::session_setup(&mut connection, self.fence.dialect).await.map_err(Failure::Read)?;
         let uuid = reader::server_identity(&mut connection).await.map_err(Failure::Read)?;
         if uuid == self.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid)) }

@@ -101,7 +101,7 @@ async fn ask(
     let open = match connection {
         Some(open) => open,
         None => {
-            let mut open = Connection::connect(connect).await.map_err(Failure::Wire)?;
+            let mut open = crate::connect::connect(connect).await.map_err(Failure::Wire)?;
             reader::session_setup(&mut open, ChunkReadMode::ExecutedSet).await.map_err(Failure::Read)?;
             let uuid = reader::server_identity(&mut open).await.map_err(Failure::Read)?;
             if uuid != server_uuid {

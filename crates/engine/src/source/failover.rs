@@ -11,12 +11,17 @@ use crate::config::{Address, Source};
 use crate::error::{RunError, RunErrorKind};
 use crate::reason::StopReason;
 use crate::source::identity::unavailable;
+use crate::source::monitor::Watched;
+use tokio::time::Instant;
 
 /// How long the source is away before another host is tried, where there is one.
 pub(crate) const FAILOVER_AFTER: Duration = Duration::from_secs(5);
 
 /// A peer that is gone without a word must not hold a reader for ever; the stream has its own rule.
 const READ_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The longest wait on a stalled host before the others are tried again.
+const LONGEST_STALL: Duration = Duration::from_secs(300);
 
 struct Host {
     address: Address,
@@ -31,6 +36,8 @@ pub(crate) struct Hosts {
     at: usize,
     /// The server of the first attempt.
     first_server: Option<String>,
+    /// How often a stalled host was left for another one, and when that last happened.
+    switches: Option<(u32, Instant)>,
 }
 
 impl Hosts {
@@ -40,7 +47,7 @@ impl Hosts {
             address,
             refused: None,
         };
-        Self { hosts: source.addresses().map(host).collect(), at: 0, first_server: None }
+        Self { hosts: source.addresses().map(host).collect(), at: 0, first_server: None, switches: None }
     }
 
     /// Whether there is another host.
@@ -49,7 +56,7 @@ impl Hosts {
     }
 
     /// Connects to the current host, or else to the next one that can be reached. Hosts that were refused are passed over;
-    /// when no other one can be reached, that refusal is the answer.
+    /// when no other one can be reached, a refusal for its history is the answer.
     pub(crate) async fn connect(&mut self) -> Result<(Connection, ConnectOptions), RunError> {
         let mut last = None;
         for _ in 0..self.hosts.len() {
@@ -72,13 +79,41 @@ impl Hosts {
                 }
             }
         }
-        let refusal = self.hosts.iter_mut().find_map(|h| h.refused.take());
-        Err(refusal.or(last).unwrap_or_else(|| StopReason::OtherSource.stopped("none of the source hosts can be used")))
+        // A different history needs a decision. For any other rejection, a host that comes back is enough.
+        let refusals: Vec<RunError> = self.hosts.iter_mut().filter_map(|host| host.refused.take()).collect();
+        let is_final = |e: &RunError| matches!(e.reason(), Some(StopReason::OtherSource | StopReason::LogPurged));
+        Err(match (refusals.into_iter().rev().max_by_key(is_final), last) {
+            (Some(refusal), Some(outage)) if !is_final(&refusal) => {
+                RunError::away(format!("{outage}; {refusal}")).source_lost()
+            }
+            (Some(e), _) | (None, Some(e)) => e,
+            (None, None) => StopReason::OtherSource.stopped("none of the source hosts can be used"),
+        })
     }
 
     /// The next attempt begins with the next host.
     pub(crate) fn next(&mut self) {
         self.at = self.at.saturating_add(1).checked_rem(self.hosts.len()).unwrap_or(0);
+    }
+
+    /// The next attempt begins with this host, because the current one is stalled.
+    pub(crate) fn switch_to(&mut self, index: usize) {
+        self.at = index;
+        self.switches = Some((self.recent_switches().saturating_add(1), Instant::now()));
+    }
+
+    fn recent_switches(&self) -> u32 {
+        self.switches.filter(|(_, at)| at.elapsed() < LONGEST_STALL.saturating_mul(2)).map_or(0, |(count, _)| count)
+    }
+
+    /// A switch restarts the attempt. If it leads back to a stalled host, the next one comes later.
+    pub(crate) fn watched(&self) -> Watched {
+        let patience = FAILOVER_AFTER.saturating_mul(2_u32.saturating_pow(self.recent_switches())).min(LONGEST_STALL);
+        Watched { hosts: self.hosts.iter().map(|host| host.connect.clone()).collect(), current: self.at, patience }
+    }
+
+    pub(crate) fn address(&self) -> Option<&Address> {
+        self.hosts.get(self.at).map(|host| &host.address)
     }
 
     /// The current host holds what it must.
@@ -94,7 +129,7 @@ impl Hosts {
         match self.hosts.get_mut(self.at) {
             Some(host) if several && why.kind() != RunErrorKind::Away => {
                 let text = format!("cannot replicate from {}: {why}", host.address);
-                host.refused = Some(StopReason::OtherSource.stopped(text.clone()));
+                host.refused = Some(why.reason().unwrap_or(StopReason::OtherSource).stopped(text.clone()));
                 self.next();
                 RunError::away(text)
             }
@@ -136,7 +171,7 @@ mod tests {
             connect: ConnectOptions::tcp("127.0.0.1", n),
             refused: None,
         };
-        Hosts { hosts: (1..=count).map(host).collect(), at: 0, first_server: None }
+        Hosts { hosts: (1..=count).map(host).collect(), at: 0, first_server: None, switches: None }
     }
 
     #[test]

@@ -1,22 +1,22 @@
 //! Reads the source's identity and binlog range, and checks that the pipeline can start or resume from this server.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use millstream_binlog::{GtidSet, Position};
-use millstream_wire::statements::{Ask, statement};
+
 use millstream_wire::{ConnectOptions, Connection, Flavor};
 
-use crate::checkpoint::StoredState;
+use crate::checkpoint::Relocation;
 use crate::config::{Config, NameCase, Start};
-use crate::delivery::{BinlogOffset, SourceKind, SourceOffset, TargetNo, TargetOffset, TargetState, smallest};
-use crate::error::{KEEP_LONGER, RESYNC_HINT, RunError};
+use crate::connect::is_permanent;
+use crate::delivery::{BinlogOffset, SourceKind, SourceOffset, TargetOffset, smallest};
+use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::merge::XaCheckpoint;
 use crate::reason::StopReason;
 use crate::snapshot::watermark::prepared_xa;
 use crate::snapshot::xa_recover::{is_refused, logs_prepare};
 use crate::snapshot::{ReadError, reader};
-use crate::source::{ScanError, StreamPlan};
+use crate::source::{ScanError, StreamPlan, files, start_time};
 
 /// Whether the server prints whole doubles inside of JSON like integers: MySQL 5.7 does. The stream has them in binary, and nothing tells
 /// them apart in a text.
@@ -61,15 +61,15 @@ impl SourceFacts {
 }
 
 pub(crate) fn unread(e: ReadError) -> RunError {
-    if e.is_retryable() || e.connection().is_some_and(millstream_wire::Error::is_transport) {
-        return RunError::away(format!("the source is unavailable: {e}")).with_source(e);
+    if !e.connection().is_some_and(is_permanent) {
+        return RunError::away(format!("the source is unavailable: {}", chain(&e))).with_source(e).source_lost();
     }
     StopReason::SourceRefuses.stopped(format!("a request to the source failed: {e}")).with_source(e)
 }
 
 pub(crate) fn unavailable(e: millstream_wire::Error) -> RunError {
-    if e.is_retryable() || e.is_transport() {
-        return RunError::away(format!("the source is unavailable: {e}")).with_source(e);
+    if !is_permanent(&e) {
+        return RunError::away(format!("the source is unavailable: {}", chain(&e))).with_source(e).source_lost();
     }
     StopReason::SourceRefuses.stopped(format!("a request to the source failed: {e}")).with_source(e)
 }
@@ -101,7 +101,7 @@ pub(crate) async fn source_facts(
         Some(SourceKind::Gtid) if !has_gtids => {
             return Err(StopReason::GtidsTurnedOff.stopped(format!(
                 "this pipeline was started with gtid_mode=ON, but the source no longer has that setting: set it to \
-                 ON again, or {RESYNC_HINT}"
+                 ON again, or {REBUILD_HINT}"
             )));
         }
         Some(kind) => kind,
@@ -115,14 +115,11 @@ pub(crate) async fn source_facts(
     let end = reader::high_watermark(connection).await.map_err(unread)?;
     let files = match kind {
         SourceKind::Gtid => Vec::new(),
-        SourceKind::Position => files(connection).await.map_err(unavailable)?,
+        SourceKind::Position => {
+            files(connection).await.map_err(unavailable)?.iter().map(|end| end.file.to_string()).collect()
+        }
     };
     Ok(SourceFacts { server_uuid, kind, executed, purged, end, files, case })
-}
-
-async fn files(connection: &mut Connection) -> Result<Vec<String>, millstream_wire::Error> {
-    let rows = connection.query_all(statement(Ask::BinlogFiles, connection.version())).await?;
-    Ok((0..rows.len()).filter_map(|row| rows.text(row, "Log_name").map(str::to_owned)).collect())
 }
 
 /// What `judged` lacks and the source does not have any more, as text; `None` if the source cannot be asked.
@@ -175,6 +172,18 @@ pub(crate) async fn first_position(
             _ => StopReason::StartPosition.refused(text),
         }
     };
+    let by_time;
+    let start = match config.start_time().filter(|_| *start != Start::Current) {
+        Some(time) => {
+            let found = start_time::position(config, connect, (time, facts.case)).await;
+            let found = found.map_err(|e| unreadable(&facts.end, e))?;
+            by_time = Start::Position(
+                found.map_err(|why| StopReason::StartPosition.refused(format!("source.start: {why}")))?,
+            );
+            &by_time
+        }
+        None => start,
+    };
     let at = match (facts.kind, start) {
         (SourceKind::Gtid, Start::Current) => return Ok(facts.now()),
         (SourceKind::Gtid, Start::Earliest) => return Ok(facts.purged.clone().into()),
@@ -220,47 +229,41 @@ const APPLIED_TRIES: u32 = 30;
 /// still be applying what it got from the one before it.
 pub(crate) async fn wait_until_listed(
     connection: &mut Connection,
-    state: &StoredState,
-    recovered: &BTreeMap<TargetNo, TargetState>,
+    at: &Relocation,
     facts: &mut SourceFacts,
 ) -> Result<(), RunError> {
-    let same = state.source.as_ref().is_some_and(|s| s.server_uuid == facts.server_uuid);
-    if facts.kind == SourceKind::Position {
-        return Ok(());
-    }
+    let same = at.source.server_uuid == facts.server_uuid;
+
     let tries = if same { LISTED_TRIES } else { APPLIED_TRIES };
-    let mut lacks = lacking(state, recovered, facts);
+    let mut lacks = lacking(at, facts);
     let mut left = tries;
     while !lacks.is_empty() && left > 0 {
         tokio::time::sleep(LISTED_PAUSE).await;
         *facts = source_facts(connection, |_| Some(facts.kind)).await?;
-        let now = lacking(state, recovered, facts);
+        let now = lacking(at, facts);
         left = if now == lacks || same { left.saturating_sub(1) } else { tries };
         lacks = now;
     }
     Ok(())
 }
 
-/// Where the targets and the stream stand.
-fn places<'a>(
-    state: &'a StoredState,
-    recovered: &'a BTreeMap<TargetNo, TargetState>,
-) -> impl Iterator<Item = &'a TargetOffset> {
-    recovered.values().filter_map(|t| t.ahead.as_ref()).chain([&state.stream])
+/// The positions of the targets and of the stream.
+fn places(at: &Relocation) -> impl Iterator<Item = &TargetOffset> {
+    at.targets.values().filter_map(|t| t.ahead.as_ref()).chain([&at.stream])
 }
 
 /// Everything that was judged, by any target.
-fn judged(state: &StoredState, recovered: &BTreeMap<TargetNo, TargetState>) -> GtidSet {
+pub(crate) fn replicated(at: &Relocation) -> GtidSet {
     let mut judged = GtidSet::new();
-    for place in places(state, recovered) {
+    for place in places(at) {
         judged.union(place.passed.gtids().unwrap_or(&GtidSet::new()));
     }
     judged
 }
 
 /// What was judged and the source does not list.
-fn lacking(state: &StoredState, recovered: &BTreeMap<TargetNo, TargetState>, facts: &SourceFacts) -> GtidSet {
-    let mut judged = judged(state, recovered);
+fn lacking(at: &Relocation, facts: &SourceFacts) -> GtidSet {
+    let mut judged = replicated(at);
     judged.subtract(&facts.executed);
     judged
 }
@@ -275,90 +278,64 @@ pub(crate) enum Unfit {
 }
 
 /// The source must hold what was judged, and must not have purged what was not.
-pub(crate) fn descends(
-    state: &StoredState,
-    recovered: &BTreeMap<TargetNo, TargetState>,
-    facts: &SourceFacts,
-) -> Result<(), Unfit> {
+pub(crate) fn descends(at: &Relocation, facts: &SourceFacts) -> Result<(), Unfit> {
     if facts.kind == SourceKind::Position {
-        return is_the_same_log(state, recovered, facts).map_err(Unfit::Other);
+        return is_the_same_log(at, facts).map_err(Unfit::Other);
     }
-    let ahead = lacking(state, recovered, facts);
+    let ahead = lacking(at, facts);
     if !ahead.is_empty() {
         let e = StopReason::OtherSource.stopped(format!(
             "the source lacks transactions that were already replicated ({ahead}). It is a different server, or it \
-             has lost them. Point source.url at the right server, or {RESYNC_HINT}"
+             has lost them. If they are errant transactions that changed no captured table, {}, or commit empty \
+             transactions with these GTIDs on the source. Otherwise point source.url at the right server, or \
+             {REBUILD_HINT}",
+            accept_hint(&ahead)
         ));
-        let behind = judged(state, recovered).is_superset(&facts.executed);
+        let behind = replicated(at).is_superset(&facts.executed);
         return Err(if behind { Unfit::Behind(e) } else { Unfit::Other(e) });
     }
-    let least = smallest(places(state, recovered)).unwrap_or_default();
+    let least = smallest(places(at)).unwrap_or_default();
     let mut missing = facts.purged.clone();
     missing.subtract(least.gtids().unwrap_or(&GtidSet::new()));
     if !missing.is_empty() {
         return Err(Unfit::Other(StopReason::LogPurged.stopped(format!(
             "the source has purged binlogs that this pipeline still needs (missing transactions: {missing}): \
-             {RESYNC_HINT}, and {KEEP_LONGER}"
+             {REBUILD_HINT}, and {KEEP_LONGER}. If they were only added to gtid_purged and changed no captured table, {}", accept_hint(&missing)
         ))));
     }
     Ok(())
 }
 
 /// Without GTIDs a place means something on one server alone, and only while its log is the same.
-fn is_the_same_log(
-    state: &StoredState,
-    recovered: &BTreeMap<TargetNo, TargetState>,
-    facts: &SourceFacts,
-) -> Result<(), RunError> {
-    let before = state.source.as_ref().map_or("", |s| s.server_uuid.as_str());
-    if before != facts.server_uuid {
+fn is_the_same_log(at: &Relocation, facts: &SourceFacts) -> Result<(), RunError> {
+    let before = &at.source.server_uuid;
+    if *before != facts.server_uuid {
         return Err(StopReason::OtherSource.stopped(format!(
             "the source ({}) is not the server that this pipeline replicated from ({before}). Without GTIDs, binlog \
-             positions are only valid on one server. Point source.url at the right server, or {RESYNC_HINT}",
+             positions are only valid on one server. Point source.url at the right server, or {REBUILD_HINT}",
             facts.server_uuid
         )));
     }
     let mut greatest = SourceOffset::from(Position::new("", 0));
-    for place in places(state, recovered) {
+    for place in places(at) {
         greatest.union(&place.passed);
     }
     if let Some(greatest) = greatest.place().filter(|place| place.position > facts.end) {
         return Err(StopReason::OtherSource.stopped(format!(
             "the source's binlog ends at {}, but this pipeline has already read up to {}. The binlog was reset, or \
-             its end was lost in a crash. To recover, {RESYNC_HINT}",
+             its end was lost in a crash. To recover, {REBUILD_HINT}",
             facts.end, greatest.position
         )));
     }
-    let least = smallest(places(state, recovered)).unwrap_or_default();
+    let least = smallest(places(at)).unwrap_or_default();
     if let Some(least) = least.place().filter(|place| !facts.files.iter().any(|file| **file == *place.position.file)) {
         return Err(StopReason::LogPurged.stopped(format!(
-            "the source has purged binlogs that this pipeline still needs (missing events after {}): {RESYNC_HINT}, \
+            "the source has purged binlogs that this pipeline still needs (missing events after {}): {REBUILD_HINT}, \
              and {KEEP_LONGER}",
             least.position
         )));
     }
     Ok(())
-}
-
-/// A RESET uses names again: the file at which the stream begins must be the one that was read before.
-pub(crate) async fn is_the_same_file(
-    config: &Config,
-    connect: &ConnectOptions,
-    begin: &SourceOffset,
-) -> Result<(), RunError> {
-    let Some((place, before)) = begin.place().and_then(|place| Some((place, place.created?))) else { return Ok(()) };
-    let file = &place.position.file;
-    let created = crate::source::file_created(connect, config.source.server_id, file)
-        .await
-        .map_err(|e| RunError::away(format!("cannot read the source's binlog file {file}: {e}")).with_source(e))?;
-    if created == before {
-        return Ok(());
-    }
-    Err(StopReason::OtherSource.stopped(format!(
-        "the source's binlog file {file} is not the one that this pipeline read (created at Unix time {created}, \
-         expected {before}). The binlog was reset, or this is another server. Point source.url at the right server, \
-         or {RESYNC_HINT}"
-    )))
 }
 
 /// The rows of XA transactions that are still prepared must come again.
@@ -380,6 +357,6 @@ pub(crate) fn retains(xa: &XaCheckpoint, facts: &SourceFacts) -> Result<(), RunE
     };
     Err(StopReason::LogPurged.stopped(format!(
         "the source has purged binlogs with rows of XA transactions that were still prepared (missing {missing}): \
-         {RESYNC_HINT}, and {KEEP_LONGER}. The retention must exceed the time that transactions stay prepared"
+         {REBUILD_HINT}, and {KEEP_LONGER}. The retention must exceed the time that transactions stay prepared"
     )))
 }

@@ -2,13 +2,20 @@
 
 pub(crate) mod events;
 pub(crate) mod failover;
+mod filters;
+pub(crate) mod history;
 pub(crate) mod identity;
+pub(crate) mod mariadb;
+pub(crate) mod monitor;
 mod payload;
 mod reader;
 mod scan;
+mod start_time;
 pub(crate) mod unwanted;
+pub(crate) mod upstream;
 
 pub use events::RawEvent;
 pub(crate) use reader::ReadAhead;
 pub use reader::{Batch, SourceReader, StreamEnd, StreamPlan};
+pub(crate) use scan::files;
 pub use scan::{ScanError, file_created, gtids_at};

@@ -3,15 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, Connection, DumpStart, Error, LargePackets};
+use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, DumpStart, Error, LargePackets};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 use crate::delivery::SourceOffset;
+use crate::offset::history::History;
 use crate::snapshot::ReadError;
 use crate::snapshot::reader::server_identity;
 use crate::source::events::{Events, RawEvent};
+use crate::source::history::{Binlog, compare};
 use crate::source::payload::PayloadDecompressor;
+use crate::source::scan::ScanError;
 use crate::source::unwanted::Unwanted;
 
 /// Bytes per unit of the budget.
@@ -71,6 +74,8 @@ pub enum StreamEnd {
     Read(ReadError),
     /// The server is not the expected one. Contains its identity.
     OtherServer(String),
+    /// The binlog file that was read last was purged, truncated or replaced. Contains a description.
+    BinlogChanged(String),
 }
 
 /// Reads the binlog from one connection. Dropping it closes the connection.
@@ -93,13 +98,13 @@ impl SourceReader {
     /// events that were read and not yet dropped. A single event may exceed it.
     #[must_use]
     pub fn open(plan: StreamPlan, judged: SourceOffset, memory: usize) -> Self {
-        Self::open_without(plan, judged, memory, None)
+        Self::open_without(plan, (judged, History::default()), memory, None)
     }
 
-    /// The same, but of large events that are `unwanted` only the heads come.
+    /// The same after a proof that the server still has `history`. Of large `unwanted` events, only the heads are read.
     pub(crate) fn open_without(
         plan: StreamPlan,
-        judged: SourceOffset,
+        (judged, history): (SourceOffset, History),
         memory: usize,
         unwanted: Option<Unwanted>,
     ) -> Self {
@@ -112,7 +117,7 @@ impl SourceReader {
         plan.connect = plan.connect.large_packets(LargePackets::over(memory));
         let task = tokio::spawn(async move {
             let feed = BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units };
-            if let Err(end) = feed.read(&plan, judged, unwanted).await {
+            if let Err(end) = feed.read(&plan, (judged, &history), unwanted).await {
                 // The receiver may be gone; then nobody wants to know.
                 drop(feed.sender.send(Ahead::End(end)).await);
             }
@@ -169,13 +174,22 @@ impl BatchSender {
     async fn read(
         &self,
         plan: &StreamPlan,
-        judged: SourceOffset,
+        (judged, history): (SourceOffset, &History),
         mut unwanted: Option<Unwanted>,
     ) -> Result<(), StreamEnd> {
-        let mut connection = Connection::connect(&plan.connect).await.map_err(StreamEnd::Wire)?;
+        let mut connection = crate::connect::connect(&plan.connect).await.map_err(StreamEnd::Wire)?;
         let server = server_identity(&mut connection).await.map_err(StreamEnd::Read)?;
         if server != plan.server_uuid {
             return Err(StreamEnd::OtherServer(server));
+        }
+        match Box::pin(compare(&mut connection, (&plan.connect, plan.server_id), history)).await {
+            Ok(Binlog::Same) => {}
+            Ok(Binlog::Purged) => {
+                return Err(StreamEnd::BinlogChanged("the binlog file that was read last was purged".to_owned()));
+            }
+            Ok(Binlog::Changed(how)) => return Err(StreamEnd::BinlogChanged(how)),
+            Err(ScanError::Wire(e)) => return Err(StreamEnd::Wire(e)),
+            Err(e) => return Err(StreamEnd::BinlogChanged(e.to_string())),
         }
         let mut dump = BinlogDump::new(dump_start(&judged), plan.server_id, plan.replica_uuid.as_str());
         // Places that a MariaDB does not state are counted from lengths: nothing must be left out.

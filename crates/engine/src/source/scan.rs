@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use millstream_binlog::event::{Checksum, EventBody};
 use millstream_binlog::{DecoderOptions, EventDecoder, GtidSet, Position, PositionTracker};
+use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, Connection, DumpStart};
 
 /// An error from scanning a binlog file.
@@ -28,17 +29,35 @@ pub enum ScanError {
     Beyond(String),
 }
 
-/// A dump of a file from its start that does not wait at the end of the log.
-async fn dump(connect: &ConnectOptions, server_id: u32, file: &str) -> Result<(BinlogStream, EventDecoder), ScanError> {
-    let connection = Connection::connect(connect).await?;
-    let start = DumpStart::Position { file: file.to_owned(), position: 4 };
+/// A dump that does not wait at the end of the binlog.
+pub(super) async fn dump_from(
+    connect: &ConnectOptions,
+    server_id: u32,
+    start: DumpStart,
+) -> Result<(BinlogStream, EventDecoder), ScanError> {
+    let connection = crate::connect::connect(connect).await?;
     // A UUID of its own: the pipeline's would end a running dump.
     let mut dump = BinlogDump::new(start, server_id, "00000000-0000-4000-8000-000000000001");
-    dump.non_blocking = true;
-    dump.register = false;
+    (dump.non_blocking, dump.register, dump.annotate_rows) = (true, false, true);
     let decoder =
         EventDecoder::new(DecoderOptions { stream_checksum: Some(Checksum::Crc32), ..DecoderOptions::default() });
     Ok((connection.dump(dump).await?, decoder))
+}
+
+/// The same from the start of a file.
+pub(super) async fn dump(
+    connect: &ConnectOptions,
+    server_id: u32,
+    file: &str,
+) -> Result<(BinlogStream, EventDecoder), ScanError> {
+    dump_from(connect, server_id, DumpStart::Position { file: file.to_owned(), position: 4 }).await
+}
+
+/// The end of each binlog file, oldest first.
+pub(crate) async fn files(connection: &mut Connection) -> Result<Vec<Position>, millstream_wire::Error> {
+    let rows = connection.query_all(statement(Ask::BinlogFiles, connection.version())).await?;
+    let end = |row| Some(Position::new(rows.text(row, "Log_name")?, rows.text(row, "File_size")?.parse().ok()?));
+    Ok((0..rows.len()).filter_map(end).collect())
 }
 
 /// The timestamp of a file's FORMAT_DESCRIPTION, in seconds of Unix time.

@@ -46,7 +46,9 @@ impl Member {
 
     fn cut_off_from(&self, summary: &Overview) -> Option<&'static str> {
         let (reach, patience) = (self.reach.borrow(), self.head.lease.saturating_mul(OUTAGE_LEASES));
-        let reported = summary.links().find(|(_, link)| link.outage(Time::now()) >= Some(patience.as_secs_f64()));
+        // A stalled source is stalled for a standby too.
+        let mut links = summary.links().skip(self.board.is_source_stalled().into());
+        let reported = links.find(|(_, link)| link.outage(Time::now()) >= Some(patience.as_secs_f64()));
         let tried = reach.away.first().filter(|_| reach.lasted() >= patience);
         reported.map(|(name, _)| name).or_else(|| tried.map(|(side, _)| side.name()))
     }

@@ -60,6 +60,8 @@ pub(crate) struct Pulse {
     pub(crate) caught_up: bool,
     /// The stream has not been read for some seconds, so it says nothing of the source.
     pub(crate) blocked: bool,
+    /// The seconds that the latest transaction took to reach the source from its origin.
+    pub(crate) transit: f64,
     pub(crate) counters: Counters,
     /// `None`: it has no work, or is paused.
     pub(crate) wait: Option<Wait>,
@@ -98,6 +100,7 @@ struct Notes {
     detail: Tables,
     state_dir: PathBuf,
     protected_tables: Vec<String>,
+    table_metrics: usize,
     pulse: Pulse,
     log: SourceLog,
     snapshots: Snapshots,
@@ -106,6 +109,8 @@ struct Notes {
     /// When the loop last reported.
     pulsed: Instant,
     watchdog: Watchdog,
+    /// The seconds by which the source is behind its own upstream, and whether it is stalled.
+    upstream: (f64, bool),
 }
 
 impl Notes {
@@ -127,7 +132,9 @@ impl Notes {
 
     fn lag(&self, now: Time) -> Option<f64> {
         let age = now.since(self.pulse.visible?);
-        Some(if self.pulse.caught_up && age < CAUGHT_UP_SECONDS { 0.0 } else { age })
+        let own = if self.pulse.caught_up && age < CAUGHT_UP_SECONDS { 0.0 } else { age };
+        // Not a sum: on some servers the times in the binlog are those of the origin, and include the delay.
+        Some((own + self.pulse.transit).max(self.upstream.0))
     }
 }
 
@@ -142,6 +149,7 @@ impl Board {
         board.set_ownership(Ownership { role, ..Ownership::default() });
         board.notes().overview.store = config.remote_state().map(|_| Link::default());
         board.notes().overview.config_file = config.file.to_str().map(str::to_owned);
+        board.notes().table_metrics = config.operation().table_metrics;
         board.notes().protected_tables = config.table_rules.protected_tables();
         board
     }
@@ -162,6 +170,7 @@ impl Board {
             detail: Tables::default(),
             state_dir,
             protected_tables: Vec::new(),
+            table_metrics: usize::MAX,
             pulse: Pulse::default(),
             log: SourceLog::default(),
             snapshots: Snapshots::default(),
@@ -169,6 +178,7 @@ impl Board {
             turned: Instant::now(),
             pulsed: Instant::now(),
             watchdog: Watchdog::default(),
+            upstream: (0.0, false),
         })))
     }
 
@@ -179,6 +189,11 @@ impl Board {
     /// The tables that the `exclude` rules of this process name.
     pub(crate) fn protected_tables(&self) -> Vec<String> {
         self.notes().protected_tables.clone()
+    }
+
+    /// `http.table_metrics`.
+    pub(crate) fn table_metrics(&self) -> usize {
+        self.notes().table_metrics
     }
 
     /// The run's own phase, whatever is away or paused.
@@ -205,7 +220,22 @@ impl Board {
         self.report(side, now);
     }
 
+    /// Sets the source's own delay. A stalled source counts as unavailable, although it answers.
+    pub(crate) fn set_upstream(&self, delay: f64, stall: Option<&str>) {
+        self.notes().upstream = (delay, stall.is_some());
+        if let Some(stall) = stall {
+            self.away(Side::Source, Duration::ZERO, stall);
+        }
+    }
+
+    pub(crate) fn is_source_stalled(&self) -> bool {
+        self.notes().upstream.1
+    }
+
     pub(crate) fn connected(&self, side: Side) {
+        if side == Side::Source && self.is_source_stalled() {
+            return;
+        }
         let outage = self.notes().link(side).and_then(|link| link.connected(Time::now()));
         if let Some(seconds) = outage {
             tracing::info!(away_seconds = rounded(seconds), "{} is available again", side.name());
@@ -249,6 +279,7 @@ impl Board {
     pub(crate) fn stand_by(&self) {
         let mut notes = self.notes();
         (notes.pulse, notes.snapshots, notes.overview.paused, notes.overview.last_commit) = Default::default();
+        notes.upstream = (0.0, false);
         (notes.overview.state, notes.overview.doing, notes.watchdog) = (Phase::Standby, None, Watchdog::default());
         notes.overview.ownership = Ownership { role: Some(Role::Waiting), ..Ownership::default() };
     }

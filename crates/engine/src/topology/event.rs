@@ -186,6 +186,17 @@ pub(crate) enum TableEvent {
         gone: bool,
         emptied: bool,
     },
+    /// The stream skips part of the binlog, which `gap` describes. `gone`: the source no longer has the table.
+    ChangesLost {
+        table: QualifiedName,
+        gap: String,
+        gone: bool,
+    },
+    /// The binlog's rows do not match the schema.
+    RowsDoNotMatch {
+        table: QualifiedName,
+        what: String,
+    },
     /// Only the catalog can tell what the table is now.
     RowsDoNotFit {
         table: QualifiedName,

@@ -3,12 +3,14 @@
 use super::event::{Cause, Context, Failure, TableAction};
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{QuarantinedTarget, Topology, impossible};
+use crate::checkpoint::Request;
 use crate::checkpoint::{DetachedTarget, Quarantine, Renewal, TableUpdate, TableWrite, Unfinished};
 use crate::delivery::{TableMode, TargetNo, TargetOffset};
 use crate::error::RunError;
 use crate::metrics::Quarantined;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::topology::names::name_hash;
 
 /// The position up to which the table that readers see has its rows.
 pub(super) fn visible_up_to(no: TargetNo, destination: &Destination, context: &Context<'_>) -> TargetOffset {
@@ -164,6 +166,47 @@ impl Topology {
         }
         tracing::warn!(table = %name, reason = what, "reloading the table's schema and rebuilding its targets");
         self.release(name, what, context, |renewal| renewal.altered = true)
+    }
+
+    /// The same, unless the table was already read again for this very schema: that would repeat at every change.
+    pub(super) fn rows_do_not_match(
+        &mut self,
+        name: &QualifiedName,
+        what: &str,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        if let Some(SourceTable { state: CaptureState::Captured { schema, .. }, notes, targets, .. }) =
+            self.sources.get_mut(name)
+        {
+            let columns: Vec<_> =
+                schema.columns.iter().map(|c| format!("{} {:?} {}", c.name, c.ty, c.collation)).collect();
+            let digest = name_hash(&format!("{what} {}", columns.join(",")));
+            if notes.mismatch.replace(digest) == Some(digest) {
+                let why = "this happened again after its schema was reloaded, so the source's catalog and binlog disagree. \
+                           Exclude the table, or change the column in the source";
+                for no in targets.clone() {
+                    self.wait_for_resync(no, (what, why), context)?;
+                }
+                return Ok(());
+            }
+        }
+        self.rows_do_not_fit(name, what, context)
+    }
+
+    /// The table is captured again from the catalog, and its histories note the gap.
+    pub(super) fn changes_lost(
+        &mut self,
+        name: &QualifiedName,
+        gap: String,
+        gone: bool,
+        context: &Context<'_>,
+    ) -> Result<(), RunError> {
+        let has_history = self.targets_of(self.source(name)?).any(|(_, d)| d.mode == TableMode::Append);
+        self.persist(TableWrite::Requests(vec![(name.clone(), Request::REFILL)]));
+        self.release(name, "resync --rebuild", context, |renewal| {
+            (renewal.altered, renewal.gone) = (true, gone);
+            renewal.notes.gaps.extend(has_history.then_some(gap));
+        })
     }
 
     /// Takes back what this event has asked for targets that it now removes: actions are carried out in the state after the event.

@@ -175,6 +175,8 @@ impl Topology {
             TableEvent::Replaced { table, statement, gone, emptied, .. } => {
                 self.replaced(&table, &statement, (gone, emptied), context)?;
             }
+            TableEvent::ChangesLost { table, gap, gone } => self.changes_lost(&table, gap, gone, context)?,
+            TableEvent::RowsDoNotMatch { table, what } => self.rows_do_not_match(&table, &what, context)?,
             TableEvent::RowsDoNotFit { table, what } => self.rows_do_not_fit(&table, &what, context)?,
             TableEvent::Failed(target, failure) => self.failed(target, &failure, context)?,
             TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,

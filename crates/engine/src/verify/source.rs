@@ -39,7 +39,7 @@ impl Source {
         if let Some(connection) = self.connection.take() {
             return Ok(connection);
         }
-        let mut connection = Box::pin(Connection::connect(&self.setup.connect)).await.map_err(Failure::Wire)?;
+        let mut connection = Box::pin(crate::connect::connect(&self.setup.connect)).await.map_err(Failure::Wire)?;
         reader::session_setup(&mut connection, self.setup.fence.dialect).await?;
         let uuid = reader::server_identity(&mut connection).await?;
         if uuid == self.setup.server_uuid { Ok(connection) } else { Err(Failure::OtherServer(uuid).into()) }

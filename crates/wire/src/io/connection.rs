@@ -178,6 +178,21 @@ impl Connection {
         self.session.version
     }
 
+    /// Asks the server for its version, and uses the answer instead of the version in the greeting. A proxy such as
+    /// ProxySQL greets with a version of its own, because it does not know the server yet.
+    ///
+    /// # Errors
+    /// As [`query_all`](Self::query_all).
+    pub async fn refresh_version(&mut self) -> Result<(), Error> {
+        let answer = self.query_all("SELECT @@GLOBAL.version").await?;
+        // MariaDB may put a prefix before its version in the greeting.
+        if let Some(text) = answer.scalar().filter(|text| !self.session.server_version.ends_with(text)) {
+            self.session.version = ServerVersion::parse(text);
+            self.session.server_version = crate::error::escape(text.as_bytes(), 128);
+        }
+        Ok(())
+    }
+
     /// The session's id on the server, as in SHOW PROCESSLIST.
     #[must_use]
     pub const fn connection_id(&self) -> u32 {

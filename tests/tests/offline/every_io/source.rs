@@ -133,6 +133,8 @@ impl Source {
         let table = TABLES.iter().find(|table| sql.contains(&hex(table))).copied();
         match sql {
             "SHOW MASTER STATUS" => rows(&["File", "Position"], &[&[Some(binlog::FILE), Some(&state.end.to_string())]]),
+            "SELECT @@GLOBAL.version" => rows(&["v"], &[&[Some("8.0.20")]]),
+            "SHOW SLAVE STATUS" => rows(&["Slave_IO_Running"], &[]),
             "SELECT @@GLOBAL.server_uuid" => rows(&["u"], &[&[Some(UUID)]]),
             "SELECT @@GLOBAL.gtid_executed" => rows(&["e"], &[&[Some(&executed)]]),
             "SELECT @@GLOBAL.binlog_row_image" => rows(&["i"], &[&[Some("FULL")]]),
@@ -288,7 +290,27 @@ impl Session {
                 }
                 // COM_STMT_CLOSE has no answer.
                 25 => {}
-                // COM_BINLOG_DUMP_GTID: flags, server id, an empty name, a position, the set.
+                // COM_BINLOG_DUMP, with which the engine looks at the transaction that it has read last.
+                18 => {
+                    let offset = u32::from_le_bytes(command[1..5].try_into().unwrap());
+                    let begins = |event: &Vec<u8>| {
+                        u32::from_le_bytes(event[13..17].try_into().unwrap()) - u32::try_from(event.len()).unwrap()
+                    };
+                    let later: Vec<_> = self
+                        .source
+                        .state()
+                        .log
+                        .iter()
+                        .filter(|events| begins(&events[0]) >= offset)
+                        .flatten()
+                        .cloned()
+                        .collect();
+                    let events: Vec<_> =
+                        binlog::beginning().iter().chain(&later).map(|event| [&[0][..], event].concat()).collect();
+                    self.send(&events).await?;
+                    return self.send(&[vec![0xfe, 0, 0, 0, 0]]).await;
+                }
+                // COM_BINLOG_DUMP_GTID
                 30 => return self.dump(GtidSet::decode(&command[1 + 2 + 4 + 4 + 8 + 4..]).unwrap()).await,
                 other => panic!("the source does not know command {other}"),
             }

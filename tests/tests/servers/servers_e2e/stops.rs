@@ -83,7 +83,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
     engine.signal("CONT").unwrap();
     let output = engine.finish(PATIENCE);
     assert_eq!(output.exit.code, STOPPED, "{}", output.stderr);
-    for word in ["has purged binlogs", "(missing events after ", "resync -c millstream.toml --all --truncate"] {
+    for word in ["has purged binlogs", "(missing events after ", "resync -c millstream.toml --all --rebuild"] {
         assert!(output.stderr.contains(word), "{word:?} is missing in {}", output.stderr);
     }
     purged.begin_anew();
@@ -93,7 +93,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
         server,
         &purged,
         "purged",
-        &["has purged binlogs", "missing events after", "resync -c millstream.toml --all --truncate"],
+        &["has purged binlogs", "missing events after", "resync -c millstream.toml --all --rebuild"],
     );
 
     let reset = rig(server, "reset_short");
@@ -102,7 +102,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
         server,
         &reset,
         "reset_short",
-        &["the source's binlog ends at", "The binlog was reset", "resync -c millstream.toml --all --truncate"],
+        &["the source's binlog ends at", "The binlog was reset", "resync -c millstream.toml --all --rebuild"],
     );
 
     let replaced = rig(server, "replaced");
@@ -119,7 +119,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
         server,
         &replaced,
         "replaced",
-        &["is not the one that this pipeline read", "log was reset", "resync -c millstream.toml --all --truncate"],
+        &["is not the one that this pipeline read", "log was reset", "resync -c millstream.toml --all --rebuild"],
     );
 }
 
@@ -138,7 +138,7 @@ fn mysql_9_7() {
         &[
             "is not the server that this pipeline replicated from",
             "Without GTIDs",
-            "resync -c millstream.toml --all --truncate",
+            "resync -c millstream.toml --all --rebuild",
         ],
     );
 }

@@ -5,7 +5,7 @@ use std::io::Write;
 use millstream_binlog::event::{Checksum, Event, EventBody};
 use millstream_binlog::{DecoderOptions, EventDecoder, EventType, GtidSet, MariaGtidPos, Position, PositionTracker};
 use millstream_wire::statements::{Ask, statement};
-use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, Connection, DumpStart};
+use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, DumpStart};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::binlog::error::Error;
@@ -109,7 +109,7 @@ async fn follow<W: Write>(live: &Live, options: &Options, walk: &mut Walk<'_, W>
 
 async fn open(live: &Live) -> Result<BinlogStream, Error> {
     let failed = |doing: &'static str| move |source| Error::Server { at: live.at.clone(), doing, source };
-    let mut connection = Connection::connect(&live.connect).await.map_err(failed("cannot connect"))?;
+    let mut connection = crate::connect::connect(&live.connect).await.map_err(failed("cannot connect"))?;
     let version = connection.version();
     let start = match &live.start {
         LiveStart::Earliest => DumpStart::Position { file: String::new(), position: 4 },

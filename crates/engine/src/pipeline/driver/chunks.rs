@@ -8,9 +8,11 @@ use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
 use crate::checkpoint::Backend;
+use crate::connect::rejects_query;
 use crate::connect::way_on;
 use crate::dispatch::ReadChunk;
 use crate::error::RunError;
+use crate::error::chain;
 use crate::merge::{ChunkId, GroupId, KeyRange};
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::full_scan::FullScans;
@@ -266,7 +268,7 @@ impl<B: Backend> Driver<'_, B> {
             Failure::Read(e) if e.connection().is_none() => {
                 return Err(StopReason::SnapshotRow.stopped(format!("cannot read a snapshot row: {e}")).with_source(e));
             }
-            Failure::Read(e) if e.is_retryable() => e.to_string(),
+            Failure::Read(e) if !e.connection().is_some_and(rejects_query) => chain(&e),
             Failure::Read(e) => {
                 let (cause, mut way) = e.connection().map_or_else(Default::default, |e| (format!(": {e}"), way_on(e)));
                 if self.workers.locks() {
@@ -283,7 +285,7 @@ impl<B: Backend> Driver<'_, B> {
                     .stopped(format!("the source rejected a snapshot query: {e}{}", way_on(&e)))
                     .with_source(e));
             }
-            Failure::Wire(e) if e.server_error().is_some() && !e.is_retryable() => {
+            Failure::Wire(e) if rejects_query(&e) => {
                 return Err(StopReason::SourceRefuses
                     .stopped(format!("the source rejected a snapshot query: {e}"))
                     .with_source(e));

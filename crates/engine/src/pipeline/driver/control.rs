@@ -30,6 +30,10 @@ impl<B: Backend> Driver<'_, B> {
                 }
                 return Ok(());
             }
+            Asked::Accept(gtids, reply) => {
+                reply.send(crate::control::recovery::accept(self.store, &gtids)).ok();
+                return Ok(());
+            }
             Asked::Refresh(done) => {
                 self.report_tables(Instant::now())?;
                 done.send(()).ok();

@@ -241,7 +241,8 @@ impl<B: Backend> Driver<'_, B> {
                     let here = Subject::Record { epoch: record.epoch };
                     self.verifier.recording(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
-                    self.commits.recording = Some(self.store.begin_record(self.era, &record)?);
+                    let history = self.dispatcher.history_for(&record);
+                    self.commits.recording = Some(self.store.begin_record(self.era, &record, &history)?);
                     if let Some(permit) = self.commits.permit().now_or_never() {
                         self.recorded(permit?).await?;
                     }

@@ -54,6 +54,7 @@ use source::StreamState;
 use crate::checkpoint::{Backend, Remark, Store};
 use crate::delivery::{PrecommitAge, SourceOffset, TargetNo};
 use crate::source::events::Events;
+use crate::source::monitor::Monitor;
 use crate::source::unwanted::Unwanted;
 use crate::source::{SourceReader, StreamPlan};
 use xa::XaTimers;
@@ -117,6 +118,7 @@ pub(crate) struct Parts<'r, B> {
     pub(crate) workers: Workers,
     pub(crate) weight_fetcher: WeightFetcher,
     pub(crate) xa_poller: XaPoller,
+    pub(crate) monitor: Monitor,
     pub(crate) limits: Limits,
     pub(crate) goal: StopCondition,
     pub(crate) stop: watch::Receiver<bool>,
@@ -147,6 +149,7 @@ pub(crate) struct Driver<'r, B> {
     workers: Workers,
     weight_fetcher: WeightFetcher,
     xa_poller: XaPoller,
+    monitor: Monitor,
     limits: Limits,
     goal: StopCondition,
     stop: watch::Receiver<bool>,
@@ -211,6 +214,7 @@ impl<'r, B: Backend> Driver<'r, B> {
             hooks,
             session,
             preparer: parts.preparer,
+            monitor: parts.monitor,
             collations: parts.collations,
             rules: parts.rules,
             stream: StreamState::new(now),
@@ -437,7 +441,8 @@ impl<B: Backend> Driver<'_, B> {
         let now = Instant::now();
         if self.stream.reconnect_at.is_some_and(|at| now >= at) && (!self.ending || self.dispatcher.is_inside()) {
             self.stream.reconnect_at = None;
-            let judged = self.dispatcher.xa_book().read_from(self.dispatcher.merge().judged());
+            let judged =
+                (self.dispatcher.xa_book().read_from(self.dispatcher.merge().judged()), self.dispatcher.history());
             let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case);
             self.stream.source =
                 Some(SourceReader::open_without(self.plan.clone(), judged, self.limits.packets, Some(unwanted)));
@@ -447,6 +452,7 @@ impl<B: Backend> Driver<'_, B> {
         {
             return Err(RunError::away("the source is unreachable; trying the next host").source_lost());
         }
+        self.heed_monitor()?;
         self.heed_stop(now)?;
         self.look_after(now)?;
         self.advance_changes(now)?;

@@ -25,6 +25,9 @@ const SILENCE: Duration = Duration::from_secs(7);
 const COUNT: Duration = Duration::from_secs(1);
 const KEEP: Duration = Duration::from_secs(10);
 
+/// For how many seconds a transaction that arrived late shows that an idle source is behind its origin.
+const TRANSIT_HOLDS: f64 = 10.0;
+
 /// What the loop keeps for its reports.
 pub(super) struct Reporter {
     freshness: Freshness,
@@ -159,6 +162,8 @@ impl<B: Backend> Driver<'_, B> {
         if nothing_new {
             reporter.freshness.nothing_new(dispatcher.merge().position(), as_of);
         }
+        let latest = dispatcher.activity().times().map(|(_, latest)| reporter.local(latest));
+        let is_recent = !at_end || latest.is_some_and(|latest| Time::now().since(latest) < TRANSIT_HOLDS);
         let committed = reporter.freshness.committed();
         let held_back = committed.as_of.and_then(|as_of| self.sink.held_back(as_of));
         (reporter.paused, reporter.clock_ahead) = self.session.board.pulse(Pulse {
@@ -166,6 +171,7 @@ impl<B: Backend> Driver<'_, B> {
             committed: Some(committed),
             caught_up: at_end && nothing_new && held_back.is_none() && reporter.freshness.is_settled(),
             blocked: reporter.busy.saturating_duration_since(reporter.heard) > HEARTBEAT && reporter.busy == now,
+            transit: if is_recent { dispatcher.activity().transit() } else { 0.0 },
             counters: dispatcher.report().into(),
             wait,
         });

@@ -6,12 +6,13 @@ use millstream_doris_sink::retry::Backoff;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
-use crate::checkpoint::Backend;
-use crate::connect::way_on;
-use crate::error::{KEEP_LONGER, RESYNC_HINT, RunError, chain};
+use crate::checkpoint::{Backend, Remark};
+use crate::connect::{is_permanent, way_on};
+use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, chain};
 use crate::pipeline::driver::{Driver, stream_decoder};
 use crate::reason::StopReason;
 use crate::source::events::Events;
+use crate::source::monitor::Finding;
 use crate::source::{ReadAhead, SourceReader, StreamEnd};
 use crate::status::Side;
 
@@ -63,9 +64,39 @@ impl<B: Backend> Driver<'_, B> {
                 "the source is now a different server ({uuid} instead of {})",
                 self.plan.server_uuid
             ))),
+            // The start decides whether anything that is committed is affected.
+            Some(Err(StreamEnd::BinlogChanged(how))) => Err(RunError::away(how)),
             Some(Err(StreamEnd::Read(e))) => self.source_lost(&e.to_string(), Duration::ZERO),
             Some(Err(StreamEnd::Wire(e))) => self.lost(e).await,
             None => self.source_lost("the source closed the binlog stream", Duration::ZERO),
+        }
+    }
+
+    /// Restarts the attempt if the source's host should no longer be used. The start then checks the host that it reaches.
+    pub(super) fn heed_monitor(&mut self) -> Result<(), RunError> {
+        let merge = self.dispatcher.merge();
+        if let Some((position, passed)) = merge.position().zip(merge.judged().gtids()) {
+            self.monitor.stream_is_at(position, passed);
+        }
+        match self.monitor.take().filter(|_| !self.ending) {
+            None => Ok(()),
+            Some(Finding::Moved(server)) => Err(RunError::away(format!(
+                "the source's address now leads to a different server ({server} instead of {})",
+                self.plan.server_uuid
+            ))),
+            Some(Finding::BetterHost(index, why)) => {
+                Err(RunError::away(format!("trying another source host, because this one is stale: {why}"))
+                    .with_better_host(index))
+            }
+            Some(Finding::Settings(upstream)) => {
+                let tables = self.dispatcher.tables().map(|(_, t)| (&*t.schema.database, &*t.schema.table));
+                let Some(problem) = upstream.hides(tables, self.preparer.case) else { return Ok(()) };
+                tracing::error!(
+                    "the source's replication settings have changed, so changes of the last seconds may be missing. \
+                     Run `millstream verify -c FILE --repair` when replication has resumed"
+                );
+                Err(RunError::away(problem))
+            }
         }
     }
 
@@ -79,7 +110,7 @@ impl<B: Backend> Driver<'_, B> {
             .with_source(e));
         }
         if e.is_position_lost() {
-            if self.limits.failover_after.is_some() {
+            if self.limits.failover_after.is_some() || self.store.remark::<Vec<String>>(Remark::Accepted).is_some() {
                 return Err(RunError::away(format!(
                     "the source has purged binlogs that this pipeline still needs: {e}"
                 ))
@@ -90,7 +121,7 @@ impl<B: Backend> Driver<'_, B> {
             return Err(StopReason::LogPurged
                 .stopped(format!(
                     "the source has purged binlogs that this pipeline still needs (missing {}). To recover, \
-                     {RESYNC_HINT}, and {KEEP_LONGER}",
+                     {REBUILD_HINT}, and {KEEP_LONGER}",
                     missing.as_deref().unwrap_or("transactions: unknown")
                 ))
                 .with_source(e));
@@ -108,7 +139,7 @@ impl<B: Backend> Driver<'_, B> {
                  one process. Otherwise set source.server_id"
             );
         }
-        if !(e.is_retryable() || e.is_transport() || e.is_duplicate_replica() || e.is_connect()) {
+        if is_permanent(&e) {
             return Err(StopReason::SourceRefuses
                 .stopped(format!("the source closed the binlog stream: {e}"))
                 .with_source(e));

@@ -16,6 +16,7 @@ use crate::source::identity::{SourceFacts, prints_plain_doubles, unavailable, un
 use crate::checkpoint::{Backend, Store, StoredState, StoredTarget};
 use crate::config::{self, Config, NameCase, SnapshotMode, TablePatterns, Until};
 use crate::delivery::{Delivery, SourceKind, TargetNo, TargetOffset};
+use crate::dispatch::HistoryTracker;
 use crate::dispatch::xa_buffer::XaBuffer;
 use crate::dispatch::{Carried, Dispatcher, Wanted, Xa};
 use crate::error::{RESYNC_HINT, RunError};
@@ -40,6 +41,7 @@ use crate::snapshot::weights::WeightFetcher;
 use crate::snapshot::xa_recover::{XaPoller, logs_prepare};
 use crate::source::StreamPlan;
 use crate::source::failover::FAILOVER_AFTER;
+use crate::source::monitor::Monitor;
 use crate::topology::{TableEvent, impossible};
 
 /// Makes the loop of what the start has found and written down.
@@ -51,11 +53,12 @@ pub(crate) async fn build<'r, B: Backend>(
     session: &'r mut RunContext,
     carried: &mut RetryState,
 ) -> Result<Driver<'r, B>, RunError> {
-    let Known { mut control, connect, facts, fence, parts_are_logged, state, doris, config, .. } = known;
+    let Known { mut control, connect, facts, upstream, fence, parts_are_logged, state, doris, config, .. } = known;
     let Layout { era, marks, tables, appeared, vanished, targets, recovered, .. } = layout;
-    let Offset { begin, source, xa: xa_place } = offset;
+    let Offset { begin, source, xa: xa_place, history } = offset;
     let (config, hosts) = (&config, &mut carried.hosts);
     let stream = TargetOffset::boundary(begin.clone());
+    let history = HistoryTracker::new(history, &begin);
     let dialect = ChunkReadMode::choose(&dialect_facts(&mut control, facts.kind).await.map_err(unread)?);
     let fencing = options.fence(WatermarkReader::new(dialect, facts.kind));
     let goal = goal_of(config, options, &mut carried.goal, &facts)?;
@@ -128,6 +131,7 @@ pub(crate) async fn build<'r, B: Backend>(
         writes_lines: matches!(config.sink, config::Sink::Jsonl(_)),
         plain_doubles,
         xa_is_logged_late: logs_xa_late,
+        history,
     });
     dispatcher.remember(&pending.migrations);
     let client = doris.clone();
@@ -147,7 +151,9 @@ pub(crate) async fn build<'r, B: Backend>(
         case: facts.case,
         dialect: fencing.dialect,
     };
+    let monitor = Monitor::start(hosts.watched(), plan.server_uuid.clone(), &upstream, session.board.clone());
     let parts = Parts {
+        monitor,
         dispatcher,
         sink,
         store,

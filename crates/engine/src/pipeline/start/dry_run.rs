@@ -1,8 +1,11 @@
 //! Implements `millstream check`: the preflight checks, then the startup steps that change nothing.
 
+use crate::checkpoint::Remark;
 use crate::checkpoint::{MemoryBackend, Store, StoredState};
 use crate::config::{Config, SnapshotMode};
+use crate::delivery::resume;
 use crate::error::RunError;
+use crate::pipeline::start::continuity::{self, Candidate, Stored};
 use crate::pipeline::start::layout::{early_topology, has_enough_targets};
 use crate::pipeline::targets::{self, StartMode};
 use crate::preflight::{self, Checked, Refused};
@@ -29,7 +32,8 @@ async fn dry_run(config: &Config, store: &Store<MemoryBackend>) -> Result<(), Ru
     let past = |case| StartMode::of(config, stored.as_ref(), case);
     let kept = |case| stored.as_ref().filter(|_| past(case) == StartMode::Kept);
     let kind = |state: &StoredState| state.stream.passed.kind();
-    let facts = identity::source_facts(&mut control, |case| kept(case).map(kind)).await?;
+    let is_rebuilt = store.remark::<bool>(Remark::Rebuild).is_some();
+    let mut facts = identity::source_facts(&mut control, |case| kept(case).filter(|_| !is_rebuilt).map(kind)).await?;
     if past(facts.case) == StartMode::New && config.snapshot.mode == SnapshotMode::Never {
         identity::first_position(config, &config.source.start, &connect, &facts).await?;
         identity::check_xa(&mut control).await?;
@@ -40,12 +44,12 @@ async fn dry_run(config: &Config, store: &Store<MemoryBackend>) -> Result<(), Ru
         let targets = targets::targets(config, &tables.captured, &facts, state, &pending, StartMode::Kept)?;
         let topology = early_topology(config, facts.case, (state, &pending), &tables.captured, &targets);
         has_enough_targets(config, &topology, !tables.appeared.is_empty() || !tables.vanished.is_empty())?;
-        let places = targets.into_iter().filter(|t| t.quarantine.is_none()).map(|t| (t.target, t.state)).collect();
+        let mut places = targets.into_iter().filter(|t| t.quarantine.is_none()).map(|t| (t.target, t.state)).collect();
         // Of several hosts a run takes the one that fits.
-        if !hosts.are_several() {
-            identity::descends(state, &places, &facts).map_err(|(Unfit::Behind(e) | Unfit::Other(e))| e)?;
-            identity::is_the_same_file(config, &connect, &state.stream.passed).await?;
-            identity::retains(&state.xa, &facts)?;
+        if !hosts.are_several() && !is_rebuilt {
+            let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
+            let mut server = Candidate { control: &mut control, connect: &connect, facts: &mut facts, config };
+            continuity::check(&mut server, &stored).await?.map_err(|(Unfit::Behind(e) | Unfit::Other(e))| e)?;
         }
     }
     control.close().await;

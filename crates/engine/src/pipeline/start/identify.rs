@@ -9,10 +9,10 @@ use millstream_binlog::Position;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::remote::Lease;
-use crate::checkpoint::{Backend, Step, Store, StoredState};
+use crate::checkpoint::{Backend, Remark, Step, Store, StoredState};
 use crate::config::{self, Config};
 use crate::error::RunError;
-use crate::pipeline::targets::StartMode;
+use crate::pipeline::targets::{StartMode, name};
 use crate::preflight;
 use crate::random::{new_uuid, random_bits};
 use crate::reason::StopReason;
@@ -21,6 +21,7 @@ use crate::sink::{self};
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
 use crate::source::failover::Hosts;
+use crate::source::upstream::Upstream;
 
 /// What a start knows of them.
 pub(crate) struct Known {
@@ -28,6 +29,7 @@ pub(crate) struct Known {
     pub(crate) control: Connection,
     pub(crate) connect: ConnectOptions,
     pub(crate) facts: SourceFacts,
+    pub(crate) upstream: Upstream,
     /// Where the source's log ended at first.
     pub(crate) fence: Position,
     /// The source may log some columns of a row alone.
@@ -48,7 +50,9 @@ pub(crate) async fn identify<B: Backend>(
     reader::session_setup(&mut control, ChunkReadMode::ExecutedSet).await.map_err(unread)?;
     let stored = store.read()?;
     let past = |case| StartMode::of(config, stored.as_ref(), case);
-    let known = |case| stored.as_ref().filter(|_| past(case) == StartMode::Kept).map(|s| s.stream.passed.kind());
+    let is_rebuilt = store.remark::<bool>(Remark::Rebuild).is_some();
+    let known =
+        |case| stored.as_ref().filter(|_| past(case) == StartMode::Kept && !is_rebuilt).map(|s| s.stream.passed.kind());
     let facts = source_facts(&mut control, known).await?;
     let past = past(facts.case);
     let fence = facts.end.clone();
@@ -76,9 +80,21 @@ pub(crate) async fn identify<B: Backend>(
     if state.source.as_ref().is_some_and(|s| s.server_uuid != facts.server_uuid) {
         tracing::warn!(host = %hosts, server_uuid = facts.server_uuid, "the source is now a different server");
         // A setting or a right that it lacks must not lose what the server before it would have sent.
-        if let Err(problems) = preflight::another_server(config, &mut control).await.map_err(unavailable)? {
-            return Err(hosts.refuse(StopReason::Preflight.stopped(problems.to_string())));
+        let address = hosts.address().unwrap_or(&config.source.address);
+        match preflight::another_server(config, address, &mut control).await.map_err(unavailable)? {
+            Ok(()) => {}
+            Err(problems) if problems.away().is_some() => {
+                return Err(RunError::away(problems.to_string()).source_lost());
+            }
+            Err(problems) => return Err(hosts.refuse(StopReason::Preflight.stopped(problems.to_string()))),
         }
+    }
+    // Replication settings can change while a server runs.
+    let upstream = Upstream::read(&mut control).await.map_err(unavailable)?;
+    let tables = state.tables.iter().map(|table| name(&table.schema));
+    let tables = tables.filter(|(database, table)| config.source.tables.captures(database, table, facts.case));
+    if let Some(problem) = upstream.hides(tables, facts.case) {
+        return Err(hosts.refuse(StopReason::Preflight.stopped(problem)));
     }
     let doris = doris_client(config, store.lease())?;
     let config = as_the_cluster_is(config, doris.as_deref()).await?.with_default_format(store.has_auto_format()?);
@@ -89,7 +105,7 @@ pub(crate) async fn identify<B: Backend>(
     };
     let row_image = control.query_all("SELECT @@GLOBAL.binlog_row_image").await.map_err(unavailable)?;
     let parts_are_logged = row_image.scalar().is_some_and(|image| !image.eq_ignore_ascii_case("FULL"));
-    Ok(Known { control, connect, facts, fence, parts_are_logged, past, state, doris, config })
+    Ok(Known { control, connect, facts, upstream, fence, parts_are_logged, past, state, doris, config })
 }
 
 /// Finds targets that have taken the place of the table beside which they were filled, before that was stored. Forgets old

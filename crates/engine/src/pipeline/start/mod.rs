@@ -3,6 +3,7 @@
 
 mod bounds;
 mod build;
+mod continuity;
 pub(super) mod dry_run;
 mod identify;
 mod layout;
@@ -10,7 +11,9 @@ mod lines;
 mod offset;
 mod owner;
 mod persist;
+mod rebuild;
 mod recover;
+mod translate;
 mod unchanged;
 
 use std::collections::BTreeSet;
@@ -76,12 +79,17 @@ pub(crate) async fn run_once<B: Backend>(
     carried: &mut RetryState,
     stop: watch::Receiver<bool>,
 ) -> Result<(), RunError> {
-    session.board.starting("connecting to the source and the sink");
-    let mut known = identify(config, store, &mut carried.hosts).await?;
-    session.board.starting("finishing the last epoch and preparing the targets");
-    let mut layout = lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told)).await?;
-    session.board.starting("finding the binlog position");
-    let offset = find_offset(&mut known, &mut layout, store, &mut carried.hosts).await?;
+    let (mut known, mut layout, offset) = loop {
+        session.board.starting("connecting to the source and the sink");
+        let mut known = identify(config, store, &mut carried.hosts).await?;
+        session.board.starting("finishing the last epoch and preparing the targets");
+        let mut layout = lay_out(&mut known, options, store, (&mut carried.hold, &mut carried.told)).await?;
+        session.board.starting("finding the binlog position");
+        if let Some(offset) = Box::pin(find_offset(&mut known, &mut layout, store, &mut carried.hosts)).await? {
+            break (known, layout, offset);
+        }
+        known.control.close().await;
+    };
     session.board.starting("writing the state");
     let new = persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
     session.board.starting("aborting loads that earlier runs left open");

@@ -2,13 +2,17 @@
 
 use std::collections::HashMap;
 
+use crate::offset::history::{GtidsAt, History};
+use crate::pipeline::start::continuity::{Candidate, Continuation, Stored, check};
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
-use crate::source::identity::{Unfit, descends, first_position, is_the_same_file, retains, wait_until_listed};
+use crate::pipeline::start::rebuild::rebuild_all;
+use crate::source::identity::{Unfit, first_position, unavailable};
+use crate::source::mariadb;
 
-use crate::checkpoint::{Backend, SourceState, Store};
+use crate::checkpoint::{Backend, Remark, SourceState, Store};
 use crate::config::{self, SnapshotMode};
-use crate::delivery::{SourceOffset, resume};
+use crate::delivery::{BinlogOffset, SourceOffset, resume};
 use crate::error::RunError;
 use crate::merge::XaCheckpoint;
 use crate::pipeline::targets::{StartMode, ToCapture};
@@ -19,16 +23,20 @@ pub(crate) struct Offset {
     pub(crate) begin: SourceOffset,
     pub(crate) source: SourceState,
     pub(crate) xa: XaCheckpoint,
+    pub(crate) history: History,
 }
 
-/// Finds it, and what every table was there.
+/// Finds it, and what every table was there. `None`: the stored positions were replaced, so the start must begin again.
 pub(crate) async fn find_offset<B: Backend>(
     known: &mut Known,
     layout: &mut Layout,
     store: &mut Store<B>,
     hosts: &mut Hosts,
-) -> Result<Offset, RunError> {
-    let Known { control, connect, facts, fence, state, config, .. } = known;
+) -> Result<Option<Offset>, RunError> {
+    if known.past == StartMode::Kept && store.remark::<bool>(Remark::Rebuild).is_some() {
+        return rebuild_all(known, layout, store).await.map(|()| None);
+    }
+    let Known { connect, facts, fence, state, config, .. } = known;
     let Layout { era, tables, targets, recovered, pending, .. } = layout;
     let past = known.past;
     let before = state.source.as_ref().filter(|_| past == StartMode::Kept);
@@ -40,15 +48,7 @@ pub(crate) async fn find_offset<B: Backend>(
         hosts.accept();
         begin
     } else {
-        wait_until_listed(control, state, recovered, facts).await?;
-        match descends(state, recovered, facts) {
-            Ok(()) => hosts.accept(),
-            Err(Unfit::Behind(e)) => return Err(hosts.wait_for(e)),
-            Err(Unfit::Other(e)) => return Err(hosts.refuse(e)),
-        }
-        let begin = resume(&state.stream, recovered).passed;
-        is_the_same_file(config, connect, &begin).await?;
-        begin
+        resume(&state.stream, recovered).passed
     };
     // What a table is, is what it was where its targets stand: the statements behind that come again.
     let mut by_source: HashMap<_, Vec<_>> = HashMap::new();
@@ -73,6 +73,29 @@ pub(crate) async fn find_offset<B: Backend>(
         }
     }
     let xa_place = if past == StartMode::Kept { state.xa_at(&begin).clone() } else { XaCheckpoint::default() };
-    retains(&xa_place, facts)?;
-    Ok(Offset { begin, source, xa: xa_place })
+    let mut offset = Offset { begin, source, xa: xa_place, history: History::default() };
+    if past == StartMode::Kept {
+        let stored = Stored::read(store, state, &offset.begin, recovered)?;
+        let Known { control, connect, facts, config, .. } = known;
+        match check(&mut Candidate { control, connect, facts, config }, &stored).await? {
+            Ok(Continuation::Same(history)) => offset.history = history,
+            Ok(Continuation::Relocated(to)) => {
+                hosts.accept();
+                store.relocate(*era, &to)?;
+                return Ok(None);
+            }
+            Err(Unfit::Behind(e)) => return Err(hosts.wait_for(e)),
+            Err(Unfit::Other(e)) => return Err(hosts.refuse(e)),
+        }
+        hosts.accept();
+    }
+    let gtids = &mut offset.history.gtids;
+    if let Some(BinlogOffset { position, .. }) = offset.begin.place()
+        && known.control.version().is_mariadb()
+        && gtids.iter().all(|at| at.position != *position)
+    {
+        let state = mariadb::state_at(&mut known.control, position).await.map_err(unavailable)?;
+        gtids.extend(state.map(|state| GtidsAt { position: position.clone(), state: state.to_string(), next: None }));
+    }
+    Ok(Some(offset))
 }

@@ -85,6 +85,10 @@ pub(crate) async fn persist<B: Backend>(
             .stopped(format!("cannot clean up {}: {e}", config.state_dir.display()))
             .with_source(e)
     })?;
+    // First, so that no history of another binlog is stored with this source.
+    if store.remark(Remark::History).as_ref() != Some(&offset.history) {
+        store.set_remark(Remark::History, &offset.history)?;
+    }
     store.set_source(era, &offset.source, &stream)?;
     if store.begins_to_follow(era)? && past == StartMode::Kept {
         tracing::info!(
@@ -95,6 +99,7 @@ pub(crate) async fn persist<B: Backend>(
     if past == StartMode::Dropped {
         // The requests are there until all of this is durable: a crash before that begins it again.
         store.forget_past(era, &stream)?;
+        store.clear_remark(Remark::Rebuild)?;
         // The targets are marked for emptying now. Only tables that are still to be added need their requests.
         let appeared: HashSet<QualifiedName> = appeared.iter().map(QualifiedName::from).collect();
         store.forget_requests(

@@ -6,6 +6,7 @@
 //! continues. Only a target whose Doris table still has to be altered holds back its rows.
 
 use super::Lifecycle;
+use crate::checkpoint::Remark;
 use crate::checkpoint::{Backend, LogPlace, StoredTable, TableNotes};
 use crate::config::{Drops, SchemaPolicy};
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
@@ -38,6 +39,9 @@ impl<B: Backend> Lifecycle<'_, B> {
     /// Applies the statement that waits to each of its tables.
     pub(crate) async fn apply_statement(&mut self, held: &Held, proof: AllCommitted) -> Result<(), RunError> {
         let behind = self.dispatcher.behind(held);
+        if let Some(history) = self.dispatcher.history_with(&behind) {
+            self.store.set_remark(Remark::History, &history)?;
+        }
         for changed in &held.tables {
             // Its targets may have been quarantined or released while the statement waited.
             match (&changed.follow, self.dispatcher.served(&changed.name)) {

@@ -1,0 +1,52 @@
+//! Replaces every binlog position in the state with one atomic write. A start does this when the positions have a
+//! different form on the server that it continues from.
+
+use std::collections::BTreeMap;
+
+use crate::checkpoint::change::{BEFORE, MIGRATIONS, NOTES, named};
+use crate::checkpoint::{Backend, RECORD, Remark, SourceState, Store, StoreError, TableNotes, encode, state};
+use crate::delivery::{EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
+use crate::offset::XaCheckpoint;
+use crate::offset::history::History;
+
+/// The positions of a pipeline whose last epoch is recovered.
+#[derive(Clone, Debug)]
+pub(crate) struct Relocation {
+    pub(crate) source: SourceState,
+    pub(crate) stream: TargetOffset,
+    pub(crate) targets: BTreeMap<TargetNo, TargetState>,
+    pub(crate) xa: XaCheckpoint,
+    pub(crate) notes: BTreeMap<(String, String), TableNotes>,
+    pub(crate) history: History,
+    /// Whether transactions keep their IDs, so that those of online migrations in progress stay valid.
+    pub(crate) keeps_ids: bool,
+    /// The request that this write completes.
+    pub(crate) completes: Option<Remark>,
+}
+
+impl<B: Backend> Store<B> {
+    pub(crate) fn relocate(&mut self, era: u32, to: &Relocation) -> Result<(), StoreError> {
+        self.own(era)?;
+        let mut batch = vec![
+            encode(state::SOURCE, &to.source)?,
+            encode(state::STREAM, &to.stream)?,
+            encode(state::XA, &to.xa)?,
+            encode(Remark::History.key(), &to.history)?,
+        ];
+        if let Some(record) = self.decoded::<EpochRecord>(RECORD)? {
+            let (previous, next) = (to.stream.clone(), to.stream.clone());
+            let xa = XaChange { previous: to.xa.clone(), next: to.xa.clone() };
+            batch.push(encode(RECORD, &EpochRecord { committed: true, previous, next, xa, ..record })?);
+        }
+        for (target, state) in &to.targets {
+            batch.push(self.target_with(*target, state, None)?);
+        }
+        let mut removed = Vec::from_iter(to.completes.map(|remark| remark.key().to_owned()));
+        removed.extend((!to.keeps_ids).then(|| MIGRATIONS.to_owned()));
+        for ((database, table), notes) in &to.notes {
+            batch.push(encode(&named(NOTES, database, table), notes)?);
+            removed.push(named(BEFORE, database, table));
+        }
+        self.apply(&batch, &removed)
+    }
+}

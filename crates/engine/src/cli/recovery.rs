@@ -1,0 +1,60 @@
+//! Implements `millstream accept` and `millstream resync --all --rebuild`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::checkpoint::Store;
+use crate::cli::control::{Command, Holder, copy, hold, stored, unexpected};
+use crate::cli::file::DEFAULT;
+use crate::config::Locator;
+use crate::control::protocol::{Reply, Request};
+use crate::control::recovery;
+use crate::standby;
+
+/// `millstream accept`.
+#[derive(Debug, Args)]
+pub(super) struct AcceptArgs {
+    /// Configuration file (TOML)
+    #[arg(short, long, value_name = "FILE", default_value = DEFAULT)]
+    pub(super) config: PathBuf,
+    /// The transactions, as the error message names them
+    pub(super) gtids: String,
+}
+
+/// Changes the state of a pipeline that is not running. A macro, because the two backends are different types.
+macro_rules! when_stopped {
+    ($pipeline:expr, $holder:expr, $store:ident => $change:expr, $reply:pat => $running:expr) => {
+        match $holder {
+            Holder::Engine($reply) => $running,
+            Holder::Nobody(mut $store) => stored($pipeline, &$store).and_then(|_| $change),
+            Holder::Remote(head) => {
+                copy(&head)?;
+                standby::borrow(&head, |lease| {
+                    let mut $store = Store::new(lease);
+                    stored($pipeline, &$store).and_then(|_| $change)
+                })
+            }
+        }
+    };
+}
+
+pub(super) fn accept(pipeline: &Locator, gtids: &str) -> Result<String, String> {
+    let holder = hold(pipeline, &Command::Accept { gtids: gtids.to_owned() })?;
+    when_stopped!(pipeline, holder, store => recovery::accept(&mut store, gtids), reply => match reply {
+        Reply::Done(text) => Ok(text),
+        other => Err(unexpected(other)),
+    })
+}
+
+pub(super) fn rebuild_all(pipeline: &Locator) -> Result<String, String> {
+    if !pipeline.is_doris {
+        return Err(
+            "JSON Lines output cannot be rebuilt. Run `millstream resync -c FILE --all --truncate`, which empties it"
+                .to_owned(),
+        );
+    }
+    let running = "--rebuild skips to the current binlog position, so the pipeline must be stopped. Stop it and run this command again";
+    let holder = hold::<Reply>(pipeline, &Request::Status)?;
+    when_stopped!(pipeline, holder, store => recovery::request_rebuild(&mut store), _ => Err(running.to_owned()))
+}

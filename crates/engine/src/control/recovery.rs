@@ -1,0 +1,33 @@
+//! Stores the requests with which a user resolves a gap in the source's history: `accept` and `resync --all --rebuild`.
+
+use millstream_binlog::{GtidSet, MariaGtidList};
+
+use crate::checkpoint::{Backend, Remark, Store};
+
+/// Declares transactions harmless, and returns the answer for the user.
+pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<String, String> {
+    let mysql = gtids.parse::<GtidSet>().ok().filter(|set| !set.is_empty()).map(|set| set.to_string());
+    let mariadb = || gtids.parse::<MariaGtidList>().ok().filter(|list| !list.is_empty()).map(|list| list.to_string());
+    let gtids = mysql.or_else(mariadb).ok_or_else(|| {
+        format!(
+            "{gtids:?} is not a GTID set. Copy the whole `millstream accept` command from the message that names it"
+        )
+    })?;
+    let mut accepted: Vec<String> = store.remark(Remark::Accepted).unwrap_or_default();
+    accepted.retain(|other| *other != gtids);
+    accepted.push(gtids.clone());
+    store.set_remark(Remark::Accepted, &accepted).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
+    Ok(format!(
+        "accepted {gtids}: the pipeline continues even if the source lacks these transactions or has purged them. \
+         If they changed a captured table after all, `millstream verify -c FILE` finds the differences"
+    ))
+}
+
+/// Asks the next start to continue from the current binlog position, and returns the answer for the user.
+pub(crate) fn request_rebuild<B: Backend>(store: &mut Store<B>) -> Result<String, String> {
+    store.set_remark(Remark::Rebuild, &true).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
+    Ok("the next start continues from the current binlog position. Upsert targets are rebuilt, and show their old \
+        rows until that is complete. Append targets keep their rows and get a new snapshot; `millstream status` \
+        shows their gap"
+        .to_owned())
+}

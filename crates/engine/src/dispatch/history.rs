@@ -1,0 +1,192 @@
+//! Follows the stream to produce the [`History`] that is stored with each checkpoint.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millstream_binlog::{Gtid, MariaGtid, MariaGtidList, Position};
+
+use crate::delivery::{EpochRecord, SourceOffset, TargetOffset, TxnId};
+use crate::offset::history::{Fingerprint, GtidsAt, History, ReadPosition, table_map_time};
+
+/// The most positions whose MariaDB GTIDs are kept in memory. Only a forgotten XA transaction keeps many alive.
+const POSITIONS: usize = 20_000;
+
+#[derive(Clone, Copy)]
+pub(super) enum Id {
+    MySql(Option<Gtid>),
+    MariaDb(MariaGtid),
+}
+
+/// A [`Fingerprint`] that is cheap to make for every transaction. Its time is 0 until it is known.
+#[derive(Clone, Copy)]
+struct Seen {
+    id: Id,
+    time: u64,
+    offset: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct HistoryTracker {
+    /// As of the last closed epoch.
+    closed: History,
+    /// The latest position and fingerprint, apart from `latest`.
+    now: History,
+    /// The file that is being read, and its creation time.
+    file: Option<(Arc<str>, u32)>,
+    open: Option<Seen>,
+    /// The last complete transaction in that file.
+    latest: Option<Seen>,
+    /// MariaDB's GTID state after the last complete transaction, if it is known.
+    state: Option<MariaGtidList>,
+    positions: BTreeMap<Position, GtidsAt>,
+    /// Positions that tables may refer to, although no checkpoint does.
+    pinned: BTreeSet<Position>,
+}
+
+impl HistoryTracker {
+    /// Continues `stored` for a stream that begins at `begin`.
+    pub(crate) fn new(stored: History, begin: &SourceOffset) -> Self {
+        let positions: BTreeMap<_, _> = stored.gtids.iter().map(|at| (at.position.clone(), at.clone())).collect();
+        let state = begin.place().and_then(|begin| positions.get(&begin.position)?.state.parse().ok());
+        let (now, pinned) = (History { gtids: Vec::new(), ..stored.clone() }, positions.keys().cloned().collect());
+        Self { closed: stored, now, state, positions, pinned, ..Self::default() }
+    }
+
+    /// The stream has read the FORMAT_DESCRIPTION of a file.
+    pub(super) fn file_begins(&mut self, at: &Position, created: u32) {
+        if self.file.as_ref().is_none_or(|(file, _)| *file != at.file) {
+            self.latest = None;
+            self.file = Some((Arc::clone(&at.file), created));
+        }
+    }
+
+    /// The GTID_LIST of a file gives the state if the start could not.
+    pub(super) fn state_is(&mut self, state: MariaGtidList) {
+        self.state.get_or_insert(state);
+    }
+
+    #[inline]
+    pub(super) const fn begin(&mut self, id: Id, time: u64, offset: u64) {
+        self.open = Some(Seen { id, time, offset });
+    }
+
+    #[inline]
+    pub(super) fn table_map(&mut self, timestamp: u32) {
+        if let Some(open) = self.open.as_mut().filter(|open| open.time == 0) {
+            open.time = table_map_time(timestamp);
+        }
+    }
+
+    #[inline]
+    pub(super) fn commit(&mut self) {
+        let Some(seen) = self.open.take() else { return };
+        if let (Id::MariaDb(gtid), Some(state)) = (seen.id, &mut self.state) {
+            state.insert(gtid);
+        }
+        if seen.time != 0 {
+            self.latest = Some(seen);
+        }
+    }
+
+    /// Remembers the GTIDs of the stream's current position, which is about to be stored.
+    pub(super) fn note(&mut self, here: &TargetOffset) {
+        let Some(state) = self.state.as_ref().map(ToString::to_string) else { return };
+        if let Some(position) = here.passed.place().map(|place| place.position.clone()) {
+            self.positions.entry(position.clone()).or_insert_with(|| GtidsAt {
+                position,
+                state: state.clone(),
+                next: None,
+            });
+        }
+        if let (Some(position), Some(Seen { id: Id::MariaDb(gtid), .. })) = (open_at(here), self.open) {
+            let at = GtidsAt { position: position.clone(), state, next: Some(gtid.to_string()) };
+            self.positions.insert(position.clone(), at);
+        }
+    }
+
+    /// Remembers the position after the open transaction. Returns what must be stored before a table refers to it.
+    pub(crate) fn note_end(&mut self, end: &TargetOffset) -> Option<History> {
+        let (mut state, position) = (self.state.clone()?, end.passed.place()?.position.clone());
+        let Id::MariaDb(gtid) = self.open?.id else { return None };
+        state.insert(gtid);
+        let at = GtidsAt { position: position.clone(), state: state.to_string(), next: None };
+        self.positions.insert(position.clone(), at.clone());
+        self.pinned.insert(position);
+        self.closed.gtids.push(at);
+        Some(self.closed.clone())
+    }
+
+    /// The history of a stream that has read up to `position`, without GTID states.
+    pub(crate) fn at(&self, position: Option<&Position>) -> History {
+        let (Some((file, created)), Some(position)) = (&self.file, position) else { return self.now.clone() };
+        // After a restart, the stream reads part of what it has read before.
+        let is_new = self.now.read.as_ref().is_none_or(|read| read.position < *position);
+        if !is_new || *file != position.file {
+            return self.now.clone();
+        }
+        let earlier = self.now.read.as_ref().filter(|read| read.position.file == position.file);
+        let last_offset = self.latest.map(|seen| seen.offset).or_else(|| earlier?.last_offset);
+        History {
+            read: Some(ReadPosition { position: position.clone(), created: *created, last_offset }),
+            last: self.latest.map(fingerprint).or_else(|| self.now.last.clone()),
+            gtids: Vec::new(),
+        }
+    }
+
+    /// Call this before the stream leaves a file.
+    pub(super) fn settle(&mut self, position: Option<&Position>) {
+        self.now = self.at(position);
+    }
+
+    /// An epoch is closed at `end`, which is at `position` of the current server.
+    pub(super) fn close(&mut self, end: &TargetOffset, position: Option<&Position>) {
+        self.note(end);
+        self.settle(position);
+        self.closed = History { gtids: core::mem::take(&mut self.closed.gtids), ..self.now.clone() };
+    }
+
+    /// What to store with the closed epoch's checkpoint. `others` are the positions of targets that it does not list.
+    pub(crate) fn checkpoint<'a>(
+        &mut self,
+        record: &'a EpochRecord,
+        others: impl Iterator<Item = &'a TargetOffset>,
+    ) -> History {
+        if self.state.is_none() {
+            return self.closed.clone();
+        }
+        let targets = record.targets.iter().flat_map(|change| [&change.previous.ahead, &change.next.ahead]).flatten();
+        let loads = record.loads.iter().map(|load| &load.end.coordinate);
+        let offsets = [&record.previous, &record.next].into_iter().chain(targets).chain(loads).chain(others);
+        let position = |offset: &'a SourceOffset| offset.place().map(|place| &place.position);
+        let mut needed: BTreeSet<&Position> =
+            offsets.flat_map(|at| [position(&at.passed), open_at(at)]).flatten().collect();
+        needed.extend(
+            [&record.xa.previous, &record.xa.next].into_iter().filter_map(|xa| position(xa.read_from.as_ref()?)),
+        );
+        let excess = self.positions.len().saturating_sub(POSITIONS);
+        let oldest = self.positions.keys().nth(excess).max(needed.first().copied());
+        let oldest = oldest.cloned().unwrap_or_else(|| Position::new("", 0));
+        self.positions.retain(|at, _| *at >= oldest || needed.contains(at));
+        self.pinned.retain(|at| *at >= oldest);
+        let stored =
+            self.positions.values().filter(|at| needed.contains(&at.position) || self.pinned.contains(&at.position));
+        self.closed.gtids = stored.cloned().collect();
+        self.closed.clone()
+    }
+}
+
+/// Where the transaction begins that a position is inside of.
+fn open_at(offset: &TargetOffset) -> Option<&Position> {
+    match &offset.partial.as_ref()?.txn {
+        TxnId::At(position) => Some(position),
+        TxnId::Gtid(_) => None,
+    }
+}
+
+fn fingerprint(Seen { id, time, .. }: Seen) -> Fingerprint {
+    let gtid = match id {
+        Id::MySql(gtid) => gtid.as_ref().map(ToString::to_string).unwrap_or_default(),
+        Id::MariaDb(gtid) => gtid.to_string(),
+    };
+    Fingerprint { gtid, time }
+}

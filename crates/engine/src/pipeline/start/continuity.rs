@@ -1,0 +1,209 @@
+//! Decides whether a pipeline can continue from a server: the server must have the history that was replicated, and the
+//! binlogs of everything after it.
+
+use std::collections::BTreeMap;
+
+use millstream_binlog::{Gtid, GtidSet};
+use millstream_wire::{ConnectOptions, Connection};
+
+use crate::checkpoint::{Backend, Relocation, Remark, SourceState, Store, StoredState};
+use crate::config::Config;
+use crate::connect::is_permanent;
+use crate::delivery::{SourceKind, SourceOffset, TargetNo, TargetOffset, TargetState};
+use crate::error::{REBUILD_HINT, RunError, chain};
+use crate::offset::history::{History, ReadPosition};
+use crate::pipeline::start::translate;
+use crate::reason::StopReason;
+use crate::source::ScanError;
+use crate::source::history::{Binlog, compare, has_same};
+use crate::source::identity::{self, SourceFacts, Unfit, unavailable};
+
+/// The server that a start is connected to.
+pub(super) struct Candidate<'a> {
+    pub(super) control: &'a mut Connection,
+    pub(super) connect: &'a ConnectOptions,
+    pub(super) facts: &'a mut SourceFacts,
+    pub(super) config: &'a Config,
+}
+
+/// The stored positions, after the last epoch is recovered.
+pub(super) struct Stored {
+    positions: Relocation,
+    /// The arguments of `millstream accept`.
+    accepted: Vec<String>,
+}
+
+impl Stored {
+    /// The `targets` are relative to `begin`, as [`resume`](crate::delivery::resume) leaves them.
+    pub(super) fn read<B: Backend>(
+        store: &Store<B>,
+        state: &StoredState,
+        begin: &SourceOffset,
+        targets: &BTreeMap<TargetNo, TargetState>,
+    ) -> Result<Self, RunError> {
+        let mut history: History = store.remark(Remark::History).unwrap_or_default();
+        if let (None, Some(place)) = (&history.read, begin.place()) {
+            let position = place.position.clone();
+            history.read = place.created.map(|created| ReadPosition { position, created, last_offset: None });
+        }
+        let positions = Relocation {
+            source: state.source.clone().unwrap_or(SourceState { server_uuid: String::new(), fence: None }),
+            stream: TargetOffset::boundary(begin.clone()),
+            targets: targets.clone(),
+            xa: state.xa_at(begin).clone(),
+            notes: store.pending_changes()?.notes,
+            history,
+            keeps_ids: true,
+            completes: None,
+        };
+        Ok(Self { positions, accepted: store.remark(Remark::Accepted).unwrap_or_default() })
+    }
+}
+
+pub(super) enum Continuation {
+    /// The stored positions are valid on this server.
+    Same(History),
+    /// They are valid in this form.
+    Relocated(Box<Relocation>),
+}
+
+/// The outer error is an outage or a denied request. The inner one says why this server cannot be used.
+pub(super) async fn check(
+    server: &mut Candidate<'_>,
+    stored: &Stored,
+) -> Result<Result<Continuation, Unfit>, RunError> {
+    let (before, now) = (&stored.positions.source.server_uuid, &server.facts.server_uuid);
+    // A MariaDB server is named by its server ID, host name and port, and a new container has a new host name.
+    let may_be_same = before.split('@').next() == now.split('@').next();
+    let binlog = if may_be_same {
+        let connect = (server.connect, server.config.source.server_id);
+        Some(compare(server.control, connect, &stored.positions.history).await.map_err(unscanned)?)
+    } else {
+        None
+    };
+    match server.facts.kind {
+        SourceKind::Gtid => by_gtids(server, stored, binlog).await,
+        SourceKind::Position => by_position(server, stored, binlog).await,
+    }
+}
+
+fn unscanned(e: ScanError) -> RunError {
+    match e {
+        ScanError::Wire(e) if is_permanent(&e) => unavailable(e),
+        e => RunError::away(format!("cannot read the source's binlog: {}", chain(&e))).with_source(e).source_lost(),
+    }
+}
+
+fn lost(how: &str) -> Unfit {
+    Unfit::Other(StopReason::OtherSource.stopped(format!(
+        "{how}. The binlog was reset, or the source has lost transactions in a crash or a restore. Point source.url \
+         at a server that has them, or {REBUILD_HINT}"
+    )))
+}
+
+async fn by_gtids(
+    server: &mut Candidate<'_>,
+    stored: &Stored,
+    binlog: Option<Binlog>,
+) -> Result<Result<Continuation, Unfit>, RunError> {
+    let (Candidate { control, connect, facts, config }, at) = (server, &stored.positions);
+    identity::wait_until_listed(control, at, facts).await?;
+    if let Some(to) = with_accepted(stored, facts) {
+        return Ok(Ok(Continuation::Relocated(Box::new(to))));
+    }
+    if let Err(unfit) =
+        identity::descends(at, facts).and_then(|()| identity::retains(&at.xa, facts).map_err(Unfit::Other))
+    {
+        return Ok(Err(unfit));
+    }
+    if binlog == Some(Binlog::Same) {
+        return Ok(Ok(Continuation::Same(at.history.clone())));
+    }
+    let mut is_same = None;
+    if let Some(last) = &at.history.last {
+        let connect = (&**connect, config.source.server_id);
+        is_same = has_same(connect, (&facts.executed, &facts.purged), last).await.map_err(unscanned)?;
+        if is_same == Some(false) {
+            let how =
+                format!("the source's transaction {} is not the one that was replicated under this GTID", last.gtid);
+            return Ok(Err(lost(&how)));
+        }
+    }
+    let history = History { read: None, ..at.history.clone() };
+    let Some(Binlog::Changed(how)) = binlog else { return Ok(Ok(Continuation::Same(history))) };
+    // A replica that loses the end of its binlog fetches the same transactions again. A primary cannot.
+    let is_own = |gtid: &str| gtid.starts_with(&facts.server_uuid);
+    let was_primary = match &at.history.last {
+        Some(last) => is_own(&last.gtid),
+        None => identity::replicated(at).tsids().any(|(tsid, _)| is_own(&tsid.uuid.to_string())),
+    };
+    if was_primary || is_same.is_none() && at.history.last.is_some() {
+        return Ok(Err(lost(&how)));
+    }
+    tracing::warn!("{how}. It has the same transactions again, so replication continues");
+    Ok(Ok(Continuation::Relocated(Box::new(translate::in_other_binlog(Relocation { history, ..at.clone() }, facts)))))
+}
+
+/// Removes the accepted transactions that the server lacks from all positions, and adds those that it has purged.
+/// `None` if there are neither.
+fn with_accepted(stored: &Stored, facts: &SourceFacts) -> Option<Relocation> {
+    let mut accepted = GtidSet::new();
+    stored.accepted.iter().filter_map(|text| text.parse().ok()).for_each(|set| accepted.union(&set));
+    let (mut lacking, mut purged) = (identity::replicated(&stored.positions), facts.purged.clone());
+    lacking.subtract(&facts.executed);
+    lacking.intersect(&accepted);
+    purged.subtract(stored.positions.stream.passed.gtids()?);
+    purged.intersect(&accepted);
+    if lacking.is_empty() && purged.is_empty() {
+        return None;
+    }
+    tracing::warn!(not_on_this_server = %lacking, not_in_its_binlog = %purged, "ignoring the accepted transactions");
+    let mut to = Relocation { completes: Some(Remark::Accepted), ..stored.positions.clone() };
+    for offset in translate::offsets(&mut to) {
+        if let SourceOffset::Gtids(set) = offset {
+            set.subtract(&lacking);
+            set.union(&purged);
+        }
+    }
+    if to.history.last.as_ref().is_some_and(|last| last.gtid.parse::<Gtid>().is_ok_and(|gtid| lacking.contains(&gtid)))
+    {
+        to.history = History::default();
+    }
+    Some(to)
+}
+
+async fn by_position(
+    server: &mut Candidate<'_>,
+    stored: &Stored,
+    binlog: Option<Binlog>,
+) -> Result<Result<Continuation, Unfit>, RunError> {
+    let at = &stored.positions;
+    let is_renamed = at.source.server_uuid != server.facts.server_uuid;
+    if is_renamed && binlog == Some(Binlog::Same) && at.history.read.is_some() {
+        tracing::info!("the source has a new host name or port, but the same binlog");
+        let mut to = at.clone();
+        to.source.server_uuid.clone_from(&server.facts.server_uuid);
+        let of_server = to.notes.values_mut().filter_map(|notes| notes.from_catalog.as_mut());
+        of_server
+            .filter(|place| place.server == at.source.server_uuid)
+            .for_each(|place| place.server.clone_from(&to.source.server_uuid));
+        return Ok(Ok(Continuation::Relocated(Box::new(to))));
+    }
+    let own_id = server.facts.server_uuid.split('@').next();
+    let was_replica = at.history.last.as_ref().is_some_and(|last| last.gtid.split('-').nth(1) != own_id);
+    let is_other = is_renamed || was_replica && matches!(binlog, Some(Binlog::Changed(_)));
+    if is_other && server.control.version().is_mariadb() && !at.history.gtids.is_empty() {
+        let Candidate { control, connect, facts, config } = server;
+        let to = Box::pin(translate::to_mariadb((control, connect), (facts, config), at, &stored.accepted)).await;
+        return Ok(to.map_err(unscanned)?.map(|to| Continuation::Relocated(Box::new(to))));
+    }
+    if let Err(unfit) = identity::descends(at, server.facts) {
+        return Ok(Err(unfit));
+    }
+    Ok(match (binlog, identity::retains(&at.xa, server.facts)) {
+        (Some(Binlog::Changed(how)), _) => Err(lost(&how)),
+        (_, Err(e)) => Err(Unfit::Other(e)),
+        (Some(Binlog::Same), _) => Ok(Continuation::Same(at.history.clone())),
+        _ => Ok(Continuation::Same(History { read: None, ..at.history.clone() })),
+    })
+}

@@ -1,0 +1,180 @@
+//! Rewrites the stored positions for the binlog of another server.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use millstream_binlog::{MariaGtid, MariaGtidList, Position};
+use millstream_wire::{ConnectOptions, Connection};
+
+use crate::checkpoint::{Relocation, Remark, SourceState};
+use crate::config::Config;
+use crate::delivery::{SourceOffset, TxnId};
+use crate::error::{REBUILD_HINT, accept_hint};
+use crate::offset::history::GtidsAt;
+use crate::reason::StopReason;
+use crate::source::ScanError;
+use crate::source::identity::{SourceFacts, Unfit};
+use crate::source::mariadb::{NotFound, Search, Server, Wanted};
+
+/// How often, and after which pause, a server that is behind is asked again.
+const TRIES: u32 = 30;
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Every position between transactions.
+pub(super) fn offsets(of: &mut Relocation) -> impl Iterator<Item = &mut SourceOffset> {
+    let targets = of.targets.values_mut().filter_map(|state| state.ahead.as_mut()).map(|ahead| &mut ahead.passed);
+    let tables = of.notes.values_mut().filter_map(|notes| notes.since.as_mut());
+    [&mut of.stream.passed].into_iter().chain(&mut of.xa.read_from).chain(targets).chain(tables)
+}
+
+/// The starts of the transactions that targets have in part.
+fn partial_starts(of: &mut Relocation) -> impl Iterator<Item = &mut Position> {
+    let partial = of.targets.values_mut().filter_map(|state| state.ahead.as_mut()?.partial.as_mut());
+    partial.filter_map(|partial| if let TxnId::At(start) = &mut partial.txn { Some(start) } else { None })
+}
+
+/// Replaces what is only valid in the binlog that was read before, even if the server is the same.
+pub(super) fn in_other_binlog(mut to: Relocation, facts: &SourceFacts) -> Relocation {
+    to.source = SourceState::followed(None, &facts.server_uuid, &facts.end);
+    // The catalog was not ahead of the end of this binlog.
+    for place in to.notes.values_mut().filter_map(|notes| notes.from_catalog.as_mut()) {
+        (place.server, place.file, place.offset) =
+            (facts.server_uuid.clone(), facts.end.file.to_string(), facts.end.offset);
+    }
+    to.history.read = None;
+    to
+}
+
+fn unusable(why: StopReason, text: &str) -> Unfit {
+    Unfit::Other(why.stopped(format!("{text}. Point source.url at the right server, or {REBUILD_HINT}")))
+}
+
+/// Translates the positions of one MariaDB server to those of another.
+pub(super) async fn to_mariadb(
+    (control, connect): (&mut Connection, &ConnectOptions),
+    (facts, config): (&SourceFacts, &Config),
+    stored: &Relocation,
+    accepted: &[String],
+) -> Result<Result<Relocation, Unfit>, ScanError> {
+    let mut to = Relocation { keeps_ids: false, completes: Some(Remark::Accepted), ..stored.clone() };
+
+    to.notes.values_mut().for_each(|notes| drop(notes.since.take_if(|since| stored.stream.passed.is_superset(since))));
+    let known: BTreeMap<&Position, &GtidsAt> = stored.history.gtids.iter().map(|at| (&at.position, at)).collect();
+    // By position, and whether it is the start of a partial transaction.
+    let mut needed: Vec<(Position, bool)> =
+        offsets(&mut to).filter_map(|at| Some((at.place()?.position.clone(), false))).collect();
+    needed.extend(partial_starts(&mut to).map(|start| (start.clone(), true)));
+    needed.sort_unstable();
+    needed.dedup();
+    let want = |(position, is_start): &(Position, bool)| match (known.get(position)?, is_start) {
+        (at, false) => at.state.parse().ok().map(Wanted::After),
+        (at, true) => at.next.as_ref()?.parse().ok().map(Wanted::Start),
+    };
+    let Some(wanted) = needed.iter().map(want).collect::<Option<Vec<_>>>() else {
+        let text = "the source is a different server, and the GTIDs of the last checkpoint are not known";
+        return Ok(Err(unusable(StopReason::OtherSource, text)));
+    };
+    let accepted: MariaGtidList = accepted
+        .iter()
+        .filter_map(|text| text.parse::<MariaGtidList>().ok())
+        .flat_map(|list| Vec::from_iter(list.iter()))
+        .collect();
+    let server = match wait_for(control, &wanted, &accepted).await? {
+        Ok(server) => server,
+        Err(unfit) => return Ok(Err(unfit)),
+    };
+    let (connect, captured) = ((connect, config.source.server_id), &(&config.source.tables, facts.case));
+    let search = Search {
+        server: &server,
+        connect,
+        wanted: &wanted,
+        last: stored.history.last.as_ref(),
+        captured,
+        accepted: &accepted,
+    };
+    let found = match search.run(control).await {
+        Ok(found) => found,
+        Err(NotFound::Scan(e)) => return Err(e),
+        Err(NotFound::Purged) => {
+            return Ok(Err(unusable(
+                StopReason::LogPurged,
+                "the source has purged binlogs that this pipeline still needs",
+            )));
+        }
+        Err(NotFound::Differs(gtid)) => {
+            let text = format!("the source's transaction {gtid} is not the one that was replicated under this GTID");
+            return Ok(Err(unusable(StopReason::OtherSource, &text)));
+        }
+        Err(NotFound::Unseen(gtid)) => {
+            let text = format!(
+                "the source has a transaction ({gtid}) that changed a captured table before the last checkpoint, and \
+                 that the previous server did not have. To skip it, {}",
+                accept_hint(gtid)
+            );
+            return Ok(Err(unusable(StopReason::OtherSource, &text)));
+        }
+    };
+    let new: BTreeMap<_, _> = needed.iter().cloned().zip(found).collect();
+    for offset in offsets(&mut to) {
+        let place = offset.place().and_then(|old| new.get(&(old.position.clone(), false)));
+        place.into_iter().for_each(|place| *offset = SourceOffset::Position(place.clone()));
+    }
+    for start in partial_starts(&mut to) {
+        new.get(&(start.clone(), true)).into_iter().for_each(|place| *start = place.position.clone());
+    }
+    let mut gtids: BTreeMap<Position, GtidsAt> = BTreeMap::new();
+    for ((old, is_start), place) in &new {
+        let Some(old) = known.get(old) else { continue };
+        // What the new server never had must not be looked for at the next failover.
+        let state: MariaGtidList = old
+            .state
+            .parse::<MariaGtidList>()
+            .unwrap_or_default()
+            .iter()
+            .filter(|gtid| !accepted.contains(*gtid))
+            .collect();
+        let at = || GtidsAt { position: place.position.clone(), state: state.to_string(), next: None };
+        gtids.entry(place.position.clone()).or_insert_with(at).next = old.next.clone().filter(|_| *is_start);
+    }
+    to.history.gtids = gtids.into_values().collect();
+    tracing::info!(position = %to.stream.passed, "found the last checkpoint in this server's binlog by its GTIDs");
+    Ok(Ok(in_other_binlog(to, facts)))
+}
+
+/// Waits a moment for a replica that is still applying what its old primary has sent.
+async fn wait_for(
+    control: &mut Connection,
+    wanted: &[Wanted],
+    accepted: &MariaGtidList,
+) -> Result<Result<Server, Unfit>, ScanError> {
+    let mut tries = 0..TRIES;
+    loop {
+        let server = Server::read(control).await?;
+        if !server.has_shared_gtids {
+            let text = "the source is a different Galera node, and failover between nodes needs wsrep_gtid_mode = ON";
+            return Ok(Err(unusable(StopReason::OtherSource, text)));
+        }
+        let lacks = |wanted: &Wanted| -> Vec<MariaGtid> {
+            match wanted {
+                Wanted::After(state) => server.lacks(state).collect(),
+                Wanted::Start(gtid) => server.lacks(&[*gtid].into_iter().collect()).collect(),
+            }
+        };
+        let lacking: MariaGtidList = wanted.iter().flat_map(lacks).filter(|gtid| !accepted.contains(*gtid)).collect();
+        if lacking.is_empty() {
+            return Ok(Ok(server));
+        }
+        let is_behind = lacking.iter().all(|gtid| server.may_get(gtid));
+        if is_behind && tries.next().is_some() {
+            tokio::time::sleep(PAUSE).await;
+            continue;
+        }
+        let error = StopReason::OtherSource.stopped(format!(
+            "the source is not the server that this pipeline replicated from, and lacks transactions that were \
+             already replicated (up to {lacking}). If they changed no captured table, {}. Otherwise point source.url \
+             at the right server, or {REBUILD_HINT}",
+            accept_hint(&lacking)
+        ));
+        return Ok(Err(if is_behind { Unfit::Behind(error) } else { Unfit::Other(error) }));
+    }
+}

@@ -1,0 +1,37 @@
+//! Checks a source that is itself a replica or a cluster member: its binlog must contain every change of the captured
+//! tables.
+
+use millstream_wire::{Connection, Error};
+
+use crate::config::TablePatterns;
+use crate::preflight::Findings;
+use crate::preflight::account::Account;
+use crate::schema::catalog::Catalog;
+use crate::source::upstream::Upstream;
+
+pub(super) async fn check(
+    connection: &mut Connection,
+    (patterns, catalog): (&TablePatterns, &Catalog),
+    account: &Account,
+    found: &mut Findings,
+) -> Result<(), Error> {
+    let upstream = Upstream::read(connection).await?;
+    // A table that a filter hides may not exist on this server.
+    let stored = found.columns.keys().map(|(database, table)| (database.as_str(), table.as_str()));
+    let stored = stored.filter(|(database, table)| patterns.captures(database, table, catalog.case));
+    let tables = catalog.tables.iter().map(|t| (&*t.schema.database, &*t.schema.table)).chain(stored);
+    if let Some(problem) = upstream.hides(tables, catalog.case) {
+        found.problems.push(problem);
+    } else if let Some(filters) = upstream.filters() {
+        found.warnings.push(format!(
+            "the source is a replica with filters ({filters}). Tables that they hide are not replicated, even if \
+             they match source.tables"
+        ));
+    }
+    found.warnings.extend(upstream.stall.iter().map(|stall| format!("the source's data is stale: {stall}")));
+    if let Some((privilege, on)) = upstream.missing_privilege {
+        let lacks = account.lacks(privilege, on);
+        found.warnings.push(format!("the source's own replication delay cannot be read, because {lacks}"));
+    }
+    Ok(())
+}

@@ -1,0 +1,130 @@
+//! Proves that a server still has the binlog that the pipeline has read.
+
+use millstream_binlog::event::EventBody;
+use millstream_binlog::{Gtid, GtidSet};
+use millstream_wire::{ConnectOptions, Connection, DumpStart};
+
+use crate::offset::history::{Fingerprint, History, ReadPosition, table_map_time};
+use crate::source::scan::{ScanError, dump_from, files};
+
+/// What has become of the binlog file that was read last.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Binlog {
+    /// It is unchanged, or nothing is known about it.
+    Same,
+    /// It was purged, and later files follow.
+    Purged,
+    /// It has lost its end, or was replaced. The text says how that shows.
+    Changed(String),
+}
+
+/// Compares a server's binlog with what was read of it.
+pub(crate) async fn compare(
+    connection: &mut Connection,
+    (connect, server_id): (&ConnectOptions, u32),
+    history: &History,
+) -> Result<Binlog, ScanError> {
+    let Some(ReadPosition { position, created, last_offset }) = &history.read else { return Ok(Binlog::Same) };
+    let (files, file) = (files(connection).await?, &position.file);
+    let Some(end) = files.iter().find(|end| end.file == *file) else {
+        return Ok(match files.last() {
+            Some(end) if end < position => Binlog::Changed(format!(
+                "the source's binlog ends at {end}, but this pipeline has already read up to {position}"
+            )),
+            _ => Binlog::Purged,
+        });
+    };
+    if end.offset < position.offset {
+        return Ok(Binlog::Changed(format!(
+            "the source's binlog file ends at {end}, but this pipeline has already read up to {position}"
+        )));
+    }
+    let last = history.last.as_ref().zip(*last_offset);
+    let start = DumpStart::Position { file: file.to_string(), position: last.map_or(4, |(_, offset)| offset) };
+    let other = || Binlog::Changed(format!("the source's binlog file {file} is not the one that this pipeline read"));
+    Ok(match first_transaction((connect, server_id), start, last.is_some()).await {
+        Ok(found) if found.created != Some(*created) => other(),
+        Ok(found) if last.is_some_and(|(last, _)| !found.may_be(last)) => other(),
+        Ok(_) => Binlog::Same,
+        Err(ScanError::Wire(e)) if e.is_purged() => Binlog::Purged,
+        Err(ScanError::Wire(e)) if !e.is_bad_position() => return Err(e.into()),
+        Err(_) => other(),
+    })
+}
+
+/// Whether the transaction that a MySQL server has under the GTID of `last` is that transaction. `None` if its binlog
+/// cannot tell.
+pub(crate) async fn has_same(
+    server: (&ConnectOptions, u32),
+    (executed, purged): (&GtidSet, &GtidSet),
+    last: &Fingerprint,
+) -> Result<Option<bool>, ScanError> {
+    let gtid = last.gtid.parse::<Gtid>().ok().filter(|gtid| executed.contains(gtid) && !purged.contains(gtid));
+    let Some(gtid) = gtid else { return Ok(None) };
+    let (mut only, mut others) = (GtidSet::new(), executed.clone());
+    only.insert(gtid);
+    others.subtract(&only);
+    let found = match first_transaction(server, DumpStart::Gtid(others.encode()), true).await {
+        Err(ScanError::Wire(e)) if e.is_purged() => return Ok(None),
+        found => found?,
+    };
+    // An empty transaction that an administrator has injected under this GTID has a time of its own.
+    Ok(found
+        .time
+        .filter(|_| found.has_changes && found.gtid.as_ref() == Some(&last.gtid))
+        .map(|time| time == last.time))
+}
+
+#[derive(Default)]
+struct Found {
+    /// The creation time of the file.
+    created: Option<u32>,
+    gtid: Option<String>,
+    time: Option<u64>,
+    has_changes: bool,
+}
+
+impl Found {
+    fn may_be(&self, last: &Fingerprint) -> bool {
+        self.gtid.as_ref() == Some(&last.gtid) && self.time.is_none_or(|time| time == last.time)
+    }
+}
+
+/// Reads the head of a dump and, if it is `wanted`, of its first transaction.
+async fn first_transaction(
+    (connect, server_id): (&ConnectOptions, u32),
+    start: DumpStart,
+    wanted: bool,
+) -> Result<Found, ScanError> {
+    let (mut stream, mut decoder) = dump_from(connect, server_id, start).await?;
+    let mut found = Found::default();
+    while let Some(raw) = stream.next().await? {
+        let event = decoder.decode(&raw)?;
+        match event.body {
+            EventBody::FormatDescription(_) => {
+                found.created.get_or_insert(event.header.timestamp);
+                if !wanted {
+                    break;
+                }
+            }
+            EventBody::Gtid(_) | EventBody::MariaGtid(_) if found.gtid.is_some() => break,
+            EventBody::Gtid(gtid) => {
+                found.gtid = Some(gtid.gtid.as_ref().map(ToString::to_string).unwrap_or_default());
+                found.time = Some(gtid.original_commit_micros).filter(|time| *time != 0);
+            }
+            EventBody::MariaGtid(gtid) => found.gtid = Some(gtid.gtid.to_string()),
+            EventBody::Query(query) if matches!(query.sql, b"BEGIN" | b"COMMIT") => {}
+            EventBody::Query(_) | EventBody::TransactionPayload(_) if found.time.is_some() => {
+                found.has_changes = true;
+                break;
+            }
+            EventBody::TableMap(_) => {
+                found.time.get_or_insert_with(|| table_map_time(event.header.timestamp));
+                found.has_changes = true;
+                break;
+            }
+            _ => {}
+        }
+    }
+    Ok(found)
+}

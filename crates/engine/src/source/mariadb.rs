@@ -1,0 +1,235 @@
+//! Translates binlog positions from one MariaDB server to another by their GTIDs.
+//!
+//! A MariaDB pipeline tracks its progress by position, which is exact even where GTIDs are not in order. The state keeps
+//! the GTIDs of its positions. After a failover, the new server's binlog is scanned for the same transactions.
+
+use millstream_binlog::event::EventBody;
+use millstream_binlog::{MariaGtid, MariaGtidList, MariaGtidPos, Position, PositionTracker};
+use millstream_wire::{ConnectOptions, Connection, Error};
+
+use crate::delivery::BinlogOffset;
+use crate::offset::history::{Fingerprint, table_map_time};
+use crate::schema::ddl::{Captured, Verdict, classify_query, concerns};
+use crate::source::scan::{ScanError, dump, files};
+
+/// The GTID state of a server's binlog at `position`. `None` if the server cannot tell.
+pub(crate) async fn state_at(connection: &mut Connection, position: &Position) -> Result<Option<MariaGtidList>, Error> {
+    let file: String = position.file.bytes().map(|byte| format!("{byte:02x}")).collect();
+    let query = format!("SELECT BINLOG_GTID_POS(X'{file}', {}) AS last_gtids", position.offset);
+    let last = match connection.query_all(&query).await {
+        Ok(answer) => answer.scalar().and_then(|text| text.parse::<MariaGtidPos>().ok()),
+        Err(e) if e.server_error().is_some() && !e.is_retryable() => None,
+        Err(e) => return Err(e),
+    };
+    let (Some(last), server) = (last, Server::read(connection).await?) else { return Ok(None) };
+    // The function gives only the last GTID of each domain. The other servers' are those that have not advanced since.
+    let is_earlier = |gtid: &MariaGtid| last.domain(gtid.domain).is_some_and(|last| gtid.sequence < last.sequence);
+    Ok(Some(server.logged.iter().filter(is_earlier).chain(last.iter()).collect()).filter(|_| server.has_shared_gtids))
+}
+
+/// What a server says about its GTIDs.
+pub(crate) struct Server {
+    logged: MariaGtidList,
+    applied: MariaGtidPos,
+    /// False for a Galera node without `wsrep_gtid_mode`, which has its own numbers for transactions.
+    pub(crate) has_shared_gtids: bool,
+    /// Whether it logs replicated changes with their original times.
+    keeps_times: bool,
+}
+
+impl Server {
+    pub(crate) async fn read(connection: &mut Connection) -> Result<Self, Error> {
+        const QUERY: &str =
+            "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('secure_timestamp', 'wsrep_on', 'wsrep_gtid_mode')";
+        let rows = connection.query_all(QUERY).await?;
+        let is = |name, value| {
+            (0..rows.len())
+                .any(|row| rows.text(row, "Variable_name") == Some(name) && rows.text(row, "Value") == Some(value))
+        };
+        // SHOW VARIABLES cuts long values.
+        let gtids = connection
+            .query_all("SELECT @@GLOBAL.gtid_binlog_state AS logged, @@GLOBAL.gtid_slave_pos AS applied")
+            .await?;
+        let text = |name| gtids.text(0, name).unwrap_or_default();
+        Ok(Self {
+            logged: text("logged").parse().unwrap_or_default(),
+            applied: text("applied").parse().unwrap_or_default(),
+            has_shared_gtids: !is("wsrep_on", "ON") || is("wsrep_gtid_mode", "ON"),
+            keeps_times: !is("secure_timestamp", "YES"),
+        })
+    }
+
+    /// The transactions of `state` that this server lacks. A server that was set up from a backup has no entry for
+    /// origins that wrote nothing since, so these count only if they wrote last.
+    pub(crate) fn lacks<'a>(&'a self, state: &'a MariaGtidList) -> impl Iterator<Item = MariaGtid> + 'a {
+        let last = state.pos();
+        state.iter().filter(move |gtid| match self.logged.last_of(gtid.domain, gtid.server) {
+            Some(sequence) => sequence < gtid.sequence,
+            None => last.domain(gtid.domain) == Some(*gtid) && self.applied.domain(gtid.domain) != Some(*gtid),
+        })
+    }
+
+    /// Whether it has nothing later in the domain of a transaction that it lacks, so that it may still get it.
+    pub(crate) fn may_get(&self, gtid: MariaGtid) -> bool {
+        !self.logged.pos().contains(gtid)
+    }
+}
+
+/// A position to find.
+#[derive(Clone, Debug)]
+pub(crate) enum Wanted {
+    /// The first one after all of these transactions.
+    After(MariaGtidList),
+    /// The start of this transaction.
+    Start(MariaGtid),
+}
+
+/// Why a position has no counterpart.
+#[derive(Debug)]
+pub(crate) enum NotFound {
+    Scan(ScanError),
+    Purged,
+    /// The server has a different transaction under this GTID.
+    Differs(MariaGtid),
+    /// This transaction changes a captured table and comes earlier, but the pipeline has not seen it.
+    Unseen(MariaGtid),
+}
+
+impl<E: Into<ScanError>> From<E> for NotFound {
+    fn from(e: E) -> Self {
+        Self::Scan(e.into())
+    }
+}
+
+/// A scan of a server that [lacks](Server::lacks) none of the wanted transactions.
+pub(crate) struct Search<'a> {
+    pub(crate) server: &'a Server,
+    pub(crate) connect: (&'a ConnectOptions, u32),
+    pub(crate) wanted: &'a [Wanted],
+    pub(crate) last: Option<&'a Fingerprint>,
+    pub(crate) captured: &'a (dyn Captured + Sync),
+    /// Transactions that the user has declared harmless.
+    pub(crate) accepted: &'a MariaGtidList,
+}
+
+impl Search<'_> {
+    /// The positions, in the order of `wanted`.
+    pub(crate) async fn run(&self, connection: &mut Connection) -> Result<Vec<BinlogOffset>, NotFound> {
+        let file = self.first_file(connection).await?;
+        let (mut stream, mut decoder) = dump(self.connect.0, self.connect.1, &file).await?;
+        let (mut at, mut created) = (PositionTracker::new(Position::new(file, 4)), None);
+        let mut found: Vec<Option<BinlogOffset>> = vec![None; self.wanted.len()];
+        let (mut state, mut open, mut is_timed) = (MariaGtidList::new(), None, false);
+        while found.contains(&None) {
+            let Some(raw) = stream.next().await? else {
+                self.reach(&state, None, &BinlogOffset { position: at.position().clone(), created }, &mut found);
+                break;
+            };
+            let event = decoder.decode(&raw)?;
+            at.follow(&event);
+            let is_captured = match event.body {
+                EventBody::FormatDescription(_) => {
+                    created = Some(event.header.timestamp);
+                    false
+                }
+                EventBody::GtidList(list) => {
+                    state = list.state();
+                    false
+                }
+                EventBody::MariaGtid(begin) => {
+                    let mut position = at.position().clone();
+                    position.offset = position.offset.saturating_sub(event.header.length.into());
+                    self.reach(&state, Some(begin.gtid), &BinlogOffset { position, created }, &mut found);
+                    state.insert(begin.gtid);
+                    (open, is_timed) = (Some(begin.gtid), false);
+                    false
+                }
+                EventBody::TableMap(map) => {
+                    let is_first = !core::mem::replace(&mut is_timed, true);
+                    if let Some(gtid) = open.filter(|gtid| is_first && self.differs(*gtid, event.header.timestamp)) {
+                        return Err(NotFound::Differs(gtid));
+                    }
+                    self.captured.table(map.database, map.table)
+                }
+                EventBody::Query(query) => {
+                    let database = String::from_utf8_lossy(query.schema);
+                    matches!(concerns(&classify_query(&query), &database, self.captured), Verdict::Stop(_))
+                }
+                _ => false,
+            };
+            if let Some(gtid) = open.filter(|gtid| is_captured && self.would_skip(*gtid, &found)) {
+                return Err(NotFound::Unseen(gtid));
+            }
+        }
+        found.into_iter().collect::<Option<_>>().ok_or(NotFound::Purged)
+    }
+
+    fn differs(&self, gtid: MariaGtid, timestamp: u32) -> bool {
+        let is_other = |last: &Fingerprint| last.time != table_map_time(timestamp) && last.gtid.parse() == Ok(gtid);
+        self.server.keeps_times && self.last.is_some_and(is_other)
+    }
+
+    fn would_skip(&self, gtid: MariaGtid, found: &[Option<BinlogOffset>]) -> bool {
+        let skips = |(wanted, found): (&Wanted, &Option<_>)| {
+            found.is_none() && matches!(wanted, Wanted::After(seen) if !seen.contains(gtid))
+        };
+        !self.accepted.contains(gtid) && self.wanted.iter().zip(found).any(skips)
+    }
+
+    fn has_passed(&self, state: &MariaGtidList, seen: &MariaGtidList) -> bool {
+        seen.iter().all(|gtid| state.contains(gtid) || !self.server.logged.contains(gtid))
+    }
+
+    /// Between transactions: `state` is before `here`, and `next` begins there.
+    fn reach(
+        &self,
+        state: &MariaGtidList,
+        next: Option<MariaGtid>,
+        here: &BinlogOffset,
+        found: &mut [Option<BinlogOffset>],
+    ) {
+        for (wanted, found) in self.wanted.iter().zip(found).filter(|(_, found)| found.is_none()) {
+            let is_here = match wanted {
+                Wanted::After(seen) => self.has_passed(state, seen),
+                Wanted::Start(gtid) => next == Some(*gtid),
+            };
+            *found = is_here.then(|| here.clone());
+        }
+    }
+
+    /// The newest file that begins before every wanted position and, if there is one, before the last transaction.
+    async fn first_file(&self, connection: &mut Connection) -> Result<String, NotFound> {
+        let last = self.last.and_then(|last| last.gtid.parse::<MariaGtid>().ok());
+        let mut usable = None;
+        for end in files(connection).await?.iter().rev() {
+            let state = self.state_before(&end.file).await?;
+            let is_before = |wanted: &Wanted| match wanted {
+                Wanted::Start(gtid) => !state.contains(*gtid),
+                Wanted::After(seen) => {
+                    // An origin that the pipeline never saw may have written long ago, or after the wanted position.
+                    let is_old = |gtid: MariaGtid| {
+                        seen.last_of(gtid.domain, gtid.server).is_none() && !self.has_passed(&state, seen)
+                    };
+                    state.iter().all(|gtid| seen.contains(gtid) || is_old(gtid))
+                }
+            };
+            if self.wanted.iter().all(is_before) {
+                usable = Some(end.file.to_string());
+                if last.is_none_or(|last| !state.contains(last)) {
+                    break;
+                }
+            }
+        }
+        usable.ok_or(NotFound::Purged)
+    }
+
+    async fn state_before(&self, file: &str) -> Result<MariaGtidList, ScanError> {
+        let (mut stream, mut decoder) = dump(self.connect.0, self.connect.1, file).await?;
+        while let Some(raw) = stream.next().await? {
+            if let EventBody::GtidList(list) = decoder.decode(&raw)?.body {
+                return Ok(list.state());
+            }
+        }
+        Err(ScanError::NoPrevious(file.to_owned()))
+    }
+}

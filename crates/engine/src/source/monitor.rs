@@ -1,0 +1,215 @@
+//! Watches the source from separate connections. Heartbeats keep a binlog stream alive even if its server receives no
+//! changes any more, or if the host name leads to another server by now.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_wire::ConnectOptions;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::connect::connect;
+use crate::error::accept_hint;
+use crate::snapshot::reader::server_identity;
+use crate::source::upstream::{Queue, Upstream};
+use crate::status::Board;
+use millstream_binlog::{GtidSet, Position};
+
+const INTERVAL: Duration = Duration::from_secs(5);
+/// The time limit for one look at one host.
+const PATIENCE: Duration = Duration::from_secs(4);
+
+/// What the main loop has to act on.
+#[derive(Debug)]
+pub(crate) enum Finding {
+    /// New connections reach the server with this identity.
+    Moved(String),
+    /// The source is stalled for this reason, and the host with this index is not.
+    BetterHost(usize, String),
+    /// The source's current replication settings.
+    Settings(Upstream),
+}
+
+/// The hosts of `source.url`, as the monitor needs them.
+pub(crate) struct Watched {
+    pub(crate) hosts: Vec<ConnectOptions>,
+    pub(crate) current: usize,
+    /// How long a stall lasts before another host is suggested.
+    pub(crate) patience: Duration,
+}
+
+/// Dropping it ends its tasks.
+pub(crate) struct Monitor {
+    findings: mpsc::Receiver<Finding>,
+    /// The binlog file that the stream is in.
+    file: Option<Arc<str>>,
+    /// The transactions that the stream had passed when it entered that file.
+    passed: watch::Sender<GtidSet>,
+    _tasks: JoinSet<()>,
+}
+
+impl Monitor {
+    /// `first` is what the start has read from `server`.
+    pub(crate) fn start(watched: Watched, server: String, first: &Upstream, board: Board) -> Self {
+        let (sender, findings) = mpsc::channel(4);
+        let mut delay = Delay::default();
+        delay.observe(first, Instant::now());
+        delay.report(&board);
+        let (mut tasks, (passed, rotations)) = (JoinSet::new(), watch::channel(GtidSet::new()));
+        if let Some(host) = watched.hosts.get(watched.current) {
+            tasks.spawn(watch_purged(host.clone(), rotations));
+        }
+        tasks.spawn(watch_upstream(watched, server, delay, board, sender));
+        Self { findings, file: None, passed, _tasks: tasks }
+    }
+
+    /// Reports the stream's position, and the transactions that it has passed.
+    pub(crate) fn stream_is_at(&mut self, position: &Position, passed: &GtidSet) {
+        if self.file.replace(Arc::clone(&position.file)).is_some_and(|file| file != position.file) {
+            self.passed.send_replace(passed.clone());
+        }
+    }
+
+    pub(crate) fn take(&mut self) -> Option<Finding> {
+        self.findings.try_recv().ok()
+    }
+}
+
+/// `None` if the host cannot be asked. The stream reports outages.
+async fn look(host: &ConnectOptions) -> Option<(String, Upstream)> {
+    let ask = async {
+        let mut connection = connect(host).await.ok()?;
+        let seen = (server_identity(&mut connection).await.ok()?, Upstream::read(&mut connection).await.ok()?);
+        connection.close().await;
+        Some(seen)
+    };
+    timeout(PATIENCE, Box::pin(ask)).await.ok()?
+}
+
+/// Warns if `gtid_purged` has transactions that the stream never had, as the next start would stop for them. Adding
+/// some makes the server begin a new binlog file.
+async fn watch_purged(host: ConnectOptions, mut rotations: watch::Receiver<GtidSet>) {
+    let mut reported = GtidSet::new();
+    while rotations.changed().await.is_ok() {
+        let ask = async {
+            let mut connection = connect(&host).await.ok()?;
+            let purged = connection.query_all("SELECT @@GLOBAL.gtid_purged").await.ok()?;
+            connection.close().await;
+            purged.scalar()?.parse::<GtidSet>().ok()
+        };
+        let Ok(Some(mut added)) = timeout(PATIENCE, Box::pin(ask)).await else { continue };
+        added.subtract(&rotations.borrow());
+        if !added.is_empty() && added != reported {
+            tracing::warn!(
+                "transactions were added to the source's gtid_purged without being in its binlog, for example by \
+                 loading a dump. If they changed no captured table, {}. Otherwise the next start stops with E0103",
+                accept_hint(&added)
+            );
+            reported = added;
+        }
+    }
+}
+
+async fn watch_upstream(
+    watched: Watched,
+    server: String,
+    mut delay: Delay,
+    board: Board,
+    findings: mpsc::Sender<Finding>,
+) {
+    let Watched { hosts, current, patience } = watched;
+    let mut was_other = false;
+    while let Some(host) = hosts.get(current) {
+        sleep(INTERVAL).await;
+        let Some((identity, upstream)) = look(host).await else { continue };
+        // A name may flip back and forth while it is being moved.
+        if core::mem::replace(&mut was_other, identity != server) && identity != server {
+            findings.try_send(Finding::Moved(identity)).ok();
+        }
+        if was_other {
+            continue;
+        }
+        delay.observe(&upstream, Instant::now());
+        delay.report(&board);
+        findings.try_send(Finding::Settings(upstream)).ok();
+        let Some(stall) = delay.stalled_for(patience) else { continue };
+        for (index, other) in hosts.iter().enumerate().cycle().skip(current).take(hosts.len()).skip(1) {
+            let is_better = |(identity, upstream): (String, Upstream)| identity != server && upstream.stall.is_none();
+            if look(other).await.is_some_and(is_better) {
+                findings.try_send(Finding::BetterHost(index, stall.to_owned())).ok();
+                break;
+            }
+        }
+    }
+}
+
+/// Derives the source's own delay from successive observations.
+#[derive(Default)]
+struct Delay {
+    seconds: f64,
+    /// Why the source is stalled, when that was first seen, and its delay before.
+    stall: Option<(String, Instant, f64)>,
+    /// Earlier observations of a cluster member, with the number of transactions that it had received.
+    received: VecDeque<(Instant, u64)>,
+}
+
+impl Delay {
+    fn observe(&mut self, upstream: &Upstream, now: Instant) {
+        let (since, before) = self.stall.take().map_or((now, self.seconds), |(_, since, before)| (since, before));
+        self.stall = upstream.stall.clone().map(|why| (why, since, before));
+        self.seconds = match (&self.stall, upstream.queue) {
+            (Some(_), _) => before + INTERVAL.saturating_add(now.duration_since(since)).as_secs_f64(),
+            (None, Some(Queue { applied, waiting })) => {
+                // It is behind at least since the oldest observation whose transactions it has not all applied.
+                self.received.retain(|(_, received)| *received > applied && waiting > 0);
+                let received = applied.saturating_add(waiting);
+                if self.received.back().is_none_or(|(_, last)| *last < received) {
+                    self.received.push_back((now, received));
+                }
+                let oldest = self.received.front().map_or(now, |(at, _)| *at);
+                upstream.delay + now.duration_since(oldest).as_secs_f64()
+            }
+            (None, None) => upstream.delay,
+        };
+    }
+
+    fn stalled_for(&self, time: Duration) -> Option<&str> {
+        self.stall.as_ref().filter(|(_, since, _)| since.elapsed() >= time).map(|(why, ..)| why.as_str())
+    }
+
+    /// A stall is an outage once it is seen twice, so that a restart of replication raises no alarm.
+    fn report(&self, board: &Board) {
+        board.set_upstream(self.seconds, self.stalled_for(INTERVAL));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_delay_grows_during_a_stall_and_while_a_queue_is_not_applied() {
+        let (start, mut delay) = (Instant::now(), Delay::default());
+        let mut see = |seconds, change: &dyn Fn(&mut Upstream)| {
+            let mut upstream = Upstream::default();
+            change(&mut upstream);
+            delay.observe(&upstream, start.checked_add(Duration::from_secs(seconds)).unwrap());
+            delay.seconds
+        };
+        let queue = |applied, waiting| move |upstream: &mut Upstream| upstream.queue = Some(Queue { applied, waiting });
+        let stall = |upstream: &mut Upstream| upstream.stall = Some("stopped".to_owned());
+        let seen = [
+            see(0, &|upstream| upstream.delay = 7.0),
+            see(5, &stall),
+            see(10, &stall),
+            see(15, &queue(100, 10)),
+            see(20, &queue(105, 20)),
+            see(25, &queue(109, 30)),
+            see(30, &queue(130, 30)),
+            see(35, &queue(160, 0)),
+        ];
+        assert_eq!(seen, [7.0, 12.0, 17.0, 0.0, 5.0, 10.0, 5.0, 0.0]);
+    }
+}

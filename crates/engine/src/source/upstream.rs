@@ -1,0 +1,206 @@
+//! Reads how the source itself receives changes: as a replica, as a member of a replication group, or as a Galera node.
+
+use std::collections::BTreeMap;
+
+use millstream_binlog::gtid::MariaGtidPos;
+use millstream_wire::statements::{Ask, statement};
+use millstream_wire::{Connection, Error, Flavor, ResultSet};
+
+use crate::config::NameCase;
+use crate::source::filters::{self, Filters};
+
+const VARIABLES: [&str; 8] = [
+    "group_replication_group_name",
+    "gtid_binlog_pos",
+    "gtid_slave_pos",
+    "log_replica_updates",
+    "log_slave_updates",
+    "server_id",
+    "super_read_only",
+    "wsrep_on",
+];
+const STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Slave_running', 'Slaves_running',  \
+     'wsrep_ready', 'wsrep_cluster_status', 'wsrep_last_committed', 'wsrep_local_recv_queue')";
+const MEMBER: &str = "SELECT COUNT_TRANSACTIONS_REMOTE_APPLIED AS applied, COUNT_TRANSACTIONS_REMOTE_IN_APPLIER_QUEUE AS \
+     waiting FROM performance_schema.replication_group_member_stats WHERE MEMBER_ID = @@GLOBAL.server_uuid";
+
+/// The transactions that a cluster member has applied, and those that it has received but not applied.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Queue {
+    pub(crate) applied: u64,
+    pub(crate) waiting: u64,
+}
+
+/// The default value describes a primary.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Upstream {
+    /// Why the server receives no changes, and how to fix that.
+    pub(crate) stall: Option<String>,
+    /// The seconds by which a replica is behind.
+    pub(crate) delay: f64,
+    pub(crate) queue: Option<Queue>,
+    /// The privilege that is needed to read the delay, and its object.
+    pub(crate) missing_privilege: Option<(&'static str, &'static str)>,
+    /// It is a replica that does not write the changes it receives to its binlog.
+    omits_updates: bool,
+    channels: Vec<Filters>,
+}
+
+/// Values by their names in lower case.
+struct Values(BTreeMap<String, String>);
+
+impl Values {
+    fn of_variables(rows: &ResultSet) -> Self {
+        let pair = |row| Some((rows.text(row, "Variable_name")?.to_lowercase(), rows.text(row, "Value")?.to_owned()));
+        Self((0..rows.len()).filter_map(pair).collect())
+    }
+
+    /// A row of SHOW REPLICA STATUS, with the column names of current MySQL versions.
+    fn of_channel(rows: &ResultSet, row: usize) -> Self {
+        let current = |name: &str| name.to_lowercase().replace("slave", "replica").replace("master", "source");
+        Self(rows.columns().iter().filter_map(|name| Some((current(name), rows.text(row, name)?.to_owned()))).collect())
+    }
+
+    fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+}
+
+impl Upstream {
+    pub(crate) async fn read(connection: &mut Connection) -> Result<Self, Error> {
+        let names: Vec<_> = VARIABLES.iter().chain(&filters::NAMES).map(|name| format!("'{name}'")).collect();
+        let variables = format!("SHOW GLOBAL VARIABLES WHERE Variable_name IN ({})", names.join(", "));
+        let variables = Values::of_variables(&connection.query_all(&variables).await?);
+        let mut this = Self::default();
+        match connection.query_all(statement(Ask::ReplicaStatus, connection.version())).await {
+            Ok(rows) => (0..rows.len()).for_each(|row| this.add_channel(&Values::of_channel(&rows, row))),
+            Err(e) if e.is_access_denied() && connection.version().is_mariadb() => {
+                this.infer_channel(&variables, &Values::of_variables(&connection.query_all(STATUS).await?));
+            }
+            // The preflight reports the missing REPLICATION CLIENT.
+            Err(e) if e.is_access_denied() => {}
+            Err(e) => return Err(e),
+        }
+        let is_off = |name| variables.get(name) == "OFF";
+        this.omits_updates =
+            !this.channels.is_empty() && (is_off("log_replica_updates") || is_off("log_slave_updates"));
+        if variables.get("wsrep_on") == "ON" {
+            this.add_galera(&Values::of_variables(&connection.query_all(STATUS).await?));
+        }
+        if !variables.get("group_replication_group_name").is_empty() {
+            this.add_group(connection, &variables).await?;
+        }
+        Ok(this)
+    }
+
+    fn add_channel(&mut self, channel: &Values) {
+        self.channels.push(Filters::read(|name| channel.get(name).to_owned()));
+        self.delay = self.delay.max(channel.get("seconds_behind_source").parse().unwrap_or(0.0));
+        // The text of an applier error can contain row values.
+        let threads =
+            [("receiver", "replica_io_running", "last_io_errno"), ("applier", "replica_sql_running", "last_sql_errno")];
+        if let Some((thread, _, error)) = threads.into_iter().find(|(_, running, _)| channel.get(running) != "Yes") {
+            let error = Some(channel.get(error)).filter(|number| !matches!(*number, "" | "0"));
+            self.stall = Some(format!(
+                "it is a replica of {}:{}, and its {thread} thread is not running{}. Restart its replication, or run \
+                 RESET REPLICA ALL if it is the primary now",
+                channel.get("source_host"),
+                channel.get("source_port"),
+                error.map(|number| format!(" (error {number})")).unwrap_or_default()
+            ));
+        }
+    }
+
+    /// MariaDB shows its channels only to users with SLAVE MONITOR, which a primary does not need.
+    fn infer_channel(&mut self, variables: &Values, status: &Values) {
+        let position = |name| variables.get(name).parse::<MariaGtidPos>().unwrap_or_default();
+        let (applied, logged) = (position("gtid_slave_pos"), position("gtid_binlog_pos"));
+        let newest = applied.iter().map(|gtid| gtid.sequence).max();
+        let own_id = variables.get("server_id").parse().unwrap_or(0);
+        // A promoted replica keeps its gtid_slave_pos, and has written transactions of its own since.
+        let was_promoted = logged.iter().any(|gtid| gtid.server == own_id && Some(gtid.sequence) > newest.or(Some(0)))
+            || logged.iter().any(|gtid| gtid.server == own_id && applied.domain(gtid.domain).is_none());
+        let applies = status.get("slaves_running").parse().unwrap_or(0) > 0 || status.get("slave_running") == "ON";
+        if !applies && (applied.is_empty() || was_promoted || variables.get("wsrep_on") == "ON") {
+            return;
+        }
+        self.channels.push(Filters::read(|name| variables.get(name).to_owned()));
+        self.missing_privilege = Some(("SLAVE MONITOR", "*.*"));
+        self.stall = (status.get("slave_running") != "ON").then(|| {
+            "it is or was a replica, and its default replication connection is not running. Restart its replication. \
+             If it is the primary now or has named connections, GRANT SLAVE MONITOR ON *.* to the user in source.url"
+                .to_owned()
+        });
+    }
+
+    fn add_galera(&mut self, status: &Values) {
+        if status.get("wsrep_ready") != "ON" || !status.get("wsrep_cluster_status").eq_ignore_ascii_case("primary") {
+            self.stall =
+                Some("it is a Galera node outside the primary component. Let it rejoin its cluster".to_owned());
+        }
+        let number = |name| status.get(name).parse().ok();
+        let counts = number("wsrep_last_committed").zip(number("wsrep_local_recv_queue"));
+        self.queue = counts.map(|(applied, waiting)| Queue { applied, waiting });
+    }
+
+    async fn add_group(&mut self, connection: &mut Connection, variables: &Values) -> Result<(), Error> {
+        // This function needs no privilege, and fails unless the member is ONLINE and has a majority.
+        let is_online = match connection.execute("DO group_replication_get_write_concurrency()").await {
+            Ok(_) => true,
+            Err(e) => match e.server_error() {
+                Some(refusal) if refusal.message.contains("ONLINE") => false,
+                Some(_) if !e.is_retryable() => true,
+                _ => return Err(e),
+            },
+        };
+        if !is_online {
+            let advice = if variables.get("super_read_only") == "ON" {
+                "Let it rejoin with START GROUP_REPLICATION"
+            } else {
+                "Let it rejoin, or uninstall the group_replication plugin if it is a standalone server now"
+            };
+            self.stall = Some(format!("it is not an ONLINE member of its replication group. {advice}"));
+        } else if connection.version().is_at_least(Flavor::MySql, (8, 0, 2)) {
+            match connection.query_all(MEMBER).await {
+                Ok(rows) => {
+                    let number = |name| rows.text(0, name)?.parse().ok();
+                    self.queue =
+                        number("applied").zip(number("waiting")).map(|(applied, waiting)| Queue { applied, waiting });
+                }
+                Err(e) if e.is_access_denied() => {
+                    self.missing_privilege = Some(("SELECT", "performance_schema.replication_group_member_stats"));
+                }
+                Err(e) => return Err(e),
+            }
+        }
+        Ok(())
+    }
+
+    /// The replication filters that are set.
+    pub(crate) fn filters(&self) -> Option<String> {
+        self.channels.iter().flat_map(Filters::settings).reduce(|all, filter| format!("{all}; {filter}"))
+    }
+
+    /// Why changes of one of these tables would be missing from the server's binlog.
+    pub(crate) fn hides<'t>(
+        &self,
+        mut tables: impl Iterator<Item = (&'t str, &'t str)>,
+        case: NameCase,
+    ) -> Option<String> {
+        if self.omits_updates {
+            return Some(
+                "the source is a replica with log_replica_updates = OFF (log_slave_updates on MariaDB and older \
+                 MySQL), so the changes that it receives are not in its binlog. Set it to ON and restart the server, \
+                 or replicate from its primary"
+                    .to_owned(),
+            );
+        }
+        let filters = self.filters()?;
+        // With several channels, each usually admits only the databases of its own primary.
+        let (database, table) = tables.find(|(d, t)| self.channels.iter().all(|channel| channel.hide(d, t, case)))?;
+        Some(format!(
+            "the source is a replica whose replication filters ({filters}) hide the changes of {database}.{table}. \
+             Remove the filter, exclude the table in source.tables, or replicate from another server"
+        ))
+    }
+}
