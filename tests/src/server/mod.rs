@@ -480,6 +480,11 @@ pub fn fixture(name: &str) -> PathBuf {
     paths::repo_root().join("tests/fixtures/tls").join(name)
 }
 
+/// The Galera library for [`Flavor::Mariadb1011`].
+pub fn galera_library() -> Result<PathBuf, StartError> {
+    Ok(packages::root("bookworm", &[], &["galera-4"])?.join("usr/lib/libgalera_smm.so"))
+}
+
 fn password_of(user: &str) -> &'static str {
     match user {
         "repl" => REPL_PASSWORD,

@@ -45,6 +45,7 @@ mod standby;
 mod start_and_until;
 mod statements;
 mod stored;
+mod topologies;
 mod torture;
 mod values;
 mod variants;
@@ -60,7 +61,7 @@ use std::process::ExitCode;
 const THREADS_PER_CORE: usize = 2;
 
 /// The suites with the longest tests.
-const FIRST: &[&str] = &["operations", "big", "standby", "torture", "failover", "cuts"];
+const FIRST: &[&str] = &["operations", "big", "standby", "torture", "topologies", "failover", "cuts"];
 
 fn main() -> ExitCode {
     if std::env::var_os(server::HOLD).is_some() {

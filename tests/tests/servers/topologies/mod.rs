@@ -1,0 +1,124 @@
+//! Sources as they run in production: replicas, clusters, proxies, crashes and restores.
+
+mod clusters;
+mod lost_transactions;
+mod mariadb;
+mod recovery;
+mod replicas;
+mod start_time;
+
+use std::time::{Duration, Instant};
+
+use millstream_tests::engine::{Engine, Output};
+use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
+
+use crate::schema_changes::bed::{assert_says, is_long, wait_until};
+
+const TABLE: &str = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, v INT); INSERT INTO d.t VALUES (1, 1)";
+
+fn options(flavor: Flavor) -> ServerOptions {
+    let options = ServerOptions::new().flavor(flavor).durable(false);
+    if flavor.is_mysql_since((8, 0)) { options } else { options.flag("--log-slave-updates") }
+}
+
+fn start(flavor: Flavor) -> Option<Server> {
+    server::or_skip(Server::start(options(flavor)))
+}
+
+/// `usual`, and in the long variant `others` too.
+fn flavors(usual: Flavor, others: &[Flavor]) -> Vec<Flavor> {
+    [&[usual][..], if is_long() { others } else { &[] }].concat()
+}
+
+fn follow(replica: &Server, primary: &Server) {
+    let port = primary.port();
+    replica.sql(&if replica.flavor().is_mysql_since((8, 4)) {
+        format!(
+            "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {port}, SOURCE_USER = 'repl', \
+             SOURCE_PASSWORD = '{REPL_PASSWORD}', SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1; START REPLICA"
+        )
+    } else {
+        let by = if replica.flavor().is_mariadb() { "MASTER_USE_GTID = slave_pos" } else { "MASTER_AUTO_POSITION = 1" };
+        format!(
+            "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {port}, MASTER_USER = 'repl', \
+             MASTER_PASSWORD = '{REPL_PASSWORD}', {by}; START SLAVE"
+        )
+    });
+}
+
+/// A replication statement, in the words of the server's version.
+fn replication(server: &Server, statements: &str) {
+    let is_current = server.flavor().is_mysql_since((8, 4));
+    server.sql(&if is_current { statements.to_owned() } else { statements.replace("REPLICA", "SLAVE") });
+}
+
+fn promote(replica: &Server) {
+    replication(replica, "STOP REPLICA; RESET REPLICA ALL");
+}
+
+fn catch_up(replica: &Server, primary: &Server) {
+    let (position, wait) = if primary.flavor().is_mariadb() {
+        ("gtid_binlog_pos", "MASTER_GTID_WAIT")
+    } else {
+        ("gtid_executed", "WAIT_FOR_EXECUTED_GTID_SET")
+    };
+    let position = primary.value(&format!("SELECT @@GLOBAL.{position}")).replace('\n', "");
+    assert_eq!(replica.value(&format!("SELECT {wait}('{position}', 60)")), "0", "{}", replica.log());
+}
+
+fn url(hosts: &[&Server]) -> String {
+    hosts[1..].iter().fold(hosts[0].url("repl"), |url, host| format!("{url},127.0.0.1:{}", host.port()))
+}
+
+/// Runs a command that must succeed.
+#[track_caller]
+fn command(rig: &Rig, args: &[&str]) -> String {
+    let output = rig.home.finish(Some(&rig.config()), args, PATIENCE);
+    assert!(output.exit.success(), "{}", output.stderr);
+    output.stdout
+}
+
+/// Runs the first command in the last line of a message that begins with this word.
+#[track_caller]
+fn follow_advice(rig: &Rig, message: &str, word: &str) {
+    let (_, advice) = message.rsplit_once(&format!("`millstream {word} ")).unwrap_or_else(|| panic!("{message}"));
+    let arguments = advice.split('`').next().unwrap().split(' ').skip(2);
+    command(rig, &[word].into_iter().chain(arguments).collect::<Vec<_>>());
+}
+
+#[track_caller]
+fn stops_with(output: &Output, code: i32, words: &[&str]) {
+    assert_eq!(output.exit.code, code, "{}", output.stderr);
+    assert_says(&output.stderr, words);
+}
+
+fn status(rig: &Rig) -> serde_json::Value {
+    let output = rig.home.finish(None, &["status", "-c", "millstream.toml", "--json"], PATIENCE);
+    serde_json::from_str(&output.stdout).unwrap_or_default()
+}
+
+/// Waits until the upsert target of `d.t` equals the table on `server`.
+#[track_caller]
+fn wait_until_equal(rig: &Rig, engine: &mut Engine, server: &Server) {
+    let is_equal =
+        || rig.table("up_d", "t").is_some() && rig.upsert_differences(&server.endpoint(), "d", "t").is_empty();
+    wait_until(engine, "equal table", is_equal);
+}
+
+#[track_caller]
+fn stop(mut engine: Engine) -> Output {
+    engine.sigterm().unwrap();
+    let output = engine.finish(PATIENCE);
+    assert!(output.exit.success(), "{}", output.stderr);
+    output
+}
+
+#[track_caller]
+fn eventually(what: &str, reached: impl Fn() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !reached() {
+        assert!(Instant::now() < deadline, "no {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}

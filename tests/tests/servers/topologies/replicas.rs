@@ -1,0 +1,95 @@
+//! A source that is a replica: its filters, its delay, and what happens when it stops or its name moves.
+
+use millstream_tests::proxy::Proxy;
+
+use super::*;
+
+#[test]
+fn a_replica_that_would_hide_changes_is_rejected_at_the_start_and_at_failover() {
+    let flavor = Flavor::Mariadb1011;
+    let Some(replica) = server::or_skip(Server::start(ServerOptions::new().flavor(flavor).durable(false))) else {
+        return;
+    };
+    let Some(primary) = start(flavor) else { return };
+    // The documented account may not run SHOW REPLICA STATUS.
+    primary.sql(&format!(
+        "{TABLE}; CREATE USER least IDENTIFIED BY 'pw'; GRANT REPLICATION SLAVE, BINLOG MONITOR, SELECT ON *.* TO least"
+    ));
+    follow(&replica, &primary);
+    catch_up(&replica, &primary);
+    let Some(mut rig) = Rig::simulated(&replica, &["d.*"]) else { return };
+    rig.source_url = format!("mysql://least:pw@127.0.0.1:{}", replica.port());
+    stops_with(&rig.run(), 2, &["log_slave_updates"]);
+    replica.stop().unwrap();
+    replica.start_with(&["--log-slave-updates", "--replicate-wild-ignore-table=d.%"]).unwrap();
+    stops_with(&rig.run(), 2, &["replicate_wild_ignore_table = d.%", "hide the changes of d.t"]);
+
+    rig.source_url = format!("mysql://least:pw@127.0.0.1:{},127.0.0.1:{}", primary.port(), replica.port());
+    let mut engine = rig.spawn();
+    wait_until_equal(&rig, &mut engine, &primary);
+    assert!(!engine.stderr().contains("log_slave_updates"), "{}", engine.stderr());
+    primary.stop().unwrap();
+    engine.wait_for_log("a rejection", PATIENCE, |log| log.contains("hide the changes of d.t"));
+    primary.start_again().unwrap();
+    primary.sql("INSERT INTO d.t VALUES (2, 2)");
+    wait_until_equal(&rig, &mut engine, &primary);
+}
+
+#[test]
+fn the_delay_of_a_replica_is_lag_and_a_stopped_one_is_left() {
+    for flavor in flavors(Flavor::Mysql57, &[Flavor::Mysql97, Flavor::Mariadb118]) {
+        let (Some(primary), Some(replica)) = (start(flavor), start(flavor)) else { continue };
+        primary.sql(TABLE);
+        if flavor.is_mariadb() {
+            primary.sql("GRANT SLAVE MONITOR ON *.* TO repl");
+        }
+        follow(&replica, &primary);
+        catch_up(&replica, &primary);
+        let Some(mut rig) = Rig::simulated(&replica, &["d.*"]) else { return };
+        let proxy = Proxy::to_port(primary.port()).unwrap();
+        proxy.refuse();
+        rig.source_url = format!("{},127.0.0.1:{}", replica.url("repl"), proxy.port());
+        let mut engine = rig.spawn();
+        wait_until_equal(&rig, &mut engine, &primary);
+
+        let mut lock = replica.session().unwrap();
+        lock.sql("LOCK TABLES d.t READ").unwrap();
+        primary.sql("SET TIMESTAMP = UNIX_TIMESTAMP() - 600; INSERT INTO d.t VALUES (2, 2)");
+        let least = if flavor.is_mysql_since((8, 0)) { 3.0 } else { 600.0 };
+        wait_until(&mut engine, "lag", || status(&rig)["lag_seconds"].as_f64() >= Some(least));
+        lock.sql("UNLOCK TABLES").unwrap();
+        catch_up(&replica, &primary);
+
+        replication(&replica, "STOP REPLICA SQL_THREAD");
+        primary.sql("INSERT INTO d.t VALUES (3, 3)");
+        wait_until(&mut engine, "an outage", || {
+            let status = status(&rig);
+            let reason = status["source"]["reason"].as_str().unwrap_or_default();
+            reason.contains("applier thread is not running") && status["lag_seconds"].as_f64() >= Some(5.0)
+        });
+        proxy.pass().unwrap();
+        wait_until_equal(&rig, &mut engine, &primary);
+        wait_until(&mut engine, "no lag", || status(&rig)["lag_seconds"] == 0.0 && status(&rig)["state"] == "running");
+        stop(engine);
+        rig.assert_exact(&primary.endpoint(), "d", &["t"]);
+    }
+}
+
+#[test]
+fn a_name_that_moves_to_another_server_is_followed() {
+    let (Some(old), Some(new)) = (start(Flavor::Mariadb1011), start(Flavor::Mariadb1011)) else { return };
+    old.sql(TABLE);
+    follow(&new, &old);
+    catch_up(&new, &old);
+    let Some(mut rig) = Rig::simulated(&old, &["d.*"]) else { return };
+    let name = Proxy::to_port(old.port()).unwrap();
+    rig.source_url = old.url("repl").replace(&format!(":{}", old.port()), &format!(":{}", name.port()));
+    let mut engine = rig.spawn();
+    wait_until_equal(&rig, &mut engine, &old);
+    promote(&new);
+    name.retarget(([127, 0, 0, 1], new.port()).into());
+    new.sql("INSERT INTO d.t VALUES (2, 2)");
+    wait_until_equal(&rig, &mut engine, &new);
+    assert_says(&stop(engine).stderr, &["now leads to a different server"]);
+    rig.assert_exact(&new.endpoint(), "d", &["t"]);
+}
