@@ -28,7 +28,7 @@ pub use file::FileBackend;
 pub use memory::MemoryBackend;
 pub(crate) use notes::{LogPlace, Retry, RetryPhase, TableNotes};
 pub(crate) use relocate::Relocation;
-pub(crate) use remark::Remark;
+pub(crate) use remark::{RebuildWhen, Remark};
 pub(crate) use renewal::{DetachedTarget, Renewal, Request, Unfinished};
 pub use resync::{Again, restarted, with_interrupted};
 pub use schema::StoredTable;

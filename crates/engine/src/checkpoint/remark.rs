@@ -22,8 +22,18 @@ pub(crate) enum Remark {
     History,
     /// The GTIDs that `millstream accept` has declared harmless.
     Accepted,
-    /// `resync --all --rebuild` was requested.
+    /// A [`RebuildWhen`].
     Rebuild,
+}
+
+/// When the next start skips to the current binlog position and rebuilds all targets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RebuildWhen {
+    /// `resync --all --rebuild`.
+    Always,
+    /// `resync --all --sweep`: only if the binlogs that a sweep needs were purged.
+    Purged,
 }
 
 impl Remark {

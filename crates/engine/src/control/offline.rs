@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use crate::checkpoint::{Backend, PendingChanges, ResyncRequest, Store, StoreError, StoredState, TableWrite};
+use crate::checkpoint::{RebuildWhen, Remark};
 use crate::config::{Config, NameCase, Sink};
 use crate::control::protocol::{Resync, Status, TableState, TableStatus};
 use crate::control::resync::{self, Asking};
@@ -179,6 +180,9 @@ pub(crate) fn store_request<B: Backend>(
         let (database, table) = name.pair();
         ResyncRequest { database, table, truncate: true }
     };
+    if asking.options.sweep && asking.resync.all {
+        store.set_remark(Remark::Rebuild, &RebuildWhen::Purged).map_err(|e| e.to_string())?;
+    }
     if is_doris {
         store.write_table(state.era, &TableWrite::Requests(requests))
     } else {

@@ -2,7 +2,7 @@
 
 use millstream_binlog::{GtidSet, MariaGtidList};
 
-use crate::checkpoint::{Backend, Remark, Store};
+use crate::checkpoint::{Backend, RebuildWhen, Remark, Store};
 
 /// Declares transactions harmless, and returns the answer for the user.
 pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<String, String> {
@@ -25,7 +25,7 @@ pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<St
 
 /// Asks the next start to continue from the current binlog position, and returns the answer for the user.
 pub(crate) fn request_rebuild<B: Backend>(store: &mut Store<B>) -> Result<String, String> {
-    store.set_remark(Remark::Rebuild, &true).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
+    store.set_remark(Remark::Rebuild, &RebuildWhen::Always).and_then(|()| store.flush()).map_err(|e| e.to_string())?;
     Ok("the next start continues from the current binlog position. Upsert targets are rebuilt, and show their old \
         rows until that is complete. Append targets keep their rows and get a new snapshot; `millstream status` \
         shows their gap"

@@ -2,6 +2,14 @@
 
 use super::*;
 
+/// MariaDB keeps a file until its transactions are durable in InnoDB.
+fn purge(server: &Server) {
+    eventually("purge", || {
+        server.sql(&format!("PURGE BINARY LOGS TO '{}'", server.position().0));
+        server.sql("SHOW BINARY LOGS").len() == 1
+    });
+}
+
 #[test]
 fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
     for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql97]) {
@@ -15,11 +23,7 @@ fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
             "DELETE FROM d.t WHERE id > 290; UPDATE d.t SET v = 7; DROP TABLE d.gone; ALTER TABLE d.wider ADD w INT; \
              INSERT INTO d.wider VALUES (1, 2, 3); CREATE TABLE d.new LIKE d.t; INSERT INTO d.new VALUES (1, 1); FLUSH LOGS",
         );
-        // MariaDB keeps a file until its transactions are durable in InnoDB.
-        eventually("purge", || {
-            server.sql(&format!("PURGE BINARY LOGS TO '{}'", server.position().0));
-            server.sql("SHOW BINARY LOGS").len() == 1
-        });
+        purge(&server);
         let output = rig.run();
         stops_with(&output, 3, &["E0103", "--all --rebuild"]);
         follow_advice(&rig, &output.stderr, "resync");
@@ -48,6 +52,12 @@ fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
             status(&rig)
         );
         command(&rig, &["run", "--until", "current", "--verify"]);
+
+        server.sql("DELETE FROM d.t WHERE id > 5; FLUSH LOGS");
+        purge(&server);
+        command(&rig, &["resync", "--all", "--sweep"]);
+        rig.run_well();
+        rig.assert_upsert_equal(&server.endpoint(), "d", &["t"]);
     }
 }
 

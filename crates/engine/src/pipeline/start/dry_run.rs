@@ -1,5 +1,6 @@
 //! Implements `millstream check`: the preflight checks, then the startup steps that change nothing.
 
+use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::Remark;
 use crate::checkpoint::{MemoryBackend, Store, StoredState};
 use crate::config::{Config, SnapshotMode};
@@ -9,6 +10,7 @@ use crate::pipeline::start::continuity::{self, Candidate, Stored};
 use crate::pipeline::start::layout::{early_topology, has_enough_targets};
 use crate::pipeline::targets::{self, StartMode};
 use crate::preflight::{self, Checked, Refused};
+use crate::reason::StopReason;
 use crate::source::failover::Hosts;
 use crate::source::identity::{self, Unfit};
 
@@ -32,7 +34,7 @@ async fn dry_run(config: &Config, store: &Store<MemoryBackend>) -> Result<(), Ru
     let past = |case| StartMode::of(config, stored.as_ref(), case);
     let kept = |case| stored.as_ref().filter(|_| past(case) == StartMode::Kept);
     let kind = |state: &StoredState| state.stream.passed.kind();
-    let is_rebuilt = store.remark::<bool>(Remark::Rebuild).is_some();
+    let is_rebuilt = store.remark(Remark::Rebuild) == Some(RebuildWhen::Always);
     let mut facts = identity::source_facts(&mut control, |case| kept(case).filter(|_| !is_rebuilt).map(kind)).await?;
     if past(facts.case) == StartMode::New && config.snapshot.mode == SnapshotMode::Never {
         identity::first_position(config, &config.source.start, &connect, &facts).await?;
@@ -49,7 +51,12 @@ async fn dry_run(config: &Config, store: &Store<MemoryBackend>) -> Result<(), Ru
         if !hosts.are_several() && !is_rebuilt {
             let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
             let mut server = Candidate { control: &mut control, connect: &connect, facts: &mut facts, config };
-            continuity::check(&mut server, &stored).await?.map_err(|(Unfit::Behind(e) | Unfit::Other(e))| e)?;
+            let may_rebuild = store.remark::<RebuildWhen>(Remark::Rebuild).is_some();
+            if let Err(Unfit::Behind(e) | Unfit::Other(e)) = continuity::check(&mut server, &stored).await?
+                && !(may_rebuild && e.reason() == Some(StopReason::LogPurged))
+            {
+                return Err(e);
+            }
         }
     }
     control.close().await;

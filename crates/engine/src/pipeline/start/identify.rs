@@ -8,6 +8,7 @@ use crate::source::identity::{SourceFacts, source_facts, unavailable, unread};
 use millstream_binlog::Position;
 use millstream_wire::{ConnectOptions, Connection};
 
+use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::remote::Lease;
 use crate::checkpoint::{Backend, Remark, Step, Store, StoredState};
 use crate::config::{self, Config};
@@ -50,7 +51,7 @@ pub(crate) async fn identify<B: Backend>(
     reader::session_setup(&mut control, ChunkReadMode::ExecutedSet).await.map_err(unread)?;
     let stored = store.read()?;
     let past = |case| StartMode::of(config, stored.as_ref(), case);
-    let is_rebuilt = store.remark::<bool>(Remark::Rebuild).is_some();
+    let is_rebuilt = store.remark(Remark::Rebuild) == Some(RebuildWhen::Always);
     let known =
         |case| stored.as_ref().filter(|_| past(case) == StartMode::Kept && !is_rebuilt).map(|s| s.stream.passed.kind());
     let facts = source_facts(&mut control, known).await?;

@@ -10,12 +10,14 @@ use crate::pipeline::start::rebuild::rebuild_all;
 use crate::source::identity::{Unfit, first_position, unavailable};
 use crate::source::mariadb;
 
+use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::{Backend, Remark, SourceState, Store};
 use crate::config::{self, SnapshotMode};
 use crate::delivery::{BinlogOffset, SourceOffset, resume};
 use crate::error::RunError;
 use crate::merge::XaCheckpoint;
 use crate::pipeline::targets::{StartMode, ToCapture};
+use crate::reason::StopReason;
 use crate::source::failover::Hosts;
 
 /// Where that is.
@@ -33,7 +35,7 @@ pub(crate) async fn find_offset<B: Backend>(
     store: &mut Store<B>,
     hosts: &mut Hosts,
 ) -> Result<Option<Offset>, RunError> {
-    if known.past == StartMode::Kept && store.remark::<bool>(Remark::Rebuild).is_some() {
+    if known.past == StartMode::Kept && store.remark(Remark::Rebuild) == Some(RebuildWhen::Always) {
         return rebuild_all(known, layout, store).await.map(|()| None);
     }
     let Known { connect, facts, fence, state, config, .. } = known;
@@ -82,6 +84,13 @@ pub(crate) async fn find_offset<B: Backend>(
             Ok(Continuation::Relocated(to)) => {
                 hosts.accept();
                 store.relocate(*era, &to)?;
+                return Ok(None);
+            }
+            Err(Unfit::Other(e))
+                if e.reason() == Some(StopReason::LogPurged)
+                    && store.remark::<RebuildWhen>(Remark::Rebuild).is_some() =>
+            {
+                store.set_remark(Remark::Rebuild, &RebuildWhen::Always)?;
                 return Ok(None);
             }
             Err(Unfit::Behind(e)) => return Err(hosts.wait_for(e)),

@@ -90,6 +90,7 @@ pub(crate) async fn persist<B: Backend>(
         store.set_remark(Remark::History, &offset.history)?;
     }
     store.set_source(era, &offset.source, &stream)?;
+    store.clear_remark(Remark::Rebuild)?;
     if store.begins_to_follow(era)? && past == StartMode::Kept {
         tracing::info!(
             "schema changes are now applied to the targets. To stop at a schema change as before, set schema.changes \
@@ -99,7 +100,7 @@ pub(crate) async fn persist<B: Backend>(
     if past == StartMode::Dropped {
         // The requests are there until all of this is durable: a crash before that begins it again.
         store.forget_past(era, &stream)?;
-        store.clear_remark(Remark::Rebuild)?;
+
         // The targets are marked for emptying now. Only tables that are still to be added need their requests.
         let appeared: HashSet<QualifiedName> = appeared.iter().map(QualifiedName::from).collect();
         store.forget_requests(
