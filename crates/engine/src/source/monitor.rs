@@ -2,20 +2,19 @@
 //! changes any more, or if the host name leads to another server by now.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+
 use std::time::Duration;
 
 use millstream_wire::ConnectOptions;
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::connect::connect;
-use crate::error::accept_hint;
+
 use crate::snapshot::reader::server_identity;
 use crate::source::upstream::{Queue, Upstream};
 use crate::status::Board;
-use millstream_binlog::{GtidSet, Position};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The time limit for one look at one host.
@@ -40,14 +39,16 @@ pub(crate) struct Watched {
     pub(crate) patience: Duration,
 }
 
-/// Dropping it ends its tasks.
+/// Dropping it ends the task.
 pub(crate) struct Monitor {
     findings: mpsc::Receiver<Finding>,
-    /// The binlog file that the stream is in.
-    file: Option<Arc<str>>,
-    /// The transactions that the stream had passed when it entered that file.
-    passed: watch::Sender<GtidSet>,
-    _tasks: JoinSet<()>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Monitor {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
 }
 
 impl Monitor {
@@ -57,19 +58,7 @@ impl Monitor {
         let mut delay = Delay::default();
         delay.observe(first, Instant::now());
         delay.report(&board);
-        let (mut tasks, (passed, rotations)) = (JoinSet::new(), watch::channel(GtidSet::new()));
-        if let Some(host) = watched.hosts.get(watched.current) {
-            tasks.spawn(watch_purged(host.clone(), rotations));
-        }
-        tasks.spawn(watch_upstream(watched, server, delay, board, sender));
-        Self { findings, file: None, passed, _tasks: tasks }
-    }
-
-    /// Reports the stream's position, and the transactions that it has passed.
-    pub(crate) fn stream_is_at(&mut self, position: &Position, passed: &GtidSet) {
-        if self.file.replace(Arc::clone(&position.file)).is_some_and(|file| file != position.file) {
-            self.passed.send_replace(passed.clone());
-        }
+        Self { findings, task: tokio::spawn(watch(watched, server, delay, board, sender)) }
     }
 
     pub(crate) fn take(&mut self) -> Option<Finding> {
@@ -78,7 +67,7 @@ impl Monitor {
 }
 
 /// `None` if the host cannot be asked. The stream reports outages.
-async fn look(host: &ConnectOptions) -> Option<(String, Upstream)> {
+pub(crate) async fn look(host: &ConnectOptions) -> Option<(String, Upstream)> {
     let ask = async {
         let mut connection = connect(host).await.ok()?;
         let seen = (server_identity(&mut connection).await.ok()?, Upstream::read(&mut connection).await.ok()?);
@@ -88,37 +77,7 @@ async fn look(host: &ConnectOptions) -> Option<(String, Upstream)> {
     timeout(PATIENCE, Box::pin(ask)).await.ok()?
 }
 
-/// Warns if `gtid_purged` has transactions that the stream never had, as the next start would stop for them. Adding
-/// some makes the server begin a new binlog file.
-async fn watch_purged(host: ConnectOptions, mut rotations: watch::Receiver<GtidSet>) {
-    let mut reported = GtidSet::new();
-    while rotations.changed().await.is_ok() {
-        let ask = async {
-            let mut connection = connect(&host).await.ok()?;
-            let purged = connection.query_all("SELECT @@GLOBAL.gtid_purged").await.ok()?;
-            connection.close().await;
-            purged.scalar()?.parse::<GtidSet>().ok()
-        };
-        let Ok(Some(mut added)) = timeout(PATIENCE, Box::pin(ask)).await else { continue };
-        added.subtract(&rotations.borrow());
-        if !added.is_empty() && added != reported {
-            tracing::warn!(
-                "transactions were added to the source's gtid_purged without being in its binlog, for example by \
-                 loading a dump. If they changed no captured table, {}. Otherwise the next start stops with E0103",
-                accept_hint(&added)
-            );
-            reported = added;
-        }
-    }
-}
-
-async fn watch_upstream(
-    watched: Watched,
-    server: String,
-    mut delay: Delay,
-    board: Board,
-    findings: mpsc::Sender<Finding>,
-) {
+async fn watch(watched: Watched, server: String, mut delay: Delay, board: Board, findings: mpsc::Sender<Finding>) {
     let Watched { hosts, current, patience } = watched;
     let mut was_other = false;
     while let Some(host) = hosts.get(current) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use millstream_binlog::GtidSet;
 use millstream_binlog::gtid::MariaGtidPos;
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{Connection, Error, Flavor, ResultSet};
@@ -39,6 +40,8 @@ pub(crate) struct Upstream {
     /// The seconds by which a replica is behind.
     pub(crate) delay: f64,
     pub(crate) queue: Option<Queue>,
+    /// MySQL's `gtid_purged`.
+    pub(crate) purged: GtidSet,
     /// The privilege that is needed to read the delay, and its object.
     pub(crate) missing_privilege: Option<(&'static str, &'static str)>,
     /// It is a replica that does not write the changes it receives to its binlog.
@@ -80,6 +83,10 @@ impl Upstream {
             // The preflight reports the missing REPLICATION CLIENT.
             Err(e) if e.is_access_denied() => {}
             Err(e) => return Err(e),
+        }
+        if !connection.version().is_mariadb() {
+            let purged = connection.query_all("SELECT @@GLOBAL.gtid_purged").await?;
+            this.purged = purged.scalar().and_then(|text| text.parse().ok()).unwrap_or_default();
         }
         let is_off = |name| variables.get(name) == "OFF";
         this.omits_updates =

@@ -134,6 +134,7 @@ impl Source {
         match sql {
             "SHOW MASTER STATUS" => rows(&["File", "Position"], &[&[Some(binlog::FILE), Some(&state.end.to_string())]]),
             "SELECT @@GLOBAL.version" => rows(&["v"], &[&[Some("8.0.20")]]),
+            "SELECT @@GLOBAL.gtid_purged" => rows(&["p"], &[&[Some("")]]),
             "SHOW SLAVE STATUS" => rows(&["Slave_IO_Running"], &[]),
             "SELECT @@GLOBAL.server_uuid" => rows(&["u"], &[&[Some(UUID)]]),
             "SELECT @@GLOBAL.gtid_executed" => rows(&["e"], &[&[Some(&executed)]]),

@@ -81,7 +81,7 @@ fn harmless_gtids_are_accepted_without_a_new_snapshot() {
     // A dump of another server adds its GTIDs. The engine says so at once, and takes the command while it runs.
     let mut engine = rig.spawn();
     wait_until_equal(&rig, &mut engine, &primary);
-    rig.home.wait_for_counter(&engine, "epochs", 1);
+
     primary
         .sql("SET GLOBAL gtid_purged = '+11111111-1111-1111-1111-111111111111:1-500'; INSERT INTO d.t VALUES (3, 3)");
     engine.wait_for_log("a warning", PATIENCE, |log| log.contains("added to the source's gtid_purged"));

@@ -279,6 +279,7 @@ impl<B: Backend> Driver<'_, B> {
             self.report_commits();
             self.make_changes().await?;
             if self.is_finished().await? {
+                self.look_before_stop().await;
                 self.report_snapshots(now, true)?;
                 return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
             }

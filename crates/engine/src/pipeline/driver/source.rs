@@ -8,13 +8,14 @@ use tokio::time::Instant;
 
 use crate::checkpoint::{Backend, Remark};
 use crate::connect::{is_permanent, way_on};
-use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, chain};
+use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
 use crate::pipeline::driver::{Driver, stream_decoder};
 use crate::reason::StopReason;
 use crate::source::events::Events;
-use crate::source::monitor::Finding;
+use crate::source::monitor::{Finding, look};
 use crate::source::{ReadAhead, SourceReader, StreamEnd};
 use crate::status::Side;
+use millstream_binlog::GtidSet;
 
 /// What comes next; waits for ever without a stream. Cancel-safe.
 pub(crate) async fn next_batch(source: &mut Option<SourceReader>) -> Option<Result<ReadAhead, StreamEnd>> {
@@ -31,6 +32,8 @@ pub(super) struct StreamState {
     /// Since when nothing has come.
     pub(super) lost_at: Option<Instant>,
     pub(super) backoff: Backoff,
+    /// The transactions that were last reported as missing from the binlog.
+    unlogged: GtidSet,
     /// Events of the current batch that are not judged yet, and its share of the budget.
     pub(super) backlog: Events,
     pub(super) memory: Option<OwnedSemaphorePermit>,
@@ -42,6 +45,7 @@ impl StreamState {
             source: None,
             reconnect_at: Some(now),
             lost_at: None,
+            unlogged: GtidSet::new(),
             backoff: Backoff::new(Duration::from_millis(100), Duration::from_secs(5)),
             backlog: Events::default(),
             memory: None,
@@ -74,10 +78,6 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Restarts the attempt if the source's host should no longer be used. The start then checks the host that it reaches.
     pub(super) fn heed_monitor(&mut self) -> Result<(), RunError> {
-        let merge = self.dispatcher.merge();
-        if let Some((position, passed)) = merge.position().zip(merge.judged().gtids()) {
-            self.monitor.stream_is_at(position, passed);
-        }
         match self.monitor.take().filter(|_| !self.ending) {
             None => Ok(()),
             Some(Finding::Moved(server)) => Err(RunError::away(format!(
@@ -89,6 +89,7 @@ impl<B: Backend> Driver<'_, B> {
                     .with_better_host(index))
             }
             Some(Finding::Settings(upstream)) => {
+                self.warn_of_unlogged(upstream.purged.clone());
                 let tables = self.dispatcher.tables().map(|(_, t)| (&*t.schema.database, &*t.schema.table));
                 let Some(problem) = upstream.hides(tables, self.preparer.case) else { return Ok(()) };
                 tracing::error!(
@@ -96,6 +97,30 @@ impl<B: Backend> Driver<'_, B> {
                      Run `millstream verify -c FILE --repair` when replication has resumed"
                 );
                 Err(RunError::away(problem))
+            }
+        }
+    }
+
+    /// Warns if `gtid_purged` has transactions that a connected stream never had, as the next start would stop for them.
+    fn warn_of_unlogged(&mut self, mut purged: GtidSet) {
+        let Some(passed) = self.dispatcher.merge().judged().gtids() else { return };
+        purged.subtract(passed);
+        if !purged.is_empty() && self.stream.lost_at.is_none() && self.stream.unlogged != purged {
+            tracing::warn!(
+                "transactions were added to the source's gtid_purged without being in its binlog, for example by \
+             loading a dump. If they changed no captured table, {}. Otherwise the next start stops with E0103",
+                accept_hint(&purged)
+            );
+            self.stream.unlogged = purged;
+        }
+    }
+
+    /// The same check when the user stops the run, which must not wait long for it.
+    pub(super) async fn look_before_stop(&mut self) {
+        if self.stop_seen.is_some() && self.dispatcher.merge().judged().gtids().is_some() {
+            let seen = tokio::time::timeout(Duration::from_millis(500), look(&self.plan.connect)).await.ok().flatten();
+            if let Some((_, upstream)) = seen.filter(|(server, _)| *server == self.plan.server_uuid) {
+                self.warn_of_unlogged(upstream.purged);
             }
         }
     }
