@@ -29,6 +29,8 @@ pub struct Rig {
     pub tables: Vec<String>,
     /// Lines at the top of the configuration, such as `memory = "16MiB"`.
     pub top: String,
+    /// Lines added to `[source]`.
+    pub source: String,
     /// Lines added to `[snapshot]`.
     pub snapshot: String,
     /// `sink.flush`.
@@ -70,6 +72,7 @@ impl Rig {
             source_url: server.url("repl"),
             tables: tables.iter().map(ToString::to_string).collect(),
             top: String::new(),
+            source: String::new(),
             snapshot: "chunk_rows = 500".to_owned(),
             flush: "{ interval = \"200ms\" }".to_owned(),
             sink: String::new(),
@@ -170,6 +173,7 @@ name = "rig"
 [source]
 url = "{url}"
 tables = [{tables}]
+{source}
 [snapshot]
 {snapshot}
 [sink]
@@ -189,6 +193,7 @@ mode = "upsert"
 dir = "state"
 "#,
             top = self.top,
+            source = self.source,
             url = self.source_url,
             snapshot = self.snapshot,
             flush = self.flush,

@@ -4,6 +4,7 @@
 //! ([`merge`], [`delivery`]) do no I/O. Only the drivers use sockets, the clock and the disk.
 #![forbid(unsafe_code)]
 
+pub(crate) mod cascades;
 pub mod checkpoint;
 pub mod cli;
 pub mod config;

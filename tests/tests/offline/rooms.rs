@@ -15,6 +15,7 @@ const ROOMS: &[&str] = &[
     "verify",
     "dispatch",
     "preflight",
+    "cascades",
     "standby",
     "source",
     "sink",

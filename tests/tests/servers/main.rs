@@ -10,6 +10,7 @@ mod administrator;
 mod any_time;
 mod bad_input;
 mod big;
+mod cascades;
 mod catalog;
 mod check;
 mod copies;

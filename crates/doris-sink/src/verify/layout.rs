@@ -1,6 +1,8 @@
 //! Selects the columns of an upsert target to compare, and produces the same text for them from the source and from
 //! Doris.
 
+mod lookup;
+
 use millstream_binlog::{ColumnValue, TableSchema};
 
 use super::dialect::printed;

@@ -186,6 +186,19 @@ impl Session {
         self.stored(layout, &format!("MD5({})", layout.row_expression()), &which, RowHash::from_hex).await
     }
 
+    /// Returns the first `limit` rows after the key `after` that match a [condition](Layout::has_values), each with its hash.
+    pub async fn matching(
+        &mut self,
+        layout: &Layout,
+        condition: &str,
+        after: Option<SinkKey>,
+        limit: usize,
+    ) -> Result<Vec<StoredRow<RowHash>>, SinkError> {
+        let range = layout.in_range(&SinkRange { lo: after, hi: None });
+        let which = format!("({condition}) AND {range} ORDER BY {} LIMIT {limit}", layout.key_names());
+        self.stored(layout, &format!("MD5({})", layout.row_expression()), &which, RowHash::from_hex).await
+    }
+
     /// Returns the rows with these keys. `keys` must not be empty.
     pub async fn rows(&mut self, layout: &Layout, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, SinkError> {
         let which: Vec<String> = keys.iter().map(|key| format!("({})", layout.is_key(key))).collect();

@@ -3,6 +3,7 @@
 //! A [`Store`] keeps small text values in a [`Backend`], which writes each batch atomically and durably. The store
 //! decides what is written, when, and by which process, so these rules are the same for every backend.
 
+mod cascades;
 mod change;
 mod claim;
 mod file;

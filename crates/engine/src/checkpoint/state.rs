@@ -15,6 +15,8 @@ pub(crate) const FORMAT: &str = "format";
 pub(crate) const AUTO_FORMAT: &str = "auto_format";
 /// There in states whose zero dates become NULL by default.
 pub(crate) const NULL_ZERO_DATES: &str = "null_zero_dates";
+/// Present in states whose default for `source.cascades` is `follow`.
+pub(crate) const FOLLOW_CASCADES: &str = "follow_cascades";
 const PIPELINE: &str = "pipeline";
 pub(crate) const REPLICA_UUID: &str = "replica_uuid";
 pub(crate) const NAME: &str = "name";
@@ -214,6 +216,7 @@ pub(crate) fn write(state: &StoredState) -> Result<Vec<(String, String)>, StoreE
         encode(FORMAT, &CURRENT)?,
         encode(AUTO_FORMAT, &true)?,
         encode(NULL_ZERO_DATES, &true)?,
+        encode(FOLLOW_CASCADES, &true)?,
         pipeline(state.pipeline)?,
         encode(REPLICA_UUID, &state.replica_uuid)?,
         encode(NAME, &state.name)?,

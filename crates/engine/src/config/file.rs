@@ -155,13 +155,16 @@ const SSL_MODES: [(&str, SslMode); 5] = [
     ("verify-ca", SslMode::VerifyCa),
     ("verify-identity", SslMode::VerifyIdentity),
 ];
+const CASCADES: [(&str, bool); 2] = [("follow", true), ("ignore", false)];
 const MODES: [(&str, TableMode); 2] = [("upsert", TableMode::Upsert), ("append", TableMode::Append)];
 
 pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut top = Section::new("", table);
     let name = top.string(r, "name");
     let memory = top.size(r, "memory", MIN_MEMORY, 1 << 40);
-    let source = source(top.section(r, "source"), r);
+    let mut of_source = top.section(r, "source");
+    let cascades = of_source.choice(r, "cascades", &CASCADES);
+    let source = source(of_source, r);
     let snapshot = snapshot(top.section(r, "snapshot"), r);
     let mut of_sink = top.section(r, "sink");
     let mut pacing =
@@ -173,6 +176,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let any_route = !route_sections.is_empty();
     let routes = route_sections.into_iter().filter_map(|s| route(r, s, &mut pacing)).collect();
     let mut schema = schema(top.section(r, "schema"), r);
+    schema.all.cascades = cascades;
     let mut tables = Vec::new();
     for (rule, policy) in
         top.sections(r, "table").into_iter().filter_map(|s| table_rule(r, s, &mut pacing, &mut values))
@@ -218,6 +222,7 @@ fn policy(r: &mut Reading<'_>, s: &mut Section) -> SomePolicy {
         changes: s.choice(r, "changes", &[("follow", Changes::Follow), ("stop", Changes::Stop)]),
         drops: s.choice(r, "drops", &[("keep", Drops::Keep), ("follow", Drops::Follow)]),
         reread: s.choice(r, "reread", &[("auto", Reread::Auto), ("ask", Reread::Ask)]),
+        cascades: None,
     }
 }
 
@@ -450,8 +455,9 @@ fn table_rule(
     let exclude = columns(r, &mut s, "exclude");
     let key = columns(r, &mut s, "key");
     let mode = s.choice(r, "mode", &MODES);
-    let policy = policy(r, &mut s);
+
     values.read_table(r, &mut s, pattern.as_ref());
+    let policy = SomePolicy { cascades: s.choice(r, "cascades", &CASCADES), ..policy(r, &mut s) };
     pacing.tables.extend(pattern.clone().zip(pacing::own_interval(r, &mut s)));
     s.finish(r);
     Some((TableRule { pattern: pattern?, filter, exclude, key, mode }, policy))

@@ -46,6 +46,8 @@ pub(crate) struct SomePolicy {
     pub(crate) changes: Option<Changes>,
     pub(crate) drops: Option<Drops>,
     pub(crate) reread: Option<Reread>,
+    /// Whether foreign key cascades are followed. It is set in `[source]` and `[[table]]`, not in `[schema]`.
+    pub(crate) cascades: Option<bool>,
 }
 
 /// `[schema]`, and what `[[table]]` sections say of it.
@@ -58,6 +60,12 @@ pub(crate) struct SchemaRules {
 }
 
 impl SchemaRules {
+    /// `None` if no section sets it.
+    pub(crate) fn cascades(&self, database: &str, table: &str, case: NameCase) -> Option<bool> {
+        let mut sections = self.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
+        sections.find_map(|(_, policy)| policy.cascades).or(self.all.cascades)
+    }
+
     /// Each setting comes from the first section that matches and has it.
     pub(crate) fn of(&self, database: &str, table: &str, case: NameCase) -> SchemaPolicy {
         let mut sections: Vec<SomePolicy> =
@@ -84,7 +92,12 @@ mod tests {
                 (pattern("shop.log"), SomePolicy { reread: Some(Reread::Ask), ..SomePolicy::default() }),
                 (
                     pattern("shop.*"),
-                    SomePolicy { drops: Some(Drops::Keep), reread: Some(Reread::Auto), changes: Some(Changes::Stop) },
+                    SomePolicy {
+                        cascades: None,
+                        drops: Some(Drops::Keep),
+                        reread: Some(Reread::Auto),
+                        changes: Some(Changes::Stop),
+                    },
                 ),
             ],
             events: false,

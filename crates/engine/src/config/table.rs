@@ -54,6 +54,11 @@ impl TableRules {
         self.1.of(database, table, case)
     }
 
+    /// Whether foreign key cascades are followed into the table; `None` if the configuration does not say.
+    pub(crate) fn cascades(&self, database: &str, table: &str, case: NameCase) -> Option<bool> {
+        self.1.cascades(database, table, case)
+    }
+
     /// Whether lines of JSON have statements, too.
     pub(crate) const fn has_events(&self) -> bool {
         self.1.events

@@ -122,6 +122,7 @@ impl From<Status> for Tables {
             ..Table::default()
         };
         Self {
+            cascades: None,
             era,
             position,
             durable,

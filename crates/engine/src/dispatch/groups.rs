@@ -31,6 +31,7 @@ impl Dispatcher {
     /// Adds a table without targets, between transactions.
     pub(crate) fn add_table(&mut self, version: TableVersion) -> usize {
         let name = (version.schema.database.clone(), version.schema.table.clone());
+        self.cascades.table_added(&version.schema);
         let index = self.tables.insert(Captured { version, groups: Vec::new(), snapshot_rows: 0 });
         self.names.tables.insert(name, index);
         self.ordinals.resize(self.tables.end(), 0);

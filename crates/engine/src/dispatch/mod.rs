@@ -2,6 +2,7 @@
 //! passes rows to the targets. It uses no sockets and no clock.
 
 mod activity;
+mod cascades;
 mod epoch;
 mod full_scan;
 mod groups;
@@ -209,8 +210,9 @@ pub(crate) struct Dispatcher {
     statements: Statements,
     /// What holds for single tables.
     rules: TableRules,
-    /// While a target is verified.
-    tap: Option<Box<verify::Tap>>,
+    /// While a target is verified or repaired.
+    tap: Option<Box<verify::Taps>>,
+    cascades: crate::cascades::Cascades,
 }
 
 /// An event that waits for weights.
@@ -270,6 +272,7 @@ impl Dispatcher {
             statements: Statements::default(),
             rules: TableRules::default(),
             tap: None,
+            cascades: crate::cascades::Cascades::default(),
         }
     }
 
@@ -311,7 +314,7 @@ impl Dispatcher {
         self.statements.connection_lost();
         self.xa.connection_lost();
         if let Some(tap) = &mut self.tap {
-            tap.was_lost = true;
+            tap.connection_lost();
         }
         if self.transaction.as_ref().is_some_and(|t| t.known) {
             // Nothing of it is judged.
@@ -380,6 +383,7 @@ impl Dispatcher {
     #[cold]
     fn undecoded(&mut self, raw: EventRef<'_>, e: millstream_binlog::Error) -> Result<Flow, RunError> {
         let header = unwanted::skipped(raw.bytes).ok_or_else(|| self.broken(e))?;
+        self.note_skipped(raw.bytes)?;
         if !raw.inner {
             self.at.follow(&Event { header, body: EventBody::Ignored { rule: "unwanted" } });
         }
@@ -398,8 +402,10 @@ impl Dispatcher {
 
     fn apply_packed(&mut self, event: &Event<'_>, raw: &Bytes) -> Result<(), RunError> {
         if let EventBody::CompressedRows(rows) = event.body
+            && !self.cascades.is_parent(rows.table_id())
             && self.is_ignored(rows.table_id())
         {
+            self.cascades.count(None);
             return Ok(());
         }
         let mut inflater = self.inflater.take().unwrap_or_else(|| Inflater::new(MAX_EVENT));
@@ -482,9 +488,13 @@ impl Dispatcher {
                 self.report.skip("judged_before");
                 Ok(())
             }
-            EventBody::Rows(ref rows) => self.rows(rows, raw),
+            EventBody::Rows(ref rows) => {
+                self.note_cascades(rows)?;
+                self.rows(rows, raw)
+            }
             EventBody::TableMap(ref map) => {
                 self.history.table_map(event.header.timestamp);
+                self.cascades.table_map(map);
                 self.table_map(map)
             }
             // Its events follow.

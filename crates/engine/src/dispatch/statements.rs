@@ -67,11 +67,6 @@ impl Statements {
         self.writer = Writer { mariadb: log.is_mariadb(), version };
     }
 
-    /// Whether the server logs the rows that foreign keys change.
-    fn logs_cascades(&self) -> bool {
-        !self.writer.mariadb && self.writer.version >= (9, 6, 0)
-    }
-
     pub(crate) const fn is_mariadb(&self) -> bool {
         self.writer.mariadb
     }
@@ -195,6 +190,7 @@ impl Dispatcher {
             self.statements.facts = Facts::default();
         }
         self.track_ddl(statement, &database);
+        self.cascades.statement(statement, &database, (sql, query.status.sql_mode().unwrap_or(0)), self.at.position());
         self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
         self.report_effect(&effect, &text);
         let mut tables = self.changed_tables(effect, &text, is_change)?;
@@ -215,13 +211,6 @@ impl Dispatcher {
         }
         if let Some(unseen) = &effect.unseen {
             self.warn_of(unseen, text);
-        }
-        if effect.cascades && !self.statements.logs_cascades() {
-            tracing::warn!(
-                statement = text,
-                "this foreign key changes rows without writing them to the binlog, so the target will differ from the \
-                 source. Use RESTRICT and change the rows explicitly, or use MySQL 9.6 or later"
-            );
         }
     }
 

@@ -83,6 +83,7 @@ impl Dispatcher {
         if self.maps.len() >= TABLE_MAPS {
             self.maps.clear();
         }
+        self.cascades.trim_maps();
         self.activity.begin(&mut self.ordinals, ts_micros.filter(|_| !known));
         if !known {
             self.merge.begin(id.clone());

@@ -128,21 +128,87 @@ pub(crate) struct Tap {
     pub(crate) broken: Option<TapBroken>,
     /// The stream's connection was lost since this was last looked at.
     pub(crate) was_lost: bool,
+    /// A cascade round has begun on the table since this was last looked at. A row that was read before may be older than
+    /// the round's repair.
+    pub(crate) was_overtaken: bool,
+}
+
+/// The users of taps. Each has its own tap and load counter, so that none waits for another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lane {
+    Verify,
+    /// Cascade rounds that look rows up by value.
+    Lookup,
+    /// Cascade rounds that compare a whole table.
+    Compare,
+}
+
+impl Lane {
+    const ALL: [Self; 3] = [Self::Verify, Self::Lookup, Self::Compare];
+
+    pub(crate) const fn of<T>(self, [verify, lookup, compare]: &mut [T; 3]) -> &mut T {
+        match self {
+            Self::Verify => verify,
+            Self::Lookup => lookup,
+            Self::Compare => compare,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Taps([Option<Tap>; 3]);
+
+/// For each tap that copies a change, the load that will carry it.
+type Loads = [Option<u64>; 3];
+
+impl Taps {
+    /// `None` if no tap copies the next change of the table.
+    pub(super) fn load_of(&mut self, table: usize, outputs: &Batcher) -> Option<Loads> {
+        let mut counters = outputs.counters.iter();
+        let loads = self.0.each_mut().map(|tap| {
+            let counter = counters.next()?.as_ref();
+            tap.as_mut()?.load_of(table, counter?)
+        });
+        loads.iter().any(Option::is_some).then_some(loads)
+    }
+
+    fn copying(&mut self, loads: Loads) -> impl Iterator<Item = (&mut Tap, u64)> {
+        self.0.iter_mut().zip(loads).filter_map(|(tap, load)| tap.as_mut().zip(load))
+    }
+
+    pub(super) fn event(
+        &mut self,
+        loads: Loads,
+        rows: &RowsEvent<'_>,
+        schema: &Arc<TableSchema>,
+        row_end: Option<usize>,
+    ) {
+        self.copying(loads).for_each(|(tap, load)| tap.event(load, rows, schema, row_end));
+    }
+
+    #[allow(clippy::needless_pass_by_value, reason = "the caller builds the rows for this call")]
+    pub(super) fn change(&mut self, loads: Loads, schema: &Arc<TableSchema>, rows: [Option<BufferedRow>; 2]) {
+        self.copying(loads).for_each(|(tap, load)| tap.change(load, schema, rows.clone()));
+    }
+
+    pub(super) fn connection_lost(&mut self) {
+        self.0.iter_mut().flatten().for_each(|tap| tap.was_lost = true);
+    }
 }
 
 impl Tap {
     /// The load that will carry the next change of a table, if that is to be copied.
-    pub(super) fn load_of(&mut self, table: usize, outputs: &Batcher) -> Option<u64> {
+    fn load_of(&mut self, table: usize, counter: &LoadCounter) -> Option<u64> {
         let room = self.room.filter(|_| self.table == table && self.broken.is_none())?;
         if self.tapped.bytes > room {
             (self.tapped, self.broken) = (Tapped::default(), Some(TapBroken::Overflow));
             return None;
         }
-        Some(outputs.counter.as_ref()?.cut.saturating_add(1))
+        Some(counter.cut.saturating_add(1))
     }
 
     /// Rows that were read without an error.
-    pub(super) fn event(&mut self, load: u64, rows: &RowsEvent<'_>, schema: &Arc<TableSchema>, row_end: Option<usize>) {
+    fn event(&mut self, load: u64, rows: &RowsEvent<'_>, schema: &Arc<TableSchema>, row_end: Option<usize>) {
         for change in rows.rows(schema).map_while(Result::ok).filter_map(|change| versioned::current(change, row_end)) {
             let rows = match &change {
                 RowChange::Insert(row) => [None, Some(row)],
@@ -154,7 +220,7 @@ impl Tap {
         }
     }
 
-    pub(super) fn change(&mut self, load: u64, schema: &Arc<TableSchema>, rows: [Option<BufferedRow>; 2]) {
+    fn change(&mut self, load: u64, schema: &Arc<TableSchema>, rows: [Option<BufferedRow>; 2]) {
         self.tapped.push(load, schema, rows.map(|row| Some(Image::Held(Box::new(row?)))));
     }
 
@@ -171,31 +237,47 @@ impl Dispatcher {
     }
 
     /// Taps a target whose table is read by `access`, for as long as `owner` lives. Between transactions.
-    pub(crate) fn open_tap(&mut self, target: usize, access: Arc<TableReader>, owner: Weak<()>, room: Option<usize>) {
+    pub(crate) fn open_tap(
+        &mut self,
+        (lane, target): (Lane, usize),
+        access: Arc<TableReader>,
+        owner: Weak<()>,
+        room: Option<usize>,
+    ) {
         let Some(table) = self.target(target).map(|t| t.source) else { return };
         let tapped = Tapped::default();
-        self.tap = Some(Box::new(Tap { target, table, access, owner, room, tapped, broken: None, was_lost: false }));
-        self.outputs.counter = Some(LoadCounter::new(target, self.delivery.filling()));
-        self.check_tap();
+        let tap =
+            Tap { target, table, access, owner, room, tapped, broken: None, was_lost: false, was_overtaken: false };
+        *lane.of(&mut self.tap.get_or_insert_default().0) = Some(tap);
+        *lane.of(&mut self.outputs.counters) = Some(LoadCounter::new(target, self.delivery.filling()));
+        self.check_taps();
     }
 
-    pub(crate) fn tap(&mut self) -> Option<&mut Tap> {
-        self.tap.as_deref_mut()
+    pub(crate) fn tap(&mut self, lane: Lane) -> Option<&mut Tap> {
+        lane.of(&mut self.tap.as_mut()?.0).as_mut()
+    }
+
+    /// A cascade round begins on a table.
+    pub(crate) fn overtake_tap(&mut self, table: usize) {
+        self.tap(Lane::Verify).into_iter().for_each(|tap| tap.was_overtaken |= tap.table == table);
     }
 
     /// At every turn of the loop, before tables are changed.
-    pub(crate) fn check_tap(&mut self) {
-        let Some(mut tap) = self.tap.take() else { return };
-        if tap.owner.strong_count() == 0 {
-            self.outputs.counter = None;
-            return;
+    pub(crate) fn check_taps(&mut self) {
+        let Some(mut taps) = self.tap.take() else { return };
+        for lane in Lane::ALL {
+            let slot = lane.of(&mut taps.0);
+            if slot.take_if(|tap| tap.owner.strong_count() == 0).is_some() {
+                *lane.of(&mut self.outputs.counters) = None;
+            }
+            let Some(tap) = slot else { continue };
+            let is_same = self.table(tap.table).is_some_and(|table| Arc::ptr_eq(&table.access, &tap.access));
+            let is_named = self.held_tables().iter().any(|left| self.served(&left.name) == Some(tap.table));
+            if is_named || !is_same || !self.target(tap.target).is_some_and(|target| self.is_steady(target)) {
+                (tap.tapped, tap.broken) = (Tapped::default(), Some(TapBroken::TableChanged));
+            }
         }
-        let is_same = self.table(tap.table).is_some_and(|table| Arc::ptr_eq(&table.access, &tap.access));
-        let is_named = self.held_tables().iter().any(|left| self.served(&left.name) == Some(tap.table));
-        if is_named || !is_same || !self.target(tap.target).is_some_and(|target| self.is_steady(target)) {
-            (tap.tapped, tap.broken) = (Tapped::default(), Some(TapBroken::TableChanged));
-        }
-        self.tap = Some(tap);
+        self.tap = Some(taps).filter(|taps| taps.0.iter().any(Option::is_some));
     }
 
     /// Writes a row to one target, or deletes it there, between transactions. One that no load can carry is passed over: a repair
@@ -218,5 +300,19 @@ impl Dispatcher {
         }
         self.outputs.accept(target, 1);
         self.outputs.emit(target, &meta, || None, || Some(row.iter().copied()))
+    }
+
+    /// The same for a row of about `bytes` that a cascade has changed. It is treated like a change in the binlog.
+    pub(crate) fn emit_cascaded(
+        &mut self,
+        target: usize,
+        op: Op,
+        row: &[(usize, ColumnValue<'_>)],
+        bytes: usize,
+    ) -> Result<(), RunError> {
+        let (seq, at) = (self.outputs.next_seq()?, self.at.position());
+        let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
+        self.outputs.accept(target, 1);
+        self.outputs.emit_sized(target, &meta, bytes, || None, || Some(row.iter().copied()))
     }
 }

@@ -180,10 +180,10 @@ impl Xa {
         bare.into()
     }
 
-    fn push(&mut self, table: usize, table_id: u64, raw: &Bytes, inner: bool) -> io::Result<()> {
+    fn push(&mut self, table: Option<usize>, table_id: u64, raw: &Bytes, inner: bool) -> io::Result<()> {
         let event = self.bare(raw, inner);
         let Some(open) = &mut self.open else { return Ok(()) };
-        open.tables.insert(table);
+        open.tables.extend(table);
         if let Some(map) = open.maps.remove(&table_id) {
             open.rows.push(map, &mut self.room)?;
         }
@@ -225,7 +225,12 @@ impl Dispatcher {
         }
         match &event.body {
             EventBody::TableMap(map) => {
+                self.cascades.table_map(map);
                 self.table_map(map)?;
+                if self.cascades.is_parent(map.table_id) {
+                    let bare = self.xa.bare(raw, inner);
+                    self.xa.open.iter_mut().for_each(|open| drop(open.maps.insert(map.table_id, bare.clone())));
+                }
                 if matches!(self.maps.get(&map.table_id), Some(Mapped::Captured { .. })) {
                     let bare = self.xa.bare(raw, inner);
                     if let Some(open) = &mut self.xa.open {
@@ -252,7 +257,12 @@ impl Dispatcher {
     }
 
     fn keep_rows(&mut self, table_id: u64, raw: &Bytes, inner: bool) -> Result<bool, RunError> {
-        let Some(&Mapped::Captured { table, .. }) = self.maps.get(&table_id) else { return Ok(false) };
+        let table = match self.maps.get(&table_id) {
+            Some(&Mapped::Captured { table, .. }) => Some(table),
+            // Its cascades become visible only at the commit.
+            _ if self.cascades.is_parent(table_id) => None,
+            _ => return Ok(false),
+        };
         self.xa.push(table, table_id, raw, inner).map_err(|e| self.not_kept(e))?;
         Ok(true)
     }

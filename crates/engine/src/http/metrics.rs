@@ -39,7 +39,9 @@ struct Metrics(Overview, usize);
 impl Collector for Metrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = Writer(encoder);
-        [process, ownership, delivery, counters, snapshot].iter().try_for_each(|part| part(&self.0, &mut out))?;
+        [process, ownership, delivery, counters, cascades, snapshot]
+            .iter()
+            .try_for_each(|part| part(&self.0, &mut out))?;
         tables(&self.0, self.1, &mut out)
     }
 }
@@ -164,6 +166,17 @@ fn counters(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
     out.counter("loads", "Stream Loads committed.", counted.loads)?;
     out.counter("epochs", "Epochs committed, one per checkpoint.", counted.epochs)?;
     out.counter("restarts", "Times that this process went back to the last checkpoint to retry.", counted.restarts)
+}
+
+fn cascades(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    let status = of.detail.cascades.unwrap_or_default();
+    out.gauge(
+        "cascade_lag_seconds",
+        "Age of the oldest foreign key cascade that is not yet applied in Doris; 0 if there is none.",
+        Some(status.pending_seconds.unwrap_or(0.0)),
+    )?;
+    out.counter("cascade_rounds", "Rounds that looked for rows changed by foreign key cascades.", status.rounds)?;
+    out.counter("cascade_repaired_rows", "Rows that those rounds have written or deleted.", status.repaired_rows)
 }
 
 fn snapshot(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {

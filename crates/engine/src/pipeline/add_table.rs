@@ -162,7 +162,7 @@ impl TablePreparer {
     }
 
     /// A connection to the server that the stream comes from.
-    async fn connection(&self) -> Result<Connection, PrepareError> {
+    pub(crate) async fn connection(&self) -> Result<Connection, PrepareError> {
         let mut connection = crate::connect::connect(&self.connect).await?;
         reader::session_setup(&mut connection, self.dialect).await?;
         let uuid = reader::server_identity(&mut connection).await?;

@@ -13,6 +13,7 @@ use crate::control::Control;
 use crate::delivery::TxnId;
 use crate::snapshot::rate_limit::RowRate;
 use crate::status::Board;
+use crate::status::CascadeStatus;
 use crate::{http, preflight};
 
 /// What outlives the attempts of a run.
@@ -24,6 +25,8 @@ pub(crate) struct RunContext {
     /// The transaction that cannot be followed: the stream ends before it.
     pub(crate) barrier: Option<TxnId>,
     pub(crate) board: Board,
+    /// The counters of cascade rounds.
+    pub(crate) cascades: CascadeStatus,
     /// The host of the source that the last loop read from.
     source: watch::Sender<Option<ConnectOptions>>,
     _services: JoinSet<()>,
@@ -42,7 +45,17 @@ impl RunContext {
             services.spawn(http::serve(address, control.observer().clone()));
         }
         let (rate, workers) = (RowRate::new(config.snapshot.rows_per_second, Duration::ZERO), config.snapshot.workers);
-        Self { control, rate, workers, barrier: None, board, source, _services: services, began: Instant::now() }
+        Self {
+            control,
+            rate,
+            workers,
+            barrier: None,
+            board,
+            cascades: CascadeStatus::default(),
+            source,
+            _services: services,
+            began: Instant::now(),
+        }
     }
 
     /// A start has come through, with this host of the source.

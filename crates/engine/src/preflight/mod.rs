@@ -142,6 +142,8 @@ struct Findings {
     seen: Vec<String>,
     /// The statements that create the targets.
     ddl: Vec<String>,
+    /// The pipeline began before cascades were followed by default.
+    ignores_cascades: bool,
     /// A column that no table has.
     unnamed: [String; 1],
 }
@@ -159,6 +161,7 @@ impl Findings {
             let followed = state.tables.iter().filter(|t| !left_out.contains(&(&*t.schema.database, &*t.schema.table)));
             followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect()
         });
+        let ignores_cascades = known.is_some() && matches!(store.follows_cascades(), Ok(false));
         let pending = store.pending_changes().unwrap_or_default();
         let mut seen: Vec<String> = store.remark(Remark::ProtectedTables).unwrap_or_default();
         seen.extend(columns.keys().map(|(database, table)| format!("{database}.{table}")));
@@ -168,6 +171,7 @@ impl Findings {
             fresh,
             nulls_zero_dates,
             has_run: known.is_some(),
+            ignores_cascades,
             known,
             columns,
             seen,
@@ -414,7 +418,7 @@ async fn examine(
     found.warnings.extend(catalog.warnings.iter().cloned());
     replication::check(connection, (&config.source.tables, &catalog), &account, found).await?;
     let to_try = found.to_try(&catalog);
-    found.warnings.extend(cascades::warnings(connection, &facts, &to_try).await?);
+
     found.warnings.extend(generated::warnings(facts.number(), &config.table_rules, &catalog));
     found.warnings.extend(values::zone_warning(config, &facts, &catalog));
     found.warnings.extend(environment::statements(connection).await?);
@@ -460,6 +464,7 @@ async fn examine(
         },
         dialect.describe()
     ));
+    cascades::look(connection, (config, &facts, &catalog), found).await;
     if config.snapshot.mode != SnapshotMode::Never {
         full_scan::look(connection, &catalog, &account, found).await?;
     }

@@ -110,7 +110,7 @@ pub(crate) struct Batcher {
     rows_sent: u64,
     rows_collapsed: u64,
     /// While a target is verified.
-    pub(crate) counter: Option<LoadCounter>,
+    pub(crate) counters: [Option<LoadCounter>; 3],
 }
 
 /// What a run counts of its loads.
@@ -148,7 +148,7 @@ impl Batcher {
             close_soon: false,
             rows_sent: 0,
             rows_collapsed: 0,
-            counter: None,
+            counters: Default::default(),
         }
     }
 
@@ -693,7 +693,7 @@ impl Batcher {
             let resolved = self.spill_file.resolved(encoder, &cut.body, &long).map_err(lost)?;
             (cut.huge, cut.body) = (resolved.len(), resolved.into());
         }
-        if let Some(counter) = self.counter.as_mut().filter(|counter| counter.target == target) {
+        for counter in self.counters.iter_mut().flatten().filter(|counter| counter.target == target) {
             counter.sealed(delivery.filling());
         }
         let last = bodies.len().saturating_sub(1);

@@ -7,6 +7,7 @@ use millstream_binlog::{EventHeader, EventType};
 use millstream_wire::BinlogStream;
 
 use crate::config::{NameCase, TablePatterns};
+use crate::schema::ident::QualifiedName;
 use crate::source::events::Events;
 
 /// Bytes of the common header, and of a table's id behind it.
@@ -41,18 +42,36 @@ pub(crate) fn skipped(raw: &[u8]) -> Option<EventHeader> {
     (is_cut && (is_rows(header.event_type) || is_statement(header.event_type))).then_some(header)
 }
 
+/// The table id in the head of a row event.
+pub(crate) fn table_id(head: &[u8]) -> Option<u64> {
+    let id = head.get(HEADER..)?.get(..TABLE_ID).filter(|_| event_type(head).is_some_and(is_rows))?;
+    Some(id.iter().rev().fold(0, |id, byte| id << 8 | u64::from(*byte)))
+}
+
 /// Tells them by their heads.
 #[derive(Debug)]
 pub(crate) struct Unwanted {
     tables: TablePatterns,
     case: NameCase,
+    /// Tables that are not captured, but whose foreign key cascades reach captured ones.
+    parents: Vec<QualifiedName>,
     /// The beginnings of the last TABLE_MAPs' bodies, the newest first. The newest with an id is that of the rows with this id.
     maps: VecDeque<Vec<u8>>,
 }
 
 impl Unwanted {
     pub(crate) const fn but(tables: TablePatterns, case: NameCase) -> Self {
-        Self { tables, case, maps: VecDeque::new() }
+        Self { tables, case, parents: Vec::new(), maps: VecDeque::new() }
+    }
+
+    pub(crate) fn with_parents(self, parents: Vec<QualifiedName>) -> Self {
+        Self { parents, ..self }
+    }
+
+    fn is_wanted(&self, database: &str, table: &str) -> bool {
+        let is_named =
+            |parent: &QualifiedName| self.case.same(&parent.database, database) && self.case.same(&parent.table, table);
+        self.tables.captures(database, table, self.case) || self.parents.iter().any(is_named)
     }
 
     /// Takes note of events in their turn.
@@ -68,8 +87,7 @@ impl Unwanted {
     }
 
     pub(super) fn is(&self, head: &[u8]) -> bool {
-        let of_others =
-            || self.table(head).is_some_and(|(database, table)| !self.tables.captures(database, table, self.case));
+        let of_others = || self.table(head).is_some_and(|(database, table)| !self.is_wanted(database, table));
         event_type(head).is_some_and(|ty| is_statement(ty) || is_rows(ty) && of_others())
     }
 

@@ -146,6 +146,23 @@ impl Table {
     }
 }
 
+/// The progress of following foreign key cascades.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct CascadeStatus {
+    /// The age of the oldest parent change whose cascades may not be in Doris yet; `None` if there is none.
+    pub(crate) pending_seconds: Option<f64>,
+    /// The rounds that this process has run, and the rows that they have written or deleted.
+    pub(crate) rounds: u64,
+    pub(crate) repaired_rows: u64,
+}
+
+impl CascadeStatus {
+    pub(crate) const fn add(&mut self, rounds: u64, repaired_rows: u64) {
+        self.rounds = self.rounds.saturating_add(rounds);
+        self.repaired_rows = self.repaired_rows.saturating_add(repaired_rows);
+    }
+}
+
 /// What only the loop knows, or the stored state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Tables {
@@ -158,6 +175,9 @@ pub(crate) struct Tables {
     pub(crate) rows_per_second: Option<u64>,
     pub(crate) workers: Option<usize>,
     pub(crate) left_out: Vec<String>,
+    /// Only if cascades can reach a table that follows them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cascades: Option<CascadeStatus>,
     /// In the order of their names.
     pub(crate) tables: Vec<Table>,
 }

@@ -90,6 +90,11 @@ impl Overview {
             lines.push(format!("lag      {}{}", self.lag(), backlog.unwrap_or_default()));
         }
         lines.extend(self.snapshot.as_ref().map(|progress| format!("snapshot {progress}")));
+        lines.extend(self.detail.cascades.map(|cascades| {
+            let state =
+                cascades.pending_seconds.map_or_else(|| "up to date".to_owned(), |age| format!("{} behind", span(age)));
+            format!("cascades {state}; {} repaired", plural(cascades.repaired_rows, "row"))
+        }));
         lines.extend(self.ownership.lines());
         lines
     }

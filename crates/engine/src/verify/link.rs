@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::config::{Config, NameCase};
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::Lane;
 use crate::dispatch::verify::TapBroken;
 use crate::error::RunError;
 use crate::key::Collations;
@@ -45,6 +46,8 @@ pub(crate) struct Stream<'s> {
     pub(crate) collations: &'s Collations,
     /// No transaction is open, no table is about to change, and the run goes on.
     pub(crate) at_boundary: bool,
+    /// The batches and uploads are within their share of the memory.
+    pub(crate) has_room: bool,
 }
 
 /// What the loop keeps for calls.
@@ -52,8 +55,12 @@ pub(crate) struct Stream<'s> {
 pub(crate) struct Loads {
     /// The last ones that were committed.
     pub(crate) committed: VecDeque<(TargetNo, Label)>,
-    /// Somebody waits for rows of this target that are in no load yet.
-    pub(crate) awaited: Option<usize>,
+    /// For each lane, the target whose rows it waits for while they are in no load yet.
+    pub(crate) awaited: [Option<usize>; 3],
+    /// `verify` waits for cascade rounds, so they do not pause.
+    pub(crate) awaits_rounds: bool,
+    /// Rows that cascade rounds have written or deleted, since the loop last took this count.
+    pub(crate) repaired: u64,
 }
 
 /// `true`: it is answered.
@@ -63,6 +70,7 @@ pub(crate) type Call = Box<dyn FnMut(&mut Stream<'_>, &mut Loads) -> Result<bool
 pub(crate) struct Link {
     pub(crate) setup: Arc<Setup>,
     pub(crate) calls: mpsc::UnboundedSender<Call>,
+    pub(crate) lane: Lane,
 }
 
 impl Link {

@@ -14,6 +14,7 @@ pub mod proof;
 pub(crate) mod protocol;
 pub(crate) mod report;
 mod requests;
+mod rounds;
 mod schema;
 mod source;
 pub(crate) mod state;
@@ -34,6 +35,7 @@ use tokio::task::JoinHandle;
 use crate::config::{Delivery, Sink};
 use crate::delivery::{EpochRecord, LoadId, SourceOffset};
 use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::Lane;
 use crate::error::RunError;
 use crate::sink::open_load::{OpenLoad, Upload};
 use append::JournalWriter;
@@ -72,6 +74,7 @@ pub(crate) struct Verifier {
     quarantined: Vec<String>,
     /// The state may have the sweep of an unchecked table.
     is_checking: bool,
+    rounds: rounds::Rounds,
 }
 
 impl Drop for Verifier {
@@ -92,8 +95,17 @@ impl Verifier {
             check.options.rows_per_second = setup.config.snapshot.rows_per_second;
         }
         let (setup, loads) = (setup.map(Arc::new), Loads::default());
-        let mut verifier =
-            Self { setup, shared, task: None, loads, journal, noted: None, quarantined: Vec::new(), is_checking: true };
+        let mut verifier = Self {
+            setup,
+            shared,
+            task: None,
+            loads,
+            journal,
+            noted: None,
+            quarantined: Vec::new(),
+            is_checking: true,
+            rounds: rounds::Rounds::default(),
+        };
         verifier.restart();
         verifier
     }
@@ -102,31 +114,37 @@ impl Verifier {
     fn restart(&mut self) {
         let mut state = self.shared.lock();
         state.task = state.task.wrapping_add(1);
-        self.loads.awaited = None;
+        (*Lane::Verify.of(&mut self.loads.awaited), self.loads.awaits_rounds) = (None, false);
         self.task = self.setup.clone().filter(|_| state.has_work()).map(|setup| {
             let (sender, calls) = mpsc::unbounded_channel();
-            let work = task::run(Link { setup, calls: sender }, Arc::clone(&self.shared), state.task);
+            let work =
+                task::run(Link { setup, calls: sender, lane: Lane::Verify }, Arc::clone(&self.shared), state.task);
             Task { handle: tokio::spawn(work), calls, call: None }
         });
     }
 
-    pub(crate) const fn is_busy(&self) -> bool {
-        self.task.is_some()
+    pub(crate) fn is_busy(&self) -> bool {
+        self.task.is_some() || self.rounds.is_busy()
     }
 
-    /// Waits until the task calls, or ends. Cancel-safe.
+    /// Waits until the task or a cascade round calls, or ends. Cancel-safe.
     pub(crate) async fn next(&mut self) {
-        let Some(task) = &mut self.task else { return core::future::pending().await };
-        task.call = task.calls.recv().await;
-        if task.call.is_none() {
-            // A sweep may have been asked for while it ended.
-            self.restart();
+        let called = async {
+            let Some(task) = &mut self.task else { return core::future::pending().await };
+            task.call = task.calls.recv().await;
+            task.call.is_some()
+        };
+        tokio::select! {
+            biased;
+            // A sweep may have been asked for while the task ended.
+            is_called = called => if !is_called { self.restart() },
+            () = self.rounds.next() => {}
         }
     }
 
     /// At every turn of the loop, before tables are changed.
     pub(crate) fn serve(&mut self, stream: &mut Stream<'_>) -> Result<(), RunError> {
-        stream.dispatcher.check_tap();
+        stream.dispatcher.check_taps();
         self.note_quarantines(stream.dispatcher);
         self.note_statement(stream.dispatcher)?;
         self.journal(|journal| journal.track_snapshots(stream.dispatcher));
@@ -161,8 +179,8 @@ impl Verifier {
         }
     }
 
-    /// The target whose next load somebody waits for.
-    pub(crate) const fn awaited(&self) -> Option<usize> {
+    /// The targets whose next loads somebody waits for.
+    pub(crate) const fn awaited(&self) -> [Option<usize>; 3] {
         self.loads.awaited
     }
 

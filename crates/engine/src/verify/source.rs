@@ -164,15 +164,35 @@ impl Source {
         condition: &str,
         judged: &Judged,
     ) -> Result<(Vec<Row>, HighWatermark), Halt> {
+        let mut all = Vec::new();
+        let hw = self.select_each(table, condition, judged, |rows| all.extend(rows)).await?;
+        Ok((all, hw))
+    }
+
+    /// The same for any number of rows, which `take` gets in pieces.
+    pub(crate) async fn select_each(
+        &mut self,
+        table: &TableReader,
+        condition: &str,
+        judged: &Judged,
+        mut take: impl FnMut(Vec<Row>),
+    ) -> Result<HighWatermark, Halt> {
         let mut connection = self.low(judged).await?;
         let lock = self.setup.fence.dialect.suffix(connection.version());
         let statement =
             connection.prepare(&format!("{} WHERE {condition}{lock}", table.sql.whole())).await.map_err(wire)?;
         let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
-        let (rows, ..) = table_lock::next_rows(&mut result, &table.schema, u64::MAX, usize::MAX).await?;
+        loop {
+            let (rows, _, last) =
+                table_lock::next_rows(&mut result, &table.schema, u64::MAX, self.chunk_bytes()).await?;
+            take(rows);
+            if last {
+                break;
+            }
+        }
         drop(result);
         connection.close_statement(statement).await.map_err(wire)?;
-        Ok((rows, self.high(connection).await?))
+        self.high(connection).await
     }
 
     /// Reads a table that no key leads through by one SELECT, without locks, for as long as somebody takes its rows.

@@ -246,6 +246,15 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// A state that is never saved, with one sweep in [`Slot::Check`].
+    pub(crate) fn unsaved(dir: &Path, sweep: Sweep) -> Self {
+        Self {
+            dir: dir.to_owned(),
+            state: Mutex::new(State { check: Some(sweep), ..State::default() }),
+            saving: Mutex::new(None),
+        }
+    }
+
     pub(crate) fn open(dir: &Path) -> Self {
         let state = State::read(dir).unwrap_or_else(|e| {
             let file = files::path(dir, files::SWEEPS);

@@ -7,6 +7,7 @@ use millstream_doris_sink::retry::Backoff;
 use tokio::time::Instant;
 
 use crate::delivery::TableMode;
+use crate::dispatch::verify::Lane;
 use crate::verify::append::{self, JournalReader};
 use crate::verify::context::Context;
 use crate::verify::link::{Halt, Link};
@@ -67,7 +68,7 @@ async fn sweep(link: &Link, progress: &Progress) {
     }
     progress.shared.save();
     // Also wakes the loop, whose run may end with this sweep.
-    link.call(|_, loads| Ok(Some(loads.awaited.take()))).await;
+    link.call(|_, loads| Ok(Some(Lane::Verify.of(&mut loads.awaited).take()))).await;
 }
 
 /// Before the last target of a sweep that somebody waits for is finished: the targets it covers that receive no rows now.

@@ -10,6 +10,7 @@ use millstream_doris_sink::txn::TxnStatus;
 use tokio::time::Instant;
 
 use crate::delivery::SourceOffset;
+use crate::dispatch::verify::Lane;
 use crate::dispatch::verify::{TapBroken, Tapped};
 use crate::error::RunError;
 use crate::merge::Xid;
@@ -58,13 +59,13 @@ struct Boundary {
 }
 
 impl Boundary {
-    fn of(stream: &mut Stream<'_>, loads: &Loads, subject: &Subject) -> Result<Option<Self>, RunError> {
+    fn of(stream: &mut Stream<'_>, loads: &Loads, subject: &Subject, lane: Lane) -> Result<Option<Self>, RunError> {
         let dispatcher = &mut *stream.dispatcher;
         dispatcher.drain_encoders()?;
         let judged = Judged { offset: dispatcher.merge().judged().clone(), decided: dispatcher.recent_xa_decisions() };
         let waiting = u64::from(dispatcher.outputs().batch_bytes(subject.index) > 0);
         let first_uncommitted = dispatcher.delivery().first_uncommitted().remove(&subject.no);
-        let Some(counter) = &mut dispatcher.outputs_mut().counter else { return Ok(None) };
+        let Some(counter) = lane.of(&mut dispatcher.outputs_mut().counters) else { return Ok(None) };
         let own = loads.committed.iter().filter(|(no, _)| *no == subject.no).map(|(_, label)| *label);
         let labels = own.chain(stream.sink.last_label(subject.no)).collect();
         let mark = Mark { cut: counter.cut, complete: counter.cut.saturating_add(waiting) };
@@ -104,13 +105,13 @@ impl Watch {
         room: Option<usize>,
     ) -> Self {
         let owner = Arc::new(());
-        let (weak, of) = (Arc::downgrade(&owner), Arc::clone(subject));
+        let (weak, of, lane) = (Arc::downgrade(&owner), Arc::clone(subject), link.lane);
         progress.waits(Some(BEHIND));
         let opened = link.call(move |stream, _| {
             if !end.is_passed(stream, &of) {
                 return Ok(None);
             }
-            stream.dispatcher.open_tap(of.index, Arc::clone(&of.table.access), weak.clone(), room);
+            stream.dispatcher.open_tap((lane, of.index), Arc::clone(&of.table.access), weak.clone(), room);
             let judged = Judged {
                 offset: stream.dispatcher.merge().judged().clone(),
                 decided: stream.dispatcher.recent_xa_decisions(),
@@ -141,15 +142,16 @@ impl Watch {
 
     /// The next changes. With a mark they reach up to a boundary at or beyond `hw`; without one there are more.
     pub(crate) async fn next(&mut self, hw: Option<HighWatermark>) -> Result<(Tapped, Option<Mark>), Halt> {
-        let subject = Arc::clone(&self.subject);
+        let (subject, lane) = (Arc::clone(&self.subject), self.link.lane);
         let hurries = self.idle.is_some() && self.progress.slot != Slot::Continuous;
         let reason = if hw.is_some() { BEHIND } else { "a load is not yet visible in Doris" };
         self.progress.waits(Some(reason));
         let taken = self.link.call(move |stream, loads| {
-            loads.awaited = hurries.then_some(subject.index);
+            *lane.of(&mut loads.awaited) = hurries.then_some(subject.index);
             let is_there = hw.as_ref().map_or(stream.at_boundary, |hw| hw.is_passed(stream, &subject));
-            let boundary = if is_there { Boundary::of(stream, loads, &subject)? } else { None };
-            let Some(tap) = stream.dispatcher.tap() else { return Ok(Some(Err(TapBroken::TableChanged))) };
+            let boundary = if is_there { Boundary::of(stream, loads, &subject, lane)? } else { None };
+            let Some(tap) = stream.dispatcher.tap(lane) else { return Ok(Some(Err(TapBroken::TableChanged))) };
+            tap.was_overtaken &= boundary.is_none();
             Ok(match tap.broken {
                 Some(broken) => Some(Err(broken)),
                 None if boundary.is_none() && !tap.is_filling() => None,
@@ -203,7 +205,8 @@ impl Watch {
 
     /// Whether the table is still what it was.
     pub(crate) async fn check(&self) -> Result<(), Halt> {
-        let broken = self.link.call(|stream, _| Ok(Some(stream.dispatcher.tap().and_then(|tap| tap.broken))));
+        let lane = self.link.lane;
+        let broken = self.link.call(move |stream, _| Ok(Some(stream.dispatcher.tap(lane).and_then(|tap| tap.broken))));
         broken.await.map_or(Ok(()), |broken| Err(broken.into()))
     }
 

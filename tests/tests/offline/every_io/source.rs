@@ -146,6 +146,9 @@ impl Source {
             }
             "SELECT @@timestamp" => rows(&["t"], &[&[None]]),
             _ if sql.starts_with("SHOW") && sql.contains("VARIABLES") => rows(&["Variable_name", "Value"], &[]),
+            _ if sql.starts_with("SHOW CREATE TABLE") => {
+                rows(&["Create Table"], &[&[Some("CREATE TABLE t (id INT PRIMARY KEY)")]])
+            }
             "XA RECOVER" => rows(&["formatID", "gtrid_length", "bqual_length", "data"], &[]),
             _ if sql.contains("@@GLOBAL.gtid_executed AS executed") => {
                 let names = ["executed", "purged", "mode", "name_case"];

@@ -118,6 +118,9 @@ impl<B: Backend> Driver<'_, B> {
     /// Cuts loads where batches take too much.
     pub(crate) fn make_room(&mut self) -> Result<(), RunError> {
         while self.dispatcher.outputs().memory() > self.limits.output / 2 && self.dispatcher.make_room()? {
+            if self.sink.shows_at_once() {
+                self.save_suspects(true)?;
+            }
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier);
         }
         if self.dispatcher.outputs().has_full_lines() {
@@ -239,6 +242,7 @@ impl<B: Backend> Driver<'_, B> {
                         self.dispatcher.numbered(no).map(|t| (t.database.clone(), t.table.clone()))
                     })?;
                     let here = Subject::Record { epoch: record.epoch };
+                    self.save_suspects(false)?;
                     self.verifier.recording(&record, &self.dispatcher).await;
                     self.hooks.at(Point::BeforeRecord, here).await?;
                     let history = self.dispatcher.history_for(&record);

@@ -2,6 +2,7 @@
 
 mod barrier;
 mod behind;
+pub(super) mod cascades;
 mod chunks;
 mod control;
 mod deliver;
@@ -167,6 +168,7 @@ pub(crate) struct Driver<'r, B> {
     background: Background,
     inherited: Inherited,
     questions: Questions,
+    cascades: cascades::CascadeState,
     /// The run is ending: nothing new is read, the epoch is closed.
     ending: bool,
     stop_seen: Option<Instant>,
@@ -224,6 +226,7 @@ impl<'r, B: Backend> Driver<'r, B> {
             background: Background::default(),
             inherited: parts.inherited,
             questions: Questions::default(),
+            cascades: cascades::CascadeState::default(),
             ending: false,
             stop_seen: None,
             stopped: None,
@@ -243,6 +246,7 @@ impl<'r, B: Backend> Driver<'r, B> {
         );
         self.session.began_to_run(&self.plan.connect);
         let result = self.turn().await;
+        self.cascades.warn(true);
         self.dispatcher.finish_report();
         self.reporter.refresh_quarantines(&mut self.dispatcher);
         let paces = self.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
@@ -269,11 +273,15 @@ impl<B: Backend> Driver<'_, B> {
             self.lifecycle().apply_found()?;
             self.reporter.refresh_quarantines(&mut self.dispatcher);
             self.serve_verifier()?;
+            self.serve_cascades()?;
             if !self.dispatcher.is_inside() {
                 self.at(Point::Boundary).await?;
                 self.boundary(now).await?;
             }
             self.make_room()?;
+            if self.sink.shows_at_once() && self.dispatcher.outputs().has_uploads() {
+                self.save_suspects(true)?;
+            }
             self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier);
             self.deliver().await?;
             self.report_commits();
@@ -283,6 +291,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.report_snapshots(now, true)?;
                 return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
             }
+            self.ask_for_foreign_keys();
             self.poll_once(&mut ticks).await?;
         }
     }
@@ -310,6 +319,7 @@ impl<B: Backend> Driver<'_, B> {
             finished = self.background.next(), if self.dispatcher.topology().is_busy() => self.lifecycle().finished(finished)?,
             answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
             answer = self.questions.next(), if self.questions.is_busy() => self.answered(answer)?,
+            answer = self.cascades.next(), if self.cascades.is_reading() => self.on_foreign_keys(answer)?,
             () = self.verifier.next(), if self.verifier.is_busy() => {}
             () = ticks.next(&mut self.stop) => {
                 ticked = true;
@@ -335,7 +345,7 @@ impl<B: Backend> Driver<'_, B> {
         if closing && !self.dispatcher.is_inside() {
             return false;
         }
-        self.output_bytes() < self.limits.output && self.hooks.may_judge()
+        self.output_bytes() < self.limits.output && self.hooks.may_judge() && !self.dispatcher.cascades().is_waiting()
     }
 
     fn output_bytes(&self) -> usize {
@@ -391,7 +401,11 @@ impl<B: Backend> Driver<'_, B> {
                 break;
             }
             let outputs = self.dispatcher.outputs();
-            if outputs.has_uploads() || outputs.has_pieces() || self.dispatcher.has_events() {
+            if outputs.has_uploads()
+                || outputs.has_pieces()
+                || self.dispatcher.has_events()
+                || self.dispatcher.cascades().is_waiting()
+            {
                 break;
             }
             if flow == Flow::Boundary
@@ -444,7 +458,9 @@ impl<B: Backend> Driver<'_, B> {
             self.stream.reconnect_at = None;
             let judged =
                 (self.dispatcher.xa_book().read_from(self.dispatcher.merge().judged()), self.dispatcher.history());
-            let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case);
+
+            let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case)
+                .with_parents(self.dispatcher.cascades().other_parents());
             self.stream.source =
                 Some(SourceReader::open_without(self.plan.clone(), judged, self.limits.packets, Some(unwanted)));
         }
@@ -528,7 +544,7 @@ impl<B: Backend> Driver<'_, B> {
         }
         self.lifecycle().apply_found()?;
         if !self.ending {
-            if self.goal_reached() && self.is_last_sweep_over() {
+            if self.goal_reached() && self.are_cascades_followed() && self.is_last_sweep_over() {
                 self.ending = true;
             } else if !pausing && !self.reporter.paused().is_any() {
                 self.ask_for_xa(now);

@@ -263,6 +263,7 @@ impl<B: Backend> Driver<'_, B> {
         }
         self.dispatcher.topology().quarantined().into_iter().for_each(|target| tables.quarantine(target));
         tables.verified(self.verifier.summaries());
+        tables.cascades = self.cascade_status();
         board.set_tables(tables);
         Ok(())
     }

@@ -59,7 +59,7 @@ impl<B: Backend> Driver<'_, B> {
             Wait::Short("Doris to commit the loads of an epoch")
         } else if self.dispatcher.topology().is_altering() {
             Wait::Long("a schema change in Doris")
-        } else if dispatcher.is_waiting() {
+        } else if dispatcher.is_waiting() || dispatcher.cascades().is_waiting() {
             Wait::Short("the source to answer a catalog query")
         } else if self.ending {
             Wait::Short("the last epoch of the run")

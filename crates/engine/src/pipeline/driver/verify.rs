@@ -31,10 +31,16 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, era: u32) ->
 }
 
 impl<B: Backend> Driver<'_, B> {
-    pub(super) fn serve_verifier(&mut self) -> Result<(), RunError> {
+    /// The values of [`Stream::at_boundary`] and [`Stream::has_room`].
+    pub(super) fn verifier_may(&self) -> (bool, bool) {
         let at_boundary = !(self.dispatcher.is_inside() || self.dispatcher.is_held() || self.pausing || self.ending);
+        (at_boundary, self.output_bytes() < self.limits.output)
+    }
+
+    pub(super) fn serve_verifier(&mut self) -> Result<(), RunError> {
+        let (at_boundary, has_room) = self.verifier_may();
         let Self { dispatcher, sink, collations, verifier, .. } = self;
-        verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary })?;
+        verifier.serve(&mut Stream { dispatcher, sink, collations, at_boundary, has_room })?;
         let checked = at_boundary.then(|| verifier.check_copies(dispatcher)).flatten();
         checked.map_or(Ok(()), |event| self.lifecycle().apply(event))
     }
@@ -49,7 +55,10 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Whether an epoch is to be closed out of turn, for the target that a verification waits for.
     pub(super) fn hurry_for_verifier(&mut self, clock: u64) -> bool {
-        let Some(index) = self.verifier.awaited() else { return false };
+        self.verifier.awaited().into_iter().flatten().filter(|index| self.hurry(*index, clock)).count() > 0
+    }
+
+    fn hurry(&mut self, index: usize, clock: u64) -> bool {
         let has_rows = self.dispatcher.outputs().batch_bytes(index) > 0;
         let target = self.dispatcher.target_mut(index).filter(|t| (has_rows || t.loads > 0) && !t.gate.holds_loads());
         target.is_some_and(|t| t.throttle.hurry(clock, self.commits.schedule.gap(&t.database, t.no).max(EARLY)))

@@ -90,6 +90,16 @@ pub(crate) async fn build<'r, B: Backend>(
     }
     let plain_doubles = prints_plain_doubles(&mut control).await.map_err(unavailable)?;
     let logs_xa_late = logs_xa_late(control.version());
+    let scope = crate::cascades::Scope::new(config, facts.case, store.follows_cascades()?);
+    let names =
+        tables.iter().map(|t| QualifiedName::of(&t.schema)).chain(appeared.iter().map(QualifiedName::from)).collect();
+    let cascades = crate::pipeline::driver::cascades::start(
+        &mut control,
+        store.suspects()?,
+        (scope, names),
+        state.record.is_some(),
+    )
+    .await?;
     control.close().await;
 
     let mut last_epoch = state.record.as_ref().map_or(0, |r| r.epoch);
@@ -134,6 +144,7 @@ pub(crate) async fn build<'r, B: Backend>(
         history,
     });
     dispatcher.remember(&pending.migrations);
+    *dispatcher.cascades_mut() = cascades;
     let client = doris.clone();
     let sink =
         sink(config, CommitStrategy::of(config, store.lease()), &options.hooks, marks, &state, &targets, era).await?;

@@ -21,8 +21,8 @@ pub(crate) struct AlterTable {
 pub(crate) enum Clause {
     /// Columns, key and rows stay as they are. `checks`: a row may not fit, which is an error unless IGNORE stands before.
     Same { checks: bool },
-    /// A foreign key is made. `acts`: rows change with those that they refer to.
-    ForeignKey { acts: bool },
+    /// A foreign key is made.
+    ForeignKey,
     /// An index is made.
     MakesIndex { unique: bool },
     /// An index is dropped, renamed or hidden.
@@ -83,7 +83,7 @@ impl AlterTable {
         self.clauses.iter().any(|clause| match clause {
             Clause::Same { checks } => *checks,
             Clause::MakesIndex { unique } => *unique,
-            Clause::ForeignKey { .. } | Clause::AddsKey(_) => true,
+            Clause::ForeignKey | Clause::AddsKey(_) => true,
             Clause::Adds { columns, .. } => columns.iter().any(|column| column.unique || column.primary),
             Clause::Defines { definition, .. } => definition.unique || definition.primary,
             _ => false,
@@ -95,7 +95,7 @@ impl AlterTable {
         let ignore = self.ignore;
         self.clauses.iter().all(|clause| match clause {
             Clause::Same { checks } => !(ignore && *checks),
-            Clause::ForeignKey { .. } => !ignore,
+            Clause::ForeignKey => !ignore,
             Clause::MakesIndex { unique } => !(ignore && *unique),
             Clause::LosesIndex(_) | Clause::Collates(_) => true,
             _ => false,
@@ -266,15 +266,7 @@ fn constraint(c: &mut Cursor<'_>) -> Option<Clause> {
     if c.take("UNIQUE") {
         Some(Clause::MakesIndex { unique: true })
     } else if c.take("FOREIGN") {
-        let mut rest = c.clone();
-        let mut acts = false;
-        while !is_over(&rest) && rest.step().is_some() {
-            let mut action = rest.clone();
-            acts |= action.take("ON")
-                && action.take_any(&["DELETE", "UPDATE"])
-                && (action.take("CASCADE") || action.take("SET"));
-        }
-        Some(Clause::ForeignKey { acts })
+        Some(Clause::ForeignKey)
     } else if c.take("CHECK") {
         Some(CHECKED)
     } else {

@@ -69,8 +69,6 @@ pub(crate) struct Effect {
     pub(crate) defaults: Option<Box<Evolution>>,
     /// What may have happened without a sign of it.
     pub(crate) unseen: Option<Unseen>,
-    /// A captured table has a foreign key from now on by which its rows change with those of another one.
-    pub(crate) cascades: bool,
 }
 
 /// What the rows behind a statement do not show.
@@ -116,7 +114,7 @@ pub(crate) struct Unseen {
 
 impl Effect {
     const fn none(rule: SkipRule) -> Self {
-        Self { rule, harms: Vec::new(), defaults: None, unseen: None, cascades: false }
+        Self { rule, harms: Vec::new(), defaults: None, unseen: None }
     }
 }
 
@@ -376,7 +374,7 @@ impl<'a> Judge<'a> {
 
     /// Whether a clause leaves the table's columns and rows as they are. A changed default is recorded in `evolution`.
     fn keeps(
-        &mut self,
+        &self,
         known: Known<'_>,
         (clause, ignore): (&Clause, bool),
         resolver: &Resolver<'_>,
@@ -398,10 +396,7 @@ impl<'a> Judge<'a> {
         let is_current = self.tables.certainty(known) != Certainty::Ahead;
         match clause {
             Clause::Same { checks } => !(ignore && *checks),
-            Clause::ForeignKey { acts } => {
-                self.effect.cascades |= *acts;
-                !ignore
-            }
+            Clause::ForeignKey => !ignore,
             Clause::MakesIndex { unique } => !(ignore && *unique),
             Clause::Adds { columns, if_missing } => *if_missing && columns.iter().all(|c| find(&c.name).is_some()),
             Clause::Loses { column, if_exists } | Clause::Names { column, if_exists, .. } => {

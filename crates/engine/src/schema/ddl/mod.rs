@@ -14,6 +14,7 @@ mod evolve;
 mod facts;
 #[cfg(any(test, feature = "fuzzing"))]
 mod fixture;
+mod foreign_key;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzz;
@@ -34,6 +35,7 @@ use millstream_binlog::event::Query;
 use crate::config::{NameCase, TablePatterns};
 pub(crate) use evolve::{Evolution, Rows};
 pub(crate) use facts::{Definition, Facts, Known, Name, Object, Question, Routine, View};
+pub(crate) use foreign_key::{Action, ForeignKey, foreign_keys, has_keyword};
 pub(crate) use judge::{Certainty, Context, Effect, Follow, Tables, Unseen, judge};
 pub(crate) use parse::Statement;
 pub(crate) use session::{Session, Writer};

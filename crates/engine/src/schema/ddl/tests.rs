@@ -273,7 +273,7 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
         Err(Question { tables, written, routines, definitions }) => {
             format!("ask {}", names(&mut tables.iter().chain(&written).chain(&routines).chain(&definitions)))
         }
-        Ok(Effect { harms, defaults, unseen, cascades, .. }) => {
+        Ok(Effect { harms, defaults, unseen, .. }) => {
             let mut said: Vec<String> = harms
                 .iter()
                 .map(|h| format!("{}{}", h.table.1, if h.gone { " gone" } else { "" }))
@@ -282,7 +282,6 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
                         e.defaults.iter().enumerate().filter_map(|(at, d)| Some(format!("+{at} {:?}", d.as_ref()?)));
                     columns.chain(e.collation.map(|id| format!("collation {id}")))
                 }))
-                .chain(cascades.then(|| "cascades".to_owned()))
                 .chain(unseen.map(|u| format!("unseen {}.{}", u.of.0, u.of.1)))
                 .collect();
             said.sort();
@@ -325,8 +324,8 @@ fn what_an_alter_leaves_as_it_was_is_told_from_what_it_changes() {
         ("ADD CONSTRAINT IF NOT EXISTS c CHECK (id > 0), DROP FOREIGN KEY f, ALTER INDEX i INVISIBLE", "-"),
         ("ADD CONSTRAINT FOREIGN KEY (id) REFERENCES p (id) ON DELETE RESTRICT ON UPDATE NO ACTION", "-"),
         ("ADD FOREIGN KEY f (id) REFERENCES cascade (id), ADD INDEX (name)", "-"),
-        ("ADD FOREIGN KEY (id) REFERENCES p (id) ON UPDATE CASCADE, ADD INDEX (name)", "cascades"),
-        ("ADD CONSTRAINT f FOREIGN KEY (id) REFERENCES p (id) ON DELETE SET NULL", "cascades"),
+        ("ADD FOREIGN KEY (id) REFERENCES p (id) ON UPDATE CASCADE, ADD INDEX (name)", "-"),
+        ("ADD CONSTRAINT f FOREIGN KEY (id) REFERENCES p (id) ON DELETE SET NULL", "-"),
         ("DROP PRIMARY KEY, ADD PRIMARY KEY (id, total)", "orders"),
         ("DROP CONSTRAINT `PRIMARY`", "orders"),
         ("ADD INDEX i (name), DROP COLUMN note", "orders"),

@@ -95,7 +95,8 @@ impl JournalWriter {
         let continues = |t: &OpenLoad| dispatcher.merge().reads_whole(t.group) || dispatcher.merge().is_live(t.group);
         self.filling.retain(|no| dispatcher.numbered(*no).is_some_and(continues));
         // The snapshot of an empty table has no load, so a sweep would not wait for its record.
-        let verified = dispatcher.outputs().counter.as_ref().and_then(|counter| dispatcher.target(counter.target));
+        let [counter, ..] = &dispatcher.outputs().counters;
+        let verified = counter.as_ref().and_then(|counter| dispatcher.target(counter.target));
         if let Some(target) = verified.filter(|t| t.last.done.is_empty() && dispatcher.merge().is_live(t.group)) {
             self.begin_fill(target);
             return self.write(false);

@@ -207,6 +207,14 @@ pub trait Sides {
     /// Returns the rows with these keys in Doris.
     async fn rows(&mut self, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, Self::Error>;
 
+    /// Decides about keys whose hashes differ. By default, [`confirm`] compares their values.
+    async fn decide(&mut self, keys: &[SinkKey]) -> Result<(Tally, Vec<Difference>), Self::Error>
+    where
+        Self: Sized,
+    {
+        confirm(self, keys).await
+    }
+
     /// Reports differences in a range that has not yet been passed to [`settle`](Self::settle).
     fn report(&mut self, differences: Vec<Difference>) -> Result<(), Self::Error>;
     /// Marks these ranges as finished: every key in them is equal, is an expected difference, or has been reported.

@@ -160,7 +160,7 @@ async fn compare_hashes<S: Sides>(sides: &mut S, ranges: &[SinkRange]) -> Result
     let mut recounted = settled.clone();
     for keys in suspects.chunks(sides.terms().most_rows) {
         let (cleared, differences) = if sides.holds(Rule::OnlyValuesReport) {
-            confirm(sides, keys).await?
+            sides.decide(keys).await?
         } else {
             let unconfirmed = |key: &SinkKey| Difference { key: key.clone(), source: None, stored: Vec::new() };
             (Tally::default(), keys.iter().map(unconfirmed).collect())

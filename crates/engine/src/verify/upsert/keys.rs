@@ -39,6 +39,12 @@ pub(super) fn values(table: &TableReader, layout: &mut Layout, key: &SinkKey) ->
     (of_values(table, layout, &values) == *key).then_some(values)
 }
 
+/// The text under which a key column's value is a suspect of a cascade. `name` is in lower case.
+pub(super) fn column_text(table: &TableReader, values: &[KeyValue], name: &str) -> Option<String> {
+    let (column, value) = columns(table).zip(values).find(|(column, _)| column.name.to_lowercase() == name)?;
+    crate::cascades::value_text(column, value.as_value())
+}
+
 /// The same as the bound of a chunk, for a key that [is ordered](is_ordered).
 pub(super) fn bound(table: &TableReader, layout: &mut Layout, key: &SinkKey) -> Option<Key> {
     // Not every server has a TIMESTAMP beyond 2038.
@@ -51,7 +57,7 @@ pub(super) fn bound(table: &TableReader, layout: &mut Layout, key: &SinkKey) -> 
 }
 
 /// A value that may print as `text`. Doris' column may be of a wider type, and anybody may have written to it.
-fn parse(column: &Column, text: &str) -> Option<KeyValue> {
+pub(super) fn parse(column: &Column, text: &str) -> Option<KeyValue> {
     use ColumnType as T;
     let whole = text.split('.').next()?;
     let label = |labels: &[String], wanted: &str| u16::try_from(labels.iter().position(|label| label == wanted)?).ok();
@@ -146,7 +152,7 @@ pub(super) fn condition(table: &TableReader, layout: &mut Layout, keys: &[SinkKe
     if all.is_empty() { "FALSE".to_owned() } else { all.join(" OR ") }
 }
 
-fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
+pub(super) fn term(column: &Column, value: &KeyValue, epoch: bool) -> String {
     let (name, is) = (quoted(&column.name), literal(value));
     let or_invalid =
         || format!("({name} = {is} OR (DAYOFMONTH({name}) BETWEEN 1 AND DAYOFMONTH(LAST_DAY({name}))) IS NOT TRUE)");

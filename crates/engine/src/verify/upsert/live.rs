@@ -1,5 +1,7 @@
 //! Implements the comparison's `Sides` trait with the real source, stream and Doris.
 
+mod cascades;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +11,7 @@ use millstream_doris_sink::verify::{RowHash, RowText, SinkKey, SinkRange, Stored
 use millstream_wire::Row;
 
 use crate::dispatch::BufferedRow;
+use crate::dispatch::verify::Lane;
 use crate::dispatch::verify::Tapped;
 use crate::verify::context::Context;
 use crate::verify::link::Halt;
@@ -123,6 +126,14 @@ impl<'c> Live<'c> {
         Ok(())
     }
 
+    /// Sends rows that were read after the last mark through the stream, and deletes the other keys. Returns whether it did.
+    async fn enter(&mut self, keys: &[SinkKey], read: Vec<Row>, hw: HighWatermark) -> bool {
+        let repair = Repair::new(keys, read.into_iter().map(|row| (self.rows.key(&row), BufferedRow::Select(row))));
+        let (subject, lane) = (Arc::clone(&self.subject), self.context.link.lane);
+        let mut rewrite = Rewrite { subject, rows: self.rows.clone(), repair: Some(repair), hw, lane };
+        self.context.link.call(move |stream, loads| rewrite.enter(stream, loads)).await
+    }
+
     async fn select(&mut self, keys: &[SinkKey]) -> Result<(Vec<Row>, HighWatermark), Halt> {
         let epoch = self.context.link.setup.encoding.invalid_date == InvalidDate::Epoch;
         let condition = keys::condition(&self.rows.table, &mut self.rows.layout, keys, epoch);
@@ -157,7 +168,11 @@ impl Sides for Live<'_> {
             self.feed(&tapped, ledger);
             if let Some(mark) = mark {
                 let finished = self.count.take_if(|(_, counting)| *counting == Counting::Read);
-                finished.map_or(Ok(()), |(count, _)| count.check()).map_err(Halt::Failed)?;
+                if let Some(Err(reason)) = finished.map(|(count, _)| count.check())
+                    && !self.may_have_cascaded().await
+                {
+                    return Err(Halt::Failed(reason));
+                }
                 return Ok(mark);
             }
         }
@@ -213,10 +228,7 @@ impl Sides for Live<'_> {
             .map_err(|e| Halt::Final(e.to_string()))?;
         let keys: Vec<SinkKey> = differences.iter().map(|difference| difference.key.clone()).collect();
         let (read, hw) = self.select(&keys).await?;
-        let repair = Repair::new(&keys, read.into_iter().map(|row| (self.rows.key(&row), BufferedRow::Select(row))));
-        let mut rewrite =
-            Rewrite { subject: Arc::clone(&self.subject), rows: self.rows.clone(), repair: Some(repair), hw };
-        self.context.link.call(move |stream, _| rewrite.enter(stream)).await;
+        self.enter(&keys, read, hw).await;
         for key in &keys {
             // No load can name such a key, so none can race with this. Where Doris refuses, the key stays a difference.
             if keys::values(&self.rows.table, &mut self.rows.layout, key).is_none() {
@@ -237,6 +249,14 @@ impl Sides for Live<'_> {
 
     async fn rows(&mut self, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, Halt> {
         Ok(self.context.doris.rows(&self.rows.layout, keys).await?)
+    }
+
+    async fn decide(&mut self, keys: &[SinkKey]) -> Result<(Tally, Vec<Difference>), Halt> {
+        if self.context.link.lane == Lane::Verify {
+            return Box::pin(self.confirm_after_rounds(keys)).await;
+        }
+        self.repair_keys(keys.iter().map(|key| (key.clone(), None)).collect()).await?;
+        Ok((Tally::default(), Vec::new()))
     }
 
     fn report(&mut self, differences: Vec<Difference>) -> Result<(), Halt> {

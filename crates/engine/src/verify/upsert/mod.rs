@@ -14,7 +14,9 @@ use std::sync::Arc;
 use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::verify::{Layout, SinkKey, SinkRange};
 
+use crate::cascades::Work;
 use crate::config::SnapshotMode;
+use crate::dispatch::verify::Lane;
 use crate::snapshot::pool::TableReader;
 use crate::verify::context::{Context, Described};
 use crate::verify::link::{Halt, Setup};
@@ -36,7 +38,7 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     let ordered = keys::is_ordered(&rows.table, context.link.setup.encoding.invalid_date == InvalidDate::Epoch);
     let total = context.doris.count(&rows.layout, &SinkRange::default()).await?;
     let bounds = bounds(context, &mut rows, total, ordered).await?;
-    let (progress, repairs) = (context.progress.clone(), context.options.repair);
+    let (progress, repairs, lane) = (context.progress.clone(), context.options.repair, context.link.lane);
     let cells = progress.with(|outcome, cursor| {
         if cursor.form.replace(described.form).is_none() {
             let all = [SinkRange::default()];
@@ -55,7 +57,24 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     });
     let mut live = Live::open(context, Arc::clone(&described.subject), rows, ordered).await?;
     Box::pin(proof::compare(&mut live, &cells)).await?;
+    if lane != Lane::Verify {
+        return live.wait_for_loads().await;
+    }
     if repairs { Box::pin(repair(&mut live, &progress, &described.subject.name, total)).await } else { Ok(()) }
+}
+
+/// A cascade round for one target, by value. Returns `false` if the whole table must be compared instead.
+pub(crate) async fn repair_suspects(context: &mut Context, described: Described, work: &Work) -> Result<bool, Halt> {
+    let rows = rows(&context.link.setup, &described)?;
+    let mut live = Live::open(context, described.subject, rows, true).await?;
+    // Doris must have the rows that the cascades have changed, or the lookup would miss them.
+    live.wait_for_loads().await?;
+    for (columns, values) in &work.values {
+        if !Box::pin(live.repair_values(columns, values)).await? {
+            return Ok(false);
+        }
+    }
+    live.wait_for_loads().await.map(|()| true)
 }
 
 fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) -> Result<Rows, Halt> {

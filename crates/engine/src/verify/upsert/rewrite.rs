@@ -2,10 +2,14 @@
 
 use std::sync::Arc;
 
+use millstream_binlog::ColumnValue;
 use millstream_doris_sink::Op;
 
 use crate::dispatch::BufferedRow;
+use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::{Lane, Tap};
 use crate::error::RunError;
+use crate::verify::link::Loads;
 use crate::verify::link::Stream;
 use crate::verify::proof::Repair;
 use crate::verify::subject::Subject;
@@ -18,15 +22,15 @@ pub(super) struct Rewrite {
     pub(super) rows: Rows,
     pub(super) repair: Option<Repair<BufferedRow>>,
     pub(super) hw: HighWatermark,
+    pub(super) lane: Lane,
 }
 
 impl Rewrite {
-    /// `None`: not yet. Nothing is written where the tap may lack a change; the comparison that follows finds that.
-    pub(super) fn enter(&mut self, stream: &mut Stream<'_>) -> Result<Option<()>, RunError> {
-        let is_due = self.hw.is_passed(stream, &self.subject);
-        let Some(tap) = stream.dispatcher.tap().filter(|tap| tap.broken.is_none() && !tap.was_lost) else {
-            return Ok(Some(()));
-        };
+    /// `None`: not yet. `false`: nothing is written, because the tap may lack a change or the rows may be outdated.
+    pub(super) fn enter(&mut self, stream: &mut Stream<'_>, loads: &mut Loads) -> Result<Option<bool>, RunError> {
+        let is_due = self.hw.is_passed(stream, &self.subject) && stream.has_room;
+        let is_whole = |tap: &&mut Tap| tap.broken.is_none() && !tap.was_lost && !tap.was_overtaken;
+        let Some(tap) = stream.dispatcher.tap(self.lane).filter(is_whole) else { return Ok(Some(false)) };
         let Some(mut repair) = self.repair.take_if(|_| is_due) else { return Ok(None) };
         self.rows.each_change(&tap.tapped, |rows, Keyed { key, after, .. }| {
             match after.filter(|row| repair.has(&key) && !rows.text(*row).is_whole()) {
@@ -35,13 +39,28 @@ impl Rewrite {
             }
         });
         let Rows { table, layout, defaults, .. } = &mut self.rows;
+        let (target, name) = (self.subject.index, stream.dispatcher.cascades().name(&table.schema));
+        let emit = |dispatcher: &mut Dispatcher, op, row: &[(usize, ColumnValue<'_>)], bytes| match self.lane {
+            Lane::Verify => dispatcher.emit_repair(target, op, row),
+            Lane::Lookup | Lane::Compare => dispatcher.emit_cascaded(target, op, row, bytes),
+        };
         for (key, row) in repair.into_rows() {
             if let Some(row) = row {
-                stream.dispatcher.emit_repair(self.subject.index, Op::Read, &row.values(&table.schema, defaults))?;
+                emit(stream.dispatcher, Op::Read, &row.values(&table.schema, defaults), row.len())?;
             } else if let Some(values) = keys::values(table, layout, &key) {
-                stream.dispatcher.emit_repair(self.subject.index, Op::Delete, &keys::tombstone(table, &values))?;
+                stream
+                    .dispatcher
+                    .cascades_mut()
+                    .row_repaired(&name, |column| keys::column_text(table, &values, column));
+                emit(stream.dispatcher, Op::Delete, &keys::tombstone(table, &values), 0)?;
             }
+            loads.repaired = loads.repaired.saturating_add((self.lane != Lane::Verify).into());
         }
-        Ok(Some(()))
+        let outputs = stream.dispatcher.outputs();
+        let is_full = outputs.batch_bytes(target) >= outputs.load_limit(target);
+        if is_full && outputs.target(target).is_some_and(|t| !t.partial_updates) {
+            stream.dispatcher.seal_load(target)?;
+        }
+        Ok(Some(true))
     }
 }

@@ -23,6 +23,7 @@
 //! | `CHAOS_PATIENCE` | seconds until a check fails |
 
 mod advice;
+mod cascades;
 mod engines;
 mod events;
 mod oracle;

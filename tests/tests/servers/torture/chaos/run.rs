@@ -18,7 +18,7 @@ use super::settings::Settings;
 use super::source::Source;
 use super::table::{self, DATABASE, Table};
 use super::trace::Trace;
-use super::{Failure, Mix, rest, workload};
+use super::{Failure, Mix, cascades, rest, workload};
 use crate::standby::store::Store;
 
 const EVENTS_PER_ROUND: usize = 12;
@@ -60,6 +60,7 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
     ));
     let mut tables = table::tables(&settings, &mut rng);
     workload::create_missing(&mut tables, &mut source, &mut rng);
+    cascades::create(&mut source);
     let mut run = Run::new(&server, rig, &settings, &tables, &trace);
     let result = rest::wait_for_start(&mut run).and_then(|()| {
         (1..=rounds).try_for_each(|round| {
@@ -92,7 +93,12 @@ impl<'r> Run<'r> {
         let url = rig.source_url.replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
         let store = (settings.get("state") == "s3").then(Store::start);
         let config = settings.config(&url, &rig.cluster, store.as_ref().map(|store| store.port), tables);
-        let victims = tables.iter().filter(|t| !t.is_bystander).map(|t| (t.to_string(), t.has_history())).collect();
+        let victims = tables
+            .iter()
+            .filter(|t| !t.is_bystander)
+            .map(|t| (t.to_string(), t.has_history()))
+            .chain(cascades::VICTIMS.map(|table| (format!("{DATABASE}.{table}"), false)))
+            .collect();
         let engines = Engines::new(&config, store, trace);
         let (timers, commands, resynced, verifications) = Default::default();
         Self { engines, rig, proxy, server, trace, victims, timers, commands, resynced, verifications }

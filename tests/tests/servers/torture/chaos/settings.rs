@@ -56,6 +56,9 @@ impl Settings {
         let image = if self.get("image") == "MINIMAL" { "MINIMAL" } else { "FULL" };
         let options = ServerOptions::new().flavor(flavor).durable(false).full_row_metadata(false);
         let options = options.flag(format!("--binlog-row-image={image}")).flag("--max-allowed-packet=64M");
+        // MySQL 9.7 then does not write cascades to the binlog, like the other servers.
+        let options =
+            if flavor.is_mysql_since((9, 6)) { options.flag("--innodb-native-foreign-keys=ON") } else { options };
         match self.get("compress") {
             "OFF" => options,
             _ if flavor.is_mariadb() => options.flag("--log-bin-compress=ON"),
@@ -110,6 +113,7 @@ dir = "state"
             writeln!(config, "url = \"s3://states/chaos\"\nendpoint = \"http://127.0.0.1:{port}\"\nlease = \"3s\"")
                 .unwrap();
         }
+        config.push_str(&super::cascades::route());
         for table in tables {
             for target in &table.targets {
                 let mode = if target.is_history { "append" } else { "upsert" };

@@ -17,6 +17,7 @@ const PAUSE: Duration = Duration::from_millis(45);
 pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, image: &str, rng: &mut Rng) {
     let (writes, schema_changes) = (Mix::new(WRITES, rng), Mix::new(SCHEMA_CHANGES, rng));
     let may_restart = !list("CHAOS_WITHOUT").iter().any(|name| name == "restart_source");
+    let cascades = !list("CHAOS_WITHOUT").iter().any(|name| name == "cascades");
     let restart_at = Some(rng.u32(..TRANSACTIONS * 8)).filter(|_| may_restart);
     for step in 0..TRANSACTIONS {
         // A failed transaction must not change the choices that follow.
@@ -41,6 +42,9 @@ pub(super) fn round(tables: &mut [Table], source: &mut Source<'_>, image: &str, 
                 }
             }
             _ => {}
+        }
+        if cascades {
+            super::cascades::write(source, &mut rng.fork());
         }
         if restart_at == Some(step) {
             source.restart();

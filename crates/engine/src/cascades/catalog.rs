@@ -1,0 +1,103 @@
+//! Reads foreign keys, and the definitions of parent tables that are not captured, from the source.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millstream_binlog::TableSchema;
+use millstream_wire::{Connection, Error, Flavor};
+
+use crate::config::NameCase;
+use crate::schema::catalog::{self, CatalogError};
+use crate::schema::ddl::{ForeignKey, foreign_keys, has_keyword};
+use crate::schema::described::among;
+use crate::schema::ident::{QualifiedName, quoted};
+use crate::schema::versioned;
+
+/// With more tables than this, MySQL 8 is first asked which of them have foreign keys.
+const ONE_BY_ONE: usize = 16;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Definition {
+    pub(crate) keys: Vec<ForeignKey>,
+    /// The user may not read the table's definition, so its foreign keys are not known.
+    pub(crate) is_hidden: bool,
+    /// It has no primary key and no unique index.
+    pub(crate) lacks_key: bool,
+    /// Of a table that is not captured: its schema, and the column that ends a system-versioned row.
+    pub(crate) schema: Option<(Arc<TableSchema>, Option<usize>)>,
+}
+
+/// Whether the server writes cascades to the binlog, given its `innodb_native_foreign_keys`. Servers before MySQL 9.6 do
+/// not have that variable, and do not write them.
+pub(crate) fn are_logged(native: &str) -> bool {
+    native.eq_ignore_ascii_case("OFF") || native == "0"
+}
+
+/// Reads the definitions of `tables`, and of their ancestors except those in `known`. Changes the session's `sql_mode`.
+///
+/// `information_schema` hides foreign keys from a user with only SELECT on MariaDB and before MySQL 8.0, so they are
+/// taken from `SHOW CREATE TABLE`.
+pub(crate) async fn read(
+    connection: &mut Connection,
+    (case, is_captured): (NameCase, impl Fn(&QualifiedName) -> bool),
+    tables: BTreeSet<QualifiedName>,
+    known: &BTreeSet<QualifiedName>,
+) -> Result<BTreeMap<QualifiedName, Definition>, CatalogError> {
+    connection.execute("SET SESSION sql_mode = '', SESSION sql_quote_show_create = 1").await?;
+    let children = children(connection, &tables).await?;
+    let (mut open, mut found) = (Vec::from_iter(tables), BTreeMap::new());
+    while let Some(name) = open.pop() {
+        if found.contains_key(&name) {
+            continue;
+        }
+        let is_child = children.as_ref().is_none_or(|(databases, children)| {
+            !databases.contains(&name.database) || children.contains(&name.table.to_lowercase())
+        });
+        let mut table =
+            if is_child || !is_captured(&name) { show(connection, &name).await? } else { Definition::default() };
+        if !is_captured(&name) && !table.is_hidden {
+            let read = catalog::read_table(connection, (&name.database, &name.table), &[], case).await?;
+            table.schema = read.and_then(Result::ok).map(|t| (Arc::new(t.schema), versioned::row_end(&t.defaults)));
+        }
+        for key in &mut table.keys {
+            if case != NameCase::Sensitive {
+                key.parent = QualifiedName::new(&key.parent.database.to_lowercase(), &key.parent.table.to_lowercase());
+            }
+            open.extend(Some(key.parent.clone()).filter(|parent| !known.contains(parent)));
+        }
+        found.insert(name, table);
+    }
+    Ok(found)
+}
+
+async fn show(connection: &mut Connection, name: &QualifiedName) -> Result<Definition, Error> {
+    match connection.query_all(&format!("SHOW CREATE TABLE {}.{}", quoted(&name.database), quoted(&name.table))).await {
+        Ok(answer) => {
+            let create = answer.value(0, "Create Table").unwrap_or_default();
+            let lacks_key = !has_keyword(create, 0, &["PRIMARY", "UNIQUE"]);
+            Ok(Definition { keys: foreign_keys(name, create), lacks_key, ..Definition::default() })
+        }
+        Err(e) if e.is_access_denied() => Ok(Definition { is_hidden: true, ..Definition::default() }),
+        // The table or its database does not exist.
+        Err(e) if e.server_error().is_some_and(|e| matches!(e.code, 1049 | 1146)) => Ok(Definition::default()),
+        Err(e) => Err(e),
+    }
+}
+
+/// The databases of `tables`, and the lower-case names of the tables in them that have a foreign key. `None` if the
+/// server cannot tell, or if it is not worth asking.
+async fn children(
+    connection: &mut Connection,
+    tables: &BTreeSet<QualifiedName>,
+) -> Result<Option<(BTreeSet<Arc<str>>, BTreeSet<String>)>, Error> {
+    if tables.len() <= ONE_BY_ONE || !connection.version().is_at_least(Flavor::MySql, (8, 0, 0)) {
+        return Ok(None);
+    }
+    let statement = format!(
+        "SELECT DISTINCT TABLE_NAME AS t FROM information_schema.KEY_COLUMN_USAGE WHERE {} AND REFERENCED_TABLE_NAME IS NOT NULL",
+        among("TABLE_SCHEMA", tables.iter().map(|name| &*name.database))
+    );
+    let rows = connection.query_all(&statement).await?;
+    let children = (0..rows.len()).filter_map(|row| rows.text(row, "t")).map(str::to_lowercase).collect();
+    Ok(Some((tables.iter().map(|name| Arc::clone(&name.database)).collect(), children)))
+}

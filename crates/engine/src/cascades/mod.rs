@@ -1,0 +1,19 @@
+//! Follows foreign key cascades that the server does not write to the binlog (docs/foreign-keys.md).
+//!
+//! Cascades are not imitated. When a parent row is deleted or its referenced columns change, its values become
+//! *suspects* of the child table. A *round* (`verify/rounds.rs`) later finds the child's rows with these values, in
+//! Doris and in the source, and repairs them. `docs/internals/cascades.md` explains the rules.
+
+pub(crate) mod catalog;
+mod graph;
+#[cfg(test)]
+mod model_tests;
+mod rows;
+mod scope;
+mod suspects;
+mod tracker;
+
+pub(crate) use rows::value_text;
+pub(crate) use scope::{Scope, Unfollowed};
+pub(crate) use suspects::{Stored, Value, Work};
+pub(crate) use tracker::Cascades;

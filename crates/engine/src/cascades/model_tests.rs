@@ -1,0 +1,410 @@
+//! Runs the rules of [`Suspects`] through random histories with lag, late loads and crashes, and breaks each rule.
+#![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use fastrand::Rng;
+
+use crate::cascades::graph::Graph;
+use crate::cascades::suspects::{Suspects, Value, Work};
+use crate::schema::ddl::{Action, ForeignKey, foreign_keys};
+use crate::schema::ident::QualifiedName;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mutant {
+    /// Doris is queried before the earlier changes are visible.
+    NoWaitBeforeLookup,
+    /// Only Doris is asked for the rows with suspect values.
+    NoSourceLookup,
+    /// A row that a repair deletes is not a parent's delete.
+    RepairsAreNoDeletes,
+    /// An insert into a middle table is not suspect.
+    InsertsAreNotSuspect,
+    /// Values do not pass on to a table that references columns of a foreign key.
+    NoPropagation,
+    /// A middle table that Doris lacks is treated like any other.
+    NoTraceCheck,
+    /// A round ends before the stream has passed what its reads have seen.
+    NoWaitForHighWatermark,
+    /// Suspects are removed before their repairs are visible.
+    NoWaitAfterRepairs,
+    /// Suspects are not part of the state.
+    NotStored,
+}
+
+/// Each table with its number of key columns. All have the columns `a`, `b` and `c`.
+const TABLES: [(&str, usize); 12] = [
+    ("p", 1),
+    ("q", 1),
+    ("c", 1),
+    ("g", 1),
+    ("n", 1),
+    ("k", 2),
+    ("h", 1),
+    ("t", 1),
+    ("m", 1),
+    ("x", 1),
+    ("u", 1),
+    ("w", 1),
+];
+/// It is not captured.
+const MISSING: &str = "m";
+/// The child, its columns, and what they reference.
+const KEYS: [(&str, &str, &str); 11] = [
+    ("c", "b", "p (a) ON DELETE CASCADE"),
+    ("g", "b", "c (a) ON DELETE CASCADE"),
+    ("n", "b", "c (a) ON DELETE SET NULL"),
+    ("k", "a", "p (a) ON DELETE CASCADE"),
+    ("k", "c", "q (a) ON DELETE CASCADE"),
+    ("h", "b, c", "k (a, b) ON DELETE CASCADE"),
+    ("t", "b", "t (a) ON DELETE CASCADE"),
+    ("m", "b", "q (a) ON DELETE CASCADE"),
+    ("x", "b", "m (a) ON DELETE CASCADE"),
+    ("u", "b", "p (a) ON DELETE CASCADE"),
+    ("w", "b", "u (c) ON DELETE CASCADE"),
+];
+
+type Row = [Option<u8>; 3];
+type Key = (QualifiedName, Row);
+type Rows = BTreeMap<Key, Row>;
+
+fn name(table: &str) -> QualifiedName {
+    QualifiedName::new("d", table)
+}
+
+fn key(table: &QualifiedName, row: Row) -> Key {
+    let columns = TABLES.iter().find(|(name, _)| **name == *table.table).unwrap().1;
+    (table.clone(), core::array::from_fn(|at| row[at].filter(|_| at < columns)))
+}
+
+fn ordinal(column: &str) -> usize {
+    usize::from(column.as_bytes()[0] - b'a')
+}
+
+/// `None` if a column is NULL.
+fn value(row: Row, columns: &[String]) -> Option<Value> {
+    columns.iter().map(|column| row[ordinal(column)].map(|n| n.to_string())).collect()
+}
+
+fn of<'r>(rows: &'r Rows, table: &QualifiedName) -> impl Iterator<Item = (&'r Key, &'r Row)> + use<'r> {
+    rows.range((table.clone(), [None; 3])..=(table.clone(), [Some(u8::MAX); 3]))
+}
+
+/// The steps of a round, in their order.
+enum Step {
+    WaitUntilVisible(usize),
+    AskSource,
+    AskDoris,
+    Read,
+    /// The row that was read, and the high watermark.
+    Enter(Key, Option<Row>, usize),
+    Finish,
+}
+
+struct Round {
+    table: QualifiedName,
+    work: Work,
+    steps: VecDeque<Step>,
+    keys: BTreeSet<Key>,
+    /// The keys that the stream has changed since the last read.
+    tapped: BTreeSet<Key>,
+}
+
+struct World<'g> {
+    graph: &'g Graph,
+    mutant: Option<Mutant>,
+    rng: Rng,
+    source: Rows,
+    /// The table, and the row before and after.
+    binlog: Vec<(QualifiedName, Option<Row>, Option<Row>)>,
+    position: usize,
+    /// What was sent to Doris, each with whether it is a repair. The first `visible` entries are in `doris`.
+    output: Vec<(Key, Option<Row>, bool)>,
+    visible: usize,
+    doris: Rows,
+    suspects: Suspects,
+    round: Option<Round>,
+}
+
+impl World<'_> {
+    fn holds(&self, mutant: Mutant) -> bool {
+        self.mutant != Some(mutant)
+    }
+
+    /// Changes a row of the source as InnoDB does.
+    fn change(&mut self, table: &QualifiedName, old: Row, new: Option<Row>) {
+        self.source.remove(&key(table, old));
+        self.source.extend(new.map(|row| (key(table, row), row)));
+        for fk in self.graph.keys_to(table) {
+            let was = value(old, &fk.referenced);
+            if new.is_some_and(|new| value(new, &fk.referenced) == was) {
+                continue;
+            }
+            let find =
+                |source: &Rows| of(source, &fk.child).map(|(_, row)| *row).find(|row| value(*row, &fk.columns) == was);
+            while let Some(child) = find(&self.source) {
+                let mut changed = child;
+                for (own, referenced) in fk.columns.iter().zip(&fk.referenced) {
+                    changed[ordinal(own)] = new.and_then(|new| new[ordinal(referenced)]);
+                }
+                self.change(&fk.child, child, (new.is_some() || fk.on_delete == Action::Set).then_some(changed));
+            }
+        }
+    }
+
+    fn write(&mut self, tables: &[&str]) {
+        let table = name(tables[self.rng.usize(..tables.len())]);
+        let mut new: Row = core::array::from_fn(|_| Some(self.rng.u8(..3)));
+        let old = self
+            .rng
+            .choice(of(&self.source, &table).map(|(_, row)| *row).collect::<Vec<_>>())
+            .filter(|_| self.rng.u8(..5) < 2);
+        if &*table.table == "t" {
+            // InnoDB does not cascade an update into the same table.
+            (new[0], new[1]) = (old.map_or(new[0], |old| old[0]), new[1].filter(|_| self.rng.bool()));
+        }
+        let is_taken = |row: &Row| key(&table, *row) == key(&table, new) || &*table.table == "u" && row[2] == new[2];
+        let has_parent = |fk: &ForeignKey| {
+            let wanted = value(new, &fk.columns);
+            wanted.is_none() || of(&self.source, &fk.parent).any(|(_, row)| value(*row, &fk.referenced) == wanted)
+        };
+        let is_valid = !of(&self.source, &table).any(|(_, row)| Some(*row) != old && is_taken(row))
+            && self.graph.keys_of(&table).iter().all(has_parent);
+        let new = Some(new).filter(|_| old.is_none() || self.rng.bool());
+        match (old, new) {
+            (_, Some(_)) if !is_valid => return,
+            (Some(old), new) => self.change(&table, old, new),
+            (None, new) => self.source.extend(new.map(|row| (key(&table, row), row))),
+        }
+        self.binlog.push((table, old, new));
+    }
+
+    fn stream(&mut self, now: u64) {
+        let Some((table, old, new)) = self.binlog.get(self.position).cloned() else { return };
+        self.position += 1;
+        let keys = [old, new].map(|row| Some(key(&table, row?)));
+        if *table.table != *MISSING {
+            self.output.extend(keys.iter().zip([None, new]).filter_map(|(key, row)| Some((key.clone()?, row, false))));
+        }
+        self.round.iter_mut().for_each(|round| round.tapped.extend(keys.iter().flatten().cloned()));
+        let stale = self.suspects.origins(self.graph, &table);
+        for fk in self.graph.keys_to(&table) {
+            let [was, is] = [old, new].map(|row| value(row?, &fk.referenced));
+            if was.is_some() && was != is {
+                [was, is].into_iter().flatten().for_each(|value| self.suspects.parent_changed(fk, Some(value), now));
+            }
+            if let Some((_, inserted)) =
+                keys[1].as_ref().filter(|_| keys[0] != keys[1] && self.holds(Mutant::InsertsAreNotSuspect))
+            {
+                self.suspects.parent_inserted(fk, value(*inserted, &fk.referenced), stale);
+            }
+        }
+    }
+
+    fn publish(&mut self) {
+        for (key, row, _) in &self.output[core::mem::replace(&mut self.visible, self.output.len())..] {
+            self.doris.remove(key);
+            self.doris.extend(row.map(|row| (key.clone(), row)));
+        }
+    }
+
+    /// Repairs that are not visible are lost. Changes come again from the binlog.
+    fn crash(&mut self) {
+        let unpublished = self.output.split_off(self.visible);
+        self.output.extend(unpublished.into_iter().filter(|(.., is_repair)| !is_repair));
+        let stored = serde_json::to_string(&self.suspects.stored()).unwrap();
+        self.suspects = Suspects::restore(if self.holds(Mutant::NotStored) {
+            serde_json::from_str(&stored).unwrap()
+        } else {
+            Vec::new()
+        });
+        self.round = None;
+    }
+
+    fn begin_round(&mut self) {
+        let Some(table) = self.rng.choice(self.suspects.waiting()).map(|(table, _)| table.clone()) else { return };
+        if *table.table == *MISSING {
+            return self.suspects.discard(&table);
+        }
+        let work = self.suspects.begin(&table).unwrap();
+        let wait = Step::WaitUntilVisible(if self.holds(Mutant::NoWaitBeforeLookup) { self.output.len() } else { 0 });
+        let steps = [wait, Step::AskSource, Step::AskDoris, Step::Read].into();
+        self.round = Some(Round { table, work, steps, keys: BTreeSet::new(), tapped: BTreeSet::new() });
+    }
+
+    fn advance_round(&mut self, now: u64) {
+        let Some(mut round) = self.round.take() else { return self.begin_round() };
+        let Round { table, work, steps, keys, tapped } = &mut round;
+        let is_suspect = |(_, row): &(&Key, &Row)| {
+            work.whole
+                || work
+                    .values
+                    .iter()
+                    .any(|(columns, all)| value(**row, columns).is_some_and(|value| all.contains(&value)))
+        };
+        match steps.pop_front().unwrap() {
+            Step::WaitUntilVisible(until) if self.visible < until => steps.push_front(Step::WaitUntilVisible(until)),
+            Step::WaitUntilVisible(_) => {}
+            Step::AskSource if !self.holds(Mutant::NoSourceLookup) => {}
+            Step::AskSource => keys.extend(of(&self.source, table).filter(is_suspect).map(|(key, _)| key.clone())),
+            Step::AskDoris => keys.extend(of(&self.doris, table).filter(is_suspect).map(|(key, _)| key.clone())),
+            Step::Read => {
+                tapped.clear();
+                let Some(key) = keys.pop_first() else {
+                    let until = if self.holds(Mutant::NoWaitAfterRepairs) { self.output.len() } else { 0 };
+                    steps.extend([Step::WaitUntilVisible(until), Step::Finish]);
+                    self.round = Some(round);
+                    return;
+                };
+                let row = self.source.get(&key).copied();
+                if self.holds(Mutant::NoWaitForHighWatermark) || row.as_ref() != self.doris.get(&key) {
+                    steps.push_back(Step::Enter(key, row, self.binlog.len()));
+                }
+                steps.push_back(Step::Read);
+            }
+            Step::Enter(key, row, hw) if self.position < hw => steps.push_front(Step::Enter(key, row, hw)),
+            Step::Enter(key, ..) if tapped.contains(&key) => {}
+            Step::Enter(key, row, _) => {
+                let origins = self.suspects.origins(self.graph, table);
+                for fk in self
+                    .graph
+                    .keys_to(table)
+                    .iter()
+                    .filter(|_| row.is_none() && self.mutant != Some(Mutant::RepairsAreNoDeletes))
+                {
+                    self.suspects.parent_repaired(fk, value(key.1, &fk.referenced), origins, now);
+                }
+                self.output.push((key, row, true));
+            }
+            Step::Finish if self.holds(Mutant::NoPropagation) => return self.suspects.finish(self.graph, table),
+            Step::Finish => return self.suspects.finish(&Graph::default(), table),
+        }
+        self.round = Some(round);
+    }
+
+    /// One step of anything but the application.
+    fn step(&mut self, now: u64) {
+        match self.rng.u8(..100) {
+            ..22 => self.stream(now),
+            22..32 => self.publish(),
+            _ => self.advance_round(now),
+        }
+        let is_checked = self.holds(Mutant::NoTraceCheck);
+        self.suspects.check_traces(self.graph, |table| !is_checked || *table.table != *MISSING);
+    }
+}
+
+fn graph() -> Graph {
+    let parse = |(child, columns, parent): (&str, &str, &str)| {
+        let text = format!("CONSTRAINT k FOREIGN KEY ({columns}) REFERENCES {parent} ON UPDATE CASCADE");
+        foreign_keys(&name(child), text.as_bytes())
+    };
+    Graph::new(KEYS.map(parse).iter().flatten(), |_| true)
+}
+
+fn world(graph: &Graph, seed: u64, mutant: Option<Mutant>) -> World<'_> {
+    let (source, binlog, output, doris, suspects) = Default::default();
+    World {
+        graph,
+        mutant,
+        rng: Rng::with_seed(seed),
+        source,
+        binlog,
+        position: 0,
+        output,
+        visible: 0,
+        doris,
+        suspects,
+        round: None,
+    }
+}
+
+/// Whether Doris equals the source at the end of one history.
+fn ends_equal(graph: &Graph, seed: u64, mutant: Option<Mutant>) -> bool {
+    const FAMILIES: [&[&str]; 6] = [
+        &["p", "c", "c", "g", "n"],
+        &["p", "q", "k", "k", "h"],
+        &["t"],
+        &["q", "m", "x"],
+        &["p", "u", "w"],
+        &["p", "q", "c", "g", "k", "h", "m", "x"],
+    ];
+    let mut world = world(graph, seed, mutant);
+    let tables = FAMILIES[world.rng.usize(..FAMILIES.len())];
+    // A history ends in a burst, which later rounds cannot repair by chance.
+    let (rate, steps) = (world.rng.u8(5..60), world.rng.u64(50..400));
+    for now in 0..100_000 {
+        if now < steps && world.rng.u8(..100) < rate {
+            (0..world.rng.u8(1..4)).for_each(|_| world.write(tables));
+        }
+        if now < steps + 100 && world.rng.u8(..150) == 0 {
+            world.crash();
+        }
+        world.step(now);
+        if now > steps
+            && world.position == world.binlog.len()
+            && world.suspects.is_empty()
+            && world.visible == world.output.len()
+        {
+            world.source.retain(|(table, _), _| *table.table != *MISSING);
+            return world.source == world.doris;
+        }
+    }
+    panic!("seed {seed}: the rounds do not end");
+}
+
+#[test]
+fn every_history_ends_equal() {
+    let (graph, seeds) = (graph(), if std::env::var_os("MILLSTREAM_LONG").is_some() { 100_000 } else { 600 });
+    assert_eq!((0..seeds).find(|seed| !ends_equal(&graph, *seed, None)), None);
+}
+
+#[test]
+fn every_rule_is_needed() {
+    use Mutant as M;
+    let graph = graph();
+    let all = [
+        M::NoWaitBeforeLookup,
+        M::NoSourceLookup,
+        M::RepairsAreNoDeletes,
+        M::InsertsAreNotSuspect,
+        M::NoPropagation,
+        M::NoTraceCheck,
+        M::NoWaitForHighWatermark,
+        M::NoWaitAfterRepairs,
+        M::NotStored,
+    ];
+    for mutant in all {
+        let seed = (0..20_000).find(|seed| !ends_equal(&graph, *seed, Some(mutant)));
+        println!("{mutant:?}: seed {seed:?}");
+        assert!(seed.is_some(), "{mutant:?} survives");
+    }
+}
+
+#[test]
+fn rounds_end_while_rows_are_inserted_into_a_tree() {
+    let graph = graph();
+    let (mut world, tree) = (world(&graph, 1, None), name("t"));
+    world.binlog.push((tree.clone(), Some([Some(0), None, None]), None));
+    world.stream(0);
+    let mut rounds = 0;
+    while world.suspects.begin(&tree).is_some() && rounds < 100 {
+        rounds += 1;
+        world.binlog.push((tree.clone(), None, Some([Some(rounds), None, None])));
+        world.stream(rounds.into());
+        world.suspects.finish(&graph, &tree);
+    }
+    assert_eq!(rounds, 16);
+}
+
+#[test]
+fn too_many_suspects_become_a_whole_table() {
+    let graph = graph();
+    let key = &graph.keys_of(&name("g"))[0];
+    for (count, width, is_whole) in [(10_000, 5, false), (10_001, 5, true), (2_000, 600, true)] {
+        let mut suspects = Suspects::default();
+        (0..count).for_each(|n| suspects.parent_changed(key, Some(vec![format!("{n:width$}")]), 1));
+        let work = suspects.begin(&key.child).unwrap();
+        assert_eq!((work.whole, work.values.is_empty()), (is_whole, is_whole), "{count}");
+    }
+}

@@ -1,0 +1,129 @@
+//! Extracts the referenced values from the row events of a parent table.
+
+use millstream_binlog::event::{RowsEvent, RowsKind};
+use millstream_binlog::{Column, ColumnType, ColumnValue, Error, Row, RowChange, TableSchema};
+
+use crate::cascades::graph::Graph;
+use crate::cascades::suspects::{Origins, Suspects, Value};
+use crate::schema::ddl::{Action, ForeignKey};
+use crate::schema::ident::QualifiedName;
+use crate::schema::versioned;
+
+/// Row event flag: the session had `foreign_key_checks = 0`, so no cascade ran.
+const NO_FOREIGN_KEY_CHECKS: u16 = 0x2;
+/// Row event flag of MySQL 9.6 and later: the cascaded changes are in the binlog.
+const CASCADES_ARE_LOGGED: u16 = 0x10;
+
+/// Whether an event can have caused cascades that are not in the binlog.
+pub(super) fn may_cascade(rows: &RowsEvent<'_>) -> bool {
+    rows.kind != RowsKind::Write && rows.flags & (NO_FOREIGN_KEY_CHECKS | CASCADES_ARE_LOGGED) == 0
+}
+
+/// The text under which a value is a suspect; `None` for types that are not looked up by value.
+pub(crate) fn value_text(column: &Column, value: ColumnValue<'_>) -> Option<String> {
+    use ColumnValue as V;
+    match value {
+        V::Int(_) | V::UInt(_) | V::Bit(_) | V::Year(_) | V::Decimal { .. } | V::DecimalText(_) => {
+            Some(value.to_string())
+        }
+        V::Date(_) | V::DateTime(_) | V::Uuid(_) | V::Inet4(_) | V::Inet6(_) => Some(value.to_string()),
+        V::Text { bytes, charset } => {
+            let mut text = Vec::new();
+            charset.decode(bytes, &mut text).ok()?;
+            String::from_utf8(text).ok()
+        }
+        V::Bytes(bytes) => {
+            // The binlog omits the padding of BINARY.
+            let length =
+                if let ColumnType::Binary { bytes } = column.ty { bytes.try_into().ok()? } else { bytes.len() };
+            let padded = bytes.iter().copied().chain(core::iter::repeat(0)).take(length);
+            padded.flat_map(|b| [b >> 4, b & 15]).map(|digit| char::from_digit(digit.into(), 16)).collect()
+        }
+        _ => None,
+    }
+}
+
+/// The values of some columns; an entry is `None` if the row image lacks the column.
+type Image<'v> = Vec<Option<ColumnValue<'v>>>;
+
+fn image<'v>(row: &Row<'v, '_>, ordinals: &[usize]) -> Image<'v> {
+    ordinals.iter().map(|ordinal| row.value(*ordinal)).collect()
+}
+
+/// Both images of an update, unless it leaves these columns unchanged. An after image may omit unchanged columns.
+fn changed<'v>(before: &Row<'v, '_>, after: &Row<'v, '_>, ordinals: &[usize]) -> Option<[Image<'v>; 2]> {
+    let is_same = |at: &usize| after.value(*at).is_none_or(|now| before.value(*at) == Some(now));
+    (!ordinals.iter().all(is_same)).then(|| {
+        [image(before, ordinals), ordinals.iter().map(|at| after.value(*at).or_else(|| before.value(*at))).collect()]
+    })
+}
+
+/// One row event of a parent table.
+pub(super) struct ParentEvent<'e> {
+    pub(super) table: &'e QualifiedName,
+    pub(super) rows: &'e RowsEvent<'e>,
+    /// The schema that decodes the rows, and the column that ends a system-versioned row. `None` if it is not known.
+    pub(super) schema: Option<(&'e TableSchema, Option<usize>)>,
+}
+
+impl ParentEvent<'_> {
+    pub(super) fn note(&self, graph: &Graph, suspects: &mut Suspects, now: u64) -> Result<(), Error> {
+        let (cascades, stale) = (may_cascade(self.rows), suspects.origins(graph, self.table));
+        if !cascades && stale.oldest().is_none() {
+            return Ok(());
+        }
+        for key in graph.keys_to(self.table) {
+            let position = |schema: &TableSchema, name: &String| {
+                schema.columns.iter().position(|c| c.name.to_lowercase() == *name)
+            };
+            let ordinals = self.schema.and_then(|(schema, _)| {
+                key.referenced.iter().map(|name| position(schema, name)).collect::<Option<Vec<usize>>>()
+            });
+            match ordinals {
+                Some(ordinals) => self.note_rows(key, &ordinals, suspects, (stale, now))?,
+                None if cascades && (self.rows.kind == RowsKind::Update || key.on_delete != Action::None) => {
+                    suspects.parent_changed(key, None, now)
+                }
+                None => suspects.parent_inserted(key, None, stale),
+            }
+        }
+        Ok(())
+    }
+
+    fn note_rows(
+        &self,
+        key: &ForeignKey,
+        ordinals: &[usize],
+        suspects: &mut Suspects,
+        (stale, now): (Origins, u64),
+    ) -> Result<(), Error> {
+        let Some((schema, row_end)) = self.schema else { return Ok(()) };
+        let text = |image: &Image<'_>| -> Option<Value> {
+            ordinals.iter().zip(image).map(|(at, value)| value_text(schema.columns.get(*at)?, (*value)?)).collect()
+        };
+        // No child references NULL.
+        let is_referenced = |image: &&Image<'_>| !image.contains(&Some(ColumnValue::Null));
+        let acts = |action: Action| action != Action::None && may_cascade(self.rows);
+        // Only the key is certain to be the same in the row that an insert overwrites.
+        let is_in_key = ordinals.iter().all(|at| schema.key.contains(at));
+        let may_overwrite = stale.deeper().oldest().is_some();
+        for change in self.rows.rows(schema) {
+            let (images, inserted) = match versioned::current(change?, row_end) {
+                Some(RowChange::Delete(row)) if acts(key.on_delete) => (vec![image(&row, ordinals)], None),
+                Some(RowChange::Insert(row)) if may_overwrite => (Vec::new(), Some(image(&row, ordinals))),
+                Some(RowChange::Update { before, after }) => {
+                    let images = if acts(key.on_update) { changed(&before, &after, ordinals) } else { None };
+                    let moves = may_overwrite && changed(&before, &after, &schema.key).is_some();
+                    let value = |at: &usize| after.value(*at).or_else(|| before.value(*at));
+                    (images.map(Vec::from).unwrap_or_default(), moves.then(|| ordinals.iter().map(value).collect()))
+                }
+                _ => continue,
+            };
+            images.iter().filter(is_referenced).for_each(|image| suspects.parent_changed(key, text(image), now));
+            if let Some(image) = inserted {
+                suspects.parent_inserted(key, text(&image).filter(|_| is_in_key), stale);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,159 @@
+//! Decides for which tables cascades are followed, and summarizes the others in one warning.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millstream_doris_sink::GroupCommit;
+
+use crate::cascades::catalog::Definition;
+use crate::cascades::graph::Graph;
+use crate::config::{Config, NameCase, Sink, TableMode};
+use crate::schema::ddl::ForeignKey;
+use crate::schema::ident::{QualifiedName, quoted};
+
+/// The tables that a warning names for each reason.
+const NAMED: usize = 5;
+
+#[derive(Clone)]
+pub(crate) struct Scope {
+    config: Arc<Config>,
+    case: NameCase,
+    /// Whether cascades are followed where the configuration does not say. It is false for older pipelines.
+    by_default: bool,
+}
+
+/// Why cascades do not reach a target.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Reason {
+    Lines,
+    OlderPipeline,
+    Ignored,
+    Append,
+    AsyncCommit,
+    /// The user cannot read the definition of these tables.
+    Hidden(QualifiedName),
+}
+
+/// The tables that cascades change, but not in all of their targets. Each has one of its keys as an example.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unfollowed(BTreeMap<(Reason, QualifiedName), Option<ForeignKey>>);
+
+impl Scope {
+    pub(crate) fn new(config: &Config, case: NameCase, by_default: bool) -> Self {
+        Self { config: Arc::new(config.clone()), case, by_default }
+    }
+
+    pub(crate) const fn case(&self) -> NameCase {
+        self.case
+    }
+
+    /// The one spelling of a table's name that this module uses.
+    pub(crate) fn name(&self, database: &str, table: &str) -> QualifiedName {
+        match self.case {
+            NameCase::Sensitive => QualifiedName::new(database, table),
+            NameCase::Insensitive => QualifiedName::new(&database.to_lowercase(), &table.to_lowercase()),
+        }
+    }
+
+    pub(crate) fn captures(&self, name: &QualifiedName) -> bool {
+        self.config.source.tables.captures(&name.database, &name.table, self.case)
+    }
+
+    /// Why no target of a captured table is repaired.
+    fn refusal(&self, name: &QualifiedName) -> Option<Reason> {
+        let Sink::Doris(doris) = &self.config.sink else { return Some(Reason::Lines) };
+        match self.config.table_rules.cascades(&name.database, &name.table, self.case) {
+            _ if !self.has_target(name, TableMode::Upsert) => Some(Reason::Append),
+            Some(false) => Some(Reason::Ignored),
+            None if !self.by_default => Some(Reason::OlderPipeline),
+            _ => (doris.group_commit == GroupCommit::Async).then_some(Reason::AsyncCommit),
+        }
+    }
+
+    fn has_target(&self, name: &QualifiedName, mode: TableMode) -> bool {
+        self.config.routes.targets(&name.database, &name.table, self.case).iter().any(|target| target.mode == mode)
+    }
+
+    /// Whether cascades are followed into the table's upsert targets.
+    pub(crate) fn follows(&self, name: &QualifiedName) -> bool {
+        self.captures(name) && self.refusal(name).is_none()
+    }
+
+    pub(crate) fn unfollowed(&self, tables: &BTreeMap<QualifiedName, Definition>) -> Unfollowed {
+        let graph = Graph::new(tables.values().flat_map(|table| &table.keys), |_| true);
+        let mut found = BTreeMap::new();
+        let is_hidden = |table: &&QualifiedName| tables.get(*table).is_some_and(|table| table.is_hidden);
+        for (name, table) in tables.iter().filter(|(name, _)| self.captures(name)) {
+            let has_keys = !table.keys.is_empty();
+            let reasons: Vec<Reason> = match self.refusal(name) {
+                Some(reason) => has_keys.then_some(reason).into_iter().collect(),
+                None => {
+                    let hidden = graph.with_ancestors(name).into_iter().filter(is_hidden).cloned().map(Reason::Hidden);
+                    let appends = has_keys && (table.lacks_key || self.has_target(name, TableMode::Append));
+                    hidden.chain(appends.then_some(Reason::Append)).collect()
+                }
+            };
+            found.extend(reasons.into_iter().map(|reason| ((reason, name.clone()), table.keys.first().cloned())));
+        }
+        Unfollowed(found)
+    }
+}
+
+fn listed(names: impl IntoIterator<Item = String>) -> String {
+    let names: BTreeSet<String> = names.into_iter().collect();
+    let some = names.iter().take(NAMED).cloned().collect::<Vec<_>>().join(", ");
+    match names.len().saturating_sub(NAMED) {
+        0 => some,
+        more => format!("{some} and {more} more"),
+    }
+}
+
+impl Unfollowed {
+    /// Adds the entries of `now`, and returns those that are new.
+    pub(crate) fn news(&mut self, now: Self) -> Self {
+        Self(now.0.into_iter().filter(|(entry, key)| self.0.insert(entry.clone(), key.clone()).is_none()).collect())
+    }
+
+    /// `None` if every cascade is followed.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        let mut hidden = Vec::new();
+        for (reason, table) in self.0.keys() {
+            let text = match reason {
+                Reason::Lines => "JSON Lines output contains only the changes in the binlog",
+                Reason::OlderPipeline => {
+                    "this pipeline was created before millstream followed cascades; set source.cascades = \"follow\", \
+                     then run `millstream verify --repair`"
+                }
+                Reason::Ignored => "cascades = \"ignore\" is set",
+                Reason::Append => "append targets contain only the changes in the binlog",
+                Reason::AsyncCommit => "sink.group_commit = \"async\" does not report when a load is visible",
+                Reason::Hidden(parent) => {
+                    hidden.push(format!("{}.{}", quoted(&parent.database), quoted(&parent.table)));
+                    ""
+                }
+            };
+            groups.entry(text).or_default().push(table.to_string());
+        }
+        let grant = format!(
+            "the source user cannot read all foreign keys that may lead to them; GRANT SELECT ON {}",
+            listed(hidden)
+        );
+        let group = |(reason, tables): (&str, Vec<String>)| {
+            format!("{} ({})", listed(tables), if reason.is_empty() { &grant } else { reason })
+        };
+        let example = self
+            .0
+            .values()
+            .flatten()
+            .next()
+            .map_or_else(|| "tables may have foreign keys with actions".to_owned(), ToString::to_string);
+        (!groups.is_empty()).then(|| {
+            format!(
+                "{example}. This server does not write cascaded changes to the binlog, and they are not replicated for \
+                 {}. These targets can differ from the source",
+                groups.into_iter().map(group).collect::<Vec<_>>().join("; ")
+            )
+        })
+    }
+}

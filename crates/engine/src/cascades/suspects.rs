@@ -1,0 +1,278 @@
+//! The rules that decide which rows a cascade may have changed. No I/O; `model_tests.rs` breaks each rule.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::cascades::graph::Graph;
+use crate::schema::ddl::{Action, ForeignKey};
+use crate::schema::ident::QualifiedName;
+
+/// The values of a foreign key's columns, as text ([`value_text`](super::value_text)).
+pub(crate) type Value = Vec<String>;
+
+/// With more suspects than this, a table is compared as a whole.
+const MOST_VALUES: usize = 10_000;
+/// The same for the bytes of all tables' suspects, which are part of the state.
+const MOST_BYTES: usize = 1 << 20;
+/// InnoDB rejects a statement that cascades through more levels than this.
+const LEVELS: usize = 16;
+
+/// For each level of a cascade, the time (Unix milliseconds) of the oldest parent change that may have reached it.
+///
+/// A suspect that follows from another one is a level deeper, and is dropped after the last level. Rounds therefore
+/// end even if rows are inserted into a self-referencing table all the time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Origins([Option<u64>; LEVELS]);
+
+impl Origins {
+    pub(super) fn at(now: u64) -> Self {
+        Self(core::array::from_fn(|level| (level == 0).then_some(now)))
+    }
+
+    /// The oldest origin on the last level, from which nothing follows.
+    fn last(self) -> Self {
+        Self(core::array::from_fn(|level| self.oldest().filter(|_| level == LEVELS - 1)))
+    }
+
+    pub(super) fn deeper(self) -> Self {
+        Self(core::array::from_fn(|level| *self.0.get(level.checked_sub(1)?)?))
+    }
+
+    fn join(mut self, other: Self) -> Self {
+        for (own, other) in self.0.iter_mut().zip(other.0) {
+            *own = own.iter().copied().chain(other).min();
+        }
+        self
+    }
+
+    pub(super) fn oldest(self) -> Option<u64> {
+        self.0.into_iter().flatten().min()
+    }
+}
+
+/// What must be checked in one child table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Work {
+    origins: Origins,
+    /// The whole table must be compared. `values` is then empty.
+    pub(crate) whole: bool,
+    /// Column names, each with its suspect values.
+    pub(crate) values: Vec<(Vec<String>, BTreeSet<Value>)>,
+    bytes: usize,
+}
+
+impl Work {
+    fn add(&mut self, columns: &[String], value: Value) {
+        if self.whole {
+            return;
+        }
+        if !self.values.iter().any(|(known, _)| known == columns) {
+            self.values.push((columns.to_vec(), BTreeSet::new()));
+        }
+        let bytes = value.iter().map(|text| text.len().saturating_add(4)).fold(0, usize::saturating_add);
+        let Some((_, values)) = self.values.iter_mut().find(|(known, _)| known == columns) else { return };
+        if values.insert(value) {
+            self.bytes = self.bytes.saturating_add(bytes);
+        }
+        if values.len() > MOST_VALUES {
+            self.make_whole();
+        }
+    }
+
+    fn make_whole(&mut self) {
+        (self.whole, self.values, self.bytes) = (true, Vec::new(), 0);
+    }
+
+    fn join(&mut self, other: Self) {
+        self.origins = self.origins.join(other.origins);
+        if other.whole {
+            self.make_whole();
+        }
+        for (columns, values) in other.values {
+            values.into_iter().for_each(|value| self.add(&columns, value));
+        }
+    }
+}
+
+/// The suspects in the state. A table may appear twice: for its running round, and for the next one.
+pub(crate) type Stored = Vec<((String, String), Work)>;
+
+#[derive(Debug, Default)]
+pub(super) struct Suspects {
+    /// For each table's next round.
+    pending: BTreeMap<QualifiedName, Work>,
+    /// In running rounds. They are removed when the repairs are visible.
+    running: BTreeMap<QualifiedName, Work>,
+    /// Tables whose descendants were marked as a whole since the last parent change.
+    untraced: BTreeSet<QualifiedName>,
+    /// At least the bytes of `pending`.
+    bytes: usize,
+    pub(super) is_unsaved: bool,
+}
+
+impl Suspects {
+    pub(super) fn restore(stored: Stored) -> Self {
+        let mut suspects = Self::default();
+        for (table, work) in stored {
+            suspects.bytes = suspects.bytes.saturating_add(work.bytes);
+            suspects.pending.entry(QualifiedName::from(&table)).or_default().join(work);
+        }
+        suspects
+    }
+
+    pub(super) fn stored(&self) -> Stored {
+        self.running.iter().chain(&self.pending).map(|(table, work)| (table.pair(), work.clone())).collect()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.pending.is_empty() && self.running.is_empty()
+    }
+
+    /// The tables that wait for a round and have none running, oldest first.
+    pub(super) fn waiting(&self) -> Vec<(&QualifiedName, &Work)> {
+        let mut waiting: Vec<_> = self.pending.iter().filter(|(table, _)| !self.running.contains_key(table)).collect();
+        waiting.sort_by_key(|(_, work)| work.origins.oldest());
+        waiting
+    }
+
+    /// The time of the oldest parent change that is not yet followed into all tables.
+    pub(super) fn oldest(&self) -> Option<u64> {
+        self.pending.values().chain(self.running.values()).filter_map(|work| work.origins.oldest()).min()
+    }
+
+    /// The parent changes because of which `table` may have stale rows in Doris.
+    pub(super) fn origins(&self, graph: &Graph, table: &QualifiedName) -> Origins {
+        if self.is_empty() {
+            return Origins::default();
+        }
+        let works = graph.with_ancestors(table).into_iter().flat_map(|t| [self.pending.get(t), self.running.get(t)]);
+        works.flatten().fold(Origins::default(), |all, work| all.join(work.origins))
+    }
+
+    /// Notes suspect values of a table's columns. `None` means that they are not known, so every row is suspect.
+    pub(super) fn note(&mut self, table: &QualifiedName, columns: &[String], value: Option<Value>, origins: Origins) {
+        if origins.oldest().is_none() {
+            return;
+        }
+        self.is_unsaved = true;
+        let work = self.pending.entry(table.clone()).or_default();
+        work.origins = work.origins.join(origins);
+        let before = work.bytes;
+        match value {
+            Some(value) => work.add(columns, value),
+            None => work.make_whole(),
+        }
+        self.bytes = self.bytes.saturating_add(work.bytes).saturating_sub(before);
+        if self.bytes > MOST_BYTES {
+            self.bytes = self.pending.values().map(|work| work.bytes).fold(0, usize::saturating_add);
+            let largest = self.pending.values_mut().max_by_key(|work| work.bytes);
+            largest.into_iter().filter(|_| self.bytes > MOST_BYTES).for_each(Work::make_whole);
+        }
+    }
+
+    /// The binlog has a delete of a parent row, or a change of its referenced columns from or to `value`.
+    pub(super) fn parent_changed(&mut self, key: &ForeignKey, value: Option<Value>, now: u64) {
+        self.untraced.clear();
+        self.note(&key.child, &key.columns, value, Origins::at(now));
+    }
+
+    /// A row of a parent table is written under a new key. If a cascade has deleted an earlier row with that key, this
+    /// overwrites the only trace of it in Doris. `origins` are those of the parent table.
+    pub(super) fn parent_inserted(&mut self, key: &ForeignKey, value: Option<Value>, origins: Origins) {
+        if key.on_delete != Action::None {
+            self.note(&key.child, &key.columns, value, origins.deeper());
+        }
+    }
+
+    /// A repair deletes a row of a parent table, which a cascade has deleted in the source.
+    pub(super) fn parent_repaired(&mut self, key: &ForeignKey, value: Option<Value>, origins: Origins, now: u64) {
+        // Unlike an insert this is a real difference, so it is followed whatever its level.
+        let deeper = Some(origins.deeper()).filter(|deeper| deeper.oldest().is_some());
+        if key.on_delete != Action::None {
+            self.note(&key.child, &key.columns, value, deeper.unwrap_or_else(|| Origins::at(now)));
+        }
+    }
+
+    /// Marks these tables as a whole. Nothing follows from that, so `tables` must include their own descendants.
+    pub(super) fn note_whole<'t>(&mut self, tables: impl IntoIterator<Item = &'t QualifiedName>, origins: Origins) {
+        tables.into_iter().for_each(|table| self.note(table, &[], None, origins.last()));
+    }
+
+    /// A cascade is traced through the rows that a middle table has in Doris. Where `is_traceable` says that rows may
+    /// be missing there, all tables below it are marked as a whole.
+    pub(super) fn check_traces(&mut self, graph: &Graph, is_traceable: impl Fn(&QualifiedName) -> bool) {
+        let suspect = self.pending.iter().chain(&self.running);
+        let mut lost = Vec::new();
+        for (table, work) in
+            suspect.filter(|(t, work)| !graph.keys_to(t).is_empty() && work.origins.deeper().oldest().is_some())
+        {
+            let middle = graph.descendants(table).into_iter().chain([table]).filter(|t| !graph.keys_to(t).is_empty());
+            let untraced = middle.filter(|t| !self.untraced.contains(*t) && !is_traceable(t));
+            lost.extend(untraced.map(|middle| (middle.clone(), work.origins)));
+        }
+        for (middle, origins) in lost {
+            self.note_whole(graph.descendants(&middle), origins);
+            self.untraced.insert(middle);
+        }
+    }
+
+    /// The table's columns may have other names or types from here on.
+    pub(super) fn forget_values(&mut self, table: &QualifiedName) {
+        for work in self.pending.get_mut(table).into_iter().chain(self.running.get_mut(table)) {
+            work.make_whole();
+            self.is_unsaved = true;
+        }
+    }
+
+    /// The table has no target to repair.
+    pub(super) fn discard(&mut self, table: &QualifiedName) {
+        self.is_unsaved |= self.pending.remove(table).is_some();
+    }
+
+    /// A round begins, between transactions.
+    pub(super) fn begin(&mut self, table: &QualifiedName) -> Option<Work> {
+        let work = self.pending.remove(table)?;
+        self.running.insert(table.clone(), work.clone());
+        Some(work)
+    }
+
+    /// A round has failed. `whole`: the next one must compare the whole table.
+    pub(super) fn abort(&mut self, table: &QualifiedName, whole: bool) {
+        let Some(work) = self.running.remove(table) else { return };
+        self.bytes = self.bytes.saturating_add(work.bytes);
+        self.pending.entry(table.clone()).or_default().join(work);
+        if whole {
+            self.forget_values(table);
+        }
+    }
+
+    /// The repairs of a round are visible.
+    ///
+    /// A cascade that changes referenced columns continues into the next table, and leaves no deleted row to trace. The
+    /// round's values therefore become suspects there. This must happen after the round: until then, rows may be
+    /// inserted below a parent row that Doris has never seen.
+    pub(super) fn finish(&mut self, graph: &Graph, table: &QualifiedName) {
+        let Some(work) = self.running.remove(table) else { return };
+        self.is_unsaved = true;
+        let origins = work.origins.deeper();
+        for key in graph.keys_to(table).iter().filter(|key| graph.may_move_parents(key)) {
+            if work.whole {
+                self.note_whole(graph.descendants(table), origins);
+            }
+            for (columns, values) in &work.values {
+                let pairs = key.referenced.iter().zip(&key.columns);
+                let shared = pairs
+                    .filter_map(|(referenced, own)| Some((columns.iter().position(|c| c == referenced)?, own.clone())));
+                let (positions, lower): (Vec<usize>, Vec<String>) = shared.unzip();
+                if positions.is_empty() || key.child == *table && lower == *columns && positions.is_sorted() {
+                    continue;
+                }
+                for value in values {
+                    let value = positions.iter().map(|at| value.get(*at).cloned()).collect();
+                    self.note(&key.child, &lower, value, origins);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,314 @@
+//! Tracks the foreign keys and the suspects as the stream advances.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millstream_binlog::event::{RowsEvent, TableMap};
+use millstream_binlog::{Error, Position, TableSchema};
+use rustc_hash::FxHashMap;
+
+use crate::cascades::catalog::Definition;
+use crate::cascades::graph::Graph;
+use crate::cascades::rows::{ParentEvent, may_cascade};
+use crate::cascades::scope::{Scope, Unfollowed};
+use crate::cascades::suspects::{Origins, Stored, Suspects, Value, Work};
+use crate::schema::ddl::{Statement, TableName, has_keyword};
+use crate::schema::ident::QualifiedName;
+
+/// The maximum number of cached table maps.
+const TABLE_MAPS: usize = 10_000;
+
+/// A parent table as a TABLE_MAP describes it.
+struct Parent {
+    name: QualifiedName,
+    /// Only for a table that is not captured.
+    schema: Option<(TableSchema, Option<usize>)>,
+}
+
+/// When a table's definition was read. The catalog is ahead of the stream, so statements up to `end` may be in it.
+struct Reading {
+    end: Arc<Position>,
+    /// [`Cascades::unlogged`] at the last statement about the table, or else at the reading.
+    unlogged: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Cascades {
+    /// `None` until [`Self::new`] replaces the default.
+    scope: Option<Scope>,
+    tables: BTreeMap<QualifiedName, Definition>,
+    readings: BTreeMap<QualifiedName, Reading>,
+    /// Tables whose definitions must be read before the stream continues.
+    unread: BTreeSet<QualifiedName>,
+    graph: Graph,
+    /// By table id: the bytes of the map, and the parent that it names, if any.
+    maps: FxHashMap<u64, (Box<[u8]>, Option<Parent>)>,
+    suspects: Suspects,
+    /// The number of row events, of any table, that can have caused cascades that are not in the binlog.
+    unlogged: u64,
+    /// The time in Unix milliseconds. It never goes back.
+    now: u64,
+}
+
+impl Cascades {
+    /// `tables` were read when the binlog ended at `end`. `is_resumed`: earlier runs may have seen cascades.
+    pub(crate) fn new(
+        scope: Scope,
+        (tables, end): (BTreeMap<QualifiedName, Definition>, Position),
+        stored: Stored,
+        is_resumed: bool,
+    ) -> Self {
+        let mut cascades = Self { scope: Some(scope), suspects: Suspects::restore(stored), ..Self::default() };
+        cascades.learn(tables, end);
+        cascades.unlogged = is_resumed.into();
+        cascades
+    }
+
+    pub(crate) const fn scope(&self) -> Option<&Scope> {
+        self.scope.as_ref()
+    }
+
+    pub(crate) fn name(&self, schema: &TableSchema) -> QualifiedName {
+        self.scope
+            .as_ref()
+            .map_or_else(|| QualifiedName::of(schema), |scope| scope.name(&schema.database, &schema.table))
+    }
+
+    pub(crate) fn follows(&self, table: &QualifiedName) -> bool {
+        self.scope.as_ref().is_some_and(|scope| scope.follows(table))
+    }
+
+    pub(crate) fn set_time(&mut self, now: u64) {
+        self.now = self.now.max(now);
+    }
+
+    pub(crate) const fn now(&self) -> u64 {
+        self.now
+    }
+
+    /// Whether the stream must wait for definitions.
+    #[inline]
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.unread.is_empty()
+    }
+
+    /// The tables to read, and the parents that need not be read again.
+    pub(crate) fn question(&self) -> (BTreeSet<QualifiedName>, BTreeSet<QualifiedName>) {
+        (self.unread.clone(), self.graph.parents().filter(|parent| self.tables.contains_key(parent)).cloned().collect())
+    }
+
+    /// Adds definitions that were read when the binlog ended at `end`.
+    pub(crate) fn learn(&mut self, tables: BTreeMap<QualifiedName, Definition>, end: Position) {
+        let end = Arc::new(end);
+        for (name, table) in tables {
+            self.unread.remove(&name);
+            let unlogged = self.readings.get(&name).map_or(self.unlogged, |reading| reading.unlogged);
+            self.readings.insert(name.clone(), Reading { end: Arc::clone(&end), unlogged });
+            self.tables.insert(name, table);
+        }
+        self.graph = Graph::new(self.tables.values().flat_map(|table| &table.keys), |table| self.follows(table));
+        self.maps.clear();
+    }
+
+    pub(crate) fn unfollowed(&self) -> Unfollowed {
+        self.scope.as_ref().map(|scope| scope.unfollowed(&self.tables)).unwrap_or_default()
+    }
+
+    /// A table is captured from here on.
+    pub(crate) fn table_added(&mut self, schema: &TableSchema) {
+        let name = self.name(schema);
+        if !self.tables.contains_key(&name) && self.follows(&name) {
+            self.unread.insert(name);
+        }
+    }
+
+    /// The stream has a statement that ends at `here`.
+    pub(crate) fn statement(
+        &mut self,
+        statement: &Statement,
+        database: &str,
+        (sql, sql_mode): (&[u8], u64),
+        here: &Position,
+    ) {
+        let Some(scope) = &self.scope else { return };
+        let name = |table: &TableName| scope.name(table.database.as_deref().unwrap_or(database), &table.table);
+        let (named, renames): (Vec<QualifiedName>, bool) = match statement {
+            Statement::Alter(alter) => {
+                ([&alter.table].into_iter().chain(alter.renamed()).map(name).collect(), alter.renamed().is_some())
+            }
+            Statement::DropDatabase(dropped) => (
+                self.tables.keys().filter(|table| scope.case().same(&table.database, dropped)).cloned().collect(),
+                false,
+            ),
+            Statement::Truncate(_) => return,
+            other => (other.changed_tables().into_iter().map(name).collect(), matches!(other, Statement::Rename(_))),
+        };
+        if named.is_empty() {
+            return;
+        }
+        let adds = has_keyword(sql, sql_mode, &["REFERENCES"]);
+        let drops = has_keyword(sql, sql_mode, &["DROP"]) && has_keyword(sql, sql_mode, &["FOREIGN", "CONSTRAINT"]);
+        let is_changed = |table: &QualifiedName| {
+            self.graph.contains(table)
+                || (adds && scope.captures(table))
+                || ((drops || renames) && scope.follows(table))
+        };
+        let (changed, others): (Vec<_>, Vec<_>) = named.into_iter().partition(is_changed);
+        if matches!(statement, Statement::Drop(_) | Statement::DropDatabase(_)) {
+            for table in &others {
+                self.tables.remove(table);
+                self.readings.remove(table);
+            }
+        }
+        for table in changed {
+            self.table_changed(&table, drops, here);
+        }
+    }
+
+    fn table_changed(&mut self, table: &QualifiedName, drops_key: bool, here: &Position) {
+        // A child's definition names the parent and its columns.
+        let affected: Vec<_> = self.graph.keys_to(table).iter().map(|key| &key.child).chain([table]).cloned().collect();
+        let was_ahead = |reading: &Reading| *reading.end >= *here && reading.unlogged != self.unlogged;
+        if affected.iter().filter_map(|name| self.readings.get(name)).any(was_ahead) {
+            // Rows were interpreted with definitions that may not have been valid yet, so cascades may have been missed.
+            let own = (drops_key || !self.graph.keys_of(table).is_empty()).then_some(table);
+            self.suspects.note_whole(self.graph.descendants(table).into_iter().chain(own), Origins::at(self.now));
+        }
+        self.suspects.forget_values(table);
+        for name in affected {
+            self.readings.get_mut(&name).into_iter().for_each(|reading| reading.unlogged = self.unlogged);
+            self.unread.insert(name);
+        }
+    }
+
+    #[inline]
+    pub(crate) fn table_map(&mut self, map: &TableMap<'_>) {
+        if !self.graph.is_empty() && self.maps.get(&map.table_id).is_none_or(|(known, _)| **known != *map.definition())
+        {
+            self.new_table_map(map);
+        }
+    }
+
+    fn new_table_map(&mut self, map: &TableMap<'_>) {
+        let name = self.scope.as_ref().map(|scope| scope.name(map.database, map.table));
+        let parent = name.filter(|name| !self.graph.keys_to(name).is_empty()).map(|name| {
+            let known = self.tables.get(&name).and_then(|table| table.schema.as_ref());
+            // The key is not needed, and the binlog may name another one than the catalog.
+            let key = map.schema().map(|logged| logged.key).unwrap_or_default();
+            let schema = known.and_then(|(schema, row_end)| {
+                Some((map.resolve(&TableSchema { key, ..(**schema).clone() }).ok()?, *row_end))
+            });
+            Parent { name, schema }
+        });
+        if self.maps.len() >= TABLE_MAPS {
+            // The open statement may still need the maps of parents.
+            self.maps.retain(|_, (_, parent)| parent.is_some());
+        }
+        self.maps.insert(map.table_id, (map.definition().into(), parent));
+    }
+
+    /// Between transactions.
+    #[inline]
+    pub(crate) fn trim_maps(&mut self) {
+        if self.maps.len() >= TABLE_MAPS {
+            self.maps.clear();
+        }
+    }
+
+    /// Whether rows with this table id belong to a parent table.
+    #[inline]
+    pub(crate) fn is_parent(&self, table_id: u64) -> bool {
+        !self.maps.is_empty() && self.maps.get(&table_id).is_some_and(|(_, parent)| parent.is_some())
+    }
+
+    /// The parents that are not captured. The stream must not skip their rows.
+    pub(crate) fn other_parents(&self) -> Vec<QualifiedName> {
+        self.graph
+            .parents()
+            .filter(|name| self.scope.as_ref().is_some_and(|scope| !scope.captures(name)))
+            .cloned()
+            .collect()
+    }
+
+    /// Counts a row event of any table. `None`: it was not decoded.
+    #[inline]
+    pub(crate) fn count(&mut self, rows: Option<&RowsEvent<'_>>) {
+        self.unlogged = self.unlogged.wrapping_add(rows.is_none_or(may_cascade).into());
+    }
+
+    /// Notes the suspects of a parent's row event. `captured` is its schema if the table is captured.
+    pub(crate) fn parent_rows(
+        &mut self,
+        rows: &RowsEvent<'_>,
+        captured: Option<(&TableSchema, Option<usize>)>,
+    ) -> Result<(), Error> {
+        let Some((_, Some(parent))) = self.maps.get(&rows.table_id) else { return Ok(()) };
+        let schema = captured.or_else(|| parent.schema.as_ref().map(|(schema, row_end)| (schema, *row_end)));
+        ParentEvent { table: &parent.name, rows, schema }.note(&self.graph, &mut self.suspects, self.now)
+    }
+
+    /// A repair is about to delete a row. `value` returns the text of a column, if that is part of the row's key.
+    pub(crate) fn row_repaired(&mut self, table: &QualifiedName, value: impl Fn(&str) -> Option<String>) {
+        let keys = self.graph.keys_to(table);
+        if keys.is_empty() {
+            return;
+        }
+        let origins = self.suspects.origins(&self.graph, table);
+        for key in keys {
+            let value: Option<Value> = key.referenced.iter().map(|column| value(column)).collect();
+            self.suspects.parent_repaired(key, value, origins, self.now);
+        }
+    }
+
+    /// Whether cascades can change the table, and are followed.
+    pub(crate) fn is_child(&self, table: &QualifiedName) -> bool {
+        !self.graph.keys_of(table).is_empty() && self.follows(table)
+    }
+
+    pub(crate) fn has_children(&self) -> bool {
+        self.graph.children().next().is_some()
+    }
+
+    pub(crate) fn has_suspects(&self) -> bool {
+        !self.suspects.is_empty()
+    }
+
+    /// The time of the oldest parent change that is not yet followed into `table`, or into all tables.
+    pub(crate) fn oldest(&self, table: Option<&QualifiedName>) -> Option<u64> {
+        table.map_or_else(|| self.suspects.oldest(), |table| self.suspects.origins(&self.graph, table).oldest())
+    }
+
+    /// The tables that wait for a round, oldest first, each with whether it must be compared as a whole.
+    pub(crate) fn waiting(&self) -> Vec<(QualifiedName, bool)> {
+        self.suspects.waiting().into_iter().map(|(table, work)| (table.clone(), work.whole)).collect()
+    }
+
+    /// Call this in every iteration of the loop, before tables are changed or chunks are emitted.
+    pub(crate) fn check_traces(&mut self, is_traceable: impl Fn(&QualifiedName) -> bool) {
+        let scope = &self.scope;
+        self.suspects.check_traces(&self.graph, |table| {
+            is_traceable(table) && scope.as_ref().is_some_and(|scope| scope.follows(table))
+        });
+    }
+
+    pub(crate) fn discard(&mut self, table: &QualifiedName) {
+        self.suspects.discard(table);
+    }
+
+    pub(crate) fn begin(&mut self, table: &QualifiedName) -> Option<Work> {
+        self.suspects.begin(table)
+    }
+
+    pub(crate) fn abort(&mut self, table: &QualifiedName, whole: bool) {
+        self.suspects.abort(table, whole);
+    }
+
+    pub(crate) fn finish(&mut self, table: &QualifiedName) {
+        self.suspects.finish(&self.graph, table);
+    }
+
+    /// The suspects, if they have changed since the last call.
+    pub(crate) fn take_unsaved(&mut self) -> Option<Stored> {
+        core::mem::take(&mut self.suspects.is_unsaved).then(|| self.suspects.stored())
+    }
+}

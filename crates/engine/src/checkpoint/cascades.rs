@@ -1,0 +1,32 @@
+//! Stores whether a pipeline follows foreign key cascades by default, and the suspects that are not yet repaired.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::checkpoint::state::FOLLOW_CASCADES;
+use crate::checkpoint::{Backend, Store, StoreError, decode, encode};
+
+const SUSPECTS: &str = "cascade_suspects";
+
+impl<B: Backend> Store<B> {
+    /// False for a pipeline that began before cascades were followed.
+    pub(crate) fn follows_cascades(&self) -> Result<bool, StoreError> {
+        Ok(self.backend.value(FOLLOW_CASCADES)?.is_some())
+    }
+
+    pub(crate) fn suspects<T: DeserializeOwned + Default>(&self) -> Result<T, StoreError> {
+        self.backend.value(SUSPECTS)?.map_or_else(|| Ok(T::default()), |text| decode(SUSPECTS, &text))
+    }
+
+    /// They are durable no later than the next checkpoint, or with `at_once` when this returns.
+    pub(crate) fn set_suspects<T: Serialize>(
+        &mut self,
+        era: u32,
+        suspects: &T,
+        at_once: bool,
+    ) -> Result<(), StoreError> {
+        self.own(era)?;
+        let batch = [encode(SUSPECTS, suspects)?];
+        if at_once { self.apply(&batch, &[]) } else { self.stage(&batch, &[]) }
+    }
+}

@@ -1,0 +1,261 @@
+//! Schedules and runs the rounds that follow foreign key cascades. A round repairs the upsert targets of one table.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{Either, select};
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::cascades::Work;
+use crate::config::{SnapshotMode, TableMode};
+use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::Lane;
+use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+use crate::sink::open_load::OpenLoad;
+use crate::topology::{Cause, Failure};
+use crate::verify::context::Context;
+use crate::verify::link::{Call, Halt, Link, Setup, Stream};
+use crate::verify::report::{Options, Outcome, TargetReport};
+use crate::verify::state::{Progress, Shared, Slot, Sweep};
+use crate::verify::{Verifier, subject, upsert};
+
+/// After a round, a table rests for this many times the round's duration, so that rounds stay a small part of the load.
+const REST_FACTOR: u32 = 10;
+const LEAST_REST: Duration = Duration::from_secs(1);
+const MOST_REST: Duration = Duration::from_secs(10);
+const MOST_REST_AFTER_COMPARING: Duration = Duration::from_secs(600);
+/// A table is quarantined after a server has rejected its rounds for so long.
+const PATIENCE: Duration = Duration::from_secs(600);
+/// The same in a run that waits only for the rounds before it ends.
+const PATIENCE_AT_THE_END: Duration = Duration::from_secs(30);
+/// Failures in a row before a warning. Single ones are normal while a table is altered.
+const WARN_AFTER: u32 = 5;
+
+/// `false`: the rows cannot be looked up by value.
+type Ended = Result<bool, Halt>;
+
+struct Round {
+    table: QualifiedName,
+    began: Instant,
+    handle: JoinHandle<Ended>,
+    calls: mpsc::UnboundedReceiver<Call>,
+    call: Option<Call>,
+    ended: Option<Ended>,
+}
+
+impl Drop for Round {
+    fn drop(&mut self) {
+        self.handle.abort();
+    }
+}
+
+/// When a table may have its next round.
+#[derive(Clone, Copy, Default)]
+struct Pace {
+    lookup: Option<Instant>,
+    compare: Option<Instant>,
+    /// After a failure. This one also applies while somebody waits.
+    retry: Option<Instant>,
+    failures: u32,
+    refused_since: Option<Instant>,
+}
+
+#[derive(Default)]
+pub(super) struct Rounds {
+    /// By lane. Comparing a large table takes long, and lookups in other tables must not wait for that.
+    running: [Option<Round>; 3],
+    paces: BTreeMap<QualifiedName, Pace>,
+}
+
+impl Round {
+    async fn next(round: &mut Option<Self>) {
+        let Some(round) = round.as_mut().filter(|round| round.ended.is_none()) else {
+            return core::future::pending().await;
+        };
+        match round.calls.recv().await {
+            Some(call) => round.call = Some(call),
+            None => round.ended = Some((&mut round.handle).await.unwrap_or_else(|e| Err(Halt::Failed(e.to_string())))),
+        }
+    }
+}
+
+impl Rounds {
+    pub(super) fn is_busy(&self) -> bool {
+        self.running.iter().any(Option::is_some)
+    }
+
+    /// Waits until a round calls or ends. Cancel-safe.
+    pub(super) async fn next(&mut self) {
+        let [_, lookup, compare] = &mut self.running;
+        let (lookup, compare) = (core::pin::pin!(Round::next(lookup)), core::pin::pin!(Round::next(compare)));
+        let (Either::Left(_) | Either::Right(_)) = select(lookup, compare).await;
+    }
+
+    fn ended(&mut self, (lane, round): (Lane, &Round), ended: Ended, dispatcher: &mut Dispatcher, patience: Duration) {
+        let (table, now) = (&round.table, Instant::now());
+        let pace = self.paces.entry(table.clone()).or_default();
+        let halt = match ended {
+            Ok(false) => return dispatcher.cascades_mut().abort(table, true),
+            Ok(true) => {
+                let rest = now.duration_since(round.began).saturating_mul(REST_FACTOR);
+                (pace.failures, pace.refused_since) = (0, None);
+                if lane == Lane::Compare {
+                    pace.compare = now.checked_add(rest.clamp(LEAST_REST, MOST_REST_AFTER_COMPARING));
+                } else {
+                    pace.lookup = now.checked_add(rest.clamp(LEAST_REST, MOST_REST));
+                }
+                return dispatcher.cascades_mut().finish(table);
+            }
+            Err(halt) => halt,
+        };
+        dispatcher.cascades_mut().abort(table, false);
+        pace.retry = now.checked_add(Duration::from_millis(250_u64.saturating_mul(1 << pace.failures.min(7))));
+        pace.failures = pace.failures.saturating_add(1);
+        let (Halt::Failed(reason) | Halt::Final(reason) | Halt::Schema(reason)) = halt else {
+            return tracing::debug!(%table, failures = pace.failures, "a cascade round was interrupted; retrying");
+        };
+        // A server's own words may quote keys, and come after the colon.
+        let cause = reason.split(':').next().unwrap_or_default();
+        let advice = "run `millstream verify` on the table to see the error";
+        if pace.failures == WARN_AFTER {
+            tracing::warn!(%table, cause, "cannot apply foreign key cascades; retrying. To find out why, {advice}");
+        }
+        if now.duration_since(*pace.refused_since.get_or_insert(now)) < patience {
+            return;
+        }
+        self.paces.remove(table);
+        let text = format!(
+            "cannot apply foreign key cascades to {table}, because its rows cannot be compared ({cause}); {advice}, or set cascades = \"ignore\" for it"
+        );
+        for target in upsert_targets(dispatcher, table).into_iter().map(|(index, _)| index).collect::<Vec<_>>() {
+            // With this cause the target is rebuilt automatically, which also removes the stale rows.
+            let failure = Failure { why: StopReason::Statement, text: text.clone(), cause: Cause::Destination };
+            dispatcher.outputs_mut().fail(target, failure, None);
+        }
+    }
+}
+
+/// The upsert targets of a table that receive rows, with their indexes.
+fn upsert_targets<'d>(dispatcher: &'d Dispatcher, table: &QualifiedName) -> Vec<(usize, &'d OpenLoad)> {
+    let all = dispatcher
+        .find_table(&table.database, &table.table)
+        .map(|table| dispatcher.of_table(table))
+        .unwrap_or_default();
+    let all = all.into_iter().filter_map(|index| Some((index, dispatcher.target(index)?)));
+    all.filter(|(_, target)| target.mode == TableMode::Upsert).collect()
+}
+
+fn is_ready(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
+    !subject::is_being_read(dispatcher, target) && dispatcher.is_steady(target)
+}
+
+/// Whether Doris has, or is about to get, every row that the table had at the stream's position.
+fn is_traceable(dispatcher: &Dispatcher, setup: &Setup, table: &QualifiedName) -> bool {
+    let is_complete = |(_, target): &(usize, &OpenLoad)| {
+        !subject::is_being_read(dispatcher, target)
+            && dispatcher.table(target.source).is_some_and(|t| !t.access.sql.is_filtered())
+    };
+    setup.config.snapshot.mode != SnapshotMode::Never && upsert_targets(dispatcher, table).iter().any(is_complete)
+}
+
+async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
+    for report in targets {
+        let options = Options { rows_per_second: link.setup.config.snapshot.rows_per_second, ..Options::default() };
+        let shared = Shared::unsaved(&link.setup.config.state_dir, Sweep::new(options.clone(), vec![report.clone()]));
+        let progress = Progress { shared: Arc::new(shared), task: 0, slot: Slot::Check };
+        let mut context = Context::new(link.clone(), progress, options);
+        let described = context.describe(&report).await?;
+        if work.whole {
+            Box::pin(upsert::sweep(&mut context, described)).await?;
+        } else if !Box::pin(upsert::repair_suspects(&mut context, described, &work)).await? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+impl Verifier {
+    /// At every turn of the loop, before tables are changed. With `is_ending`, the run waits for the rounds, so tables do not rest.
+    /// Returns whether a round has ended, and the number of rows that were repaired.
+    pub(crate) fn serve_rounds(&mut self, stream: &mut Stream<'_>, is_ending: bool) -> Result<(bool, u64), RunError> {
+        let Some(setup) = self.setup.clone() else { return Ok((false, 0)) };
+        let mut has_ended = false;
+        check_traces(stream.dispatcher, &setup);
+        for lane in [Lane::Lookup, Lane::Compare] {
+            let slot = lane.of(&mut self.rounds.running);
+            let Some(round) = slot else { continue };
+            if let Some(call) = &mut round.call
+                && call(stream, &mut self.loads)?
+            {
+                round.call = None;
+            }
+            if let Some((ended, round)) = round.ended.take().and_then(|ended| Some((ended, slot.take()?))) {
+                *lane.of(&mut self.loads.awaited) = None;
+                self.rounds.ended(
+                    (lane, &round),
+                    ended,
+                    stream.dispatcher,
+                    if is_ending { PATIENCE_AT_THE_END } else { PATIENCE },
+                );
+                check_traces(stream.dispatcher, &setup);
+                has_ended = true;
+            }
+        }
+        if stream.at_boundary {
+            for (table, is_whole) in stream.dispatcher.cascades().waiting() {
+                let lane = if is_whole { Lane::Compare } else { Lane::Lookup };
+                self.begin_round(stream.dispatcher, &setup, (table, lane), is_ending || self.loads.awaits_rounds);
+            }
+        }
+        Ok((has_ended, core::mem::take(&mut self.loads.repaired)))
+    }
+
+    fn begin_round(
+        &mut self,
+        dispatcher: &mut Dispatcher,
+        setup: &Arc<Setup>,
+        (table, lane): (QualifiedName, Lane),
+        hurries: bool,
+    ) {
+        let (now, pace) = (Instant::now(), self.rounds.paces.get(&table).copied().unwrap_or_default());
+        let rest = if lane == Lane::Compare { pace.compare } else { pace.lookup };
+        if lane.of(&mut self.rounds.running).is_some() || pace.retry.max(rest.filter(|_| !hurries)) > Some(now) {
+            return;
+        }
+        let targets = upsert_targets(dispatcher, &table);
+        let Some(source) =
+            targets.first().map(|(_, target)| target.source).filter(|_| dispatcher.cascades().follows(&table))
+        else {
+            // If it gets a target later, that is read from the source.
+            self.rounds.paces.remove(&table);
+            return dispatcher.cascades_mut().discard(&table);
+        };
+        if !targets.iter().all(|(_, target)| is_ready(dispatcher, target)) {
+            return;
+        }
+        let report = |(_, target): &(usize, &OpenLoad)| TargetReport {
+            table: dispatcher.table_name(source),
+            target: target.name(),
+            mode: TableMode::Upsert,
+            outcome: Outcome::default(),
+        };
+        let targets = targets.iter().map(report).collect();
+        let Some(work) = dispatcher.cascades_mut().begin(&table) else { return };
+        tracing::debug!(%table, whole = work.whole, "a cascade round begins");
+        dispatcher.overtake_tap(source);
+        let (sender, calls) = mpsc::unbounded_channel();
+        let handle = tokio::spawn(run(Link { setup: Arc::clone(setup), calls: sender, lane }, targets, work));
+        *lane.of(&mut self.rounds.running) = Some(Round { table, began: now, handle, calls, call: None, ended: None });
+    }
+}
+
+fn check_traces(dispatcher: &mut Dispatcher, setup: &Setup) {
+    let mut cascades = core::mem::take(dispatcher.cascades_mut());
+    cascades.check_traces(|table| is_traceable(dispatcher, setup, table));
+    *dispatcher.cascades_mut() = cascades;
+}

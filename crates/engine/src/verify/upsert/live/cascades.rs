@@ -1,0 +1,178 @@
+//! Repairs the rows that foreign key cascades may have changed, and keeps `verify` from reporting them meanwhile.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millstream_binlog::{Column, ColumnType};
+use millstream_doris_sink::InvalidDate;
+use millstream_doris_sink::verify::{RowHash, RowText, SinkKey};
+
+use crate::cascades::Value;
+use crate::key::KeyValue;
+use crate::verify::link::Halt;
+use crate::verify::proof::{Difference, Sides as _, Tally, confirm};
+use crate::verify::upsert::keys;
+use crate::verify::upsert::live::Live;
+
+/// Suspect values in one statement.
+const MOST_VALUES: usize = 500;
+/// Keys in the first statement to the source, before the size of the rows is known.
+const FIRST_KEYS: usize = 8;
+/// How often a difference must survive the cascade rounds before `verify` reports it.
+const LOOKS: usize = 3;
+/// The ids of the `_bin` collations of latin1, utf8mb4, ascii and utf8mb3, and of `utf8mb4_0900_bin`.
+const BINARY_COLLATIONS: [u16; 5] = [47, 46, 65, 83, 309];
+
+/// Whether Doris finds every value that the source's foreign key treats as equal.
+fn is_comparable(column: &Column) -> bool {
+    !matches!(column.ty, ColumnType::Char { .. } | ColumnType::VarChar { .. })
+        || BINARY_COLLATIONS.contains(&column.collation)
+}
+
+impl Live<'_> {
+    /// Waits until everything that the stream has carried so far is visible in the target.
+    pub(crate) async fn wait_for_loads(&mut self) -> Result<(), Halt> {
+        self.watch.wait_for_loads(|mark| mark.complete).await
+    }
+
+    /// Repairs the rows that have one of `values` in `columns`, in Doris or in the source. Returns `false` if they cannot
+    /// be looked up, so that the whole table must be compared.
+    pub(crate) async fn repair_values(&mut self, columns: &[String], values: &BTreeSet<Value>) -> Result<bool, Halt> {
+        for values in Vec::from_iter(values).chunks(MOST_VALUES) {
+            let Some((in_doris, in_source)) = self.conditions(columns, values) else { return Ok(false) };
+            let Some(mut current) = self.source_keys(&in_source).await? else { return Ok(false) };
+            let (mut after, limit) = (None, self.terms().most_hashes);
+            loop {
+                let page = self.context.doris.matching(&self.rows.layout, &in_doris, after.take(), limit).await?;
+                after = page.last().filter(|_| page.len() >= limit).map(|row| row.key.clone());
+                page.iter().for_each(|row| drop(current.take(&row.key)));
+                self.repair_keys(page.into_iter().map(|row| (row.key, Some(row.value))).collect()).await?;
+                if after.is_none() {
+                    break;
+                }
+            }
+            self.repair_keys(current.into_iter().map(|key| (key, None)).collect()).await?;
+        }
+        Ok(true)
+    }
+
+    /// The conditions for Doris and for the source.
+    fn conditions(&mut self, columns: &[String], values: &[&Value]) -> Option<(String, String)> {
+        let schema = Arc::clone(&self.rows.table.schema);
+        let find = |name: &String| {
+            schema.columns.iter().enumerate().find(|(_, c)| c.name.to_lowercase() == *name && is_comparable(c))
+        };
+        let columns: Vec<(usize, &Column)> = columns.iter().map(find).collect::<Option<_>>()?;
+        let parse =
+            |value: &&Value| columns.iter().zip(*value).map(|((_, column), text)| keys::parse(column, text)).collect();
+        let values: Vec<Vec<KeyValue>> = values.iter().map(parse).collect::<Option<_>>()?;
+        let epoch = self.context.link.setup.encoding.invalid_date == InvalidDate::Epoch;
+        let term = |value: &Vec<KeyValue>| {
+            let terms = columns.iter().zip(value).map(|((_, column), value)| keys::term(column, value, epoch));
+            format!("({})", terms.collect::<Vec<_>>().join(" AND "))
+        };
+        let ordinals: Vec<usize> = columns.iter().map(|(ordinal, _)| *ordinal).collect();
+        let rows: Vec<Vec<_>> = values.iter().map(|value| value.iter().map(KeyValue::as_value).collect()).collect();
+        Some((self.rows.layout.has_values(&ordinals, &rows)?, values.iter().map(term).collect::<Vec<_>>().join(" OR ")))
+    }
+
+    /// The keys of the source's rows that match `condition`; `None` if they do not fit in memory.
+    async fn source_keys(&mut self, condition: &str) -> Result<Option<BTreeSet<SinkKey>>, Halt> {
+        self.mark().await?;
+        let (limit, table) = (self.terms().most_hashes, Arc::clone(&self.rows.table));
+        let (mut keys, mut count, rows) = (BTreeSet::new(), 0_usize, &mut self.rows);
+        let condition = format!("{condition} LIMIT {limit}");
+        let read = self.context.source.select_each(&table, &condition, &self.watch.judged, |read| {
+            count = count.saturating_add(read.len());
+            keys.extend(read.iter().map(|row| rows.key(row)));
+        });
+        // The round must not end before the stream has passed the changes that this read has seen.
+        self.hw = Some(read.await?);
+        self.mark().await?;
+        Ok((count < limit).then_some(keys))
+    }
+
+    /// Discards the tapped changes up to a new mark.
+    async fn mark(&mut self) -> Result<(), Halt> {
+        let hw = self.hw.take();
+        while self.watch.next(hw.clone()).await?.1.is_none() {}
+        if core::mem::take(&mut self.watch.was_lost) && hw.is_some() {
+            return Err(Halt::Away("the connection to the source was lost".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Writes the source's rows for these keys, except those whose hash in Doris is known and is the same.
+    pub(super) async fn repair_keys(&mut self, stored: BTreeMap<SinkKey, Option<RowHash>>) -> Result<(), Halt> {
+        let mut left = stored.keys().cloned();
+        loop {
+            let is_first = self.context.progress.with(|_, cursor| cursor.widest == 0 && cursor.read == 0);
+            let mut keys: Vec<SinkKey> =
+                left.by_ref().take(if is_first { FIRST_KEYS } else { self.terms().most_rows }).collect();
+            if keys.is_empty() {
+                return Ok(());
+            }
+            self.mark().await?;
+            let (read, hw) = self.select(&keys).await?;
+            let widest = read.iter().map(|row| row.packet().len()).max().unwrap_or(0);
+            self.context
+                .progress
+                .with(|_, cursor| (cursor.widest, cursor.read) = (cursor.widest.max(widest), cursor.read.max(1)));
+            let rows = self.rows.selected(&read, RowText::hash);
+            keys.retain(|key| !rows.iter().any(|row| row.key == *key && stored.get(key) == Some(&Some(row.value))));
+            if !self.enter(&keys, read, hw).await {
+                self.watch.check().await?;
+                return Err(Halt::Away("the connection to the source was lost".to_owned()));
+            }
+        }
+    }
+
+    /// Whether cascades, which the tap does not show, may have deleted rows of the table recently.
+    pub(super) async fn may_have_cascaded(&self) -> bool {
+        let subject = Arc::clone(&self.subject);
+        let call = self.context.link.call(move |stream, _| {
+            let cascades = stream.dispatcher.cascades();
+            Ok(Some(cascades.oldest(Some(&cascades.name(&subject.table.schema))).is_some()))
+        });
+        call.await
+    }
+
+    /// Waits until the cascades that the stream has seen so far are followed into the table. Returns whether any can
+    /// reach it.
+    async fn wait_for_rounds(&mut self) -> Result<bool, Halt> {
+        let mut since = None;
+        loop {
+            let subject = Arc::clone(&self.subject);
+            let call = self.context.link.call(move |stream, loads| {
+                let cascades = stream.dispatcher.cascades();
+                let (name, since) = (cascades.name(&subject.table.schema), since.unwrap_or_else(|| cascades.now()));
+                loads.awaits_rounds = cascades.oldest(Some(&name)).is_some_and(|oldest| oldest <= since);
+                Ok(Some((since, loads.awaits_rounds, cascades.is_child(&name))))
+            });
+            let (now, waits, is_child) = call.await;
+            if !waits {
+                return Ok(is_child || since.is_some());
+            }
+            since = Some(now);
+            self.mark().await?;
+            self.context.progress.waits(Some("foreign key cascades are being applied"));
+            tokio::time::sleep(core::time::Duration::from_millis(50)).await;
+        }
+    }
+
+    /// Compares values, and repeats that for keys that a cascade may explain. Another cascade may change a row
+    /// after its repair, so only a difference that survives several rounds is reported.
+    pub(super) async fn confirm_after_rounds(&mut self, keys: &[SinkKey]) -> Result<(Tally, Vec<Difference>), Halt> {
+        let (mut tally, mut differences) = confirm(self, keys).await?;
+        let mut unchanged = 0_usize;
+        while !differences.is_empty() && unchanged < LOOKS && self.wait_for_rounds().await? {
+            let keys: Vec<SinkKey> = differences.iter().map(|difference| difference.key.clone()).collect();
+            let (cleared, left) = confirm(self, &keys).await?;
+            tally.add(cleared);
+
+            unchanged = if left.len() < differences.len() { 0 } else { unchanged.saturating_add(1) };
+            differences = left;
+        }
+        Ok((tally, differences))
+    }
+}

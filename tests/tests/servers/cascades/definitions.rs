@@ -1,0 +1,63 @@
+//! Foreign keys that are created, changed and dropped while the pipeline exists.
+
+use super::{THREE_LEVELS, beds, ends_verified};
+use crate::schema_changes::bed::{plain, wait_until};
+
+const CHILD: &str =
+    "CREATE TABLE late (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
+                     INSERT INTO late VALUES (1, 1), (2, 2)";
+
+#[test]
+fn new_foreign_keys_are_followed() {
+    for bed in beds("fk_new", &plain(&["p", "c"])) {
+        bed.rig.run_well();
+        let mut engine = bed.start();
+        bed.sql(CHILD);
+        wait_until(&mut engine, "the new table", || bed.differences("late").is_empty());
+        bed.sql("ALTER TABLE c ADD FOREIGN KEY (id) REFERENCES p (id) ON DELETE CASCADE; DELETE FROM p WHERE id = 1");
+        let output = ends_verified(&bed, engine, &["p", "c", "late"]);
+        assert!(!output.stderr.contains("foreign key"), "{}", output.stderr);
+    }
+}
+
+#[test]
+fn new_append_targets_share_one_warning() {
+    for mut bed in beds("fk_warned", &plain(&["p"])) {
+        bed.rig.appends = true;
+        bed.rig.run_well();
+        let mut engine = bed.start();
+        bed.command(&["pause"]);
+        bed.sql(&format!("{CHILD}; {}", CHILD.replace("late", "later")));
+        bed.command(&["resume"]);
+        wait_until(&mut engine, "the new table", || bed.differences("later").is_empty());
+        let log = bed.stop_when_equal(engine, &["late"]).stderr;
+        let warnings: Vec<&str> =
+            log.lines().filter(|line| line.contains("WARN") && line.contains("foreign key")).collect();
+        assert!(
+            matches!(warnings[..], [one] if one.contains("fk_warned.late, fk_warned.later (append targets")),
+            "{log}"
+        );
+    }
+}
+
+/// When the stream reaches the cascade, the catalog shows only the result of the later statements.
+#[test]
+fn keys_that_changed_while_the_pipeline_was_stopped() {
+    let cases = [
+        ("fk_dropped", "DELETE FROM p WHERE id = 1; ALTER TABLE c DROP FOREIGN KEY c_ibfk_1"),
+        ("fk_renamed", "DELETE FROM p WHERE id = 1; RENAME TABLE p TO q; DELETE FROM q WHERE id = 2"),
+        (
+            "fk_swapped",
+            "UPDATE p SET v = 9; DELETE FROM p WHERE id = 1; ALTER TABLE p MODIFY v INT FIRST; DELETE FROM p WHERE id = 2",
+        ),
+        ("fk_column", "DELETE FROM p WHERE id = 1; ALTER TABLE c CHANGE p parent INT; DELETE FROM p WHERE id = 2"),
+    ];
+    for (database, statements) in cases {
+        for mut bed in beds(database, THREE_LEVELS) {
+            bed.rig.tables = vec![format!("{database}.c"), format!("{database}.g")];
+            bed.rig.run_well();
+            bed.sql(statements);
+            bed.ends_equal(&["c", "g"]);
+        }
+    }
+}

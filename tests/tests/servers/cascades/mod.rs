@@ -1,0 +1,81 @@
+//! Foreign key cascades, which these servers do not write to the binlog, reach upsert targets.
+
+mod definitions;
+mod faults;
+mod rules;
+mod settings;
+pub(crate) mod workload;
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use millstream_tests::engine::{Engine, Output};
+use millstream_tests::rig::PATIENCE;
+use millstream_tests::server::{self, Flavor, Server};
+use serde_json::Value;
+
+use crate::schema_changes::bed::{Bed, is_long, wait_until};
+
+static NEXT_ID: AtomicU32 = AtomicU32::new(1 << 30);
+
+/// MariaDB 10.11, and in the long form MySQL 5.7 and 8.4 too.
+fn servers() -> impl Iterator<Item = &'static Server> {
+    let more = [Flavor::Mysql57, Flavor::Mysql84].into_iter().filter(|_| is_long());
+    [Flavor::Mariadb1011].into_iter().chain(more).filter_map(server::shared_of)
+}
+
+/// A database with upsert targets only, of which nothing is replicated yet.
+fn bed<'s>(server: &'s Server, database: &str, tables: &str) -> Option<Bed<'s>> {
+    let mut bed = Bed::new(server, database, tables)?;
+    bed.rig.appends = false;
+    // MariaDB ends the stream of another test that has the same id.
+    bed.rig.source = format!("server_id = {}", NEXT_ID.fetch_add(1, Ordering::Relaxed));
+    Some(bed)
+}
+
+fn beds<'a>(database: &'a str, tables: &'a str) -> impl Iterator<Item = Bed<'static>> + 'a {
+    servers().filter_map(move |server| bed(server, database, tables))
+}
+
+/// The tables `p`, `c` and `g`, each the parent of the next. Row `n` of a child belongs to row `n` of its parent.
+const THREE_LEVELS: &str = "
+    CREATE TABLE p (id INT PRIMARY KEY, v INT);
+    CREATE TABLE c (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE ON UPDATE CASCADE);
+    CREATE TABLE g (id INT PRIMARY KEY, c INT, FOREIGN KEY (c) REFERENCES c (id) ON DELETE CASCADE ON UPDATE CASCADE);
+    INSERT INTO p VALUES (1, 1), (2, 2), (3, 3), (4, 4); INSERT INTO c SELECT * FROM p; INSERT INTO g SELECT * FROM p;";
+
+/// A query for the numbers `n` from 1 to `count`, on every server.
+fn numbers(count: u32) -> String {
+    let digit = (0..10).map(|d| format!("SELECT {d} d")).collect::<Vec<_>>().join(" UNION ALL ");
+    let places = 0..(count - 1).max(1).ilog10() + 1;
+    let sum: String = places.clone().map(|place| format!(" + d{place}.d * {}", 10_u32.pow(place))).collect();
+    let from: Vec<String> = places.map(|place| format!("({digit}) d{place}")).collect();
+    format!("(SELECT n FROM (SELECT 1{sum} n FROM {}) a WHERE n <= {count}) numbers", from.join(", "))
+}
+
+fn status(bed: &Bed<'_>) -> Value {
+    serde_json::from_str(&bed.status_json()).unwrap_or_default()
+}
+
+/// Runs `verify` beside the engine, which must report no difference even before the rounds are over. Then compares the
+/// tables without the engine's help, and stops it.
+#[track_caller]
+fn ends_verified(bed: &Bed<'_>, mut engine: Engine, tables: &[&str]) -> Output {
+    let is_live = |status: Value| {
+        status["tables"]
+            .as_array()
+            .is_some_and(|all| all.len() == tables.len() && all.iter().all(|t| t["state"] == "live"))
+    };
+    wait_until(&mut engine, "live tables", || is_live(status(bed)));
+    let verified = bed.rig.home.finish(None, &["verify", "-c", "millstream.toml", "--show-values"], PATIENCE);
+    assert!(verified.exit.success(), "{}{}{}", verified.stdout, verified.stderr, engine.stderr());
+    bed.stop_when_equal(engine, tables)
+}
+
+/// Copies the tables, runs `statements` while the engine runs, and checks the result.
+#[track_caller]
+fn follows(bed: &Bed<'_>, statements: &str, tables: &[&str]) -> Output {
+    bed.rig.run_well();
+    let engine = bed.start();
+    bed.sql(statements);
+    ends_verified(bed, engine, tables)
+}

@@ -1,0 +1,106 @@
+//! When cascades are followed, and what users are told if they are not.
+
+use millstream_engine::checkpoint::{Backend as _, FileBackend};
+use millstream_tests::rig::PATIENCE;
+use millstream_tests::server::{self, Flavor, Server, ServerOptions};
+
+use super::{THREE_LEVELS, bed, beds, ends_verified, follows, status};
+use crate::schema_changes::bed::{Bed, assert_says, wait_until};
+
+/// Runs to the end of the binlog with `source` added to `[source]`, and returns the warnings about foreign keys.
+fn warnings(bed: &Bed<'_>, source: &str) -> Vec<String> {
+    let config = bed.rig.config().replace("[source]", &format!("[source]\n{source}"));
+    let output = bed.rig.home.finish(Some(&config), &["run", "--until", "current"], PATIENCE);
+    assert!(output.exit.success(), "{}", output.stderr);
+    output
+        .stderr
+        .lines()
+        .filter(|line| line.contains("WARN") && line.contains("foreign key"))
+        .map(str::to_owned)
+        .collect()
+}
+
+#[test]
+fn an_older_pipeline_follows_cascades_only_when_it_is_configured() {
+    for mut bed in beds("fk_older", THREE_LEVELS) {
+        assert_says(&bed.command(&["check"]), &["millstream follows them into 2 tables"]);
+        bed.rig.run_well();
+        FileBackend::open(&bed.rig.home.path().join("state"))
+            .unwrap()
+            .apply(&[], &["follow_cascades".to_owned()])
+            .unwrap();
+        let stale = |bed: &Bed<'_>| ["c", "g"].map(|table| bed.differences(table).len());
+
+        bed.sql("DELETE FROM p WHERE id = 1");
+        let found = warnings(&bed, "");
+        assert!(
+            matches!(&found[..], [one] if one.contains("fk_older.c, fk_older.g (this pipeline was created before")),
+            "{found:?}"
+        );
+        assert_eq!(stale(&bed), [1, 1]);
+
+        bed.sql("DELETE FROM p WHERE id = 2");
+        assert_eq!(warnings(&bed, "cascades = \"follow\""), [""; 0]);
+        assert_eq!(stale(&bed), [1, 1]);
+
+        bed.rig.top = "table = [{ match = \"fk_older.g\", cascades = \"follow\" }]".to_owned();
+        bed.sql("DELETE FROM p WHERE id = 3");
+        let found = warnings(&bed, "cascades = \"ignore\"");
+        assert!(matches!(&found[..], [one] if one.contains("for fk_older.c (cascades = \"ignore\"")), "{found:?}");
+        assert_eq!(stale(&bed), [2, 0]);
+    }
+}
+
+#[test]
+fn a_parent_without_privileges_is_named() {
+    for mut bed in beds("fk_denied", THREE_LEVELS) {
+        bed.sql("CREATE USER fk_reader@'%' IDENTIFIED BY 'fk'; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO fk_reader@'%';
+                 GRANT SELECT ON c TO fk_reader@'%'; GRANT SELECT ON g TO fk_reader@'%'");
+        bed.rig.source_url = format!("mysql://fk_reader:fk@127.0.0.1:{}", bed.server.port());
+        bed.rig.tables = vec!["fk_denied.c".to_owned(), "fk_denied.g".to_owned()];
+        let found = warnings(&bed, "");
+        assert!(matches!(&found[..], [one] if one.contains("GRANT SELECT ON `fk_denied`.`p`")), "{found:?}");
+        bed.sql("DELETE FROM p WHERE id = 1");
+        bed.ends_equal(&["c", "g"]);
+    }
+}
+
+#[test]
+fn an_atomic_database_follows_cascades() {
+    for mut bed in beds("fk_atomic", THREE_LEVELS) {
+        bed.rig.top = "database = [{ name = \"up_fk_atomic\", atomic = true }]".to_owned();
+        follows(&bed, "DELETE FROM p WHERE id = 1; UPDATE p SET id = 9 WHERE id = 2", &["p", "c", "g"]);
+    }
+}
+
+#[test]
+fn partial_row_images_are_enough() {
+    let tables = format!("{THREE_LEVELS} UPDATE p SET v = id + 10; ALTER TABLE p ADD UNIQUE (v);
+        CREATE TABLE u (id INT PRIMARY KEY, v INT, FOREIGN KEY (v) REFERENCES p (v) ON DELETE SET NULL ON UPDATE CASCADE);
+        INSERT INTO u SELECT * FROM p");
+    for bed in beds("fk_minimal", &tables) {
+        follows(
+            &bed,
+            "SET binlog_row_image = MINIMAL; DELETE FROM p WHERE id = 1; UPDATE p SET v = 0 WHERE id = 2",
+            &["p", "c", "g", "u"],
+        );
+    }
+}
+
+#[test]
+fn mysql_9_7_needs_rounds_only_with_native_foreign_keys() {
+    let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql97))) else { return };
+    let Some(bed) = bed(&server, "fk_logged", THREE_LEVELS) else { return };
+    bed.rig.run_well();
+    let mut engine = bed.start();
+    bed.sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 9 WHERE id = 2");
+    wait_until(&mut engine, "equal tables", || ["p", "c", "g"].iter().all(|table| bed.differences(table).is_empty()));
+    let cascades = &status(&bed)["cascades"];
+    assert!(cascades["rounds"] == 0 && cascades["pending_seconds"].is_null(), "{cascades}");
+
+    server.stop().unwrap();
+    server.start_with(&["--innodb-native-foreign-keys=ON"]).unwrap();
+    bed.sql("DELETE FROM p WHERE id = 3");
+    wait_until(&mut engine, "rounds", || status(&bed)["cascades"]["repaired_rows"] == 2);
+    ends_verified(&bed, engine, &["p", "c", "g"]);
+}
