@@ -29,6 +29,12 @@ pub(crate) fn lines(texts: &[String]) -> String {
     texts.iter().map(|text| one_line(text)).collect::<Vec<_>>().join("\n")
 }
 
+/// The first 20 names, and how many more there are.
+pub(crate) fn some_of(names: &[String]) -> String {
+    let (named, more) = names.split_at(names.len().min(20));
+    if more.is_empty() { named.join(", ") } else { format!("{} and {} more", named.join(", "), more.len()) }
+}
+
 /// `1,204,331`.
 pub(crate) fn count(n: u64) -> String {
     if n < 1000 { n.to_string() } else { format!("{},{:03}", count(n / 1000), n % 1000) }

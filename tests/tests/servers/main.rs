@@ -8,6 +8,7 @@ extern crate millstream_test_runner;
 
 mod administrator;
 mod any_time;
+mod applications;
 mod bad_input;
 mod big;
 mod cascades;

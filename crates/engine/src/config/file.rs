@@ -8,6 +8,7 @@ use millstream_wire::Compression;
 use toml::Table;
 
 use super::values::ValueSettings;
+use crate::config::CaptureRules;
 use crate::config::address::{self, HostPort, HttpEndpoint, MysqlUrl};
 use crate::config::expand::Context;
 use crate::config::pacing::{self, Pacing};
@@ -171,6 +172,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         Pacing { loads_per_minute: of_sink.integer(r, "loads_per_minute", 0, 10_000_000), ..Pacing::default() };
     pacing.retry_quarantined = of_sink.duration(r, "retry_quarantined", Duration::ZERO, Duration::from_secs(86_400));
     let mut values = ValueSettings::default();
+    let mut capture = CaptureRules::read(r, &mut of_sink);
     let sink = sink(of_sink, r, &mut values);
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();
@@ -179,11 +181,12 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     schema.all.cascades = cascades;
     let mut tables = Vec::new();
     for (rule, policy) in
-        top.sections(r, "table").into_iter().filter_map(|s| table_rule(r, s, &mut pacing, &mut values))
+        top.sections(r, "table").into_iter().filter_map(|s| table_rule(r, s, &mut pacing, &mut values, &mut capture))
     {
         schema.tables.push((rule.pattern.clone(), policy));
         tables.push(rule);
     }
+    schema.capture = capture;
     let databases = top.sections(r, "database").into_iter().map(|s| database(r, s)).collect();
     let mut state = top.section(r, "state");
     let state_dir = state_dir(r, &mut state, name.as_deref());
@@ -213,7 +216,7 @@ fn schema(mut s: Section, r: &mut Reading<'_>) -> SchemaRules {
     let all = policy(r, &mut s);
     let events = s.boolean(r, "events").unwrap_or(false);
     s.finish(r);
-    SchemaRules { all, tables: Vec::new(), events }
+    SchemaRules { all, tables: Vec::new(), events, ..SchemaRules::default() }
 }
 
 /// What `[schema]` and `[[table]]` have in common.
@@ -435,6 +438,7 @@ fn table_rule(
     mut s: Section,
     pacing: &mut Pacing,
     values: &mut ValueSettings,
+    capture: &mut CaptureRules,
 ) -> Option<(TableRule, SomePolicy)> {
     let pattern = s.string(r, "match");
     if pattern.is_none() {
@@ -454,6 +458,7 @@ fn table_rule(
     }
     let exclude = columns(r, &mut s, "exclude");
     let key = columns(r, &mut s, "key");
+    capture.read_table(r, &mut s, pattern.as_ref(), key.is_some());
     let mode = s.choice(r, "mode", &MODES);
 
     values.read_table(r, &mut s, pattern.as_ref());

@@ -2,6 +2,7 @@
 //! defaults applied. All problems in a file are reported at once, each with its key and the allowed values.
 
 mod address;
+mod capture;
 mod connect;
 mod error;
 mod expand;
@@ -38,6 +39,7 @@ use millstream_doris_sink::{Binary, Format, GroupCommit};
 use millstream_wire::{Compression, Dialer};
 
 pub use address::{HostPort, HttpEndpoint};
+pub(crate) use capture::{CaptureRules, Keyless};
 pub use error::{ConfigError, Problem};
 pub(crate) use locator::Locator;
 pub use operation::Operation;
@@ -439,10 +441,30 @@ impl Config {
         let kept = match &self.sink {
             Sink::Jsonl(_) => true,
             Sink::Doris(_) => {
-                self.routes.targets(database, table, case).iter().all(|target| target.mode == TableMode::Append)
+                self.appends_keyless(database, table, case)
+                    || self.routes.targets(database, table, case).iter().all(|target| target.mode == TableMode::Append)
             }
         };
         kept && self.table_rules.key(database, table, case).is_none()
+    }
+
+    /// Whether `sink.keyless` gives this table append targets if it has no key. `[[table]] mode` takes precedence.
+    pub(crate) fn appends_keyless(&self, database: &str, table: &str, case: NameCase) -> bool {
+        self.table_rules.capture().keyless == Keyless::Append && self.table_rules.mode(database, table, case).is_none()
+    }
+
+    /// Whether `sink.keyless` skips this table if it has no key.
+    pub(crate) fn skips_keyless(&self, database: &str, table: &str, case: NameCase) -> bool {
+        self.table_rules.capture().keyless == Keyless::Skip && !self.may_lack_key(database, table, case)
+    }
+
+    /// The targets of a table, in the modes that its key allows.
+    pub(crate) fn targets(&self, schema: &millstream_binlog::TableSchema, case: NameCase) -> Vec<Target> {
+        let mut targets = self.routes.targets(&schema.database, &schema.table, case);
+        if schema.key.is_empty() && self.appends_keyless(&schema.database, &schema.table, case) {
+            targets.iter_mut().for_each(|target| target.mode = TableMode::Append);
+        }
+        targets
     }
 
     /// Reads and validates `file`. Variables come from the process environment.

@@ -57,6 +57,8 @@ pub(crate) struct SchemaRules {
     pub(crate) tables: Vec<(Pattern, SomePolicy)>,
     /// `schema.events`: lines of JSON have the statements too.
     pub(crate) events: bool,
+    /// Which table definitions are accepted.
+    pub(crate) capture: crate::config::CaptureRules,
 }
 
 impl SchemaRules {
@@ -101,6 +103,7 @@ mod tests {
                 ),
             ],
             events: false,
+            ..SchemaRules::default()
         };
         let of = |table| rules.of("shop", table, NameCase::Sensitive);
         assert_eq!(of("log"), SchemaPolicy { changes: Changes::Stop, drops: Drops::Keep, reread: Reread::Ask });

@@ -59,6 +59,11 @@ impl TableRules {
         self.1.cascades(database, table, case)
     }
 
+    /// The settings for tables that cannot be captured by default.
+    pub(crate) const fn capture(&self) -> &crate::config::CaptureRules {
+        &self.1.capture
+    }
+
     /// Whether lines of JSON have statements, too.
     pub(crate) const fn has_events(&self) -> bool {
         self.1.events

@@ -202,6 +202,8 @@ pub(crate) struct Dispatcher {
     /// The source prints whole doubles inside of JSON as MySQL 5.7 does, and so must the stream.
     plain_doubles: bool,
     wanted: Box<dyn Wanted>,
+    /// Wanted tables that `sink.keyless` skips.
+    skipped: BTreeSet<crate::schema::ident::QualifiedName>,
     key: Vec<u8>,
     /// Weights of key text.
     weights: Weights,
@@ -266,6 +268,7 @@ impl Dispatcher {
             barrier: None,
             plain_doubles: false,
             wanted,
+            skipped: BTreeSet::new(),
             key: Vec::new(),
             weights,
             unweighed: None,

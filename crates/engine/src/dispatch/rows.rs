@@ -78,7 +78,7 @@ impl Dispatcher {
         let mapped = match known.map(|name| self.topology.source(name)).transpose()? {
             Some(source) if source.is_captured() => Mapped::Asleep,
             Some(_) => Mapped::Late,
-            None if self.wants(database, table) => {
+            None if self.wants(database, table) && !self.is_skipped(database, table) => {
                 self.table_created(database, table);
                 Mapped::Late
             }

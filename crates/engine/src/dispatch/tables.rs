@@ -76,6 +76,7 @@ impl Dispatcher {
     fn vanish(&mut self, name: &TableName, default_database: &str) {
         let key = name.in_database(default_database);
         self.migration_table_gone(&key);
+        self.skipped.remove(&QualifiedName::from(&key));
         if self.wanted.wants(&key.0, &key.1) {
             self.events.push_back(TableEvent::Vanished(QualifiedName::from(&key)));
         }
@@ -88,6 +89,16 @@ impl Dispatcher {
             belongs_to(table).is_some_and(is_known) && !self.wanted.names(database, table)
         };
         self.wanted.wants(database, table) && !helps()
+    }
+
+    /// Ignores the rows of a table without a key. A statement about it still has it described again.
+    pub(crate) fn skip_table(&mut self, name: &QualifiedName) {
+        tracing::info!(table = %name, "table skipped: it has no usable key (sink.keyless = \"skip\")");
+        self.skipped.insert(name.clone());
+    }
+
+    pub(super) fn is_skipped(&self, database: &str, table: &str) -> bool {
+        !self.skipped.is_empty() && self.skipped.contains(&QualifiedName::new(database, table))
     }
 
     /// Notes a table of a statement or of rows, if the configuration wants it and it gets no rows.

@@ -17,7 +17,7 @@ use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
 use crate::schema::hidden::renamed_after_gap;
 use crate::schema::ident::QualifiedName;
-use crate::schema::{exact, reach};
+use crate::schema::{exact, reach, trusted_key};
 use crate::snapshot::ReadError;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
@@ -33,6 +33,8 @@ pub(crate) enum PrepareError {
     Gone(Position),
     /// It is a view or a sequence, whose rows are nobody's.
     NoTable,
+    /// It has no key, and `sink.keyless` skips it.
+    Skipped,
     /// It cannot be captured, and why.
     Refused(String),
     /// Not now: the source or the sink is away, or the table changes.
@@ -71,10 +73,12 @@ pub(crate) struct TablePreparer {
 
 impl TablePreparer {
     /// Reads a table's schema, finds its routes, and tries to read it. `renewal`: a table of its name was captured before.
+    /// `empties`: its targets are to be emptied.
     pub(crate) async fn describe(
         &self,
         name: &QualifiedName,
         renewal: Option<&Renewal>,
+        empties: bool,
     ) -> Result<(Description, Collations), PrepareError> {
         let key = &name.pair();
         let mut connection = self.connection().await?;
@@ -85,6 +89,10 @@ impl TablePreparer {
             return Err(PrepareError::Later("the table changed while its schema was being read".to_owned()));
         }
         let (database, name) = (&table.schema.database, &table.schema.table);
+        // A table that had targets is never skipped silently.
+        if !table.has_identity() && self.config.skips_keyless(database, name, self.case) && renewal.is_none() {
+            return Err(PrepareError::Skipped);
+        }
         if !table.engine.eq_ignore_ascii_case("InnoDB") {
             return Err(PrepareError::Refused(format!(
                 "its storage engine {} does not support consistent reads; use InnoDB",
@@ -92,7 +100,18 @@ impl TablePreparer {
             )));
         }
         table.key_codec(&collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
-        let routes = targets_of(&self.config, database, name, self.case);
+        if trusted_key::is_trusted(table.index.as_deref())
+            && let Some(problem) = trusted_key::problem(&mut connection, &table.schema).await?
+        {
+            return Err(PrepareError::Refused(problem));
+        }
+        let is_history = |sink: &TableKey| {
+            !empties
+                && renewal
+                    .and_then(|renewal| renewal.detached(&sink.into()))
+                    .is_some_and(|t| t.mode == TableMode::Append)
+        };
+        let routes = targets_of(&self.config, &table.schema, self.case, is_history);
         let routes = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
         let notes =
             renewal.map_or_else(TableNotes::default, |Renewal { notes, columns, statement, altered, .. }| {
@@ -205,7 +224,7 @@ impl TablePreparer {
         let read = catalog::read_with(connection, &patterns, &self.config.table_rules).await;
         let Catalog { tables, collations, .. } = match read {
             Ok(mut catalog) => {
-                catalog.read_whole(|database, table| self.config.may_lack_key(database, table, self.case));
+                catalog.configure(&self.config, |_, _| true);
                 catalog
             }
             Err(e) => {

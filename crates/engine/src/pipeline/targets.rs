@@ -23,6 +23,7 @@ use crate::reason::StopReason;
 use crate::schema::catalog::{self, Catalog, CatalogTable, UniqueIndex};
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::{self, Unseen};
+use crate::schema::trusted_key;
 use crate::schema::versioned;
 use crate::sink::account::RowAccount;
 use crate::sink::deferred::Deferred;
@@ -245,7 +246,7 @@ pub(crate) async fn tables(
             StopReason::TableRefused.refused(e.to_string())
         }
     })?;
-    catalog.read_whole(|database, table| config.may_lack_key(database, table, facts.case));
+    catalog.configure(config, |database, table| past == StartMode::Kept && stored(database, table));
     let in_catalog: HashMap<_, _> = catalog.tables.iter().map(|t| (name(&t.schema), t)).collect();
     let mut tables = Tables::default();
     for stored in &state.tables {
@@ -274,6 +275,7 @@ pub(crate) async fn tables(
             continue;
         }
         let index = stored.index.as_ref().filter(|_| !(is_behind && follows(&schema.database, &schema.table)));
+        let index = index.filter(|index| *index != trusted_key::NO_INDEX);
         if let Some(reason) = index.and_then(|index| lacks_index(&catalog, stored, index)) {
             tables.unfit.push(((schema.database.clone(), schema.table.clone()), reason));
         }
@@ -313,6 +315,12 @@ pub(crate) async fn tables(
         let is_renewed = pending.renewals.iter().any(|renewal| renewal.database == *database && renewal.table == *name);
         if past != StartMode::Kept && !is_renewed {
             fit.map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
+            // For a new pipeline, preflight has done this.
+            if past == StartMode::Dropped && trusted_key::is_trusted(table.index.as_deref()) {
+                let problem =
+                    trusted_key::problem(control, &table.schema).await.map_err(|e| RunError::away(e.to_string()))?;
+                problem.map_or(Ok(()), |problem| Err(StopReason::TableRefused.refused(problem)))?;
+            }
             let mut notes = pending.notes(database, name);
             let configured = config.table_rules.excluded_names(database, name, facts.case);
             let is_same = |t: &&StoredTable| t.schema.database == *database && t.schema.table == *name;
@@ -356,19 +364,21 @@ fn lacks_index(catalog: &Catalog, stored: &StoredTable, index: &str) -> Option<S
     })
 }
 
-/// The targets of one table: where, and how rows are kept there.
+/// The targets of one table, each with its mode. `is_history` says whether a target is an append target that is not to be emptied:
+/// under `sink.keyless = "append"` it stays one when its table gets a key.
 pub(crate) fn targets_of(
     config: &Config,
-    database: &str,
-    table: &str,
+    schema: &TableSchema,
     case: NameCase,
+    is_history: impl Fn(&(String, String)) -> bool,
 ) -> Vec<((String, String), TableMode)> {
-    let mode = |target: &config::Target| match &config.sink {
-        config::Sink::Jsonl(_) => TableMode::Append,
-        config::Sink::Doris(_) => target.mode,
+    let with_mode = |config::Target { database, table, mode }| {
+        let sink = (database, table);
+        let appends = matches!(config.sink, config::Sink::Jsonl(_))
+            || is_history(&sink) && config.appends_keyless(&schema.database, &schema.table, case);
+        (sink, if appends { TableMode::Append } else { mode })
     };
-    let targets = config.routes.targets(database, table, case);
-    targets.into_iter().map(|target| (mode(&target), target)).map(|(mode, t)| ((t.database, t.table), mode)).collect()
+    config.targets(schema, case).into_iter().map(with_mode).collect()
 }
 
 pub(crate) fn new_target(
@@ -395,8 +405,12 @@ pub(crate) fn targets(
     let place = |t: &StoredTarget| (t.sink.0.clone(), pending.beside.get(&t.target).unwrap_or(&t.sink.1).clone());
     let known: HashMap<_, &StoredTarget> = state.targets.iter().map(|t| ((t.source.clone(), place(t)), t)).collect();
     for ToCapture { schema: table, .. } in tables {
-        for (sink, mode) in targets_of(config, &table.database, &table.table, facts.case) {
-            let source = (table.database.clone(), table.table.clone());
+        let source = (table.database.clone(), table.table.clone());
+        let is_history = |sink: &(String, String)| {
+            past != StartMode::Dropped
+                && known.get(&(source.clone(), sink.clone())).is_some_and(|t| t.mode == TableMode::Append)
+        };
+        for (sink, mode) in targets_of(config, table, facts.case, is_history) {
             if let Some(&known) = known.get(&(source.clone(), sink.clone())) {
                 if known.mode != mode && past == StartMode::Kept {
                     return Err(StopReason::TargetChanged.refused(format!(
@@ -408,7 +422,7 @@ pub(crate) fn targets(
                 targets.push(if past == StartMode::Dropped { anew() } else { known.clone() });
                 continue;
             }
-            targets.push(new_target(TargetNo(next), source, sink, mode));
+            targets.push(new_target(TargetNo(next), source.clone(), sink, mode));
             next = next.saturating_add(1);
         }
     }

@@ -9,6 +9,7 @@ mod environment;
 mod files;
 mod full_scan;
 mod generated;
+mod keys;
 pub(crate) mod login;
 pub(crate) mod probe;
 mod replication;
@@ -28,8 +29,8 @@ use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
 use crate::checkpoint::{Backend, MemoryBackend, Remark, Store, TableNotes};
-use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, TableMode, Target};
 use crate::connect::is_permanent;
+use crate::config::{Address, Config, Sink, SnapshotMode, TableMode, Target};
 use crate::connect::prepare;
 use crate::delivery::SourceKind;
 use crate::error::chain;
@@ -387,8 +388,7 @@ async fn examine(
     let known = |_: &str, _: &str| found.known.is_none();
     let catalog = match catalog::read_known(connection, &config.source.tables, &config.table_rules, known).await {
         Ok(mut catalog) => {
-            let case = catalog.case;
-            catalog.read_whole(|database, table| config.may_lack_key(database, table, case));
+            keys::configure(config, &mut catalog, found);
             // They are not captured, so nothing about them keeps a run from starting.
             let mut helpers = catalog.migration_helpers(&config.source.tables);
             helpers.retain(|name| !found.columns.contains_key(name));
@@ -465,6 +465,7 @@ async fn examine(
         dialect.describe()
     ));
     cascades::look(connection, (config, &facts, &catalog), found).await;
+    keys::prove(connection, &catalog, found).await?;
     if config.snapshot.mode != SnapshotMode::Never {
         full_scan::look(connection, &catalog, &account, found).await?;
     }
@@ -611,11 +612,10 @@ fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan
             catalog::doubt(&route.pattern)
         ));
     }
-    names.iter().enumerate().flat_map(|(table, name)| plans(config, table, name, catalog.case)).collect()
-}
-
-fn plans(config: &Config, table: usize, (database, name): &(String, String), case: NameCase) -> Vec<Plan> {
-    config.routes.targets(database, name, case).into_iter().map(|target| Plan { table, target }).collect()
+    let plans = |(table, t): (usize, &catalog::CatalogTable)| {
+        config.targets(&t.schema, catalog.case).into_iter().map(move |target| Plan { table, target })
+    };
+    catalog.tables.iter().enumerate().flat_map(plans).collect()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_binlog::{Column, ColumnType, TableSchema};
 use millstream_wire::{Connection, Flavor, ResultSet, ServerVersion};
 
+use crate::config::Config;
 use crate::config::{NameCase, Pattern, TablePatterns, TableRules, column_names, is_key};
 use crate::key::{Collations, KeyCodec, UnsupportedKey, can_be_key};
 use crate::schema::column_type::{ColumnRow, column};
@@ -14,6 +15,7 @@ use crate::schema::described::{AT_ONCE, Described, among, describe};
 use crate::schema::exact;
 use crate::schema::hidden::Denied;
 use crate::schema::ident::{quoted, text_literal};
+use crate::schema::trusted_key::NO_INDEX;
 use crate::schema::versioned::Period;
 
 /// The tables that are currently captured.
@@ -63,6 +65,17 @@ impl Catalog {
         names().filter(helps).map(|(database, table)| (database.to_owned(), table.to_owned())).collect()
     }
 
+    /// Decides how each table is read. Removes the tables that `sink.keyless` skips, unless they are `captured` already, and returns them.
+    pub(crate) fn configure(&mut self, config: &Config, captured: impl Fn(&str, &str) -> bool) -> Vec<CatalogTable> {
+        let case = self.case;
+        self.read_whole(|database, table| config.may_lack_key(database, table, case));
+        let is_skipped = |t: &mut CatalogTable| {
+            let (database, table) = (&t.schema.database, &t.schema.table);
+            !t.has_identity() && config.skips_keyless(database, table, case) && !captured(database, table)
+        };
+        self.tables.extract_if(.., is_skipped).collect()
+    }
+
     /// Selects a full table scan for tables that cannot be read in key ranges. This applies if the key still identifies
     /// each row, or if `may_lack_key` returns true because the table's targets keep every change.
     pub fn read_whole(&mut self, may_lack_key: impl Fn(&str, &str) -> bool) {
@@ -108,7 +121,7 @@ impl CatalogTable {
 
     /// Whether the values of the key's columns tell every row from the others, though nothing may be known of their order. Where
     /// beginnings are unique, so are the values. Floating-point numbers are no key in Doris, and their text is no identity.
-    fn has_identity(&self) -> bool {
+    pub(crate) fn has_identity(&self) -> bool {
         let columns = || self.schema.key.iter().filter_map(|i| self.schema.columns.get(*i));
         !self.schema.key.is_empty() && columns().all(is_identity)
     }
@@ -295,6 +308,9 @@ pub async fn read_known(
             let found =
                 found.and_then(|mut table| match key.map_or(Ok(()), |columns| choose_key(&mut table, columns)) {
                     Ok(()) => Ok(table),
+                    Err(_) if rules.capture().trusts_key(&listed.database, &listed.table, case) => {
+                        trust_key(table, key.unwrap_or_default()).map_err(|problem| vec![problem])
+                    }
                     Err(problem) => Err(vec![problem]),
                 });
             match found {
@@ -649,11 +665,29 @@ fn choose_key(table: &mut CatalogTable, columns: &[String]) -> Result<(), String
     let there = if there.is_empty() { "none".to_owned() } else { there.join(", ") };
     Err(format!(
         "table: {}.{}: key ({}) is neither the primary key nor a visible unique index on NOT NULL columns (usable \
-         unique indexes: {there}). Create such an index, or remove \"key\" from [[table]]",
+         unique indexes: {there}). Create such an index, set trust_key = true if the application keeps \
+         the key unique, or remove \"key\" from [[table]]",
         schema.database,
         schema.table,
         columns.join(", ")
     ))
+}
+
+/// Makes `columns` the table's key, although no unique index has them.
+fn trust_key(mut table: CatalogTable, columns: &[String]) -> Result<CatalogTable, String> {
+    let schema = &table.schema;
+    let ordinal = |name: &String| {
+        let found = schema.columns.iter().enumerate().find(|(_, c)| c.name.to_lowercase() == name.to_lowercase());
+        let why = match found {
+            Some((ordinal, column)) if is_identity(column) => return Ok(ordinal),
+            Some(_) => "is a FLOAT or DOUBLE, which cannot identify a row; choose another key".to_owned(),
+            None => format!("does not exist; the table's columns: {}", column_names(schema, 0..schema.columns.len())),
+        };
+        Err(format!("table: {}.{}: key column \"{name}\" {why}", schema.database, schema.table))
+    };
+    table.schema.key = columns.iter().map(ordinal).collect::<Result<_, _>>()?;
+    (table.index, table.prefix_column, table.whole) = (Some(NO_INDEX.to_owned()), None, true);
+    Ok(table)
 }
 
 fn column_row<'a>(rows: &'a ResultSet, row: usize, collations: &BTreeMap<String, u16>) -> ColumnRow<'a> {

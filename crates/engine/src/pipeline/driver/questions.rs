@@ -44,7 +44,7 @@ impl<B: Backend> Driver<'_, B> {
                 return Err(RunError::away(format!("cannot query the source for the effect of a statement: {reason}"))
                     .source_lost());
             }
-            Err(PrepareError::Gone(_) | PrepareError::NoTable) => {}
+            Err(PrepareError::Gone(_) | PrepareError::NoTable | PrepareError::Skipped) => {}
         }
         Ok(())
     }

@@ -344,7 +344,8 @@ impl Table<'_> {
             None if loses => return None,
             None => kept?,
         };
-        for i in &key {
+        // Nothing makes the columns of a trusted key NOT NULL.
+        for i in key.iter().filter(|_| !crate::schema::trusted_key::is_trusted(known.index)) {
             let column = &mut self.items.get_mut(*i)?.column;
             if known.index.is_some() && column.nullable {
                 return None;

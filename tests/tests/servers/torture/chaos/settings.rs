@@ -8,7 +8,7 @@ use millstream_tests::doris::{DorisTarget, Profile};
 use millstream_tests::server::{Flavor, ServerOptions};
 
 use super::list;
-use super::table::{DATABASE, Table};
+use super::table::{DATABASE, Key, Table};
 
 /// Each setting with its values. A value that is listed twice is twice as likely.
 pub(super) const CHOICES: &[(&str, &[&str])] = &[
@@ -101,6 +101,7 @@ sql = "{sql_addr}"
 user = "{user}"
 password = "{password}"
 on_invalid_date = "fail"
+keyless = "append"
 retry_quarantined = "1s"
 delivery = "{delivery}"
 format = "{format}"
@@ -116,7 +117,8 @@ dir = "state"
         config.push_str(&super::cascades::route());
         for table in tables {
             for target in &table.targets {
-                let mode = if target.is_history { "append" } else { "upsert" };
+                // `sink.keyless` overrides the route of a table without a key.
+                let mode = if target.is_history && table.key != Key::None { "append" } else { "upsert" };
                 writeln!(config, "[[route]]\nmatch = \"{table}\"\nto = \"{}\"\nmode = \"{mode}\"", target.name)
                     .unwrap();
                 if target.is_slow {

@@ -133,8 +133,9 @@ impl<B: Backend> Lifecycle<'_, B> {
             }
             let (preparer, renewal) =
                 (Arc::clone(self.preparer), self.store.renewal(&table.database, &table.table)?.map(Box::new));
+            let empties = self.dispatcher.topology().request(&table).truncate;
             self.background.describing.spawn(async move {
-                let found = preparer.describe(&table, renewal.as_deref()).await;
+                let found = preparer.describe(&table, renewal.as_deref(), empties).await;
                 Finished::Described(Box::new(Answer { table, ticket, renewal, found }))
             });
         }
@@ -158,6 +159,12 @@ impl<B: Backend> Lifecycle<'_, B> {
             }
             Err(PrepareError::Gone(end)) => Described::Missing(end),
             Err(PrepareError::NoTable) => Described::NoTable,
+            Err(PrepareError::Skipped) => {
+                if self.dispatcher.topology().awaits(&table, ticket) {
+                    self.dispatcher.skip_table(&table);
+                }
+                Described::NoTable
+            }
             Err(PrepareError::Refused(reason)) => Described::Refused(reason),
             Err(later @ PrepareError::Later(_)) => {
                 self.background.postpone(&table, &later);

@@ -221,6 +221,12 @@ impl<B: Backend> Lifecycle<'_, B> {
         }
         let table = ToCapture::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
         let version = table.version(config, case, self.collations).map_err(|e| e.to_string())?;
+        // As without `sink.keyless`, the table waits for a statement that gives it a key again.
+        let mut modes =
+            self.dispatcher.of_table(index).into_iter().filter_map(|index| Some(self.dispatcher.target(index)?.mode));
+        if schema.key.is_empty() && modes.any(|mode| mode == TableMode::Upsert) {
+            return Err("it has no key any more".to_owned());
+        }
         let change = Change {
             before: &before.schema,
             evolution,
