@@ -8,6 +8,7 @@ mod full_scan;
 mod groups;
 mod history;
 mod partial_rows;
+mod rollback;
 mod rows;
 mod statements;
 mod tables;
@@ -195,6 +196,7 @@ pub(crate) struct Dispatcher {
     again: Option<(TxnId, Vec<u32>)>,
     /// Prepared XA transactions, and their rows.
     xa: Xa,
+    rollbacks: rollback::Rollbacks,
     /// Where the stream stood at the last closed epoch.
     closed_at: TargetOffset,
     /// The stream ends before this transaction.
@@ -264,6 +266,7 @@ impl Dispatcher {
             history: HistoryTracker::default(),
             again: None,
             xa,
+            rollbacks: rollback::Rollbacks::default(),
             closed_at,
             barrier: None,
             plain_doubles: false,
@@ -373,6 +376,9 @@ impl Dispatcher {
         // A compressed transaction lies in the log as a whole.
         if !raw.inner {
             self.at.follow(event);
+        }
+        if self.rollbacks.buffers {
+            self.buffer_transaction(event);
         }
         if !(self.xa.is_open() && self.buffer_xa_event(&raw.share(), event, raw.inner)?) {
             self.inflate_and_apply(event, raw.buffer)?;

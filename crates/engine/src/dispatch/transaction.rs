@@ -88,6 +88,7 @@ impl Dispatcher {
         if !known {
             self.merge.begin(id.clone());
         }
+        self.rollbacks.begin();
         let origin = Origin { txn: id, gtid, ts_micros };
         self.transaction = Some(Transaction { origin, begun: false, known, alter: None });
         Ok(())
@@ -151,17 +152,16 @@ impl Dispatcher {
                 self.xa.start();
                 Ok(())
             }
-            // A transaction is logged with ROLLBACK only if it touched what cannot be rolled back: its rows stand.
-            Statement::Plain(
-                Classified::Commit | Classified::Rollback | Classified::XaCommit { one_phase: true, .. },
-            ) => self.end(),
+            Statement::Plain(Classified::Commit | Classified::XaCommit { one_phase: true, .. }) => self.end(),
+            Statement::Plain(Classified::Rollback) => self.roll_back(),
             Statement::Plain(Classified::XaCommit { xid, one_phase: false }) => self.xa_commit(&xid_of(xid)),
             // Inside of an XA transaction: it is logged so only if it touched what cannot be rolled back.
-            Statement::Plain(Classified::XaRollback(_)) if self.xa.is_open() => self.end(),
+            Statement::Plain(Classified::XaRollback(_)) if self.xa.is_open() => self.roll_back(),
             Statement::Plain(Classified::XaRollback(xid)) => self.xa_rollback(&xid_of(xid)),
             Statement::Plain(Classified::Savepoint | Classified::XaEnd(_)) => {
                 self.report.skip("savepoint");
-                Ok(())
+                ddl::savepoint(&sql, query.status.sql_mode().unwrap_or(0))
+                    .map_or(Ok(()), |(name, is_rollback)| self.savepoint(&name, is_rollback))
             }
             _ if self.transaction.as_ref().is_some_and(|t| t.known) => {
                 self.report.skip("judged_before");

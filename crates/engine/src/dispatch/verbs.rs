@@ -51,6 +51,7 @@ impl Dispatcher {
         let Carried { report, barrier, rules, writes_lines, plain_doubles, xa_is_logged_late, history } = carried;
         self.history = history;
         self.statements.writes_lines = writes_lines;
+        self.rollbacks = super::rollback::Rollbacks::after(&report);
         (self.report, self.barrier, self.rules, self.plain_doubles) = (report, barrier, rules, plain_doubles);
         self.xa.logged_late = xa_is_logged_late;
     }

@@ -146,6 +146,16 @@ impl Xa {
         self.open.is_some()
     }
 
+    /// How many events of the open transaction are buffered; `None` if it is not being buffered.
+    pub(crate) fn buffered(&self) -> Option<u64> {
+        self.open.as_ref().map(|open| open.rows.count())
+    }
+
+    /// Discards all but the first `count` of them. `false` if the transaction is not being buffered.
+    pub(crate) fn undo(&mut self, count: u64) -> bool {
+        self.open.as_mut().map(|open| open.rows.undo(count)).is_some()
+    }
+
     /// An XA transaction begins.
     pub(crate) fn start(&mut self) {
         self.drop_open();

@@ -59,6 +59,8 @@ pub(crate) struct Rows {
     memory: usize,
     spilled: Option<Spilled>,
     count: u64,
+    /// The numbers of the events that were rolled back, ascending.
+    undone: Vec<core::ops::Range<u64>>,
 }
 
 /// A file with events, each behind its length in four bytes. It holds every event of its transaction.
@@ -88,6 +90,17 @@ impl Rows {
     /// How many events there are.
     pub(crate) const fn count(&self) -> u64 {
         self.count
+    }
+
+    /// Makes readers skip all but the first `count` of the events so far.
+    pub(crate) fn undo(&mut self, count: u64) {
+        while self.undone.pop_if(|range| range.start >= count).is_some() {}
+        self.undone.push(count..self.count);
+    }
+
+    fn is_undone(&self, number: u64) -> bool {
+        let after = self.undone.partition_point(|range| range.start <= number);
+        after.checked_sub(1).and_then(|last| self.undone.get(last)).is_some_and(|range| range.contains(&number))
     }
 
     /// Whether they are in a file.
@@ -138,6 +151,13 @@ pub(crate) struct Cursor {
 impl Cursor {
     /// The next event of `rows`; `None` at their end.
     pub(crate) fn next(&mut self, rows: &Rows) -> io::Result<Option<Bytes>> {
+        while rows.is_undone(u64::try_from(self.next).unwrap_or(u64::MAX)) {
+            self.read(rows)?;
+        }
+        self.read(rows)
+    }
+
+    fn read(&mut self, rows: &Rows) -> io::Result<Option<Bytes>> {
         let number = self.next;
         self.next = number.saturating_add(1);
         let Some(spilled) = &rows.spilled else { return Ok(rows.events.get(number).cloned()) };

@@ -223,6 +223,19 @@ pub(crate) fn read(sql: &[u8], sql_mode: u64, mariadb: bool) -> Statement {
     parse::statement(token::Tokens::new(sql, sql_mode, mariadb)).unwrap_or(Statement::Unknown)
 }
 
+/// The savepoint that a SAVEPOINT or ROLLBACK TO statement names, and whether it is the latter.
+pub(crate) fn savepoint(sql: &[u8], sql_mode: u64) -> Option<(String, bool)> {
+    let mut tokens = token::Tokens::new(sql, sql_mode, false);
+    let token::Token::Word(verb) = tokens.next()? else { return None };
+    let is_rollback = verb.eq_ignore_ascii_case(b"ROLLBACK");
+    let name = match tokens.last()? {
+        token::Token::Word(word) => String::from_utf8_lossy(word).into_owned(),
+        token::Token::Name(name) => String::from_utf8_lossy(&name).into_owned(),
+        _ => return None,
+    };
+    (is_rollback || verb.eq_ignore_ascii_case(b"SAVEPOINT")).then_some((name, is_rollback))
+}
+
 /// The beginning of a statement for a message: without secrets, and without what may be values of rows unless `values` are wanted.
 pub(crate) fn excerpt(statement: &Statement, c: &Context<'_>, values: bool) -> String {
     /// Characters that a message shows.

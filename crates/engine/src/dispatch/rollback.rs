@@ -1,0 +1,92 @@
+//! Handles rows that are in the binlog although they were rolled back.
+//!
+//! A server normally removes such rows before it logs a transaction. MariaDB does not if the transaction also changed a MyISAM, Aria or
+//! MEMORY table, or created a temporary table: it logs the rows, followed by ROLLBACK or ROLLBACK TO. Changes that cannot be rolled
+//! back are not among them, because in ROW format they are logged as transactions of their own.
+//!
+//! Nothing announces such a transaction, and buffering all of them would slow down every source. So the first one restarts the
+//! attempt, which discards its uncommitted rows. From then on, the process buffers each transaction like an XA transaction.
+
+use std::collections::HashMap;
+
+use millstream_binlog::event::{Event, EventBody};
+
+use crate::dispatch::Dispatcher;
+use crate::error::{RESYNC_HINT, RunError};
+use crate::metrics::Report;
+
+/// Counts the rollbacks that undid captured rows. The count outlives an attempt.
+const RULE: &str = "rolled_back";
+
+#[derive(Default)]
+pub(super) struct Rollbacks {
+    /// Whether every transaction is buffered until its end.
+    pub(super) buffers: bool,
+    /// The savepoints of the open transaction, each with the [progress](Dispatcher::progress) at that time.
+    savepoints: HashMap<String, u64>,
+}
+
+impl Rollbacks {
+    pub(super) fn after(report: &Report) -> Self {
+        Self { buffers: report.skipped.contains_key(RULE), ..Self::default() }
+    }
+
+    /// A transaction begins.
+    pub(super) fn begin(&mut self) {
+        if !self.savepoints.is_empty() {
+            self.savepoints = HashMap::new();
+        }
+    }
+}
+
+impl Dispatcher {
+    /// Starts to buffer the open transaction at its first table. Statements before that are handled as in any other transaction.
+    pub(super) fn buffer_transaction(&mut self, event: &Event<'_>) {
+        let is_new = self.transaction.as_ref().is_some_and(|t| t.begun && !t.known);
+        if matches!(event.body, EventBody::TableMap(_)) && is_new && !self.xa.is_open() {
+            self.xa.start();
+        }
+    }
+
+    /// The number of events that the open transaction has buffered, or else of its changes.
+    fn progress(&self) -> u64 {
+        self.xa.buffered().unwrap_or_else(|| self.ordinals.iter().copied().map(u64::from).sum())
+    }
+
+    /// Undoes what the open transaction did after `progress`.
+    fn undo(&mut self, progress: u64) -> Result<(), RunError> {
+        if self.progress() == progress {
+            return Ok(());
+        }
+        self.report.skip(RULE);
+        if self.xa.undo(progress) {
+            return Ok(());
+        }
+        Err(RunError::away(
+            "the binlog contains rows that were rolled back; reading it again, and buffering each transaction until its end",
+        ))
+    }
+
+    /// SAVEPOINT, or with `is_rollback`, ROLLBACK TO.
+    pub(super) fn savepoint(&mut self, name: &str, is_rollback: bool) -> Result<(), RunError> {
+        let (name, progress) = (name.to_lowercase(), self.progress());
+        if !is_rollback {
+            self.rollbacks.savepoints.insert(name, progress);
+            return Ok(());
+        }
+        match self.rollbacks.savepoints.get(&name) {
+            Some(&at) => self.undo(at),
+            None if progress == 0 => Ok(()),
+            None => Err(self.stop(format_args!(
+                "ROLLBACK TO names the savepoint {name:?}, which is not in the binlog. To recover, {RESYNC_HINT}"
+            ))),
+        }
+    }
+
+    /// The open transaction ends with ROLLBACK.
+    pub(super) fn roll_back(&mut self) -> Result<(), RunError> {
+        self.undo(0)?;
+        self.xa.drop_open();
+        self.commit()
+    }
+}
