@@ -1,4 +1,5 @@
-//! The settings for tables that cannot be captured by default: `sink.keyless`, and `trust_key` in `[[table]]`.
+//! The settings for tables that cannot be captured by default: `sink.keyless`, and `trust_key` and
+//! `allow_read_lock` in `[[table]]`.
 
 use crate::config::pattern::{NameCase, Pattern};
 use crate::config::section::{Reading, Section};
@@ -18,6 +19,7 @@ pub(crate) enum Keyless {
 pub(crate) struct CaptureRules {
     pub(crate) keyless: Keyless,
     trust_key: Vec<(Pattern, bool)>,
+    allow_read_lock: Vec<(Pattern, bool)>,
 }
 
 fn first(sections: &[(Pattern, bool)], database: &str, table: &str, case: NameCase) -> bool {
@@ -43,6 +45,7 @@ impl CaptureRules {
         pattern: Option<&Pattern>,
         has_key: bool,
     ) {
+        self.allow_read_lock.extend(pattern.cloned().zip(s.boolean(r, "allow_read_lock")));
         let trust_key = s.boolean(r, "trust_key");
         if trust_key == Some(true) && !has_key {
             r.problems
@@ -50,6 +53,16 @@ impl CaptureRules {
         }
         // It belongs to the key of its section.
         self.trust_key.extend(pattern.filter(|_| has_key).map(|pattern| (pattern.clone(), trust_key == Some(true))));
+    }
+
+    /// Whether the table's writers may be blocked while it is read, if its storage engine requires that.
+    pub(crate) fn allows_read_lock(&self, database: &str, table: &str, case: NameCase) -> bool {
+        first(&self.allow_read_lock, database, table, case)
+    }
+
+    /// The same for any table.
+    pub(crate) fn allows_any_read_lock(&self) -> bool {
+        self.allow_read_lock.iter().any(|(_, allowed)| *allowed)
     }
 
     /// Whether the table's configured key needs no unique index.

@@ -153,6 +153,8 @@ impl Dispatcher {
     /// A statement that neither begins nor ends a transaction.
     pub(crate) fn statement(&mut self, statement: &Statement, query: &Query<'_>, sql: &[u8]) -> Result<(), RunError> {
         let database = String::from_utf8_lossy(query.schema).into_owned();
+        let truncate = self.implicit_truncate(statement, sql);
+        let statement = truncate.as_ref().unwrap_or(statement);
         let events = self.events_of(statement, &database, sql);
         match self.statements.proposal.take() {
             Some(Proposal::Followed) => return self.hold_for(Vec::new(), events),
@@ -200,6 +202,15 @@ impl Dispatcher {
             return Ok(());
         }
         self.hold_for(tables, events)
+    }
+
+    /// Older servers log the emptying of a MEMORY table by a restart as a DELETE statement.
+    fn implicit_truncate(&self, statement: &Statement, sql: &[u8]) -> Option<Statement> {
+        let Statement::Dml { writes, .. } = statement else { return None };
+        let name = &writes.tables.first()?.table;
+        let may_be_in_memory =
+            self.rules.capture().allows_read_lock(name.database.as_deref()?, &name.table, self.names.case);
+        (may_be_in_memory && sql == emptied(name)).then(|| Statement::Truncate(name.clone()))
     }
 
     fn report_effect(&mut self, effect: &Effect, text: &str) {

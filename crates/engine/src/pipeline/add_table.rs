@@ -93,11 +93,8 @@ impl TablePreparer {
         if !table.has_identity() && self.config.skips_keyless(database, name, self.case) && renewal.is_none() {
             return Err(PrepareError::Skipped);
         }
-        if !table.engine.eq_ignore_ascii_case("InnoDB") {
-            return Err(PrepareError::Refused(format!(
-                "its storage engine {} does not support consistent reads; use InnoDB",
-                table.engine
-            )));
+        if let Some(problem) = table.engine_problem(&self.config, self.case) {
+            return Err(PrepareError::Refused(problem));
         }
         table.key_codec(&collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
         if trusted_key::is_trusted(table.index.as_deref())
@@ -144,9 +141,8 @@ impl TablePreparer {
         let mut facts = reach::answer(&mut connection, question).await?;
         for name in &question.definitions {
             let found = match self.look(&mut connection, name).await {
-                Ok((CatalogTable { schema, index, defaults, whole, engine, .. }, _))
-                    if engine.eq_ignore_ascii_case("InnoDB") =>
-                {
+                Ok((table, _)) if table.engine_problem(&self.config, self.case).is_none() => {
+                    let CatalogTable { schema, index, defaults, whole, .. } = table;
                     let log_end = reader::high_watermark(&mut connection).await?;
                     Some(Definition { schema, index, defaults, whole, log_end })
                 }

@@ -6,6 +6,7 @@
 
 mod add_table;
 mod driver;
+mod memory_tables;
 mod progress;
 pub(crate) mod quarantine;
 mod ready;

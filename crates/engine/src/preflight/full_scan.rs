@@ -5,6 +5,7 @@ use millstream_wire::{Connection, Error};
 use crate::preflight::Findings;
 use crate::preflight::account::Account;
 use crate::schema::catalog::Catalog;
+use crate::schema::storage::{self, Storage};
 use crate::snapshot::sql::quoted;
 
 /// What to know of them before the start. Tries the lock, for a moment, where the table was never read before.
@@ -14,9 +15,14 @@ pub(crate) async fn look(
     account: &Account,
     found: &mut Findings,
 ) -> Result<(), Error> {
-    let mut names = Vec::new();
+    let (mut names, mut waits) = (Vec::new(), Vec::new());
     for table in catalog.tables.iter().filter(|t| t.whole) {
         let (database, name) = (&table.schema.database, &table.schema.table);
+        let needs_read_lock = storage::needs_read_lock(&table.engine);
+        if table.engine.eq_ignore_ascii_case("MEMORY") {
+            // Before `--until current` reads the end of the binlog.
+            storage::open(connection, database, name).await?;
+        }
         if found.known.as_ref().is_some_and(|_| found.is_known(database, name)) {
             continue;
         }
@@ -26,7 +32,12 @@ pub(crate) async fn look(
             Ok(_) => drop(connection.execute("UNLOCK TABLES").await?),
             Err(e) if e.is_access_denied() => {
                 let problem = format!(
-                    "{database}.{name} has no usable key and needs a full table scan: {}",
+                    "{database}.{name} {} and needs a full table scan: {}",
+                    if needs_read_lock {
+                        format!("uses the storage engine {}", table.engine)
+                    } else {
+                        "has no usable key".to_owned()
+                    },
                     account.lacks("LOCK TABLES", &format!("{}.*", quoted(database)))
                 );
                 found.table_problem(database, name, problem);
@@ -35,7 +46,17 @@ pub(crate) async fn look(
             Err(e) if e.server_error().is_some() => {}
             Err(e) => return Err(e),
         }
-        names.push(format!("{database}.{name}"));
+        if !needs_read_lock {
+            names.push(format!("{database}.{name}"));
+        } else if let Some(storage) = Storage::read(connection, database, name).await? {
+            waits.push(format!("{database}.{name} {}", storage.expected_wait()));
+        }
+    }
+    if !waits.is_empty() {
+        found.warnings.push(format!(
+        "tables without transactions are locked for reading during each snapshot and each `verify`. Estimated time that their \
+         writers wait: {}", crate::text::some_of(&waits)
+    ));
     }
     if let Some(first) = names.first() {
         let tables = match names.len() {

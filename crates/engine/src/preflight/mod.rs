@@ -604,7 +604,7 @@ fn targets(config: &Config, catalog: &Catalog, found: &mut Findings) -> Vec<Plan
     }
     rules::check(config, catalog, found);
     // A table that has a problem, which is reported separately, still matches its routes.
-    let matched = [names.clone(), catalog.left_out.iter().map(|(d, t, _)| (d.clone(), t.clone())).collect()].concat();
+    let matched = [names, catalog.left_out.iter().map(|(d, t, _)| (d.clone(), t.clone())).collect()].concat();
     for route in config.routes.unused(&matched, catalog.case) {
         found.warnings.push(format!(
             "route: no captured table matches \"{}\"{}",

@@ -114,14 +114,7 @@ fn definition(table: &CatalogTable, context: &Context<'_>, found: &mut Findings)
     if let Err(e) = table.key_codec(&catalog.collations) {
         found.shape_problem(database, name, e.to_string());
     }
-    if !table.engine.eq_ignore_ascii_case("InnoDB") {
-        let problem = format!(
-            "{database}.{name} uses the storage engine {}, which does not support consistent reads. Run ALTER TABLE \
-             {}.{} ENGINE = InnoDB, or exclude the table with \"!{database}.{name}\" in source.tables",
-            table.engine,
-            quoted(database),
-            quoted(name)
-        );
+    if let Some(problem) = table.engine_problem(config, catalog.case) {
         found.shape_problem(database, name, problem);
     }
     if facts.leaves_out(database) {

@@ -15,6 +15,7 @@ use crate::schema::described::{AT_ONCE, Described, among, describe};
 use crate::schema::exact;
 use crate::schema::hidden::Denied;
 use crate::schema::ident::{quoted, text_literal};
+use crate::schema::storage;
 use crate::schema::trusted_key::NO_INDEX;
 use crate::schema::versioned::Period;
 
@@ -69,6 +70,11 @@ impl Catalog {
     pub(crate) fn configure(&mut self, config: &Config, captured: impl Fn(&str, &str) -> bool) -> Vec<CatalogTable> {
         let case = self.case;
         self.read_whole(|database, table| config.may_lack_key(database, table, case));
+        for table in &mut self.tables {
+            table.whole |= storage::needs_read_lock(&table.engine)
+                && table.has_identity()
+                && table.engine_problem(config, case).is_none();
+        }
         let is_skipped = |t: &mut CatalogTable| {
             let (database, table) = (&t.schema.database, &t.schema.table);
             !t.has_identity() && config.skips_keyless(database, table, case) && !captured(database, table)
@@ -117,6 +123,16 @@ impl CatalogTable {
             Some(column) => Err(UnsupportedKey::prefix(&self.schema, column)),
             None => KeyCodec::new(&self.schema, collations),
         }
+    }
+
+    /// Why the table's storage engine prevents its capture, if it does.
+    pub(crate) fn engine_problem(&self, config: &Config, case: NameCase) -> Option<String> {
+        let (database, table) = (&self.schema.database, &self.schema.table);
+        storage::problem(
+            &self.engine,
+            (database, table),
+            config.table_rules.capture().allows_read_lock(database, table, case),
+        )
     }
 
     /// Whether the values of the key's columns tell every row from the others, though nothing may be known of their order. Where
@@ -372,6 +388,22 @@ async fn make_exact(
         Err(e) if exact::is_locked(&e) && !required => Ok(vec![format!("{name} is locked by another session")]),
         Err(e) => Err(e.into()),
     }
+}
+
+/// The MEMORY tables that the patterns capture, by database and name.
+pub(crate) async fn memory_tables(
+    connection: &mut Connection,
+    patterns: &TablePatterns,
+    case: NameCase,
+) -> Result<Vec<(String, String)>, CatalogError> {
+    let is_wanted =
+        |l: &Listed| l.engine.eq_ignore_ascii_case("MEMORY") && patterns.captures(&l.database, &l.table, case);
+    Ok(list_named(connection, patterns, case)
+        .await?
+        .into_iter()
+        .filter(is_wanted)
+        .map(|l| (l.database, l.table))
+        .collect())
 }
 
 /// The tables that the patterns may name. Where one names none, all tables: they may tell what was meant.

@@ -12,5 +12,6 @@ pub(crate) mod ident;
 pub(crate) mod migration;
 pub(crate) mod reach;
 pub(crate) mod secret;
+pub(crate) mod storage;
 pub(crate) mod trusted_key;
 pub(crate) mod versioned;

@@ -1,5 +1,5 @@
 //! Runs a full table scan concurrently with the rest of the pipeline. It uses two connections and a short table lock,
-//! and then delivers rows on demand.
+//! and then delivers rows on demand. A table without consistent reads stays locked until its rows are in a [`Spool`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,16 +7,19 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use millstream_binlog::Position;
-use millstream_wire::{ConnectOptions, Connection, Row};
+use millstream_wire::{ConnectOptions, Connection, Row, Rows};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::merge::Xid;
 use crate::merge::{ChunkId, KeyRange};
+use crate::schema::storage::{self, Storage};
 use crate::snapshot::pool::{Failure, TableReader};
+use crate::snapshot::spool::Spool;
 use crate::snapshot::watermark;
 use crate::snapshot::{ReadError, reader, table_lock};
+use std::path::PathBuf;
 
 /// How long the lock waits for the driver to take note of it.
 const NOTE_PATIENCE: Duration = Duration::from_secs(1);
@@ -66,10 +69,17 @@ impl Drop for WholeReader {
 }
 
 impl WholeReader {
-    pub(crate) fn start(connect: ConnectOptions, server_uuid: String, access: Arc<TableReader>, hooks: Hooks) -> Self {
+    /// `spool_dir` is set if the table may stay locked while it is read.
+    pub(crate) fn start(
+        connect: ConnectOptions,
+        server_uuid: String,
+        access: Arc<TableReader>,
+        spool_dir: Option<PathBuf>,
+        hooks: Hooks,
+    ) -> Self {
         let (sender, events) = mpsc::channel(1);
         let (quotas, asked) = mpsc::channel(1);
-        let reading = Reading { connect, server_uuid, access, hooks, events: sender.clone(), quotas: asked };
+        let reading = Reading { connect, server_uuid, access, spool_dir, hooks, events: sender.clone(), quotas: asked };
         let task = tokio::spawn(async move {
             if let Err(failure) = Box::pin(reading.read()).await {
                 // Without a listener nobody wants to know.
@@ -97,9 +107,14 @@ struct Reading {
     connect: ConnectOptions,
     server_uuid: String,
     access: Arc<TableReader>,
+    spool_dir: Option<PathBuf>,
     hooks: Hooks,
     events: mpsc::Sender<WholeEvent>,
     quotas: mpsc::Receiver<Quota>,
+}
+
+fn failed(e: millstream_wire::Error) -> Failure {
+    Failure::Read(ReadError::wire("reading a table", e))
 }
 
 impl Reading {
@@ -118,46 +133,79 @@ impl Reading {
     async fn read(mut self) -> Result<(), Failure> {
         let mut connection = self.connection().await?;
         table_lock::read_setup(&mut connection).await.map_err(Failure::Read)?;
-        self.begin(&mut connection).await?;
-        let wire = |e| Failure::Read(ReadError::wire("reading a table", e));
-        let statement = connection.prepare(&self.access.sql.whole()).await.map_err(wire)?;
-        let mut rows = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
+        let mut locker = self.connection().await?;
+        let spool_dir = self.lock(&mut locker, &mut connection).await?;
+        if let Some(dir) = spool_dir {
+            connection.close().await;
+            // On the connection that has the lock: another one would queue behind the waiting writers.
+            let mut spool = Spool::fill(self.select(&mut locker).await?, &self.access.schema, &dir).await?;
+            table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
+            locker.close().await;
+            while let Some(quota) = self.quotas.recv().await
+                && self.send(spool.next_rows(quota.rows, quota.bytes).await?).await?
+            {}
+            return Ok(());
+        }
+        // Also shows that the lock was there until now.
+        table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
+        locker.close().await;
+        let mut rows = self.select(&mut connection).await?;
         while let Some(quota) = self.quotas.recv().await {
             let next = table_lock::next_rows(&mut rows, &self.access.schema, quota.rows, quota.bytes);
-            let (some, bytes, last) = next.await.map_err(Failure::Read)?;
-            self.at(Point::AfterSelect, some.len(), bytes).await?;
-            if self.events.send(WholeEvent::Rows(Piece { rows: some, last })).await.is_err() || last {
+            if !self.send(next.await.map_err(Failure::Read)?).await? {
                 break;
             }
         }
         Ok(())
     }
 
-    /// Takes the lock, begins the snapshot under it, and gives the lock back once the driver knows of it.
-    async fn begin(&self, reader: &mut Connection) -> Result<(), Failure> {
-        let mut locker = self.connection().await?;
-        table_lock::lock_setup(&mut locker).await.map_err(Failure::Read)?;
+    async fn select<'c>(&self, connection: &'c mut Connection) -> Result<Rows<'c>, Failure> {
+        let statement = connection.prepare(&self.access.sql.whole()).await.map_err(failed)?;
+        connection.execute_statement(&statement, &[]).await.map_err(failed)
+    }
+
+    /// Returns whether more rows are to be sent.
+    async fn send(&self, (rows, bytes, last): (Vec<Row>, usize, bool)) -> Result<bool, Failure> {
+        self.at(Point::AfterSelect, rows.len(), bytes).await?;
+        Ok(self.events.send(WholeEvent::Rows(Piece { rows, last })).await.is_ok() && !last)
+    }
+
+    /// Takes the lock, fixes the snapshot's position under it, and waits until the driver knows that. Returns where to spool the
+    /// rows if the table must stay locked; otherwise the snapshot is open on `reader`.
+    async fn lock(&self, locker: &mut Connection, reader: &mut Connection) -> Result<Option<PathBuf>, Failure> {
+        let TableReader { schema, sql, .. } = &*self.access;
+        table_lock::read_setup(locker).await.map_err(Failure::Read)?;
+        table_lock::lock_setup(locker).await.map_err(Failure::Read)?;
         self.at(Point::BeforeLowWatermark, 0, 0).await?;
-        table_lock::lock(&mut locker, &self.access.sql)
+        table_lock::lock(locker, sql)
             .await
             .map_err(|e| if e.is_locked() { Failure::Locked(e) } else { Failure::Read(e) })?;
+        // The engine is not part of the stored schema, and cannot change under the lock.
+        let engine = Storage::read(locker, &schema.database, &schema.table)
+            .await
+            .map_err(failed)?
+            .map(|found| found.engine)
+            .unwrap_or_default();
+        if let Some(problem) = storage::problem(&engine, (&schema.database, &schema.table), self.spool_dir.is_some()) {
+            return Err(Failure::Data(problem));
+        }
+        let spool_dir = self.spool_dir.clone().filter(|_| !storage::has_consistent_reads(&engine));
         // Before the end of the log is read: what is logged in between is at or below that.
-        let seen = watermark::unlogged(&mut locker).await.map_err(Failure::Read)?;
-        let hw = table_lock::begin(&mut locker, reader, &self.access.sql).await.map_err(Failure::Read)?;
+        let seen = watermark::unlogged(locker).await.map_err(Failure::Read)?;
+        let hw = match spool_dir {
+            Some(_) => reader::high_watermark(locker).await,
+            None => table_lock::begin(locker, reader, sql).await,
+        };
+        let hw = hw.map_err(Failure::Read)?;
         self.at(Point::AfterLowWatermark, 0, 0).await?;
         let (noted, mut note) = oneshot::channel();
-        if self.events.send(WholeEvent::Locked { hw, seen, noted }).await.is_err() {
-            return Ok(());
-        }
+        self.events.send(WholeEvent::Locked { hw, seen, noted }).await.map_err(|_| Failure::Busy)?;
         // Writers must not wait for a driver that is busy with something else. After `close` no note can come.
         let mut is_noted = tokio::time::timeout(NOTE_PATIENCE, &mut note).await.is_ok_and(|note| note.is_ok());
         if !is_noted {
             note.close();
             is_noted = note.try_recv().is_ok();
         }
-        // Also shows that the lock was there until now.
-        table_lock::unlock(&mut locker).await.map_err(Failure::Read)?;
-        locker.close().await;
-        if is_noted { Ok(()) } else { Err(Failure::Busy) }
+        if is_noted { Ok(spool_dir) } else { Err(Failure::Busy) }
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod pool;
 pub(crate) mod rate_limit;
 pub mod reader;
 mod split;
+pub(crate) mod spool;
 pub mod sql;
 pub mod table_lock;
 pub mod values;

@@ -13,6 +13,7 @@ use crate::schema::exact;
 use crate::schema::ident::quoted;
 use crate::snapshot::pool::{Failure, TableReader};
 use crate::snapshot::reader::{self, ChunkRows, ChunkTable};
+use crate::snapshot::spool::Spool;
 use crate::snapshot::{ReadError, table_lock};
 use crate::verify::link::{Halt, Setup};
 use crate::verify::watch::{HighWatermark, Judged};
@@ -219,6 +220,17 @@ impl Source {
         let mut connection = self.low(judged).await?;
         let statement = connection.prepare(&table.sql.whole()).await.map_err(wire)?;
         let mut result = connection.execute_statement(&statement, &[]).await.map_err(wire)?;
+        let (config, schema) = (&self.setup.config, &table.schema);
+        if config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.setup.case) {
+            // The SELECT may block writers, so it must not wait for the comparison.
+            let mut spool = Spool::fill(result, schema, &config.state_dir).await?;
+            loop {
+                match spool.next_rows(most, self.chunk_bytes() / 2).await? {
+                    (rows, _, true) => return Ok((rows, Some(self.high(connection).await?))),
+                    (rows, ..) => drop(to.send(Ok((rows, None))).await),
+                }
+            }
+        }
         loop {
             let (rows, _, last) =
                 table_lock::next_rows(&mut result, &table.schema, most, self.chunk_bytes() / 2).await?;

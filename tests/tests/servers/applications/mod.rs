@@ -1,5 +1,6 @@
 //! The databases of real applications: tables without a key or without transactions, another tool's targets, and `init`.
 
+mod engines;
 mod keys;
 
 use millstream_tests::engine::Output;

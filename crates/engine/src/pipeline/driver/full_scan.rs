@@ -113,10 +113,14 @@ impl<B: Backend> Driver<'_, B> {
                 continue;
             }
             let (connect, uuid) = (self.workers.connect(), self.plan.server_uuid.clone());
+            let (config, schema) = (&self.preparer.config, &table.schema);
+            let may_lock =
+                config.table_rules.capture().allows_read_lock(&schema.database, &schema.table, self.preparer.case);
+            let spool_dir = may_lock.then(|| config.state_dir.clone());
             state.in_one_piece.reading.push(Reading {
                 id,
                 name: format!("{}.{}", table.schema.database, table.schema.table),
-                reader: WholeReader::start(connect, uuid, Arc::clone(&table.access), self.hooks.clone()),
+                reader: WholeReader::start(connect, uuid, Arc::clone(&table.access), spool_dir, self.hooks.clone()),
                 hw: None,
                 asked: None,
                 piece: None,
@@ -142,7 +146,7 @@ impl<B: Backend> Driver<'_, B> {
                     tracing::info!(
                         table = reading.name,
                         at = %hw,
-                        "starting a full table scan, because the table has no usable key"
+                        "starting a full table scan, because the table has no usable key or no transactions"
                     );
                     reading.hw = Some(hw);
                     state.paused.remove(&id);
@@ -181,6 +185,14 @@ impl<B: Backend> Driver<'_, B> {
                 "the full table scan of {name} needs a short lock, and the source denied access: {failure}{way}"
             );
             self.dispatcher.fail_table(table, StopReason::SourceRefuses, &text);
+            return self.lifecycle().apply_found();
+        }
+        if let (Failure::Data(problem), Some((table, ..))) = (&failure, self.dispatcher.group(id)) {
+            self.dispatcher.fail_table(
+                table,
+                StopReason::TableRefused,
+                &format!("the full table scan of {name} failed: {problem}"),
+            );
             return self.lifecycle().apply_found();
         }
         if failure.is_altered() {

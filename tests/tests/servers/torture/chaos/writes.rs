@@ -16,7 +16,7 @@ pub(super) type Write = fn(&mut Table, &mut Source<'_>, &mut Rng);
 
 /// Unusual writes. The ordinary ones are in [`Transaction::any_change`].
 pub(super) const WRITES: &[Kind<Write>] =
-    &[kind("huge_row", 2, huge_row), kind("bulk", 2, bulk), kind("zero_date", 3, zero_date)];
+    &[kind("huge_row", 2, huge_row), kind("bulk", 2, bulk), kind("zero_date", 3, zero_date), kind("undone", 2, undone)];
 
 /// One table's part of a transaction. It changes the table's model at once, and restores it unless the transaction commits.
 pub(super) struct Transaction<'t> {
@@ -171,6 +171,16 @@ fn bulk(table: &mut Table, source: &mut Source<'_>, _: &mut Rng) {
         transaction.update(&uids, vec![(BIG[1].to_owned(), value.to_owned())]);
         transaction.commit(source);
     }
+}
+
+/// A rollback that MariaDB logs together with its rows, because the transaction has created a temporary table.
+fn undone(table: &mut Table, source: &mut Source<'_>, _: &mut Rng) {
+    let mut transaction = Transaction::on(table);
+    transaction.statements.push(format!("DELETE FROM {}", transaction.table));
+    transaction
+        .statements
+        .push("CREATE TEMPORARY TABLE mysql.scratch (n INT); DROP TEMPORARY TABLE mysql.scratch".to_owned());
+    finish(vec![transaction], source, None, false);
 }
 
 /// A date that Doris cannot store, which quarantines the table's targets. The row is then corrected or deleted.

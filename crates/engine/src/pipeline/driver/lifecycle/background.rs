@@ -15,6 +15,7 @@ use crate::error::{RunError, chain};
 use crate::key::Collations;
 use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::memory_tables;
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::queue::Steps;
 use crate::sink::evolve::run::{StepResult, passes};
@@ -47,6 +48,8 @@ pub(crate) struct Background {
     describing: JoinSet<Finished>,
     /// Tasks that end with an event for the topology.
     others: JoinSet<Finished>,
+    /// The task that watches MEMORY tables, if any may be captured.
+    watching: JoinSet<()>,
     pub(crate) steps: Steps,
     /// Something may be ready to begin.
     pub(crate) is_due: bool,
@@ -119,6 +122,10 @@ impl Background {
 
 impl<B: Backend> Lifecycle<'_, B> {
     pub(super) fn begin_descriptions(&mut self, now: Instant) -> Result<(), RunError> {
+        if self.background.watching.is_empty() && self.preparer.config.table_rules.capture().allows_any_read_lock() {
+            let preparer = Arc::clone(self.preparer);
+            self.background.watching.spawn(async move { memory_tables::watch(preparer).await });
+        }
         while self.background.describing.len() < CONCURRENT_DESCRIPTIONS {
             let waiting = &mut self.background.waiting;
             let next = waiting.iter().position(|(_, _, at)| *at <= now).and_then(|at| waiting.remove(at));

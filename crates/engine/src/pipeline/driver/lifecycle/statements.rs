@@ -116,11 +116,14 @@ impl<B: Backend> Lifecycle<'_, B> {
         behind: &TargetOffset,
         proof: AllCommitted,
     ) -> Result<(), RunError> {
+        let (before, notes) = self.store.table(&changed.name.database, &changed.name.table)?;
+        // Another storage engine can change how the table is read, and chunks are of no use to a full table scan.
+        let is_read_differently = evolution.catalog.as_ref().is_some_and(|catalog| catalog.whole != before.whole);
+        let evolution = &Evolution { reordered: evolution.reordered || is_read_differently, ..evolution.clone() };
         if evolution.reordered {
             let collations = self.preparer.collations(&evolution.schema).await?;
             self.learn(collations);
         }
-        let (before, notes) = self.store.table(&changed.name.database, &changed.name.table)?;
         let Evolved { table, version, mut notes, plans } = match self.plan(index, evolution, &before, notes) {
             Ok(evolved) => evolved,
             Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),

@@ -1,0 +1,137 @@
+//! MyISAM, Aria and MEMORY tables, and transactions that touch them and are rolled back.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use millstream_tests::rig::PATIENCE;
+use millstream_tests::server::{self, Flavor, Server, ServerOptions};
+
+use super::{VERIFY, expect, grant_locks};
+use crate::schema_changes::bed::{Bed, beds, is_long, plain, report, wait_until};
+
+fn allow(bed: &mut Bed<'_>) {
+    grant_locks(bed);
+    bed.rig.sink = format!("[[table]]\nmatch = \"{}.*\"\nallow_read_lock = true", bed.database);
+}
+
+fn table(name: &str, engine: &str) -> String {
+    format!("{} ALTER TABLE {name} ENGINE = {engine};", plain(&[name]))
+}
+
+/// `usual`, and in the long variant also `others`.
+fn flavors(usual: Flavor, others: &[Flavor]) -> Vec<Flavor> {
+    [usual].into_iter().chain(others.iter().copied().filter(|_| is_long())).collect()
+}
+
+#[test]
+fn a_myisam_table_is_copied_exactly_under_writes() {
+    for mut bed in beds("app_myisam", &format!("{}{}", plain(&["t"]), table("m", "MyISAM"))) {
+        for round in 1..13 {
+            bed.sql(&format!("INSERT INTO m SELECT id + {}, v, w FROM m", 1 << round));
+        }
+        expect(&bed, &["check"], 2, &["app_myisam.m uses the storage engine MyISAM", "allow_read_lock = true"]);
+        allow(&mut bed);
+        expect(&bed, &["check"], 0, &["writers wait: app_myisam.m under 1 s (MyISAM, 8,192 rows"]);
+
+        // The sink takes one row a second, and writers do not wait for that.
+        bed.rig.snapshot = "rows_per_second = 1".to_owned();
+        let mut engine = bed.start();
+        engine.wait_for_log("the scan", PATIENCE, |log| log.contains("starting a full table scan"));
+        bed.sql("SET lock_wait_timeout = 100; DELETE FROM m WHERE id = 8000");
+        engine.kill9().unwrap();
+
+        bed.rig.snapshot.clear();
+        let done = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let mut session = bed.server.session().unwrap();
+                for id in (1..7000).take_while(|_| !done.load(Ordering::SeqCst)) {
+                    let changes = format!("DELETE FROM m WHERE id = {id}; INSERT INTO m VALUES (-{id}, 0, 0)");
+                    session.sql(&format!("USE app_myisam; {changes}; DO SLEEP(0.005)")).unwrap();
+                }
+            });
+            let output = bed.rig.run();
+            done.store(true, Ordering::SeqCst);
+            assert!(output.exit.success(), "{}", output.stderr);
+        });
+        bed.sql("ALTER TABLE t ENGINE = MyISAM; UPDATE t SET v = 7; ALTER TABLE m ADD x INT; UPDATE m SET x = 1 WHERE id = -1");
+        expect(&bed, VERIFY, 0, &[]);
+        bed.rig.assert_exact(&bed.server.endpoint(), "app_myisam", &["m", "t"]);
+    }
+}
+
+#[test]
+fn rows_that_were_rolled_back_do_not_arrive() {
+    let others = [Flavor::Mariadb105, Flavor::Mariadb118, Flavor::Mysql56, Flavor::Mysql57, Flavor::Mysql84];
+    for server in flavors(Flavor::Mariadb1011, &others).into_iter().filter_map(server::shared_of) {
+        let engine = if server.flavor().is_mariadb() { "Aria" } else { "MyISAM" };
+        let Some(mut bed) =
+            Bed::new(server, "app_undo", &format!("{}{}{}", plain(&["t"]), table("m", "MyISAM"), table("a", engine)))
+        else {
+            return;
+        };
+        allow(&mut bed);
+        bed.rig.run_well();
+        // With GTIDs, MySQL only allows the non-transactional change first.
+        let mixed = |n: u32| format!("BEGIN; INSERT INTO m (id) VALUES ({n}); INSERT INTO t (id) VALUES ({n});");
+        let insert = |n: u32| format!("INSERT INTO t (id) VALUES ({n});");
+        let (more_m, temporary) = if server.flavor().is_mariadb() {
+            ("UPDATE m SET v = v + 1;", "CREATE TEMPORARY TABLE x (a INT);")
+        } else {
+            ("", "")
+        };
+        // Each is the first one that its process meets, and the last run meets all kinds.
+        for (round, base) in [(0, 100), (1, 200), (2, 300)] {
+            let kinds = [
+                format!(
+                    "{} SAVEPOINT a; {} SAVEPOINT `B`; DELETE FROM t; {more_m} ROLLBACK TO b; {} ROLLBACK TO A; {} SAVEPOINT a; {} ROLLBACK TO a; COMMIT;",
+                    mixed(base),
+                    insert(base + 1),
+                    insert(base + 2),
+                    insert(base + 3),
+                    insert(base + 4)
+                ),
+                format!(
+                    "{} SAVEPOINT a; DELETE FROM t; {more_m} ROLLBACK TO a; ROLLBACK; {} ROLLBACK;",
+                    mixed(base + 10),
+                    mixed(base + 11)
+                ),
+                format!(
+                    "BEGIN; UPDATE a SET v = v + 1; UPDATE t SET v = -1; {temporary} ROLLBACK; {}",
+                    insert(base + 20)
+                ),
+            ];
+            bed.sql(&if round < 2 { kinds[round].clone() } else { kinds.concat() });
+            let output = bed.rig.run_well();
+            bed.rig.assert_exact(&server.endpoint(), "app_undo", &["t", "m", "a"]);
+            assert!(report(&output)["restarts"].as_u64().unwrap() <= 1, "{}", output.stderr);
+        }
+        expect(&bed, VERIFY, 0, &[]);
+    }
+}
+
+#[test]
+fn a_memory_table_is_emptied_with_its_server() {
+    for flavor in flavors(
+        Flavor::Mysql57,
+        &[Flavor::Mysql56, Flavor::Mysql84, Flavor::Mysql97, Flavor::Mariadb105, Flavor::Mariadb118],
+    ) {
+        let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(flavor))) else { continue };
+        let Some(mut bed) = Bed::new(&server, "app_memory", &format!("{}{}", plain(&["t"]), table("h", "MEMORY")))
+        else {
+            return;
+        };
+        allow(&mut bed);
+        let mut engine = bed.start();
+        bed.rig.wait_for_rows(&mut engine, &bed.up, "h", 2);
+        server.restart().unwrap();
+        // No other session opens the table.
+        wait_until(&mut engine, "empty target", || {
+            bed.rig.table(&bed.up, "h").is_some_and(|(_, rows)| rows.is_empty())
+        });
+        bed.sql("INSERT INTO h VALUES (5, 5, 5)");
+        bed.stop_when_equal(engine, &["h"]);
+        server.restart().unwrap();
+        expect(&bed, VERIFY, 0, &[]);
+        assert_eq!(bed.rig.row_count(&bed.up, "h"), 0);
+    }
+}
