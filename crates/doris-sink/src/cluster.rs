@@ -58,6 +58,11 @@ impl Cluster {
         self.release.is_some_and(|release| release < (major, minor, 0))
     }
 
+    /// Whether the function of an automatic range partitioning is written without brackets around it, as in 2.1.0.
+    pub(crate) fn has_bare_partition_function(self) -> bool {
+        self.release.is_some_and(|release| release <= (2, 1, 0))
+    }
+
     /// The default maximum length of a STRING value on this cluster's BEs, in bytes. For an unknown version, it is the
     /// lower limit that applies before 4.0.
     #[must_use]

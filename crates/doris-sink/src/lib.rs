@@ -33,6 +33,7 @@ mod error;
 mod fields;
 pub mod jsonl;
 pub mod label;
+pub mod layout;
 mod redact;
 pub mod request;
 pub mod response;

@@ -5,6 +5,7 @@ use core::fmt;
 use millstream_binlog::{ColumnType, TableSchema};
 
 use crate::cluster::Cluster;
+use crate::layout::TableLayout;
 use crate::types::{DorisType, RefusedColumn, doris_type};
 
 /// The hidden column of UNIQUE tables that marks a row as deleted.
@@ -350,33 +351,7 @@ impl TargetTable {
     /// `replication_num`, Doris uses its default of 3 replicas. Without `buckets`, the table uses `BUCKETS AUTO`.
     #[must_use]
     pub fn create_table_sql(&self, replication_num: Option<u16>, buckets: Option<u32>) -> String {
-        let mut sql =
-            format!("CREATE TABLE IF NOT EXISTS {}.{} (\n", quote_name(&self.database), quote_name(&self.table));
-        for (i, column) in self.columns.iter().enumerate() {
-            let comma = if i == 0 { "" } else { ",\n" };
-            // Only keys have to be there: what the source allows later needs no change then.
-            let null = if column.nullable || i >= self.key_columns { "NULL" } else { "NOT NULL" };
-            sql.push_str(&format!("{comma}  {} {} {null}", quote_name(&column.name), column.doris_type));
-        }
-        let keys: Vec<String> = self.keys().map(|column| quote_name(&column.name)).collect();
-        let keys = keys.join(", ");
-        let model = match self.mode {
-            Mode::Upsert => "UNIQUE KEY",
-            Mode::Append => "DUPLICATE KEY",
-        };
-        let buckets = buckets.map_or_else(|| "AUTO".to_owned(), |n| n.to_string());
-        sql.push_str(&format!("\n) {model}({keys})\nDISTRIBUTED BY HASH({keys}) BUCKETS {buckets}"));
-        let mut properties = Vec::new();
-        if let Some(n) = replication_num {
-            properties.push(format!("\"replication_num\" = \"{n}\""));
-        }
-        properties.push("\"light_schema_change\" = \"true\"".to_owned());
-        if self.mode == Mode::Upsert {
-            properties.push("\"enable_unique_key_merge_on_write\" = \"true\"".to_owned());
-            properties.push("\"function_column.sequence_type\" = \"bigint\"".to_owned());
-        }
-        sql.push_str(&format!("\nPROPERTIES (\n  {}\n)", properties.join(",\n  ")));
-        sql
+        TableLayout::new(replication_num, buckets).create_sql(self, Cluster::default())
     }
 
     /// Lists how `existing` differs from what this target requires, one sentence per difference. The list is empty if

@@ -191,6 +191,22 @@ impl Schema {
         }
     }
 
+    /// The buckets of a new partition. `AUTO` follows the size estimate as in 4.0, where the disks are large enough.
+    pub fn bucket_count(&self) -> u32 {
+        let megabytes = self.property("estimate_partition_size").and_then(|size| {
+            let (number, unit) = size.split_at(size.find(|c: char| !c.is_ascii_digit())?);
+            let shift = "MGT".find(unit.chars().next()?.to_ascii_uppercase())?;
+            number.parse::<u32>().ok()?.checked_mul(1 << (10 * shift))
+        });
+        // Doris expects a compression of 5 to 1.
+        self.buckets.unwrap_or_else(|| match megabytes.map(|size| size / 5) {
+            None => 10,
+            Some(..=100) => 1,
+            Some(..=1024) => 2,
+            Some(size) => size.div_ceil(5 * 1024).min(128),
+        })
+    }
+
     /// The value of a property.
     pub fn property(&self, name: &str) -> Option<&str> {
         self.properties.iter().find(|(k, _)| k == name).map(|(_, v)| v.as_str())

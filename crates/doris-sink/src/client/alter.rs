@@ -156,13 +156,13 @@ impl SchemaStep {
         }
     }
 
-    /// `old` is the column's present definition, which only MODIFY needs.
+    /// `old` is the column's present definition for MODIFY, and has the comment for ADD.
     fn statement(&self, name: &str, old: Column) -> String {
         let column = quote_name(self.name());
         match self {
             Self::Add { name: column, doris_type, default } => {
                 let (ty, default) = (doris_type.to_string(), default.clone().map(DefaultValue::Text));
-                let new = Column { name: column.clone(), ty, nullable: true, default, ..Column::default() };
+                let new = Column { name: column.clone(), ty, nullable: true, default, ..old };
                 format!("ALTER TABLE {name} ADD COLUMN {new}")
             }
             Self::Drop { .. } => format!("ALTER TABLE {name} DROP COLUMN {column}"),
@@ -239,7 +239,7 @@ impl DorisClient {
         ours: &str,
         patience: Duration,
     ) -> Result<Altered, SinkError> {
-        self.step((database, table), &change.into(), Some(ours), patience).await
+        self.step((database, table), (&change.into(), ""), Some(ours), patience).await
     }
 
     /// Applies one step and waits until it is complete, like [`alter_column`](Self::alter_column). It does not check
@@ -253,13 +253,27 @@ impl DorisClient {
         step: &SchemaStep,
         patience: Duration,
     ) -> Result<Altered, SinkError> {
-        self.step(place, step, None, patience).await
+        self.alter_table_commented(place, step, "", patience).await
+    }
+
+    /// Like [`alter_table`](Self::alter_table). If the step adds a column, it gets this comment, without backslashes.
+    ///
+    /// # Errors
+    /// Same as `alter_column`.
+    pub async fn alter_table_commented(
+        &self,
+        place: (&str, &str),
+        step: &SchemaStep,
+        comment: &str,
+        patience: Duration,
+    ) -> Result<Altered, SinkError> {
+        self.step(place, (step, comment), None, patience).await
     }
 
     async fn step(
         &self,
         (database, table): (&str, &str),
-        change: &SchemaStep,
+        (change, comment): (&SchemaStep, &str),
         ours: Option<&str>,
         patience: Duration,
     ) -> Result<Altered, SinkError> {
@@ -298,7 +312,7 @@ impl DorisClient {
             let name = format!("{}.{}", quote_name(database), quote_name(table));
             let old = match change {
                 SchemaStep::Modify { name, .. } => self.column_to_modify(&what, (database, table), name).await?,
-                _ => Column::default(),
+                _ => Column { comment: comment.to_owned(), ..Column::default() },
             };
             let sql = change.statement(&name, old);
             let statement = TableStatement { table: format!("{database}.{table}"), sql, scope: change.scope() };

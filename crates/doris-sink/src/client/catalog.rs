@@ -7,6 +7,7 @@ use super::sql::{described, literal, read_create_table};
 use crate::cluster::{Cluster, needs_unicode};
 use crate::definition::{Definition, Described};
 use crate::error::{Kind, SinkError};
+use crate::layout::{TableLayout, index_parts};
 use crate::table::{APPEND_SEQ, ExistingTable, FoundTable, Mode, SEQUENCE_COL, TargetTable, quote_name};
 
 pub(super) fn name(database: &str, table: &str) -> String {
@@ -104,14 +105,38 @@ impl DorisClient {
         replication_num: Option<u16>,
         buckets: Option<u32>,
     ) -> Result<(), SinkError> {
-        let what = format!("creating {}.{}", target.database, target.table);
-        let refused = self.cluster().await?.refused_names(target);
+        self.create_table_with(target, &TableLayout::new(replication_num, buckets)).await
+    }
+
+    /// The settings of `layout` that an existing table does not have, one phrase each.
+    ///
+    /// # Errors
+    /// Fails if the SQL port is unreachable or the table does not exist.
+    pub async fn layout_differences(
+        &self,
+        target: &TargetTable,
+        layout: &TableLayout,
+    ) -> Result<Vec<String>, SinkError> {
+        let definition = self.definition("describing a table", &target.database, &target.table).await?;
+        Ok(definition.map_or_else(Vec::new, |definition| definition.layout_differences(layout)))
+    }
+
+    /// Creates a target table with this layout if it does not exist.
+    ///
+    /// # Errors
+    /// Same as [`create_table`](Self::create_table). Also fails if the layout has [problems](TableLayout::problems).
+    pub async fn create_table_with(&self, target: &TargetTable, layout: &TableLayout) -> Result<(), SinkError> {
+        let (what, cluster) = (format!("creating {}.{}", target.database, target.table), self.cluster().await?);
+        let refused = cluster.refused_names(target).into_iter().map(|name| name.to_string());
+        let refused: Vec<String> = refused.chain(layout.problems(target)).collect();
         if !refused.is_empty() {
-            let refused: Vec<String> = refused.iter().map(ToString::to_string).collect();
             return Err(SinkError::config(format!("{what}: {}", refused.join("; "))));
         }
-        let sql = target.create_table_sql(replication_num, buckets);
-        self.sql.create(&what, &sql, needs_unicode(target)).await
+        let unicode = needs_unicode(target)
+            || layout.indexes.iter().filter_map(|index| index_parts(index)).any(|(name, _)| !name.is_ascii());
+        self.sql.create(&what, &layout.create_sql(target, cluster), unicode).await?;
+        self.restore_backslashes((&target.database, &target.table), &layout.comments).await;
+        Ok(())
     }
 
     /// Truncates a table.

@@ -3,6 +3,7 @@
 mod alter;
 mod body;
 mod catalog;
+mod comments;
 mod endpoint;
 mod fence;
 mod http;

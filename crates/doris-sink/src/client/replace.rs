@@ -75,6 +75,7 @@ impl DorisClient {
             }
             adapted = cautious;
         }
+        self.restore_backslashes((database, made), &adapted.0.comments()).await;
         let lost = [adapted.1, self.attachments(database, like).await].concat();
         if !lost.is_empty() {
             tracing::warn!(

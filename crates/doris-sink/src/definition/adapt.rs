@@ -287,9 +287,6 @@ impl Definition {
         {
             lost.push("its present partitions (Doris creates new ones as rows arrive)".to_owned());
         }
-        // CREATE TABLE removes them.
-        let has_backslash = table.columns.iter().filter(|column| column.comment.contains('\\'));
-        lost.extend(has_backslash.map(|column| format!("the backslashes in the comment of column `{}`", column.name)));
         (table, lost)
     }
 }

@@ -4,6 +4,7 @@
 //! changes the definition for a rebuild, and `write` quotes every name and string again.
 
 mod adapt;
+mod compare;
 mod parse;
 #[cfg(test)]
 mod tests;
@@ -12,7 +13,9 @@ mod write;
 pub use adapt::Carried;
 pub(crate) use adapt::Caution;
 pub(crate) use parse::Described;
+pub(crate) use write::{comment_clause, escaped, verbatim};
 
+use crate::layout::{Comments, Period};
 use crate::table::{Mode, Source, TargetColumn, TargetTable};
 use crate::types::DorisType;
 
@@ -83,6 +86,12 @@ struct Partition {
 }
 
 impl Partitioning {
+    /// Whether it is the automatic partitioning by this column and period.
+    fn is_by(&self, column: &str, period: Period) -> bool {
+        let has_column = matches!(&*self.by.columns, [name] if same_name(name, column));
+        self.is_automatic() && has_column && self.by.after.to_lowercase().contains(&format!("'{}'", period.name()))
+    }
+
     /// Whether loads create the partitions that they need.
     fn is_automatic(&self) -> bool {
         self.by.before.starts_with("AUTO ")
@@ -96,6 +105,12 @@ fn same_name(a: &str, b: &str) -> bool {
 impl Definition {
     pub(crate) fn column(&self, name: &str) -> Option<&Column> {
         self.columns.iter().find(|column| same_name(&column.name, name))
+    }
+
+    pub(crate) fn comments(&self) -> Comments {
+        let columns = self.columns.iter().map(|column| (column.name.clone(), column.comment.clone())).collect();
+        // Doris 2.1 shows the engine's name for a table without a comment.
+        Comments { table: Some(self.comment.clone()).filter(|text| text != "OLAP").unwrap_or_default(), columns }
     }
 
     /// Whether a column has a name that some Doris versions accept only with `enable_unicode_name_support`.

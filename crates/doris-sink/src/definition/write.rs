@@ -9,12 +9,12 @@ use super::{Clause, Column, DefaultValue, Definition, Index, Partitioning};
 use crate::table::quote_name;
 
 /// A string for comments and properties, where backslash escapes work.
-fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
 /// `text` unchanged, between quotes that it does not end early. `None` if neither kind of quote works.
-pub(super) fn verbatim(text: &str) -> Option<String> {
+pub(crate) fn verbatim(text: &str) -> Option<String> {
     let works = |quote: &char| {
         let mut chars = text.chars();
         while let Some(c) = chars.next() {
@@ -38,7 +38,8 @@ fn properties(pairs: &[(String, String)], separator: &str) -> String {
     pairs.collect::<Vec<_>>().join(separator)
 }
 
-fn comment(before: char, text: &str) -> String {
+/// The COMMENT clause after the character `before`, or nothing for an empty text.
+pub(crate) fn comment_clause(before: char, text: &str) -> String {
     if text.is_empty() { String::new() } else { format!("{before}COMMENT {}", escaped(text)) }
 }
 
@@ -62,7 +63,7 @@ impl fmt::Display for Column {
                 write!(f, " ON UPDATE {default}")?;
             }
         }
-        f.write_str(&comment(' ', &self.comment))
+        f.write_str(&comment_clause(' ', &self.comment))
     }
 }
 
@@ -72,7 +73,7 @@ impl fmt::Display for Index {
         if !self.properties.is_empty() {
             write!(f, " PROPERTIES({})", properties(&self.properties, ", "))?;
         }
-        f.write_str(&comment(' ', &self.comment))
+        f.write_str(&comment_clause(' ', &self.comment))
     }
 }
 
@@ -103,7 +104,7 @@ impl Definition {
             body.join(",\n  "),
             line(self.key.as_ref()),
             line(self.cluster.as_ref()),
-            comment('\n', &self.comment),
+            comment_clause('\n', &self.comment),
             line(self.partitioning.as_ref()),
             self.distribution,
             properties(&self.properties, ",\n")

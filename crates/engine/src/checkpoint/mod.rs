@@ -6,6 +6,7 @@
 mod cascades;
 mod change;
 mod claim;
+mod comments;
 mod file;
 mod gtid_base;
 mod memory;
@@ -25,6 +26,7 @@ use std::collections::BTreeMap;
 
 pub(crate) use change::{Altering, PendingChanges, Rebuild, Step, Sweep};
 pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
+pub(crate) use comments::CopiedComments;
 pub use file::FileBackend;
 pub use memory::MemoryBackend;
 pub(crate) use notes::{LogPlace, Retry, RetryPhase, TableNotes};

@@ -11,6 +11,7 @@ use super::values::ValueSettings;
 use crate::config::CaptureRules;
 use crate::config::address::{self, HostPort, HttpEndpoint, MysqlUrl};
 use crate::config::expand::Context;
+use crate::config::layout::{self, Layouts};
 use crate::config::pacing::{self, Pacing};
 use crate::config::password::Login;
 use crate::config::position::Start;
@@ -119,7 +120,8 @@ pub(crate) struct Flush {
     pub(crate) bytes: Option<u64>,
 }
 
-const DORIS_KEYS: [&str; 28] = [
+const DORIS_KEYS: [&str; 29] = [
+    "properties",
     "fe",
     "be",
     "sql",
@@ -171,17 +173,25 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut pacing =
         Pacing { loads_per_minute: of_sink.integer(r, "loads_per_minute", 0, 10_000_000), ..Pacing::default() };
     pacing.retry_quarantined = of_sink.duration(r, "retry_quarantined", Duration::ZERO, Duration::from_secs(86_400));
+    let is_doris = of_sink.typed("type").is_none_or(|kind| kind != "jsonl");
+    let mut layouts = Layouts::default();
+    if is_doris {
+        layouts.sink_properties = layout::properties(r, &mut of_sink);
+    }
     let mut values = ValueSettings::default();
     let mut capture = CaptureRules::read(r, &mut of_sink);
     let sink = sink(of_sink, r, &mut values);
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();
-    let routes = route_sections.into_iter().filter_map(|s| route(r, s, &mut pacing)).collect();
+    let routes =
+        route_sections.into_iter().filter_map(|s| route(r, s, (is_doris, &mut layouts), &mut pacing)).collect();
     let mut schema = schema(top.section(r, "schema"), r);
     schema.all.cascades = cascades;
     let mut tables = Vec::new();
-    for (rule, policy) in
-        top.sections(r, "table").into_iter().filter_map(|s| table_rule(r, s, &mut pacing, &mut values, &mut capture))
+    for (rule, policy) in top
+        .sections(r, "table")
+        .into_iter()
+        .filter_map(|s| table_rule(r, s, (is_doris, &mut layouts), &mut pacing, &mut values, &mut capture))
     {
         schema.tables.push((rule.pattern.clone(), policy));
         tables.push(rule);
@@ -199,6 +209,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         auto_format,
         operation: operation::read(r, &mut top),
         pacing,
+layouts,
         remote,
         warnings: Vec::new(),
     };
@@ -411,7 +422,12 @@ fn flush(r: &mut Reading<'_>, s: &mut Section) -> Flush {
     flush
 }
 
-fn route(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<Route> {
+fn route(
+    r: &mut Reading<'_>,
+    mut s: Section,
+    (is_doris, layouts): (bool, &mut Layouts),
+    pacing: &mut Pacing,
+) -> Option<Route> {
     let pattern = s.string(r, "match");
     let to = s.string(r, "to");
     let mode = s.choice(r, "mode", &MODES);
@@ -426,9 +442,11 @@ fn route(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<Rou
     let pattern = pattern.and_then(|text| noted(r, s.key("match"), Pattern::parse(&text)));
     let to = to.and_then(|text| noted(r, s.key("to"), Route::parse_to(&text)));
     let interval = pacing::own_interval(r, &mut s);
+    let layout = layout::read(r, &mut s, is_doris);
     s.finish(r);
     let (database, table) = to?;
     let route = Route { pattern: pattern?, database, table, mode };
+    layouts.routes.extend(layout.map(|layout| (route.clone(), layout)));
     pacing.routes.extend(interval.map(|interval| (route.clone(), interval)));
     Some(route)
 }
@@ -436,6 +454,7 @@ fn route(r: &mut Reading<'_>, mut s: Section, pacing: &mut Pacing) -> Option<Rou
 fn table_rule(
     r: &mut Reading<'_>,
     mut s: Section,
+    (is_doris, layouts): (bool, &mut Layouts),
     pacing: &mut Pacing,
     values: &mut ValueSettings,
     capture: &mut CaptureRules,
@@ -463,6 +482,7 @@ fn table_rule(
 
     values.read_table(r, &mut s, pattern.as_ref());
     let policy = SomePolicy { cascades: s.choice(r, "cascades", &CASCADES), ..policy(r, &mut s) };
+    layouts.tables.extend(pattern.clone().zip(layout::read(r, &mut s, is_doris)));
     pacing.tables.extend(pattern.clone().zip(pacing::own_interval(r, &mut s)));
     s.finish(r);
     Some((TableRule { pattern: pattern?, filter, exclude, key, mode }, policy))

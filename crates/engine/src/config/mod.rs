@@ -8,6 +8,7 @@ mod error;
 mod expand;
 mod file;
 mod foreign;
+mod layout;
 mod locator;
 mod login;
 mod misplaced;
@@ -84,6 +85,7 @@ pub(crate) struct Added {
     pub(crate) auto_format: Option<bool>,
     pub(crate) operation: Operation,
     pacing: pacing::Pacing,
+    layouts: layout::Layouts,
     values: ValueSettings,
     /// `source.start`, if it is a time. [`Source::start`] is then [`Start::Earliest`].
     start_time: Option<std::time::SystemTime>,

@@ -213,6 +213,25 @@ impl Section {
         Self::new(self.key(key), table)
     }
 
+    /// All keys with their values as text. TOML reads a key with dots as nested tables, which are joined again.
+    pub(crate) fn into_texts(self, r: &mut Reading<'_>) -> Vec<(String, String)> {
+        let mut texts = Vec::new();
+        for (key, value) in self.table {
+            let path = format!("{}.{key}", self.path);
+            match value {
+                Value::Table(inner) => {
+                    let inner = Self::new(path, inner).into_texts(r).into_iter();
+                    texts.extend(inner.map(|(rest, text)| (format!("{key}.{rest}"), text)));
+                }
+                Value::Integer(n) => texts.push((key, n.to_string())),
+                Value::Float(n) => texts.push((key, n.to_string())),
+                Value::Boolean(b) => texts.push((key, b.to_string())),
+                other => texts.extend(string_of(r, &path, other, Context::Plain).map(|text| (key, text))),
+            }
+        }
+        texts
+    }
+
     /// An array of tables within this one.
     pub(crate) fn sections(&mut self, r: &mut Reading<'_>, key: &'static str) -> Vec<Self> {
         let name = self.key(key);

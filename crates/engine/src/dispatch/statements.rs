@@ -13,6 +13,7 @@ use millstream_binlog::Position;
 use millstream_binlog::event::{FormatDescription, Query, TwoPhaseAlter};
 
 use crate::config::{Changes, NameCase};
+use crate::delivery::TargetNo;
 use crate::delivery::{TableMode, TargetOffset};
 use crate::dispatch::transaction::Names;
 use crate::dispatch::{Captured, Dispatcher, Transaction};
@@ -47,6 +48,8 @@ pub(crate) struct Statements {
     held: Option<Held>,
     /// Temporary tables that have the name of a captured one, by session.
     temporary: BTreeSet<(u32, Name)>,
+    /// Targets whose source tables were altered, perhaps only in their comments.
+    altered: BTreeSet<TargetNo>,
     /// What was warned of.
     told: BTreeSet<Name>,
     past: Past,
@@ -193,6 +196,13 @@ impl Dispatcher {
         }
         self.track_ddl(statement, &database);
         self.cascades.statement(statement, &database, (sql, query.status.sql_mode().unwrap_or(0)), self.at.position());
+        if let Statement::Alter(alter) = statement
+            && let Some(table) =
+                self.names.find(alter.table.database.as_deref().unwrap_or(&database), &alter.table.table)
+        {
+            let targets = self.numbers_of(table);
+            self.statements.altered.extend(targets);
+        }
         self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
         self.report_effect(&effect, &text);
         let mut tables = self.changed_tables(effect, &text, is_change)?;
@@ -434,6 +444,15 @@ impl Dispatcher {
         for target in self.of_table(table) {
             self.outputs.fail(target, Failure { why, text: text.to_owned(), cause: Cause::Source }, None);
         }
+    }
+
+    pub(crate) fn has_altered_targets(&self) -> bool {
+        !self.statements.altered.is_empty()
+    }
+
+    /// The targets whose source tables were altered since the last call.
+    pub(crate) fn take_altered_targets(&mut self) -> BTreeSet<TargetNo> {
+        core::mem::take(&mut self.statements.altered)
     }
 
     /// What the catalog has to be asked before the stream can go on.

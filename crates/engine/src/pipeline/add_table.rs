@@ -13,6 +13,7 @@ use crate::delivery::{TableMode, TargetNo};
 use crate::error::{RunError, RunErrorKind};
 use crate::key::Collations;
 use crate::pipeline::targets::{ToCapture, new_target, prepare_targets, targets_of};
+use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
 use crate::schema::hidden::renamed_after_gap;
@@ -168,6 +169,14 @@ impl TablePreparer {
         })
     }
 
+    /// The comments of tables, and their `sizes` if wanted.
+    pub(crate) async fn annotations(&self, tables: &[(&str, &str)], sizes: bool) -> Result<Annotations, PrepareError> {
+        let mut connection = self.connection().await?;
+        let annotations = annotations::read(&mut connection, tables, sizes).await?;
+        connection.close().await;
+        Ok(annotations)
+    }
+
     /// Where the source's binlog ends now.
     pub(crate) async fn log_end(&self) -> Result<Position, PrepareError> {
         let mut connection = self.connection().await?;
@@ -198,9 +207,15 @@ impl TablePreparer {
         let tables = [ToCapture::new(&self.config, self.case, table, &notes)?];
         let new = |(sink, mode): (QualifiedName, _)| new_target(TargetNo(0), source.clone(), sink.pair(), mode);
         let targets: Vec<StoredTarget> = destinations.into_iter().map(new).collect();
+        let annotations = if targets.is_empty() || self.client.is_none() {
+            Annotations::new()
+        } else {
+            self.annotations(&[(&source.0, &source.1)], true).await?
+        };
         let (client, mut pending) = (self.client.as_deref(), PendingChanges::default());
         let (floor, _) =
-            prepare_targets(&self.config, client, &tables, &targets, &BTreeMap::new(), &mut pending).await?;
+            prepare_targets(&self.config, client, (&tables, &annotations), &targets, &BTreeMap::new(), &mut pending)
+                .await?;
         Ok((floor, pending.notes(&source.0, &source.1).keeps_rows))
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::jsonl::EventEncoder;
+use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, RowEncoder, SinkError, TargetTable, ValueRules};
 use millstream_wire::Connection;
 
@@ -20,15 +21,18 @@ use crate::key::{Collations, KeyCodec, UnsupportedKey};
 use crate::merge::GroupId;
 use crate::pipeline::upgrade;
 use crate::reason::StopReason;
+use crate::schema::annotations::Annotations;
 use crate::schema::catalog::{self, Catalog, CatalogTable, UniqueIndex};
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::{self, Unseen};
+use crate::schema::ident::QualifiedName;
 use crate::schema::trusted_key;
 use crate::schema::versioned;
 use crate::sink::account::RowAccount;
 use crate::sink::deferred::Deferred;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::doris::empty::empty_for_snapshot;
+use crate::sink::layout::ColumnNames;
 use crate::sink::mapping::RowMapping;
 use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::schedule::millis;
@@ -121,6 +125,14 @@ impl ToCapture {
     /// How the values of its mapped rows are stored.
     pub(crate) fn values(&self, mapping: &RowMapping) -> ValueRules {
         values::rules(&self.values, &self.schema, mapping)
+    }
+
+    /// The layout of a new table for the target `plan`.
+    fn layout(&self, config: &Config, plan: &TargetTable, annotations: &Annotations) -> TableLayout {
+        let mut layout = config.layout(name(&self.schema), (&plan.database, &plan.table), self.case);
+        let names = ColumnNames::of(&self.schema, &self.mapping(), plan);
+        names.annotate(&mut layout, annotations.get(&QualifiedName::of(&self.schema)));
+        layout
     }
 
     /// What images that lack columns are completed by.
@@ -445,7 +457,7 @@ pub(crate) fn targets(
 pub(crate) async fn prepare_targets(
     config: &Config,
     client: Option<&DorisClient>,
-    tables: &[ToCapture],
+    (tables, annotations): (&[ToCapture], &Annotations),
     targets: &[StoredTarget],
     recovered: &BTreeMap<TargetNo, TargetState>,
     pending: &mut PendingChanges,
@@ -488,7 +500,10 @@ pub(crate) async fn prepare_targets(
                 unfit.push((target.target, format!("{database}.{table} no longer exists in Doris")));
                 continue;
             }
-            client.create_table(&plan, Some(replicas), doris.buckets.map(u32::from)).await.map_err(unavailable)?;
+            let source = table_of.and_then(|i| tables.get(*i));
+            let mut layout = source.map(|source| source.layout(config, &plan, annotations)).unwrap_or_default();
+            layout.replicas = Some(replicas);
+            client.create_table_with(&plan, &layout).await.map_err(unavailable)?;
             created = created.saturating_add(1);
             if logs_each {
                 tracing::info!(table = format!("{database}.{table}"), "created target table");

@@ -34,6 +34,7 @@ use crate::config::{Address, Config, Sink, SnapshotMode, TableMode, Target};
 use crate::connect::prepare;
 use crate::delivery::SourceKind;
 use crate::error::chain;
+use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog};
 use crate::sink::doris::checked::FEW_TARGETS;
 use crate::snapshot::dialect::ChunkReadMode;
@@ -141,10 +142,14 @@ struct Findings {
     /// Names that are known to be correct, as `db.table`: the tables in the state, including dropped ones, and those that
     /// `exclude` rules named at the last start.
     seen: Vec<String>,
+    /// This is `check`, which also reports what a run does not need to know.
+    is_check: bool,
     /// The statements that create the targets.
     ddl: Vec<String>,
     /// The pipeline began before cascades were followed by default.
     ignores_cascades: bool,
+    /// The comments and sizes of the tables that were tried.
+    annotations: Annotations,
     /// A column that no table has.
     unnamed: [String; 1],
 }
@@ -248,7 +253,8 @@ pub async fn check(config: &Config) -> Result<Checked, Refused> {
 
 /// The same, with a copy of the state unless an engine has it.
 pub(crate) async fn check_with_state(config: &Config) -> Result<(Checked, Option<Store<MemoryBackend>>), Refused> {
-    let (found, store) = state::look(config).await;
+    let (mut found, store) = state::look(config).await;
+    found.is_check = true;
     Ok((look(config, found).await?, store))
 }
 
@@ -419,6 +425,9 @@ async fn examine(
     replication::check(connection, (&config.source.tables, &catalog), &account, found).await?;
     let to_try = found.to_try(&catalog);
 
+    if matches!(config.sink, Sink::Doris(_)) && found.is_check {
+        found.annotations = annotations::read(connection, &to_try, true).await?;
+    }
     found.warnings.extend(generated::warnings(facts.number(), &config.table_rules, &catalog));
     found.warnings.extend(values::zone_warning(config, &facts, &catalog));
     found.warnings.extend(environment::statements(connection).await?);

@@ -6,6 +6,7 @@ use std::path::Path;
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::Right;
+use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::{Partitions, quote_name};
 use millstream_doris_sink::{Cluster, DorisClient, Mode, SinkError, TargetTable};
 
@@ -14,6 +15,8 @@ use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
 use crate::schema::catalog::Catalog;
 use crate::schema::hidden;
+use crate::schema::ident::QualifiedName;
+use crate::sink::layout::ColumnNames;
 use crate::sink::mapping::RowMapping;
 use crate::sink::values;
 use crate::status::Side;
@@ -65,7 +68,13 @@ pub(crate) async fn doris(
         let settings = config.values().of(&table.schema.database, &table.schema.table, catalog.case);
         let rules = values::rules(&settings, &table.schema, &mapping);
         match values::plan(mapping.schema(), &rules, (&target.database, &target.table), mode) {
-            Ok(planned) => targets.push(Planned { schema: &table.schema, excluded, target: planned }),
+            Ok(planned) => {
+                let (schema, sink) = (&table.schema, (&*target.database, &*target.table));
+                let mut layout = config.layout((&schema.database, &schema.table), sink, catalog.case);
+                let names = ColumnNames::of(schema, &RowMapping::new(schema, &excluded), &planned);
+                names.annotate(&mut layout, found.annotations.get(&QualifiedName::of(schema)));
+                targets.push(Planned { schema, excluded, target: planned, layout });
+            }
             Err(refused) => {
                 let (database, name) = (&table.schema.database, &table.schema.table);
                 found.shape_problem(database, name, refused.to_string());
@@ -117,7 +126,7 @@ pub(crate) async fn doris(
             }
             found.lines.push(format!("delivery {}", doris.delivery.describe()));
             found.warnings.extend(probe.warnings);
-            found.ddl = ddl(doris, alive, &targets);
+            found.ddl = ddl(doris.replicas(alive), Cluster::of(version), &targets);
             if let Some(Planned { target, .. }) = targets.first().filter(|_| !doris.allow_hosts.is_empty())
                 && let Some(e) = refused_redirect(&client, target, alive).await
             {
@@ -178,12 +187,15 @@ pub(crate) async fn doris(
 }
 
 /// The statements that a run uses to create the databases and the targets.
-fn ddl(doris: &Doris, live_backends: usize, targets: &[Planned<'_>]) -> Vec<String> {
-    let (replicas, buckets) = (doris.replicas(live_backends), doris.buckets.map(u32::from));
+fn ddl(replicas: u16, cluster: Cluster, targets: &[Planned<'_>]) -> Vec<String> {
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.target.database.as_str()).collect();
     let mut statements: Vec<String> =
         databases.into_iter().map(|name| format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(name))).collect();
-    statements.extend(targets.iter().map(|t| t.target.create_table_sql(Some(replicas), buckets)));
+    statements.extend(targets.iter().map(|t| {
+        let mut layout = t.layout.clone();
+        layout.replicas = Some(replicas);
+        layout.create_sql(&t.target, cluster)
+    }));
     if !statements.iter().all(|statement| statement.is_ascii()) {
         statements.insert(0, "SET enable_unicode_name_support = true".to_owned());
     }
@@ -241,23 +253,26 @@ struct Planned<'c> {
     /// Ordinals of the columns that it does not get.
     excluded: Vec<usize>,
     target: TargetTable,
+    layout: TableLayout,
 }
 
 /// What will become of a target: created, or used as it is. An existing table must be as we would create it.
 async fn existing(
     client: &DorisClient,
-    Planned { schema, excluded, target }: &Planned<'_>,
+    Planned { schema, excluded, target, layout }: &Planned<'_>,
     on_existing: OnExisting,
     fresh: bool,
     found: &mut Findings,
 ) -> Result<String, SinkError> {
     let (database, table) = (target.database.as_str(), target.table.as_str());
     let Some(there) = client.find_table(database, table).await? else {
-        let refused = client.cluster().await?.refused_names(target);
+        let names = client.cluster().await?.refused_names(target).into_iter().map(|name| name.to_string());
+        let problems = layout.problems(target).into_iter().map(|problem| format!("{database}.{table}: {problem}"));
+        let refused: Vec<String> = names.chain(problems).collect();
         if refused.is_empty() {
             return Ok("will be created".to_owned());
         }
-        let refused: Vec<String> = refused.iter().map(ToString::to_string).collect();
+
         found.table_problem(&schema.database, &schema.table, refused.join("; "));
         return Ok("cannot be created".to_owned());
     };
@@ -269,6 +284,18 @@ async fn existing(
             "the Doris table {database}.{table} uses CLUSTER BY and does not accept partial updates, but the source \
              does not log full row images. Recreate the table without CLUSTER BY, or change the source: {}",
             found.full_images
+        ));
+    }
+    let is_configured = layout.partition.is_some()
+        || layout.buckets.is_some()
+        || !(layout.distribute.is_empty() && layout.indexes.is_empty() && layout.properties.is_empty());
+    let differences =
+        if is_configured && found.is_check { client.layout_differences(target, layout).await? } else { Vec::new() };
+    if !differences.is_empty() {
+        found.warnings.push(format!(
+            "{database}.{table} exists and differs from these settings, which apply only to new tables: {}. Alter the \
+             table in Doris, or drop it and resync it with --truncate",
+            differences.join("; ")
         ));
     }
     if there.partitions == Partitions::Fixed {

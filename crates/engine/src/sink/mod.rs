@@ -9,6 +9,7 @@ pub(crate) mod encoder_pool;
 pub(crate) mod event;
 pub(crate) mod evolve;
 mod jsonl;
+pub(crate) mod layout;
 pub(crate) mod mapping;
 pub(crate) mod open_load;
 pub(crate) mod schedule;

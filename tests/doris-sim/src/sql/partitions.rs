@@ -60,7 +60,7 @@ pub(super) fn list(shared: &Shared, t: &Table) -> Result<Outcome, Fail> {
             some(&by),
             Some(range),
             Some(if s.distribution.is_empty() { "RANDOM".into() } else { s.distribution.join(", ") }),
-            Some(s.buckets.unwrap_or(10).to_string()),
+            Some(s.bucket_count().to_string()),
             some(replicas),
             Some(s.property("storage_medium").unwrap_or("HDD").to_ascii_uppercase()),
             some("9999-12-31 15:59:59"),
@@ -110,7 +110,7 @@ fn range(s: &Schema, columns: &[String], rows: &PartitionRows) -> String {
 pub(super) fn sizes(s: &Schema) -> Outcome {
     let replicas: usize = s.property("replication_num").and_then(|n| n.parse().ok()).unwrap_or(3);
     let parts = s.partitioning.as_ref().map_or(1, |p| p.parts.len());
-    let buckets = s.buckets.map_or(10, |n| n as usize);
+    let buckets = s.bucket_count() as usize;
     let copies = (replicas * parts * buckets).to_string();
     let row = |name: &str, index: &str, rows: &str| {
         vec![some(name), some(index), some(SIZE), some(&copies), some(rows), some(SIZE)]

@@ -154,6 +154,7 @@ impl Source {
                 let names = ["executed", "purged", "mode", "name_case"];
                 rows(&names, &[&[Some(&executed), Some(""), Some("ON"), Some("0")]])
             }
+            _ if sql.contains("_COMMENT AS comment") => rows(&["d", "t", "comment"], &[]),
             _ if sql.contains("information_schema.TABLES") => {
                 let listed = TABLES.map(|table| [Some("shop"), Some(table), Some("BASE TABLE"), Some("InnoDB")]);
                 Some(server::result_set(&["d", "t", "k", "e"], listed))

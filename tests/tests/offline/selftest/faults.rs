@@ -64,6 +64,8 @@ fn faults() -> Vec<(&'static str, Fault, &'static str)> {
         ("tables.empty", ignore("TRUNCATE TABLE"), "after TRUNCATE"),
         ("tables.column_check", misread(Statement, "MURMUR_HASH3_32(COLUMN_NAME)", "LENGTH(COLUMN_NAME)"), "checksum"),
         ("tables.ownership", ignore("RENAME COLUMN `initial`"), "twice"),
+        ("layout.settings", misread(Statement, "snappy", "zlib"), "properties.compression"),
+        ("layout.comments", ignore("MODIFY COMMENT"), "the changed comments"),
         ("atomic.transaction", ignore("COMMIT"), "the state of a committed load"),
         ("verify.formats", misread(Statement, "numbers(", "no_such_function("), "no_such_function"),
         ("verify.rows", misread(Statement, "CAST(`c_date` AS STRING)", "CAST(`c_datetime` AS STRING)"), "the text of c_date"),

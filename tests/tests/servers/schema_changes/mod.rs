@@ -8,6 +8,7 @@ mod columns;
 mod definitions;
 mod differential;
 mod doris;
+mod layout;
 mod names;
 mod policy;
 mod random;

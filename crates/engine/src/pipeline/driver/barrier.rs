@@ -110,6 +110,7 @@ impl<B: Backend> Driver<'_, B> {
         self.background.is_due = true;
         let settled = self.settled();
         self.lifecycle().finish_rebuilds(settled)?;
+        self.lifecycle().copy_comments(now)?;
         self.pausing |= !self.ending && self.dispatcher.topology().is_altering_atomic();
         Ok(())
     }

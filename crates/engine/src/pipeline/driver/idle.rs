@@ -65,7 +65,10 @@ impl<B: Backend> Driver<'_, B> {
             && dispatcher.outputs().active().all(|(_, target)| target.is_at_rest());
         let delivered =
             dispatcher.delivery().is_at_rest() && !dispatcher.delivery().wants_record() && !self.sink.is_busy();
-        let changing = dispatcher.topology().is_busy() || dispatcher.is_held() || self.verifier.is_busy();
+        let changing = dispatcher.topology().is_busy()
+            || dispatcher.is_held()
+            || self.verifier.is_busy()
+            || self.background.comments.is_busy();
         read && closed && delivered && !changing && dispatcher.is_live() && !self.ending && self.may_read()
     }
 }

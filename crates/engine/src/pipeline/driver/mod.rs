@@ -560,6 +560,9 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     fn goal_reached(&self) -> bool {
+        if self.background.comments.is_busy() || self.dispatcher.has_altered_targets() {
+            return false;
+        }
         let topology = self.dispatcher.topology();
         if !self.dispatcher.is_live() || topology.is_busy() || topology.unchecked().next().is_some() {
             return false;

@@ -19,6 +19,7 @@ use crate::pipeline::quarantine::FailedTargets;
 use crate::pipeline::targets::{StartMode, Tables, ToCapture, prepare_targets, tables, targets};
 use crate::random::random_bits;
 use crate::reason::StopReason;
+use crate::schema::annotations;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
@@ -128,7 +129,13 @@ pub(crate) async fn lay_out<B: Backend>(
     let is_due =
         |no| !(failed_targets.is_out(no) || left.contains(&no) || unchanged.has(no) && recovered.contains_key(&no));
     let due: Vec<StoredTarget> = targets.iter().filter(|t| is_due(t.target)).cloned().collect();
-    let (floor, unfit) = prepare_targets(config, doris.as_deref(), &tables, &due, &recovered, &mut pending).await?;
+    let new = due.iter().filter(|t| doris.is_some() && !recovered.contains_key(&t.target));
+    let new: Vec<(&str, &str)> = new.map(|t| (&*t.source.0, &*t.source.1)).collect();
+    let annotations = annotations::read(control, &new, true)
+        .await
+        .map_err(|e| RunError::away(format!("cannot read the comments of the source's tables: {e}")))?;
+    let (floor, unfit) =
+        prepare_targets(config, doris.as_deref(), (&tables, &annotations), &due, &recovered, &mut pending).await?;
     unfit.iter().try_for_each(|(no, reason)| failed_targets.add(*no, StopReason::TargetChanged, reason))?;
     unchanged.keep(doris.as_deref(), store, |no| !failed_targets.is_out(no) && !left.contains(&no)).await?;
     era = era.max(floor);

@@ -3,6 +3,7 @@
 mod alter;
 mod atomic;
 mod delivery;
+mod layout;
 mod tables;
 mod types;
 mod upsert;
@@ -11,5 +12,13 @@ mod verify;
 use super::check::Check;
 
 /// In the order of the report.
-pub(super) const GROUPS: &[&[Check]] =
-    &[types::CHECKS, delivery::CHECKS, upsert::CHECKS, alter::CHECKS, tables::CHECKS, atomic::CHECKS, verify::CHECKS];
+pub(super) const GROUPS: &[&[Check]] = &[
+    types::CHECKS,
+    delivery::CHECKS,
+    upsert::CHECKS,
+    alter::CHECKS,
+    tables::CHECKS,
+    layout::CHECKS,
+    atomic::CHECKS,
+    verify::CHECKS,
+];

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use millstream_doris_sink::client::StaleRows;
 use millstream_doris_sink::client::{Carried, DorisClient, Right};
+use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model, Source, TargetColumn};
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisType, Label, Mode, SinkError, TargetTable};
@@ -38,8 +39,8 @@ pub(crate) struct Work {
     pub(crate) last: Option<Label>,
     /// For a history that continues that of an earlier table: the sequence numbers of the present table's rows.
     pub(crate) present_rows: Option<Vec<(i64, i64)>>,
-    pub(crate) replicas: Option<u16>,
-    pub(crate) buckets: Option<u32>,
+    /// For a new table, and with the comments of new columns.
+    pub(crate) layout: TableLayout,
 }
 
 impl Work {
@@ -52,6 +53,14 @@ impl Work {
             Err(e) if passes(&e) => Err(chain(&e)),
             Err(e) => Ok(Outcome::Refused(format!("{}{}", chain(&e), self.advice(&e)))),
         }
+    }
+
+    /// Whether the step may create a table or a column.
+    pub(crate) fn may_create(&self) -> bool {
+        matches!(
+            self.change.steps.get(self.change.next),
+            Some(Step::Add { .. } | Step::Create | Step::Reset | Step::Adopt)
+        )
     }
 
     /// What to change in Doris if it rejects a copy of the table: a resync would send the same statement.
@@ -80,8 +89,13 @@ impl Work {
             return Ok(None);
         }
         Ok(Some(match (step, step.of_columns()) {
-            (_, Some(step)) => {
-                client.alter_table((database, table), &step, JOB_PATIENCE).await.map(|_| Outcome::Done)?
+            (_, Some(change)) => {
+                let comment =
+                    if let Step::Add { name, .. } = step { self.layout.comments.of_column(name) } else { None };
+                client
+                    .alter_table_commented((database, table), &change, comment.unwrap_or_default(), JOB_PATIENCE)
+                    .await
+                    .map(|_| Outcome::Done)?
             }
             (Step::Describe, _) => {
                 let mut kept = self.kept();
@@ -109,8 +123,9 @@ impl Work {
 
     async fn create_plain(&self, plan: &TargetTable) -> Result<(), SinkError> {
         self.client.ensure_database(&plan.database).await?;
-        let replicas = replicas(self.replicas, &self.client).await?;
-        self.client.create_table(plan, Some(replicas), self.buckets).await
+        let mut layout = self.layout.clone();
+        layout.replicas = Some(replicas(layout.replicas, &self.client).await?);
+        self.client.create_table_with(plan, &layout).await
     }
 
     /// Creates `plan` with the partitions and properties of the `visible` table, and with its `extra` columns. Drops what earlier

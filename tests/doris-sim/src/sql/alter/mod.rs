@@ -122,13 +122,13 @@ fn clause(p: &mut Parser) -> Result<Written, String> {
         let at = p.at;
         let name = p.name()?;
         if p.word("COMMENT") {
-            return Ok(Written::ColumnComment(name, p.text()?));
+            return Ok(Written::ColumnComment(name, p.definition_text(str::to_owned)?));
         }
         p.at = at;
         return Ok(Written::Modify(column(p)?, position(p)?));
     }
     if p.words("MODIFY COMMENT") {
-        return Ok(Written::Comment(p.text()?));
+        return Ok(Written::Comment(p.definition_text(str::to_owned)?));
     }
     if p.words("ORDER BY") {
         return Ok(Written::Order(names(p)?));

@@ -51,6 +51,7 @@ pub(crate) struct Background {
     /// The task that watches MEMORY tables, if any may be captured.
     watching: JoinSet<()>,
     pub(crate) steps: Steps,
+    pub(crate) comments: super::comments::CommentCopier,
     /// Something may be ready to begin.
     pub(crate) is_due: bool,
     /// A table is about to be emptied, and the ownership marks were not renewed for that yet.

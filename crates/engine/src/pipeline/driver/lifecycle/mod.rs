@@ -2,6 +2,7 @@
 //! It makes no decisions itself.
 
 mod background;
+mod comments;
 mod statements;
 mod steps;
 

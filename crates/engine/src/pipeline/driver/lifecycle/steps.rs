@@ -1,16 +1,21 @@
 //! Decides when a destination's next schema change step starts, and when its rebuilt table is ready to be swapped in.
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::Lifecycle;
 use crate::checkpoint::{Backend, Step};
-use crate::config;
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::merge::KeyRange;
+use crate::pipeline::targets::name;
 use crate::sink::evolve::run::{StepResult, Work};
+use crate::sink::layout::ColumnNames;
 use crate::sink::open_load::Writer;
 use crate::topology::{AllCommitted, Destination, DestinationState, Outcome, TableEvent};
+use std::sync::Arc;
+use std::time::Duration;
+
+const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a destination's next step removes rows that an older copy of the state would count on.
 fn empties(destination: &Destination) -> bool {
@@ -30,6 +35,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             self.background.will_empty |= empties(destination);
         } else {
             self.background.steps.remove(no);
+            self.background.comments.add(no);
         }
         let table = destination.loads_into().to_owned();
         if let Some(client) = &self.preparer.client {
@@ -81,13 +87,21 @@ impl<B: Backend> Lifecycle<'_, B> {
         let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no));
         self.background.is_due |= self.background.will_empty;
         for no in due {
-            let (work, hooks) = (self.work(no)?, self.hooks.clone());
+            let (work, hooks, preparer) = (self.work(no)?, self.hooks.clone(), Arc::clone(self.preparer));
+            let source = self.dispatcher.topology().source_of(no)?.clone();
             let stored = self.store.lease().map(|lease| lease.write_soon(false));
             self.background.steps.spawn(no, async move {
                 if let Some(stored) = stored {
                     stored.await.map_err(|e| e.to_string())?;
                 }
-                let Some(work) = work else { return Ok(Outcome::Done) };
+                let Some((mut work, names)) = work else { return Ok(Outcome::Done) };
+                // The step does not wait for the source: comments are copied later, and a size is optional.
+                if work.may_create()
+                    && let Ok(Ok(all)) =
+                        timeout(SOURCE_TIMEOUT, preparer.annotations(&[(&source.database, &source.table)], true)).await
+                {
+                    names.annotate(&mut work.layout, all.get(&source));
+                }
                 work.take(&hooks).await
             });
         }
@@ -95,11 +109,11 @@ impl<B: Backend> Lifecycle<'_, B> {
     }
 
     /// `None`: JSON Lines have no table to change.
-    fn work(&self, no: TargetNo) -> Result<Option<Work>, RunError> {
+    fn work(&self, no: TargetNo) -> Result<Option<(Work, ColumnNames)>, RunError> {
         let (target, topology) = (self.target(no)?, self.dispatcher.topology());
         let destination = topology.destination(no)?;
-        let (Writer::Doris { plan, .. }, Some(client), config::Sink::Doris(doris), Some(change)) =
-            (&target.writer, &self.preparer.client, &self.preparer.config.sink, destination.altering())
+        let (Writer::Doris { plan, .. }, Some(client), Some(change)) =
+            (&target.writer, &self.preparer.client, destination.altering())
         else {
             return Ok(None);
         };
@@ -109,18 +123,21 @@ impl<B: Backend> Lifecycle<'_, B> {
             && destination.rebuild.is_none()
             && !change.steps.contains(&Step::Reset);
         let outputs = self.dispatcher.outputs();
-        Ok(Some(Work {
-            client: client.clone(),
-            pipeline: outputs.pipeline(),
-            destination: destination.clone(),
-            change: change.clone(),
-            plan: (**plan).clone(),
-            present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
-            notes,
-            last: self.sink.last_label(no),
-            replicas: doris.replication_num,
-            buckets: doris.buckets.map(u32::from),
-        }))
+        let (source, sink) = (name(&table.schema), (&*destination.name.database, &*destination.name.table));
+        Ok(Some((
+            Work {
+                client: client.clone(),
+                pipeline: outputs.pipeline(),
+                destination: destination.clone(),
+                change: change.clone(),
+                plan: (**plan).clone(),
+                present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
+                notes,
+                last: self.sink.last_label(no),
+                layout: self.preparer.config.layout(source, sink, self.preparer.case),
+            },
+            ColumnNames::of(&table.schema, &target.mapping, plan),
+        )))
     }
 
     pub(super) fn step_ended(&mut self, no: TargetNo, result: StepResult) -> Result<(), RunError> {

@@ -1,0 +1,35 @@
+//! Remembers which comments were copied to each target, so that they can be told from comments that a user wrote in Doris.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::change::numbered;
+use super::{Backend, Store, StoreError, encode};
+use crate::delivery::TargetNo;
+
+const COMMENTS: &str = "comments/";
+
+/// The default stands for a source table without comments.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CopiedComments {
+    /// Identifies the Doris table and all comments that it was to get.
+    pub(crate) digest: u32,
+    /// A hash of each text.
+    pub(crate) texts: BTreeSet<u32>,
+}
+
+impl<B: Backend> Store<B> {
+    /// A value that cannot be read counts as none.
+    pub(crate) fn copied_comments(&self, target: TargetNo) -> CopiedComments {
+        self.decoded(&numbered(COMMENTS, target)).ok().flatten().unwrap_or_default()
+    }
+
+    pub(crate) fn set_copied_comments(&mut self, all: &[(TargetNo, CopiedComments)]) -> Result<(), StoreError> {
+        if all.is_empty() {
+            return Ok(());
+        }
+        let batch = all.iter().map(|(target, copied)| encode(&numbered(COMMENTS, *target), copied));
+        self.stage(&batch.collect::<Result<Vec<_>, _>>()?, &[])
+    }
+}

@@ -1,0 +1,165 @@
+//! Copies changed comments from the source's catalog to the targets in the background. Rows never wait for it.
+//!
+//! A comment in Doris is replaced only if it is empty or was copied earlier, so one that a user wrote there stays. Every
+//! start compares all targets with the catalog, which repairs whatever a crash has interrupted.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use millstream_doris_sink::layout::Comments;
+use millstream_doris_sink::{DorisClient, SinkError};
+use sha2::{Digest as _, Sha256};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use super::Lifecycle;
+use crate::checkpoint::{Backend, CopiedComments};
+use crate::delivery::TargetNo;
+use crate::error::{RunError, chain};
+use crate::pipeline::add_table::TablePreparer;
+use crate::schema::ident::QualifiedName;
+use crate::sink::evolve::run::passes;
+use crate::sink::layout::ColumnNames;
+use crate::sink::open_load::Writer;
+
+/// The targets of one task.
+const AT_ONCE: usize = 1000;
+/// How long the source, or Doris for one target, may take.
+const TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(crate) struct CommentCopier {
+    due: BTreeSet<TargetNo>,
+    /// Targets whose last attempt met a temporary error, and when they are due again.
+    postponed: Option<(Instant, Vec<TargetNo>)>,
+    running: JoinSet<Ended>,
+}
+
+impl CommentCopier {
+    /// The comments of a target or of its source may have changed.
+    pub(super) fn add(&mut self, target: TargetNo) {
+        self.due.insert(target);
+    }
+
+    /// Whether a first attempt is due or running.
+    pub(crate) fn is_busy(&self) -> bool {
+        !self.due.is_empty() || !self.running.is_empty()
+    }
+}
+
+struct Job {
+    no: TargetNo,
+    source: QualifiedName,
+    table: QualifiedName,
+    names: ColumnNames,
+    copied: CopiedComments,
+}
+
+#[derive(Default)]
+struct Ended {
+    copied: Vec<(TargetNo, CopiedComments)>,
+    failed: Vec<TargetNo>,
+}
+
+fn hash<'t>(texts: impl IntoIterator<Item = &'t str>) -> u32 {
+    let digest = texts.into_iter().fold(Sha256::new(), |digest, text| digest.chain_update(text).chain_update([0]));
+    digest.finalize().first_chunk().copied().map_or(0, u32::from_be_bytes)
+}
+
+impl Job {
+    fn digest(&self, wanted: &Comments) -> u32 {
+        let columns = wanted.columns.iter().flat_map(|(name, text)| [&**name, text]);
+        let all = [&*self.table.table, &wanted.table].into_iter().chain(columns);
+        wanted.texts().next().map_or(0, |_| hash(all).max(1))
+    }
+
+    async fn copy(&self, client: &DorisClient, wanted: &Comments) -> Result<CopiedComments, SinkError> {
+        let cluster = client.cluster().await?;
+        // What Doris makes of a text in a column definition, and in MODIFY COMMENT.
+        let forms = |text: &str| [text.to_owned(), text.replace('\\', ""), cluster.storable_comment(text)];
+        let texts: BTreeSet<u32> = wanted.texts().flat_map(forms).map(|text| hash([&*text])).collect();
+        let is_copy = |text: &str| [&texts, &self.copied.texts].iter().any(|all| all.contains(&hash([text])));
+        let is_outdated = |now: &str, wanted: &str| {
+            let is_equal = now.trim() == wanted.trim() || now == cluster.storable_comment(wanted);
+            !is_equal && (now.trim().is_empty() || is_copy(now))
+        };
+        let place = (&*self.table.database, &*self.table.table);
+        if let Some(now) = client.comments(place.0, place.1).await? {
+            let is_column_outdated =
+                |(name, text): &&(String, String)| now.of_column(name).is_some_and(|now| is_outdated(now, text));
+            let columns: Vec<_> = wanted.columns.iter().filter(is_column_outdated).cloned().collect();
+            let table = Some(&*wanted.table).filter(|text| is_outdated(&now.table, text));
+            client.set_comments(place, table, &columns).await?;
+        }
+        Ok(CopiedComments { digest: self.digest(wanted), texts })
+    }
+}
+
+async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: Vec<Job>) -> Ended {
+    let mut ended = Ended::default();
+    let sources: Vec<_> = jobs.iter().map(|job| (&*job.source.database, &*job.source.table)).collect();
+    let Ok(Ok(annotations)) = timeout(TIMEOUT, preparer.annotations(&sources, false)).await else {
+        return Ended { failed: jobs.iter().map(|job| job.no).collect(), ..ended };
+    };
+    let mut is_unreachable = false;
+    for job in &jobs {
+        let wanted = annotations.get(&job.source).map(|source| job.names.comments(source));
+        let Some(wanted) = wanted.filter(|wanted| job.digest(wanted) != job.copied.digest) else { continue };
+        let result = if is_unreachable { None } else { timeout(TIMEOUT, job.copy(&client, &wanted)).await.ok() };
+        match result {
+            Some(Ok(copied)) => ended.copied.push((job.no, copied)),
+            Some(Err(e)) if !passes(&e) => {
+                tracing::warn!(table = %job.table, reason = chain(&e), "cannot copy the source's comments; replication continues");
+            }
+            other => {
+                is_unreachable = other.is_none_or(|result| result.is_err_and(|e| e.is_retryable()));
+                ended.failed.push(job.no);
+            }
+        }
+    }
+    ended
+}
+
+impl<B: Backend> Lifecycle<'_, B> {
+    /// At every tick: stores what has been copied, and starts what is due.
+    pub(crate) fn copy_comments(&mut self, now: Instant) -> Result<(), RunError> {
+        let copier = &mut self.background.comments;
+        copier.due.extend(self.dispatcher.take_altered_targets());
+        if let Some(Ok(Ended { copied, failed })) = copier.running.try_join_next() {
+            self.store.set_copied_comments(&copied)?;
+            if !failed.is_empty() {
+                let again = now.checked_add(RETRY_AFTER).unwrap_or(now);
+                copier.postponed.get_or_insert((again, Vec::new())).1.extend(failed);
+            }
+        }
+        copier.due.extend(copier.postponed.take_if(|(again, _)| now >= *again).into_iter().flat_map(|(_, all)| all));
+        if !copier.running.is_empty() {
+            return Ok(());
+        }
+        let due: Vec<TargetNo> = core::iter::from_fn(|| copier.due.pop_first()).take(AT_ONCE).collect();
+        let jobs: Vec<Job> = due.into_iter().filter_map(|no| self.comment_job(no)).collect();
+        if let Some(client) = self.preparer.client.clone().filter(|_| !jobs.is_empty()) {
+            self.background.comments.running.spawn(copy_all(Arc::clone(self.preparer), client, jobs));
+        }
+        Ok(())
+    }
+
+    /// `None` for a target that is being altered: it is due again when that has ended.
+    fn comment_job(&self, no: TargetNo) -> Option<Job> {
+        let destination = self.dispatcher.topology().destination(no).ok().filter(|d| !d.is_held())?;
+        let target = self.dispatcher.numbered(no)?;
+        let (Writer::Doris { plan, .. }, schema) = (&target.writer, &self.dispatcher.table(target.source)?.schema)
+        else {
+            return None;
+        };
+        Some(Job {
+            no,
+            source: QualifiedName::of(schema),
+            table: QualifiedName::new(&destination.name.database, destination.loads_into()),
+            names: ColumnNames::of(schema, &target.mapping, plan),
+            copied: self.store.copied_comments(no),
+        })
+    }
+}
