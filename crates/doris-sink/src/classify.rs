@@ -67,6 +67,8 @@ pub enum FatalCause {
     Redirect,
     /// The names of the table's columns cannot be sent in a load.
     ColumnNames,
+    /// The table has more automatic partitions than the FE allows.
+    TooManyPartitions,
 }
 
 /// The outcome of a load attempt.
@@ -185,6 +187,10 @@ impl fmt::Display for FatalCause {
             Self::DataQuality => {
                 "Doris rejected rows with invalid data; compare the table's columns with the source table"
             }
+            Self::TooManyPartitions => {
+                "the table has too many automatic partitions; choose a longer period (partition.every), correct \
+                 outlying dates in the source, or raise max_auto_partition_num on the FEs"
+            }
             Self::TooManySegments => "the load has too many segments (-238); reduce sink.flush.bytes",
             Self::TooLarge => {
                 "the load exceeds the BE's size limit; reduce sink.flush.bytes or increase streaming_load_max_mb on \
@@ -250,6 +256,7 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("does not exist in database", Verdict::Fatal(FatalCause::UnknownTable)),
     ("column has no default value", Verdict::Fatal(FatalCause::UnknownColumn)),
     ("has sequence column", Verdict::Fatal(FatalCause::UnknownColumn)),
+    ("limit of variable max_auto_partition_num", Verdict::Fatal(FatalCause::TooManyPartitions)),
     ("there is no sequence column", Verdict::Fatal(FatalCause::UnknownColumn)),
     ("partial update should include all key columns", Verdict::Fatal(FatalCause::UnknownColumn)),
     ("unique table with cluster keys", Verdict::Fatal(FatalCause::WholeRowsOnly)),

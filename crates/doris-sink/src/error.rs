@@ -128,6 +128,7 @@ impl SinkError {
                         | FatalCause::UnknownColumn
                         | FatalCause::WholeRowsOnly
                         | FatalCause::ColumnNames
+                        | FatalCause::TooManyPartitions
                 )
             )
     }

@@ -1,6 +1,7 @@
 //! The steps of a load or of a SQL transaction that change a table's database and its transactions together.
 
 use super::accounts::{Identity, On, Rights};
+use super::parted::MAX_AUTO_PARTITIONS;
 use super::row::Batch;
 use super::table::Schema;
 use super::txn::{Begin, Selector, Step, Txn, TxnError, TxnState};
@@ -131,8 +132,10 @@ impl World {
             return Err(TxnError::TableName(txn.table.clone()));
         }
         let table = db.txns.txn(id).map(|txn| txn.table.clone());
-        if let Some(table) = table.and_then(|name| db.tables.get_mut(&name)) {
-            table.make_partitions(&data);
+        if let Some(table) = table.and_then(|name| db.tables.get_mut(&name))
+            && let Some(count) = table.make_partitions(&data).filter(|count| *count > MAX_AUTO_PARTITIONS)
+        {
+            return Err(TxnError::TooManyPartitions(count));
         }
         db.txns.finish_body(id, two_phase, Arc::new(data), now)
     }

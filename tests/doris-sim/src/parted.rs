@@ -8,6 +8,8 @@ use super::types::ColType;
 use std::sync::Arc;
 
 const DAY: i64 = 86_400;
+/// `max_auto_partition_num`. The FE counts after it has made the partitions, so they stay.
+pub(crate) const MAX_AUTO_PARTITIONS: usize = 2000;
 
 /// The least value of a column. The first partition begins there, and has what is NULL.
 pub(crate) fn least(column: &Column) -> String {
@@ -161,17 +163,22 @@ impl Schema {
 
     fn wanted(&self, parts: &[Partition], row: &[u8]) -> Option<Partition> {
         let (p, columns, values) = self.place(row)?;
-        let there = parts.iter().any(|part| Partitioning::holds(&columns, &part.rows, &values));
-        if there { None } else { p.made(&columns, &values) }
+        let made = p.made(&columns, &values)?;
+        // Moments compare as their texts do, which is much faster.
+        let is_other = |part: &&Partition| match (&part.rows, &made.rows) {
+            (PartitionRows::Range(_, end), PartitionRows::Range(start, _)) => end.contains(&None) || end > start,
+            _ => true,
+        };
+        let there = parts.contains(&made)
+            || parts.iter().filter(is_other).any(|part| Partitioning::holds(&columns, &part.rows, &values));
+        (!there).then_some(made)
     }
 }
 
 impl Table {
-    /// Makes the partitions that a load wants, where that is left to loads.
-    pub(crate) fn make_partitions(&mut self, batch: &Batch) {
-        if !self.schema.partitioning.as_ref().is_some_and(|p| p.auto) {
-            return;
-        }
+    /// Makes the partitions that a load wants, where that is left to loads. If it made any, returns how many there are now.
+    pub(crate) fn make_partitions(&mut self, batch: &Batch) -> Option<usize> {
+        let before = self.schema.partitioning.as_ref().filter(|p| p.auto)?.parts.len();
         let planned = batch.planned_for.clone().unwrap_or_else(|| self.schema.clone());
         for row in (0..batch.len()).map(|i| batch.row(i)) {
             let parts = self.schema.partitioning.as_ref().map_or(&[][..], |p| &p.parts);
@@ -181,6 +188,7 @@ impl Table {
                 p.add(&columns.iter().collect::<Vec<_>>(), part);
             }
         }
+        self.schema.partitioning.as_ref().map(|p| p.parts.len()).filter(|now| *now > before)
     }
 }
 

@@ -192,6 +192,8 @@ pub enum TxnError {
     TableId(i64),
     /// There is no table of that name any more.
     TableName(String),
+    /// Its table now has so many automatic partitions, which is more than the FE allows.
+    TooManyPartitions(usize),
     /// Whoever asked may not load the table. With the text that refuses his login, if it is that.
     Denied(Option<String>),
 }

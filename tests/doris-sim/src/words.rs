@@ -133,6 +133,10 @@ impl Speaker {
             TxnError::Denied(Some(text)) => text.clone(),
             TxnError::UnknownDb(db) => format!("unknown database, database={db}"),
             TxnError::TableId(id) => return self.no_table(&format!("tableId={id}")).with_code("ANALYSIS_ERROR"),
+            TxnError::TooManyPartitions(count) => format!(
+                "partition numbers {count} exceeded limit of variable max_auto_partition_num {}",
+                crate::parted::MAX_AUTO_PARTITIONS
+            ),
             TxnError::TableName(name) => {
                 return self.no_table(&format!("tableName={name}")).with_code("ANALYSIS_ERROR");
             }

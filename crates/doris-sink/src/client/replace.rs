@@ -59,7 +59,13 @@ impl DorisClient {
         let Some(old) = self.definition(&what, database, like).await? else {
             return Err(SinkError::config(format!("{what} failed: its SHOW CREATE TABLE output has an unknown form")));
         };
-        let mut adapted = old.adapted(rebuilt, Caution::Usual);
+        let (cluster, partition) = (self.cluster().await?, rebuilt.and_then(|(_, carried)| carried.partition.as_ref()));
+        let adapt = |caution| {
+            let (mut table, lost) = old.adapted(rebuilt, caution);
+            partition.into_iter().for_each(|partition| table.partition_by(partition, cluster));
+            (table, lost)
+        };
+        let mut adapted = adapt(Caution::Usual);
         loop {
             let unicode = adapted.0.has_unicode_names() || !made.is_ascii();
             let Err(error) = self.sql.create(&what, &adapted.0.create_sql(&name(database, made)), unicode).await else {
@@ -69,7 +75,7 @@ impl DorisClient {
             if self.describe_table(database, made).await?.is_some() {
                 break;
             }
-            let cautious = old.adapted(rebuilt, Caution::High);
+            let cautious = adapt(Caution::High);
             if error.is_retryable() || error.is_auth() || cautious == adapted {
                 return Err(error);
             }

@@ -1,7 +1,9 @@
 //! Derives the definition of the table that replaces an existing one. Everything that still fits the new columns is
 //! kept, and each part that does not is reported.
 
-use super::{Clause, Column, DefaultValue, Definition, Index, same_name};
+use super::{Clause, Column, DefaultValue, Definition, Index, Partitioning, same_name};
+use crate::cluster::Cluster;
+use crate::layout::{Period, partition_clause};
 use crate::table::{Mode, TargetTable};
 use crate::types::DorisType;
 
@@ -15,6 +17,8 @@ pub struct Carried {
     pub kept: Vec<String>,
     /// The source's column renames as (old, new), oldest first. The old table may already have any of them.
     pub renames: Vec<(String, String)>,
+    /// The automatic partitioning that the new table needs, whatever the old one has.
+    pub partition: Option<(String, Period)>,
 }
 
 /// How much is kept where Doris versions differ, or the definition is ambiguous.
@@ -269,6 +273,20 @@ impl Draft {
 }
 
 impl Definition {
+    /// Replaces another partitioning with the automatic one by this column and period.
+    pub(crate) fn partition_by(&mut self, (column, period): &(String, Period), cluster: Cluster) {
+        if self.partitioning.as_ref().is_some_and(|partitioning| partitioning.is_by(column, *period)) {
+            return;
+        }
+        let [before, after] = partition_clause(*period, cluster);
+        self.partitioning =
+            Some(Partitioning { by: Clause { before, columns: vec![column.clone()], after }, partitions: Vec::new() });
+        self.properties.retain(|(key, _)| !key.starts_with("dynamic_partition."));
+        if self.distribution.columns.len() > 1 && self.properties.iter().all(|(key, _)| key != "colocate_with") {
+            self.distribution.columns.retain(|name| !same_name(name, column));
+        }
+    }
+
     /// The definition of an empty copy, or of the table for a `rebuilt` target. Also returns what it lacks, for the log.
     pub(crate) fn adapted(&self, rebuilt: Option<(&TargetTable, &Carried)>, caution: Caution) -> (Self, Vec<String>) {
         let mut draft = Draft { table: self.clone(), caution, retyped: Vec::new(), lost: Vec::new() };

@@ -65,6 +65,7 @@ fn faults() -> Vec<(&'static str, Fault, &'static str)> {
         ("tables.column_check", misread(Statement, "MURMUR_HASH3_32(COLUMN_NAME)", "LENGTH(COLUMN_NAME)"), "checksum"),
         ("tables.ownership", ignore("RENAME COLUMN `initial`"), "twice"),
         ("layout.settings", misread(Statement, "snappy", "zlib"), "properties.compression"),
+        ("layout.partitions", misread(Statement, "'week'", "'year'"), "the rebuilt table lacks"),
         ("layout.comments", ignore("MODIFY COMMENT"), "the changed comments"),
         ("atomic.transaction", ignore("COMMIT"), "the state of a committed load"),
         ("verify.formats", misread(Statement, "numbers(", "no_such_function("), "no_such_function"),

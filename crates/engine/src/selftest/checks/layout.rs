@@ -1,7 +1,9 @@
 //! Checks the layout of new tables, and comments.
 
 use millstream_binlog::ColumnValue::Int;
-use millstream_doris_sink::layout::{Comments, TableLayout};
+use millstream_binlog::{ColumnType, ColumnValue, Date};
+use millstream_doris_sink::client::{Carried, StaleRows};
+use millstream_doris_sink::layout::{Comments, Period, TableLayout};
 use millstream_doris_sink::{Mode, Op};
 
 use crate::selftest::check::Check;
@@ -15,6 +17,12 @@ pub(super) const CHECKS: &[Check] = &[
         "a table gets its distribution, indexes, properties and size estimate",
         "targets cannot be created, or lack the configured layout",
         |cx| Box::pin(settings(cx)),
+    ),
+    Check::new(
+        "layout.partitions",
+        "loads create partitions, a row moves between them, and a rebuilt table gets another period",
+        "targets with `partition` cannot be created or loaded, or keep rows twice",
+        |cx| Box::pin(partitions(cx)),
     ),
     Check::new(
         "layout.comments",
@@ -37,6 +45,29 @@ async fn settings(cx: &Context<'_>) -> Verdict {
     expect("the settings that the table lacks", differences.join("; "), "")?;
     table.load(&[Change::new(Op::Create, 1, [Int(1), Int(2), text("a")])]).await?;
     table.expect("the rows", &["1|2|a"]).await
+}
+
+async fn partitions(cx: &Context<'_>) -> Verdict {
+    let plan = || Table::plan(cx, Mode::Upsert, vec![0, 1], vec![column("id", INT), column("day", ColumnType::Date)]);
+    let row =
+        |op, seq, id, month| Change::new(op, seq, [Int(id), ColumnValue::Date(Date { year: 2026, month, day: 2 })]);
+    let (table, mut layout) = (plan()?, TableLayout::new(Some(cx.setup.replicas), Some(1)));
+    layout.partition = Some(("day".to_owned(), Period::Month));
+    cx.client.create_table_with(&table.plan, &layout).await?;
+    table.describe().await?;
+    table.load(&[row(Op::Create, 1, 1, 1), row(Op::Create, 2, 2, 2)]).await?;
+    table.load(&[row(Op::Delete, 3, 1, 1), row(Op::Create, 3, 1, 3)]).await?;
+    table.expect("the rows after one moved", &["1|2026-03-02", "2|2026-02-02"]).await?;
+    cx.client.sweep((cx.database, table.name()), 2, StaleRows::Delete).await?;
+    table.expect("the rows after a sweep", &["1|2026-03-02"]).await?;
+
+    let (rebuilt, mut carried) = (plan()?, Carried::default());
+    layout.partition = Some(("day".to_owned(), Period::Week));
+    carried.partition.clone_from(&layout.partition);
+    cx.client.create_rebuilt(table.name(), &rebuilt.plan, &carried).await?;
+    rebuilt.describe().await?;
+    let differences = cx.client.layout_differences(&rebuilt.plan, &layout).await?;
+    expect("the settings that the rebuilt table lacks", differences.join("; "), "")
 }
 
 async fn comments(cx: &Context<'_>) -> Verdict {
