@@ -209,7 +209,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         auto_format,
         operation: operation::read(r, &mut top),
         pacing,
-layouts,
+        layouts,
         remote,
         warnings: Vec::new(),
     };

@@ -2,7 +2,9 @@
 
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, TableSchema};
 use millstream_doris_sink::table::{ExistingTable, quote_name};
-use millstream_doris_sink::{Batch, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable};
+use millstream_doris_sink::{
+    Batch, Conversion, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable, ValueRules,
+};
 
 use super::context::{Context, Payload};
 use super::verdict::{Problem, Verdict, ensure, expect};
@@ -52,6 +54,7 @@ pub(super) struct Table<'c> {
     pub(super) cx: &'c Context<'c>,
     pub(super) schema: TableSchema,
     pub(super) plan: TargetTable,
+    rules: ValueRules,
 }
 
 impl<'c> Table<'c> {
@@ -65,7 +68,14 @@ impl<'c> Table<'c> {
         let (database, table) = (cx.database.to_owned(), cx.setup.scratch.table_name());
         let schema = TableSchema { database, table, columns, key };
         let plan = TargetTable::plan(&schema, &schema.database, &schema.table, mode)?;
-        Ok(Self { cx, schema, plan })
+        Ok(Self { cx, schema, plan, rules: ValueRules::default() })
+    }
+
+    /// Stores a column of a table that is not created yet in another form.
+    pub(super) fn converted(mut self, column: &str, conversion: Conversion) -> Self {
+        self.rules.conversions.push((column.to_owned(), conversion));
+        self.rules.retype(&self.schema, &mut self.plan);
+        self
     }
 
     pub(super) async fn create(self) -> Result<Self, Problem> {
@@ -89,7 +99,7 @@ impl<'c> Table<'c> {
     pub(super) fn reshaped(&self, columns: &[Column]) -> Result<Self, Problem> {
         let schema = TableSchema { columns: [&[column("id", INT)], columns].concat(), ..self.schema.clone() };
         let plan = TargetTable::plan(&schema, &schema.database, &schema.table, self.plan.mode)?;
-        Ok(Self { cx: self.cx, schema, plan })
+        Ok(Self { cx: self.cx, schema, plan, rules: ValueRules::default() })
     }
 
     pub(super) fn name(&self) -> &str {
@@ -118,11 +128,13 @@ impl<'c> Table<'c> {
     /// Encodes changes that all have the same columns.
     pub(super) fn encode(&self, encoding: Encoding, changes: &[Change<'_>]) -> Result<Payload, Problem> {
         let (schema, plan, options) = (&self.schema, &self.plan, self.options());
-        let mut encoder = match encoding {
-            Encoding::Csv => RowEncoder::new(schema, plan, &EncodeOptions { format: Format::Csv, ..options }),
-            Encoding::Json => RowEncoder::new(schema, plan, &EncodeOptions { format: Format::Json, ..options }),
-            Encoding::Auto => RowEncoder::auto(schema, plan, &options),
+        let (format, auto) = match encoding {
+            Encoding::Csv => (Format::Csv, false),
+            Encoding::Json => (Format::Json, false),
+            Encoding::Auto => (options.format, true),
         };
+        let mut encoder =
+            RowEncoder::with_rules(schema, plan, &EncodeOptions { format, ..options }, self.rules.clone(), auto);
         let mut batch = Batch::new(plan.mode);
         for (row, Change { op, seq, values }) in (0..).zip(changes) {
             let (gtid, ts_micros) = (Some("0-1-7"), Some(1_700_000_000_123_456));

@@ -34,6 +34,8 @@ fn faults() -> Vec<(&'static str, Fault, &'static str)> {
         ("types.strict", misread(Body, "too long", "too "), "accepted 8 bytes"),
         ("types.column_names", misread(Header, "`订单`", "`??`"), "1|7|NULL"),
         ("types.dotted_name", misread(Header, "`a`.`b`", "`a.b`"), "1|NULL|8"),
+        ("types.json", misread(Body, "订单", "??"), "the documents"),
+        ("types.variant", misread(Body, "订单", "??"), "the documents"),
         ("types.history", misread(Body, "4294967296", "0"), "the changes"),
         ("delivery.label", Fault::Purge { after: LostAt::Visible }, "found Unknown"),
         ("delivery.commit", misread(Header, "two_phase_commit: true", "two_phase_commit: false"), "http://"),

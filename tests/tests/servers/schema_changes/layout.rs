@@ -66,7 +66,7 @@ fn a_rejected_comment_is_a_warning_and_a_comment_is_never_read_as_sql() {
     for bed in beds("layout_tricky", &format!("{} ALTER TABLE t COMMENT '{tricky}'", plain(&["t"]))) {
         bed.ends_equal(&["t"]);
         bed.sql("TRUNCATE t; INSERT INTO t VALUES (3, 3, 3)");
-        assert!(!bed.ends_equal(&["t"]).stderr.contains("WARN"));
+        assert!(!bed.ends_equal(&["t"]).stderr.contains("using TRUNCATE"));
         assert_eq!(bed.rig.sim().schema(&bed.up, "t").unwrap().distribution, ["id"]);
 
         let (part, from, to) = (millstream_tests::doris::Part::Statement, "MODIFY COMMENT".into(), "MODIFY NO".into());

@@ -3,7 +3,7 @@
 use millstream_binlog::{ColumnType, ColumnValue};
 use millstream_doris_sink::table::quote_name;
 use millstream_doris_sink::verify::line_hash;
-use millstream_doris_sink::{Mode, Op};
+use millstream_doris_sink::{Conversion, Mode, Op};
 
 use crate::error::chain;
 use crate::selftest::check::Check;
@@ -70,6 +70,18 @@ pub(super) const CHECKS: &[Check] = &[
         "a column with a dot in its name gets its values",
         "such columns cannot be replicated; exclude them, or rename them in the source",
         |cx| Box::pin(dotted_name(cx)),
+    ),
+    Check::new(
+        "types.json",
+        "a JSON column keeps a document",
+        "types = { json = \"json\" } quarantines the target or changes values; use the default, STRING",
+        |cx| Box::pin(documents(cx, Conversion::Json)),
+    ),
+    Check::new(
+        "types.variant",
+        "a VARIANT column keeps a document",
+        "types = { json = \"variant\" } quarantines the target or changes values; use the default, STRING",
+        |cx| Box::pin(documents(cx, Conversion::Variant)),
     ),
     Check::new(
         "types.history",
@@ -207,6 +219,18 @@ async fn dotted_name(cx: &Context<'_>) -> Verdict {
         Err(Problem::Error(error)) if is_between => Err(Problem::Unsupported(chain(&error))),
         other => other,
     }
+}
+
+async fn documents(cx: &Context<'_>, conversion: Conversion) -> Verdict {
+    // Both types print this as it is written: it has no spaces, and its members are in order.
+    const DOCUMENT: &str = r#"{"a":7,"b":"订单"}"#;
+    let table = Table::plan(cx, Mode::Upsert, vec![0], vec![column("id", INT), column("doc", ColumnType::Json)])?;
+    let table = table.converted("doc", conversion).create().await?;
+    for (id, encoding) in [(1, Encoding::Csv), (2, Encoding::Json)] {
+        let values = [ColumnValue::Int(id), ColumnValue::JsonText(DOCUMENT.as_bytes())];
+        table.load_as(encoding, &[Change::new(Op::Create, id, values)]).await?;
+    }
+    table.expect_selected("the documents", "`doc`", &[DOCUMENT; 2]).await
 }
 
 async fn history(cx: &Context<'_>) -> Verdict {
