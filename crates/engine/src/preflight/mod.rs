@@ -29,8 +29,8 @@ use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
 use crate::checkpoint::{Backend, MemoryBackend, Remark, Store, TableNotes};
-use crate::connect::is_permanent;
 use crate::config::{Address, Config, Sink, SnapshotMode, TableMode, Target};
+use crate::connect::is_permanent;
 use crate::connect::prepare;
 use crate::delivery::SourceKind;
 use crate::error::chain;
