@@ -1,11 +1,16 @@
 //! Buffers the row events of prepared XA transactions: in memory up to a share of the budget, and beyond that in files
 //! in the state directory. The files are removed when the transaction commits or rolls back, and at the next start.
+//!
+//! The events hold the values of excluded and replaced columns, so each file is encrypted with a key of its own that
+//! exists only in memory.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
+use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use bytes::Bytes;
+use zeroize::Zeroizing;
 
 use crate::checkpoint::FileBackend;
 
@@ -63,11 +68,13 @@ pub(crate) struct Rows {
     undone: Vec<core::ops::Range<u64>>,
 }
 
-/// A file with events, each behind its length in four bytes. It holds every event of its transaction.
+/// A file with encrypted events, each behind its length in four bytes. It holds every event of its transaction.
 #[derive(Debug)]
 struct Spilled {
     path: PathBuf,
     file: Option<BufWriter<File>>,
+    key: Box<LessSafeKey>,
+    written: u64,
 }
 
 impl Drop for Spilled {
@@ -78,11 +85,30 @@ impl Drop for Spilled {
 }
 
 impl Spilled {
-    fn write(&mut self, event: &[u8]) -> io::Result<()> {
+    fn create(path: PathBuf) -> io::Result<Self> {
+        let mut secret = Zeroizing::new([0; 32]);
+        getrandom::fill(&mut *secret).map_err(|e| io::Error::other(e.to_string()))?;
+        let key = Box::new(LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &*secret).map_err(io::Error::other)?));
+        let file = BufWriter::with_capacity(64 * 1024, FileBackend::create_private(&path)?);
+        Ok(Self { path, file: Some(file), key, written: 0 })
+    }
+
+    /// Each event is encrypted once, so its number never repeats as a nonce under one key.
+    fn nonce(number: u64) -> Nonce {
+        let mut nonce = [0; NONCE_LEN];
+        nonce.iter_mut().zip(number.to_le_bytes()).for_each(|(to, byte)| *to = byte);
+        Nonce::assume_unique_for_key(nonce)
+    }
+
+    fn write(&mut self, event: Bytes) -> io::Result<()> {
         let Some(file) = &mut self.file else { return Err(io::ErrorKind::InvalidInput.into()) };
-        let length = u32::try_from(event.len()).map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?;
-        file.write_all(&length.to_le_bytes())?;
-        file.write_all(event)
+        let (mut sealed, nonce) = (Vec::from(event), Self::nonce(self.written));
+        self.written = self.written.saturating_add(1);
+        let tag = self.key.seal_in_place_separate_tag(nonce, Aad::empty(), &mut sealed).map_err(io::Error::other)?;
+        let length = u32::try_from(sealed.len().saturating_add(tag.as_ref().len()));
+        file.write_all(&length.map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?.to_le_bytes())?;
+        file.write_all(&sealed)?;
+        file.write_all(tag.as_ref())
     }
 }
 
@@ -114,17 +140,15 @@ impl Rows {
         let need = event.len().saturating_add(EVENT_OVERHEAD);
         if self.spilled.is_none() && room.used.saturating_add(need) > room.limit {
             room.files = room.files.saturating_add(1);
-            let path = room.dir.join(format!("xa-{}.rows", room.files));
-            let file = BufWriter::with_capacity(64 * 1024, FileBackend::create_private(&path)?);
-            let mut spilled = Spilled { path, file: Some(file) };
+            let mut spilled = Spilled::create(room.dir.join(format!("xa-{}.rows", room.files)))?;
             for event in core::mem::take(&mut self.events) {
-                spilled.write(&event)?;
+                spilled.write(event)?;
             }
             room.used = room.used.saturating_sub(core::mem::take(&mut self.memory));
             self.spilled = Some(spilled);
         }
         if let Some(spilled) = &mut self.spilled {
-            return spilled.write(&event);
+            return spilled.write(event);
         }
         room.used = room.used.saturating_add(need);
         self.memory = self.memory.saturating_add(need);
@@ -165,7 +189,8 @@ impl Cursor {
             Some(file) => file,
             None => self.file.insert(BufReader::with_capacity(64 * 1024, File::open(&spilled.path)?)),
         };
-        if u64::try_from(number).unwrap_or(u64::MAX) >= rows.count {
+        let number = u64::try_from(number).unwrap_or(u64::MAX);
+        if number >= rows.count {
             return Ok(None);
         }
         let mut length = [0; 4];
@@ -178,6 +203,9 @@ impl Cursor {
         if u32::try_from(event.len()) != Ok(length) {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+        let opened = spilled.key.open_in_place(Spilled::nonce(number), Aad::empty(), &mut event);
+        let length = opened.map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "the file was modified"))?.len();
+        event.truncate(length);
         Ok(Some(event.into()))
     }
 }
@@ -227,6 +255,21 @@ mod tests {
         XaBuffer::new(dir.path(), 1).unwrap();
         assert_eq!(files(dir.path()), 2);
         XaBuffer::new(&dir.path().join("not there"), 1).unwrap();
+    }
+
+    #[test]
+    fn a_file_shows_no_value_and_cannot_be_modified() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut room = XaBuffer::new(dir.path(), 0).unwrap();
+        let mut rows = Rows::default();
+        rows.push(Bytes::from_static(b"a secret value"), &mut room).unwrap();
+        rows.finish().unwrap();
+        let path = dir.path().join("xa-1.rows");
+        let mut stored = fs::read(&path).unwrap();
+        assert!(!stored.windows(6).any(|part| part == b"secret"));
+        stored[5] ^= 1;
+        fs::write(&path, &stored).unwrap();
+        assert!(Cursor::default().next(&rows).is_err());
     }
 
     #[test]
