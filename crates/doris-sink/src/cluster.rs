@@ -135,7 +135,8 @@ impl Cluster {
 
     fn bad_column(self, name: &str, beyond: bool) -> Option<&'static str> {
         let lower = name.to_ascii_lowercase();
-        if lower.starts_with("_ms_") || lower.starts_with("__doris_") {
+        // The engine adds `_ms_deleted_at` to the source's columns for `keep_deleted`.
+        if lower.starts_with("_ms_") && name != "_ms_deleted_at" || lower.starts_with("__doris_") {
             return Some("names that start with _ms_ or __DORIS_ are reserved for millstream and Doris");
         }
         if name.is_empty() || length(name) > LONGEST.1 {

@@ -13,6 +13,7 @@ pub mod control;
 pub mod delivery;
 pub(crate) mod dispatch;
 pub(crate) mod error;
+pub(crate) mod expr;
 pub mod failpoint;
 pub(crate) mod http;
 pub mod key;
@@ -37,6 +38,10 @@ pub(crate) mod text;
 pub(crate) mod topology;
 #[doc(hidden)]
 pub mod verify;
+
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub use expr::fuzz::expression as fuzz_expression;
 
 // Old module names, kept for compatibility.
 #[doc(hidden)]

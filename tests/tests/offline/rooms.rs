@@ -33,6 +33,7 @@ const ROOMS: &[&str] = &[
     "checkpoint",
     "schema",
     "config",
+    "expr",
     "merge",
     "delivery",
     "offset",

@@ -39,6 +39,7 @@ mod schema_changes;
 mod selftest;
 mod server;
 mod servers_e2e;
+mod shaping;
 mod sink_conformance;
 mod sink_faults;
 mod snapshot_sql;

@@ -11,6 +11,7 @@ use super::sql::literal;
 use crate::classify::{FatalCause, StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
 use crate::table::{DELETE_SIGN, FoundTable, SEQUENCE_COL, quote_name};
+use crate::verify::{Layout, SinkKey};
 
 /// The most rows that one statement removes.
 const ROWS_PER_STATEMENT: u64 = 1_000_000;
@@ -35,9 +36,15 @@ pub enum StaleRows<'a> {
 }
 
 /// The statements that count the stale rows of a table, and that remove some of them.
-fn statements(table: &str, found: &FoundTable, up_to: i64, stale: StaleRows<'_>) -> [String; 2] {
+fn statements(
+    table: &str,
+    found: &FoundTable,
+    (up_to, only): (i64, Option<&str>),
+    stale: StaleRows<'_>,
+) -> [String; 2] {
     let sequence = quote_name(SEQUENCE_COL);
     let mut rows = format!("FROM {table} WHERE {sequence} <= {up_to}");
+    rows.extend(only.map(|condition| format!(" AND {condition}")));
     if let StaleRows::DeleteUnmarked(column) | StaleRows::Mark { column, .. } = stale {
         rows.push_str(&format!(" AND {} IS NULL", quote_name(column)));
     }
@@ -67,10 +74,28 @@ impl DorisClient {
     /// # Errors
     /// Returns an `is_retryable` error if the SQL port is unreachable or the removal is not visible yet, and a permanent
     /// error if the table does not exist or Doris rejects a statement.
-    pub async fn sweep(
+    pub async fn sweep(&self, table: (&str, &str), up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
+        self.sweep_where(table, (up_to, None), stale).await
+    }
+
+    /// Like [`sweep`](Self::sweep), for the rows with one key.
+    ///
+    /// # Errors
+    /// As for [`sweep`](Self::sweep).
+    pub async fn sweep_key(
+        &self,
+        table: (&str, &str),
+        (layout, key): (&Layout, &SinkKey),
+        up_to: i64,
+        stale: StaleRows<'_>,
+    ) -> Result<u64, SinkError> {
+        self.sweep_where(table, (up_to, Some(&layout.is_key(key))), stale).await
+    }
+
+    async fn sweep_where(
         &self,
         (database, table): (&str, &str),
-        up_to: i64,
+        rows: (i64, Option<&str>),
         stale: StaleRows<'_>,
     ) -> Result<u64, SinkError> {
         let what = format!("removing stale rows from {database}.{table}");
@@ -78,7 +103,7 @@ impl DorisClient {
             let text = "the table does not exist".to_owned();
             return Err(SinkError::new(Kind::Refused { what, cause: FatalCause::UnknownTable, text }));
         };
-        let [count, insert] = statements(&name(database, table), &found, up_to, stale);
+        let [count, insert] = statements(&name(database, table), &found, rows, stale);
         let failed = |error| self.sql.refused(&count, &what, error);
         let mut session = self.sql.session(&what, TIMEOUT).await?;
         let seconds = TIMEOUT.as_secs();

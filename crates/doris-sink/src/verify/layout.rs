@@ -65,6 +65,8 @@ pub struct Layout {
     left_out: Vec<LeftOut>,
     dialect: Dialect,
     scratch: Vec<u8>,
+    /// Rows in which this column is not NULL are ignored.
+    pub(super) marker: Option<String>,
 }
 
 impl Layout {
@@ -119,7 +121,7 @@ impl Layout {
         left_out.extend(own.map(|c| LeftOut { column: c.name.clone(), reason: "it exists only in Doris".to_owned() }));
         let key = source.key.iter().filter_map(|i| columns.iter().find(|c| c.ordinal == *i)).cloned().collect();
         let table = format!("{}.{}", quote_name(&plan.database), quote_name(&plan.table));
-        Ok(Self { table, columns, key, left_out, dialect: dialect.clone(), scratch: Vec::new() })
+        Ok(Self { table, columns, key, left_out, dialect: dialect.clone(), scratch: Vec::new(), marker: None })
     }
 
     /// Compares values as an encoder with these rules stores them.
@@ -140,6 +142,33 @@ impl Layout {
     #[must_use]
     pub fn unconverted(&self, key: &SinkKey) -> Vec<Option<String>> {
         self.key.iter().zip(key.parts()).map(|(column, part)| column.printer.unconverted(part.text()?)).collect()
+    }
+
+    /// Does not compare this column, which must not be in the key.
+    #[must_use]
+    pub fn without(mut self, column: &str, reason: &str) -> Self {
+        let removed = self.columns.extract_if(.., |compared| compared.name == column);
+        self.left_out.extend(removed.map(|compared| LeftOut { column: compared.name, reason: reason.to_owned() }));
+        self
+    }
+
+    /// Ignores the rows in Doris in which this column is not NULL.
+    #[must_use]
+    pub fn only_where_null(self, column: &str) -> Self {
+        Self { marker: Some(quote_name(column)), ..self }
+    }
+
+    fn unmarked(&self) -> impl Iterator<Item = String> {
+        self.marker.iter().map(|marker| format!("{marker} IS NULL"))
+    }
+
+    /// A column of a stored row as the default type mapping prints it. `None` for NULL, and for a text that no source
+    /// value can give.
+    #[must_use]
+    pub fn source_text(&self, row: &RowText, column: &str) -> Option<String> {
+        let (column, field) = self.columns.iter().zip(row.fields()).find(|(compared, _)| compared.name == column)?;
+        let Field::Text(text) = field else { return None };
+        column.printer.unconverted(str::from_utf8(text).ok()?)
     }
 
     /// Columns that are not compared.
@@ -228,7 +257,8 @@ impl Layout {
 
     pub(super) fn in_range(&self, range: &SinkRange) -> String {
         let above = range.lo.iter().map(|lo| self.beyond(lo, ">", ">"));
-        let terms: Vec<String> = above.chain(range.hi.iter().map(|hi| self.beyond(hi, "<", "<="))).collect();
+        let terms: Vec<String> =
+            above.chain(range.hi.iter().map(|hi| self.beyond(hi, "<", "<="))).chain(self.unmarked()).collect();
         if terms.is_empty() { "1 = 1".to_owned() } else { terms.join(" AND ") }
     }
 
@@ -246,10 +276,10 @@ impl Layout {
         }
     }
 
-    pub(super) fn is_key(&self, key: &SinkKey) -> String {
+    pub(crate) fn is_key(&self, key: &SinkKey) -> String {
         let terms =
             self.key.iter().zip(key.parts()).map(|(column, part)| column.compared("=", part.literal().as_deref()));
-        terms.collect::<Vec<_>>().join(" AND ")
+        terms.chain(self.unmarked()).collect::<Vec<_>>().join(" AND ")
     }
 }
 

@@ -153,6 +153,13 @@ impl Session {
         self.select(&sql, |row| number(*row.first()?)).await?.pop().ok_or_else(unreadable)
     }
 
+    /// Counts the rows that [`Layout::only_where_null`] ignores.
+    pub async fn count_marked(&mut self, layout: &Layout) -> Result<u64, SinkError> {
+        let Some(marker) = &layout.marker else { return Ok(0) };
+        let sql = format!("SELECT COUNT(*) FROM {} WHERE {marker} IS NOT NULL", layout.table);
+        self.select(&sql, |row| number(*row.first()?)).await?.pop().ok_or_else(unreadable)
+    }
+
     /// Returns ascending keys that split the table into ranges of `rows` rows on average.
     pub async fn bounds(&mut self, layout: &Layout, rows: u64) -> Result<Vec<SinkKey>, SinkError> {
         let key = layout.key_expression();

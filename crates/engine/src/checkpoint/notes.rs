@@ -9,6 +9,7 @@ use crate::delivery::{SourceOffset, TableMode, TargetNo};
 use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::{Migrations, belongs_to};
+use crate::schema::shape::ColumnHistory;
 
 /// A place in one server's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,12 +25,18 @@ pub(crate) struct LogPlace {
 pub(crate) struct TableNotes {
     /// Names of excluded columns that were renamed or dropped ([`renamed_after`](crate::schema::hidden::renamed_after)).
     pub(crate) excluded: Vec<String>,
+    /// What became of the columns that shape settings name.
+    #[serde(skip_serializing_if = "ColumnHistory::is_empty")]
+    pub(crate) shaped: ColumnHistory,
     /// Columns that the source has no more, and upsert targets keep.
     pub(crate) kept_columns: Vec<String>,
     /// And those that append targets keep.
     pub(crate) kept_in_history: Vec<String>,
     /// Upsert targets hold rows that the source has not: of dropped partitions, or from before the pipeline.
     pub(crate) keeps_rows: bool,
+    /// An upsert target has `keep_deleted`. Each start sets this from the configuration.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) keeps_deleted: bool,
     /// Append targets lack rows that came with a partition.
     pub(crate) history_lacks_rows: bool,
     /// Append targets hold the history of an earlier table of this name, which a restarted full scan leaves alone: the first
@@ -118,6 +125,11 @@ impl TableNotes {
         }
     }
 
+    /// Whether upsert targets hold rows that the source no longer has. They are then never rebuilt automatically.
+    pub(crate) const fn rebuild_loses_rows(&self) -> bool {
+        self.keeps_rows || self.keeps_deleted
+    }
+
     /// The columns that any target keeps.
     pub(crate) fn all_kept(&self) -> Vec<String> {
         let all: BTreeSet<&String> = self.kept_columns.iter().chain(&self.kept_in_history).collect();
@@ -135,7 +147,7 @@ impl TableNotes {
     /// Whether `resync --truncate --quarantined` empties a quarantined target. Where that is needed because of kept rows, a history is
     /// rebuilt instead, which keeps the old one.
     pub(crate) fn is_discarded(&self, mode: TableMode) -> bool {
-        mode == TableMode::Upsert || !self.keeps_rows || self.rebuild_refused
+        mode == TableMode::Upsert || !self.rebuild_loses_rows() || self.rebuild_refused
     }
 
     /// Asks for the upsert targets to be compared with the source.
@@ -207,6 +219,7 @@ impl TableNotes {
             self.history_lacks_rows.then(|| "its append targets lack rows that EXCHANGE PARTITION added".to_owned()),
             listed("its append targets lack the changes of binlog gaps, which ended at", &self.gaps),
             listed("columns excluded under their old and new names", &self.excluded),
+            listed("the configuration has outdated column names", &self.shaped.stale_names()),
             listed("skipped helper tables of its online schema migration", &of_tools),
         ];
         parts.into_iter().flatten().reduce(|all, part| format!("{all}; {part}"))

@@ -18,6 +18,7 @@ use crate::config::position::Start;
 use crate::config::route::{Route, TableMode};
 use crate::config::schema::{SchemaRules, SomePolicy};
 use crate::config::section::{Reading, Section};
+use crate::config::shape::ShapeRules;
 use crate::config::table::TableRule;
 use crate::config::{
     Added, Backfill, Changes, Delivery, Drops, OnExisting, OnInvalidDate, OnPoison, Password, Pattern, Reread,
@@ -178,20 +179,23 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     if is_doris {
         layouts.sink_properties = layout::properties(r, &mut of_sink);
     }
+    let mut shapes = ShapeRules::read(r, &mut of_sink);
     let mut values = ValueSettings::default();
     let mut capture = CaptureRules::read(r, &mut of_sink);
     let sink = sink(of_sink, r, &mut values);
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();
-    let routes =
-        route_sections.into_iter().filter_map(|s| route(r, s, (is_doris, &mut layouts), &mut pacing)).collect();
+    let routes = route_sections
+        .into_iter()
+        .filter_map(|s| route(r, s, (is_doris, &mut layouts), &mut pacing, &mut shapes))
+        .collect();
     let mut schema = schema(top.section(r, "schema"), r);
     schema.all.cascades = cascades;
     let mut tables = Vec::new();
     for (rule, policy) in top
         .sections(r, "table")
         .into_iter()
-        .filter_map(|s| table_rule(r, s, (is_doris, &mut layouts), &mut pacing, &mut values, &mut capture))
+        .filter_map(|s| table_rule(r, s, (is_doris, &mut layouts), &mut pacing, &mut shapes, &mut values, &mut capture))
     {
         schema.tables.push((rule.pattern.clone(), policy));
         tables.push(rule);
@@ -204,6 +208,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     state.finish(r);
     let auto_format = if let Sink::Doris(doris) = &sink { doris.format.map(|format| format.is_none()) } else { None };
     let added = Added {
+        shapes,
         start_time: source.start_time,
         values,
         auto_format,
@@ -427,6 +432,7 @@ fn route(
     mut s: Section,
     (is_doris, layouts): (bool, &mut Layouts),
     pacing: &mut Pacing,
+    shapes: &mut ShapeRules,
 ) -> Option<Route> {
     let pattern = s.string(r, "match");
     let to = s.string(r, "to");
@@ -443,9 +449,10 @@ fn route(
     let to = to.and_then(|text| noted(r, s.key("to"), Route::parse_to(&text)));
     let interval = pacing::own_interval(r, &mut s);
     let layout = layout::read(r, &mut s, is_doris);
+    let route = pattern.zip(to).map(|(pattern, (database, table))| Route { pattern, database, table, mode });
+    shapes.read_section(r, &mut s, route.as_ref().map(|route| &route.pattern), route.as_ref());
     s.finish(r);
-    let (database, table) = to?;
-    let route = Route { pattern: pattern?, database, table, mode };
+    let route = route?;
     layouts.routes.extend(layout.map(|layout| (route.clone(), layout)));
     pacing.routes.extend(interval.map(|interval| (route.clone(), interval)));
     Some(route)
@@ -456,6 +463,7 @@ fn table_rule(
     mut s: Section,
     (is_doris, layouts): (bool, &mut Layouts),
     pacing: &mut Pacing,
+    shapes: &mut ShapeRules,
     values: &mut ValueSettings,
     capture: &mut CaptureRules,
 ) -> Option<(TableRule, SomePolicy)> {
@@ -479,7 +487,7 @@ fn table_rule(
     let key = columns(r, &mut s, "key");
     capture.read_table(r, &mut s, pattern.as_ref(), key.is_some());
     let mode = s.choice(r, "mode", &MODES);
-
+    shapes.read_section(r, &mut s, pattern.as_ref(), None);
     values.read_table(r, &mut s, pattern.as_ref());
     let policy = SomePolicy { cascades: s.choice(r, "cascades", &CASCADES), ..policy(r, &mut s) };
     layouts.tables.extend(pattern.clone().zip(layout::read(r, &mut s, is_doris)));

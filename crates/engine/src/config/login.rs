@@ -81,9 +81,15 @@ pub(super) fn exposed(file: &Path, table: &toml::Table) -> Option<String> {
         let password = if *key == "url" { address::typed_password(text) } else { text };
         !password.is_empty() && !is_indirect(password)
     };
-    let (section, key) = [("source", "url"), ("source", "password"), ("sink", "password"), ("state", "secret_key")]
-        .into_iter()
-        .find(holds)?;
+    let (section, key) = [
+        ("source", "url"),
+        ("source", "password"),
+        ("sink", "password"),
+        ("sink", "hash_key"),
+        ("state", "secret_key"),
+    ]
+    .into_iter()
+    .find(holds)?;
     std::fs::metadata(file).is_ok_and(|m| m.is_file() && m.mode() & 0o004 != 0).then(|| {
         let (file, instead) = (file.display(), if key == "url" { "password" } else { key });
         format!(

@@ -24,6 +24,7 @@ mod route;
 mod schema;
 mod section;
 pub(crate) mod selection;
+mod shape;
 mod sink_only;
 mod source_url;
 pub(crate) mod state_dir;
@@ -49,6 +50,7 @@ pub use pattern::{NameCase, Pattern, TablePatterns};
 pub use position::{Start, Until};
 pub use route::{Route, Routes, TableMode, Target, TargetClash, Template};
 pub(crate) use schema::{Changes, Drops, Reread, SchemaPolicy};
+pub(crate) use shape::{Rule, ShapeSection};
 pub use source_url::SourceUrl;
 pub use table::{TableRule, TableRules};
 pub(crate) use table::{column_names, is_key};
@@ -90,6 +92,7 @@ pub(crate) struct Added {
     /// `source.start`, if it is a time. [`Source::start`] is then [`Start::Earliest`].
     start_time: Option<std::time::SystemTime>,
     remote: Option<remote::RemoteState>,
+    shapes: shape::ShapeRules,
     /// What is allowed, and hardly meant.
     pub(crate) warnings: Vec<String>,
 }

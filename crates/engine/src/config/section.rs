@@ -77,6 +77,14 @@ impl Section {
         Some(texts.filter_map(|(i, v)| string_of(r, &format!("{name}[{i}]"), v, context)).collect())
     }
 
+    /// A table of strings with any keys.
+    pub(crate) fn string_entries(&mut self, r: &mut Reading<'_>, key: &'static str) -> Vec<(String, String)> {
+        let Self { path, table, .. } = self.section(r, key);
+        let entry =
+            |(name, value)| string_of(r, &format!("{path}.{name}"), value, Context::Plain).map(|text| (name, text));
+        table.into_iter().filter_map(entry).collect()
+    }
+
     /// A string, or an array of them.
     pub(crate) fn one_or_more(&mut self, r: &mut Reading<'_>, key: &'static str) -> Option<Vec<String>> {
         match self.table.get(key) {

@@ -183,6 +183,7 @@ impl Dispatcher {
         self.report.position = self.merge.position().map(ToString::to_string);
         self.report.gtids = self.closed_at.passed.gtids().map(ToString::to_string).unwrap_or_default();
         let done = self.outputs.take_counts();
+        self.report.skip_many("filtered", done.filtered);
         for (count, more) in [
             (&mut self.report.rows_sent, done.sent),
             (&mut self.report.rows_collapsed, done.collapsed),

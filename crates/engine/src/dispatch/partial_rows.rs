@@ -107,7 +107,7 @@ impl Dispatcher {
                     let image = Image::new(&values, row.as_bytes().len(), &held);
                     self.change(table, schema, Op::Create, None, Some(image))?;
                 }
-                RowChange::Delete(row) => self.delete(table, schema, &row)?,
+                RowChange::Delete(row) => self.delete(table, schema, &row, false)?,
                 RowChange::Update { before, after } => {
                     let after = self.whole_documents(&before, after, &mut completed, schema)?;
                     self.update(table, schema, &of, &before, &after)?;
@@ -117,12 +117,18 @@ impl Dispatcher {
         Ok(())
     }
 
-    fn delete(&mut self, table: usize, schema: &Arc<TableSchema>, row: &Row<'_, '_>) -> Result<(), RunError> {
+    fn delete(
+        &mut self,
+        table: usize,
+        schema: &Arc<TableSchema>,
+        row: &Row<'_, '_>,
+        moved: bool,
+    ) -> Result<(), RunError> {
         let values: Values<'_> = row.values().collect();
         self.has_key(schema, &values)?;
         let held = || BufferedRow::Stream(row.share(&Bytes::new(), schema));
         let image = Image::new(&values, row.as_bytes().len(), &held);
-        self.change(table, schema, Op::Delete, Some(image), None)
+        self.judge_change(table, schema, (Op::Delete, moved), Some(image), None)
     }
 
     fn update(
@@ -165,7 +171,7 @@ impl Dispatcher {
         let mut image = Image::new(&values, after.as_bytes().len(), &held);
         image.some = (!whole).then_some(!moved);
         if moved {
-            self.delete(table, schema, before)?;
+            self.delete(table, schema, before, true)?;
             self.change(table, schema, Op::Create, None, Some(image))
         } else {
             let held = || BufferedRow::Stream(before.share(&Bytes::new(), schema));

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millstream_binlog::event::RowsKind;
 use millstream_binlog::event::{Event, EventBody, RowsEvent, TableMap};
 use millstream_binlog::{ColumnValue, Row, RowChange, TableSchema};
 use millstream_doris_sink::{Op, RowMeta};
@@ -17,6 +18,7 @@ use crate::reason::StopReason;
 use crate::schema::hidden::with_row_id;
 use crate::schema::ident::QualifiedName;
 use crate::schema::versioned;
+use crate::sink::batcher::Handling;
 use crate::sink::encoder_job::{Change, same_key};
 use crate::sink::encoder_pool::LARGE_EVENT;
 use crate::sink::open_load::OpenLoad;
@@ -146,7 +148,7 @@ impl Dispatcher {
                     if same_key(&schema, &before, &after) {
                         self.change(table, &schema, Op::Update, Some(before), Some(after))?;
                     } else {
-                        self.change(table, &schema, Op::Delete, Some(before), None)?;
+                        self.judge_change(table, &schema, (Op::Delete, true), Some(before), None)?;
                         self.change(table, &schema, Op::Create, None, Some(after))?;
                     }
                 }
@@ -183,19 +185,21 @@ impl Dispatcher {
             tap.event(load, rows, schema, row_end);
         }
         let at = self.at.position();
+        let targets = || captured.groups.iter().flat_map(|g| &g.targets);
+        // A shape may turn an update into two changes.
+        let may_split = rows.kind == RowsKind::Update && targets().any(|target| self.outputs.is_shaped(*target));
         let change = Change {
             data: rows.data(),
             buffer: raw,
             schema,
             origin: &open.origin,
             at,
-            seq: self.outputs.next_seqs(count)?,
+            seq: self.outputs.next_seqs(if may_split { count.saturating_mul(2) } else { count })?,
             row: *ordinal,
         };
         *ordinal = ordinal.saturating_add(count);
         self.report.changes_in = self.report.changes_in.saturating_add(u64::from(count));
         self.report.changes_emitted = self.report.changes_emitted.saturating_add(u64::from(count));
-        let targets = || captured.groups.iter().flat_map(|g| &g.targets);
         targets().for_each(|target| self.outputs.accept(*target, u64::from(count)));
         self.outputs.encode(&change, targets());
         Ok(())
@@ -276,11 +280,24 @@ impl Dispatcher {
         }
     }
 
+    #[inline]
     pub(crate) fn change<I: RowImage>(
         &mut self,
         table: usize,
         schema: &Arc<TableSchema>,
         op: Op,
+        before: Option<I>,
+        after: Option<I>,
+    ) -> Result<(), RunError> {
+        self.judge_change(table, schema, (op, false), before, after)
+    }
+
+    /// `moved`: the change is the delete with which a key change begins.
+    pub(crate) fn judge_change<I: RowImage>(
+        &mut self,
+        table: usize,
+        schema: &Arc<TableSchema>,
+        (op, moved): (Op, bool),
         before: Option<I>,
         after: Option<I>,
     ) -> Result<(), RunError> {
@@ -374,6 +391,7 @@ impl Dispatcher {
                         // JSON lines have both images.
                         let also = before.as_ref().filter(|_| outputs.keeps_rows(*target)).map_or(0, RowImage::size);
                         let size = image.size().max(also);
+                        let is_shaped = outputs.is_shaped(*target);
                         if whole.is_some() {
                             if image.some().is_some() {
                                 return Err(StopReason::PartialRows.stopped(format!(
@@ -384,7 +402,7 @@ impl Dispatcher {
                                 )));
                             }
                             let waits = outputs.target(*target).map_or(DeferPolicy::Nothing, OpenLoad::waits);
-                            if merge.is_behind_rows(waits, op == Op::Delete) {
+                            if !is_shaped && merge.is_behind_rows(waits, op == Op::Delete) {
                                 outputs.defer(*target, &meta, size, was, now)?;
                                 continue;
                             }
@@ -396,7 +414,20 @@ impl Dispatcher {
                             let at = merge.place(group.id, at);
                             outputs.seal_load(*target, delivery, at, merge.durable_ranges(group.id))?;
                         }
-                        outputs.emit_sized(*target, &meta, size, was, now)?;
+                        if is_shaped {
+                            // Which changes wait for a full table scan depends on what the shape makes of this one.
+                            let policy = whole.and_then(|_| outputs.target(*target)).map(OpenLoad::waits);
+                            let waits =
+                                |op| policy.is_some_and(|policy| merge.is_behind_rows(policy, op == Op::Delete));
+                            outputs.emit_shaped(
+                                *target,
+                                &meta,
+                                Handling { bytes: size, moved, waits: &waits },
+                                [was(), now()],
+                            )?;
+                        } else {
+                            outputs.emit_sized(*target, &meta, size, was, now)?;
+                        }
                         if outputs.batch_bytes(*target) >= outputs.load_limit(*target) {
                             let partial = PartialTxn { txn: open.origin.txn.clone(), rows: number.saturating_add(1) };
                             let at = TargetOffset { passed: merge.judged().clone(), partial: Some(partial) };

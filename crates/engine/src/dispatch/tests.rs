@@ -303,7 +303,7 @@ fn transaction(dispatcher: &mut Dispatcher, number: u32, targets: core::ops::Ran
         let meta = RowMeta { seq, op: Op::Create, gtid: None, file: "b", pos: 4, row: 0, ts_micros: None };
         let row = [(0, ColumnValue::Int(i64::from(number)))].into_iter();
         dispatcher.outputs.accept(target, 1);
-        dispatcher.outputs.emit(target, &meta, || None, || Some(row)).unwrap();
+        dispatcher.outputs.emit_sized(target, &meta, 0, || None, || Some(row.clone())).unwrap();
     }
     dispatcher.event(&event(16, 0, 400, &[0; 8])).unwrap();
 }

@@ -281,7 +281,7 @@ impl Dispatcher {
     }
 
     /// Writes a row to one target, or deletes it there, between transactions. One that no load can carry is passed over: a repair
-    /// never quarantines its target.
+    /// never quarantines its target. If the target has a shape, `row` must already be shaped.
     pub(crate) fn emit_repair(
         &mut self,
         target: usize,
@@ -299,7 +299,7 @@ impl Dispatcher {
             return Ok(());
         }
         self.outputs.accept(target, 1);
-        self.outputs.emit(target, &meta, || None, || Some(row.iter().copied()))
+        self.outputs.emit_as_it_is(target, &meta, 0, row)
     }
 
     /// The same for a row of about `bytes` that a cascade has changed. It is treated like a change in the binlog.
@@ -313,6 +313,6 @@ impl Dispatcher {
         let (seq, at) = (self.outputs.next_seq()?, self.at.position());
         let meta = RowMeta { seq, op, gtid: None, file: &at.file, pos: at.offset, row: 0, ts_micros: None };
         self.outputs.accept(target, 1);
-        self.outputs.emit_sized(target, &meta, bytes, || None, || Some(row.iter().copied()))
+        self.outputs.emit_as_it_is(target, &meta, bytes, row)
     }
 }

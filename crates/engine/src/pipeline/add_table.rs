@@ -12,7 +12,7 @@ use crate::config::{Config, NameCase, TablePatterns};
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::{RunError, RunErrorKind};
 use crate::key::Collations;
-use crate::pipeline::targets::{ToCapture, new_target, prepare_targets, targets_of};
+use crate::pipeline::targets::{ToCapture, follow_configuration, new_target, prepare_targets, targets_of};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
@@ -111,7 +111,7 @@ impl TablePreparer {
         };
         let routes = targets_of(&self.config, &table.schema, self.case, is_history);
         let routes = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
-        let notes =
+        let mut notes =
             renewal.map_or_else(TableNotes::default, |Renewal { notes, columns, statement, altered, .. }| {
                 let excluded = (self.config.table_rules.excluded_names(database, name, self.case), &*notes.excluded);
                 // If it was altered, `statement` may include advice that has been followed by now.
@@ -121,9 +121,18 @@ impl TablePreparer {
                     format!("schema change {statement:?}")
                 };
                 let last = Some(format!("{cause}: the table gets a new snapshot"));
-                TableNotes { excluded: renamed_after_gap(excluded, columns, &table.schema), last, ..notes.clone() }
+                let sections = self.config.shapes().of_table((database, name), self.case);
+                let shaped = notes.shaped.after_gap(&sections, columns, &table.schema);
+                TableNotes {
+                    excluded: renamed_after_gap(excluded, columns, &table.schema),
+                    shaped,
+                    last,
+                    ..notes.clone()
+                }
             });
+        follow_configuration(&self.config, self.case, (database, name), &mut notes);
         let table = ToCapture::new(&self.config, self.case, table.into(), &notes)?;
+        table.check_shapes()?;
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
         let access = &version.access;

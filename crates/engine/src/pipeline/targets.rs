@@ -26,6 +26,7 @@ use crate::schema::catalog::{self, Catalog, CatalogTable, UniqueIndex};
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::{self, Unseen};
 use crate::schema::ident::QualifiedName;
+use crate::schema::shape::{self, Shape, SourceTable};
 use crate::schema::trusted_key;
 use crate::schema::versioned;
 use crate::sink::account::RowAccount;
@@ -72,6 +73,8 @@ impl StartMode {
     }
 }
 
+type Bound = Result<Option<Shape>, String>;
+
 /// A table to capture.
 #[derive(Clone, Debug)]
 pub(crate) struct ToCapture {
@@ -87,6 +90,8 @@ pub(crate) struct ToCapture {
     whole: bool,
     /// How its server compares names.
     case: NameCase,
+    /// The shape of each target, or why its settings do not fit. Empty if the table has no shape settings.
+    shapes: Vec<((String, String), Bound)>,
     values: config::TableValues,
 }
 
@@ -101,7 +106,16 @@ impl ToCapture {
         let excluded = hidden::excluded(&config.table_rules, &schema, &defaults, &notes.excluded, case);
         let excluded = excluded.map_err(|e| StopReason::TableRefused.refused(e.join("\n")))?;
         let values = config.values().of(&schema.database, &schema.table, case);
-        Ok(Self { schema: Arc::new(schema), index, defaults: defaults.into(), excluded, whole, case, values })
+        let source =
+            SourceTable { schema: &schema, defaults: &defaults, excluded: &excluded, history: &notes.shaped, whole };
+        let mut shapes = Vec::new();
+        if !config.shapes().of_table(name(&schema), case).is_empty() {
+            for (sink, mode) in targets_of(config, &schema, case, |_| false) {
+                let shape = shape::bind(config, case, source, ((&sink.0, &sink.1), mode));
+                shapes.push((sink, shape));
+            }
+        }
+        Ok(Self { shapes, schema: Arc::new(schema), index, defaults: defaults.into(), excluded, whole, case, values })
     }
 
     /// What is kept of it in the state.
@@ -115,10 +129,26 @@ impl ToCapture {
         self.excluded.iter().filter_map(|i| Some(self.schema.columns.get(*i)?.name.clone())).collect()
     }
 
-    /// The table in Doris that it needs under this name.
-    pub(crate) fn plan(&self, (database, table): (&str, &str), mode: TableMode) -> Result<TargetTable, RunError> {
-        let mapping = self.mapping();
-        values::plan(mapping.schema(), &self.values(&mapping), (database, table), sink_mode(mode))
+    /// The excluded columns that no expression reads either.
+    fn unread(&self) -> Vec<usize> {
+        let shapes = || self.shapes.iter().filter_map(|(_, shape)| shape.as_ref().ok()?.as_ref());
+        let is_read = |at: &usize| shapes().flat_map(Shape::formulas).any(|f| f.program.inputs().contains(at));
+        self.excluded.iter().copied().filter(|at| !is_read(at)).collect()
+    }
+
+    /// Fails if the shape settings of any target do not fit the table.
+    pub(crate) fn check_shapes(&self) -> Result<(), RunError> {
+        self.shapes.iter().try_for_each(|(sink, _)| self.mapping((&sink.0, &sink.1)).map(drop))
+    }
+
+    /// The table in Doris that the rows of `mapping` need under this name.
+    pub(crate) fn plan(
+        &self,
+        mapping: &RowMapping,
+        (database, table): (&str, &str),
+        mode: TableMode,
+    ) -> Result<TargetTable, RunError> {
+        values::plan(mapping.schema(), &self.values(mapping), (database, table), sink_mode(mode))
             .map_err(|e| StopReason::TableRefused.refused(e.to_string()))
     }
 
@@ -130,17 +160,21 @@ impl ToCapture {
     /// The layout of a new table for the target `plan`.
     fn layout(&self, config: &Config, plan: &TargetTable, annotations: &Annotations) -> TableLayout {
         let mut layout = config.layout(name(&self.schema), (&plan.database, &plan.table), self.case);
-        let names = ColumnNames::of(&self.schema, &self.mapping(), plan);
-        names.annotate(&mut layout, annotations.get(&QualifiedName::of(&self.schema)));
+        // A shape that does not fit has no plan.
+        if let Ok(mapping) = self.mapping((&plan.database, &plan.table)) {
+            let names = ColumnNames::of(&self.schema, &mapping, plan);
+            names.annotate(&mut layout, annotations.get(&QualifiedName::of(&self.schema)));
+        }
         layout
     }
 
     /// What images that lack columns are completed by.
     pub(crate) fn completing(&self) -> Arc<[ColumnDefault]> {
-        if self.excluded.is_empty() {
+        let unread = self.unread();
+        if unread.is_empty() {
             return Arc::clone(&self.defaults);
         }
-        let of = |i: usize| match self.excluded.binary_search(&i) {
+        let of = |i: usize| match unread.binary_search(&i) {
             Ok(_) => ColumnDefault::Excluded,
             Err(_) => self.defaults.get(i).cloned().unwrap_or_default(),
         };
@@ -167,11 +201,22 @@ impl ToCapture {
         self.schema.database == target.source.0 && self.schema.table == target.source.1
     }
 
-    /// As its targets know it.
-    pub(crate) fn mapping(&self) -> RowMapping {
+    /// The table as one target knows it. `sink` is the name that its route gives it, also during a rebuild.
+    pub(crate) fn mapping(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
+        let shape = match self.shapes.as_slice() {
+            [] => Ok(None),
+            [(_, only)] => only.clone(),
+            all => all.iter().find(|(name, _)| (&*name.0, &*name.1) == sink).map_or_else(
+                || Err(format!("no route leads to {}.{}, so its shape is unknown", sink.0, sink.1)),
+                |(_, shape)| shape.clone(),
+            ),
+        };
+        if let Some(shape) = shape.map_err(|why| StopReason::TableRefused.refused(why))? {
+            return Ok(RowMapping::shaped(shape));
+        }
         let shown = RowMapping::new(&self.schema, &self.excluded);
         let may_have_row_id = self.index.is_some() || self.whole;
-        if self.unseen().are_behind() || may_have_row_id { shown.bounded(&self.schema) } else { shown }
+        Ok(if self.unseen().are_behind() || may_have_row_id { shown.bounded(&self.schema) } else { shown })
     }
 
     /// The table as it is until a statement makes it another one.
@@ -195,7 +240,7 @@ impl ToCapture {
     fn access(&self, config: &Config, case: NameCase, collations: &Collations) -> Result<TableReader, UnsupportedKey> {
         let codec = if self.is_whole() { KeyCodec::none() } else { KeyCodec::of_rows(&self.schema, collations)? };
         let filter = config.table_rules.filter(&self.schema.database, &self.schema.table, case);
-        let sql = TableSql::new(&self.schema, &codec, self.index.as_deref()).without(&self.excluded).filtered(filter);
+        let sql = TableSql::new(&self.schema, &codec, self.index.as_deref()).without(&self.unread()).filtered(filter);
         Ok(TableReader { schema: Arc::clone(&self.schema), sql, codec })
     }
 }
@@ -282,7 +327,10 @@ pub(crate) async fn tables(
             if now.is_none() && catalog.left_out.iter().find(is).is_none() {
                 tables.vanished.push(key);
             }
-            let notes = pending.notes(&schema.database, &schema.table);
+            let mut notes = pending.notes(&schema.database, &schema.table);
+            if follow_configuration(config, facts.case, name(schema), &mut notes) {
+                tables.notes.push(((schema.database.clone(), schema.table.clone()), notes.clone()));
+            }
             tables.captured.push(ToCapture::new(config, facts.case, stored.clone(), &notes)?);
             continue;
         }
@@ -297,6 +345,9 @@ pub(crate) async fn tables(
             && upgrade::complete(&mut table, now)
         {
             notes.request_check();
+            tables.notes.push(((schema.database.clone(), schema.table.clone()), notes.clone()));
+        }
+        if follow_configuration(config, facts.case, name(schema), &mut notes) {
             tables.notes.push(((schema.database.clone(), schema.table.clone()), notes.clone()));
         }
         // The configuration may call a column of the key by the name that it had.
@@ -334,10 +385,15 @@ pub(crate) async fn tables(
                 problem.map_or(Ok(()), |problem| Err(StopReason::TableRefused.refused(problem)))?;
             }
             let mut notes = pending.notes(database, name);
+            if follow_configuration(config, facts.case, (database, name), &mut notes) {
+                tables.notes.push(((database.clone(), name.clone()), notes.clone()));
+            }
             let configured = config.table_rules.excluded_names(database, name, facts.case);
             let is_same = |t: &&StoredTable| t.schema.database == *database && t.schema.table == *name;
             if let Some(before) = state.tables.iter().find(is_same).map(StoredTable::column_names) {
                 notes.excluded = hidden::renamed_after_gap((configured, &notes.excluded), &before, &table.schema);
+                let sections = config.shapes().of_table((database, name), facts.case);
+                notes.shaped = notes.shaped.after_gap(&sections, &before, &table.schema);
                 let frozen = core::mem::take(&mut notes.frozen_columns);
                 notes.supersede(
                     before
@@ -353,6 +409,18 @@ pub(crate) async fn tables(
         }
     }
     Ok(tables)
+}
+
+/// Brings a table's notes in line with its shape settings. Returns whether they have changed.
+pub(crate) fn follow_configuration(
+    config: &Config,
+    case: NameCase,
+    table: (&str, &str),
+    notes: &mut TableNotes,
+) -> bool {
+    let keeps_deleted = config.keeps_deleted(table, case);
+    let is_pruned = notes.shaped.prune(&config.shapes().of_table(table, case));
+    core::mem::replace(&mut notes.keeps_deleted, keeps_deleted) != keeps_deleted || is_pruned
 }
 
 /// What is wrong if the unique index by which rows were matched so far is not what it was.
@@ -486,7 +554,7 @@ pub(crate) async fn prepare_targets(
         let known = recovered.contains_key(&target.target);
         let (database, table) = (&target.sink.0, &target.sink.1);
         let table_of = by_name.get(&(target.source.0.as_str(), target.source.1.as_str()));
-        let plan = planned(table_of.and_then(|i| tables.get(*i)), target)?;
+        let plan = planned(table_of.and_then(|i| tables.get(*i)), target, pending.beside.get(&target.target))?;
         if !known && databases.insert(database) {
             client.ensure_database(database).await.map_err(unavailable)?;
             // Before anything is made or emptied.
@@ -519,7 +587,7 @@ pub(crate) async fn prepare_targets(
             // A column that is kept is another one than the excluded one which has its name now.
             let is_kept = |i: &usize| name(i).is_some_and(|name| hidden::is_among(&name, &notes.all_kept()));
             let excluded: Vec<usize> = source.excluded.iter().copied().filter(|i| !is_kept(i)).collect();
-            differences.extend(crate::sink::mapping::excluded_there(&source.schema, &excluded, &existing));
+            differences.extend(crate::sink::mapping::excluded_there(&source.schema, &excluded, &plan, &existing));
         }
         if known && !differences.is_empty() {
             unfit.push((target.target, format!("{database}.{table} was changed in Doris: {}", differences.join("; "))));
@@ -569,11 +637,17 @@ pub(crate) async fn prepare_targets(
     Ok((floor, unfit))
 }
 
-pub(crate) fn planned(table: Option<&ToCapture>, target: &StoredTarget) -> Result<TargetTable, RunError> {
+/// `visible`: the name that readers see, if the target is being rebuilt under another one.
+pub(crate) fn planned(
+    table: Option<&ToCapture>,
+    target: &StoredTarget,
+    visible: Option<&String>,
+) -> Result<TargetTable, RunError> {
     let table = table.ok_or_else(|| {
         StopReason::StateDamaged.stopped(format!("{}.{} has no schema", target.source.0, target.source.1))
     })?;
-    table.plan((&target.sink.0, &target.sink.1), target.mode)
+    let mapping = table.mapping((&target.sink.0, visible.unwrap_or(&target.sink.1)))?;
+    table.plan(&mapping, (&target.sink.0, &target.sink.1), target.mode)
 }
 
 /// How values are written for the sink.
@@ -597,7 +671,7 @@ pub(crate) fn output(
 ) -> Result<OpenLoad, RunError> {
     let destination = topology.destination(no)?;
     let (mode, (database, visible)) = (destination.mode, destination.name.pair());
-    let mapping = table.mapping();
+    let mapping = table.mapping((&database, &visible))?;
     let schema = mapping.schema();
     let mut staging = None;
     let (writer, columns) = match &config.sink {
@@ -606,7 +680,7 @@ pub(crate) fn output(
             (Writer::Jsonl { encoder }, String::new())
         }
         config::Sink::Doris(doris) => {
-            let mut plan = table.plan((&database, destination.loads_into()), mode)?;
+            let mut plan = table.plan(&mapping, (&database, destination.loads_into()), mode)?;
             staging = Staging::of(doris, pipeline, no, &plan).map(Arc::new);
             plan.staged = staging.is_some();
             let (options, auto) = (encode_options(config), config.chooses_format());

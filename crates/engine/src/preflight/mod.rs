@@ -16,6 +16,7 @@ mod replication;
 mod retention;
 mod rules;
 mod settings;
+mod shapes;
 mod sink;
 mod state;
 mod tables;
@@ -287,6 +288,7 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
     if let Some(catalog) = &catalog {
         images(config, catalog, &plans, &mut found);
         rules::describe(config, catalog, &mut found);
+        shapes::check(config, catalog, &plans, &mut found);
         values::check(config, catalog, &mut found);
     }
     let Findings { lines, warnings, problems, away, ddl, .. } = found;

@@ -90,7 +90,7 @@ fn where_warning(i: usize, pattern: &Pattern, mode: SnapshotMode) -> Option<Stri
     };
     Some(format!(
         "table[{i}].where {effect}. A row of {pattern} that does not match is still replicated when it is inserted or \
-         updated. To hide rows permanently, use a view in Doris"
+         updated. To hide rows permanently, use \"filter\""
     ))
 }
 

@@ -64,7 +64,9 @@ pub(crate) async fn doris(
         let Ok(excluded) = read else {
             continue;
         };
-        let mapping = RowMapping::new(&table.schema, &excluded);
+        // A shape that does not fit is reported with the other shapes.
+        let Ok(shape) = super::shapes::bind((config, catalog.case), table, target, found) else { continue };
+        let mapping = shape.map_or_else(|| RowMapping::new(&table.schema, &excluded), RowMapping::shaped);
         let settings = config.values().of(&table.schema.database, &table.schema.table, catalog.case);
         let rules = values::rules(&settings, &table.schema, &mapping);
         match values::plan(mapping.schema(), &rules, (&target.database, &target.table), mode) {
@@ -309,7 +311,7 @@ async fn existing(
         return Ok("will be resumed".to_owned());
     }
     let mut differences = target.compare_found(&there);
-    differences.extend(crate::sink::mapping::excluded_there(schema, excluded, &there));
+    differences.extend(crate::sink::mapping::excluded_there(schema, excluded, target, &there));
     if !differences.is_empty() {
         found.problems.push(format!(
             "the Doris table {database}.{table} exists and differs from the required schema: {}; drop it, or route \

@@ -13,6 +13,7 @@ pub(crate) mod ident;
 pub(crate) mod migration;
 pub(crate) mod reach;
 pub(crate) mod secret;
+pub(crate) mod shape;
 pub(crate) mod storage;
 pub(crate) mod trusted_key;
 pub(crate) mod versioned;

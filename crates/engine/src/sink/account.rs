@@ -12,6 +12,8 @@ pub(crate) struct RowAccount {
     sealed: u64,
     /// Rows that a later row of the same key replaced within one load.
     replaced: u64,
+    /// Rows that the target's filter rejected.
+    filtered: u64,
     /// Rows that are not needed, because the state says that the target is quarantined or is read again.
     given_up: u64,
 }
@@ -27,6 +29,10 @@ impl RowAccount {
         self.replaced = self.replaced.saturating_add(replaced);
     }
 
+    pub(crate) const fn filter(&mut self, rows: u64) {
+        self.filtered = self.filtered.saturating_add(rows);
+    }
+
     pub(crate) const fn give_up(&mut self, rows: u64) {
         self.given_up = self.given_up.saturating_add(rows);
     }
@@ -37,7 +43,7 @@ impl RowAccount {
     }
 
     const fn settled(&self) -> u64 {
-        self.sealed.saturating_add(self.replaced).saturating_add(self.given_up)
+        self.sealed.saturating_add(self.replaced).saturating_add(self.filtered).saturating_add(self.given_up)
     }
 
     /// Whether the counts agree while so many rows wait for a later load.
@@ -46,7 +52,8 @@ impl RowAccount {
     }
 
     pub(crate) fn describe(&self, waiting: u64) -> String {
-        let Self { accepted, sealed, replaced, given_up } = self;
+        let Self { accepted, sealed, replaced, filtered, given_up } = self;
+        let given_up = given_up.saturating_add(*filtered);
         format!(
             "{accepted} accepted, but {sealed} written, {replaced} replaced, {waiting} waiting and {given_up} \
              discarded"

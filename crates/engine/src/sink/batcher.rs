@@ -2,6 +2,9 @@
 
 pub(crate) mod accounting;
 mod large;
+mod shaped;
+
+pub(crate) use shaped::Handling;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -22,6 +25,7 @@ use crate::sink::encoder_job::{Change, Written};
 use crate::sink::encoder_pool::Encoding;
 use crate::sink::open_load::{OpenLoad, Upload, Writer};
 use crate::sink::sequence::Sequence;
+use crate::sink::shaper::Shaper;
 use crate::sink::spill::{MOST_ROWS, SpillFile, Sums, grows_when_sealed, lost, replaced_in};
 use crate::sink::targets::Targets;
 use crate::sink::verify::LoadCounter;
@@ -109,6 +113,8 @@ pub(crate) struct Batcher {
     close_soon: bool,
     rows_sent: u64,
     rows_collapsed: u64,
+    rows_filtered: u64,
+    shaper: Shaper,
     /// While a target is verified.
     pub(crate) counters: [Option<LoadCounter>; 3],
 }
@@ -117,6 +123,8 @@ pub(crate) struct Batcher {
 pub(crate) struct Counts {
     pub(crate) sent: u64,
     pub(crate) collapsed: u64,
+    /// Rows and changes that a filter kept out of a target.
+    pub(crate) filtered: u64,
     /// Changes that another thread than the judging encoded.
     pub(crate) beside: u64,
 }
@@ -148,6 +156,8 @@ impl Batcher {
             close_soon: false,
             rows_sent: 0,
             rows_collapsed: 0,
+            rows_filtered: 0,
+            shaper: Shaper::default(),
             counters: Default::default(),
         }
     }
@@ -301,6 +311,7 @@ impl Batcher {
         Counts {
             sent: core::mem::take(&mut self.rows_sent),
             collapsed: core::mem::take(&mut self.rows_collapsed),
+            filtered: core::mem::take(&mut self.rows_filtered),
             beside: self.encoding.take_beside(),
         }
     }
@@ -364,8 +375,8 @@ impl Batcher {
         Some((self.targets.get(index)?, &mut self.spill_file))
     }
 
-    /// Writes one change to one target. Only the images that it takes are asked for.
-    pub(crate) fn emit<'a, R>(
+    /// Writes one change to one target, after its shape was applied. Only the images that it takes are asked for.
+    fn emit<'a, R>(
         &mut self,
         target: usize,
         meta: &RowMeta<'_>,
@@ -454,7 +465,6 @@ impl Batcher {
                 && !t.partial_updates
                 && !t.has_scan_rows
                 && !t.throttle.is_limited()
-                && t.mapping.as_ordinals().is_some()
         };
         self.targets.get(target).is_some_and(takes)
     }
@@ -465,7 +475,7 @@ impl Batcher {
         self.emitted = true;
         let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| t.gate.takes_rows()) {
             Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) => {
-                Some((*index, &**encoder, mapping.as_ordinals()?))
+                Some((*index, &**encoder, mapping))
             }
             _ => None,
         });
@@ -495,7 +505,10 @@ impl Batcher {
     /// Whether one of the batches is full then.
     fn append(&mut self, written: Vec<Written>) -> bool {
         let mut full = false;
-        for Written { target, lines, failed, .. } in written {
+        for Written { target, lines, failed, shaping, .. } in written {
+            if let Some(shaping) = shaping {
+                self.shaped_in_job(target, *shaping);
+            }
             if let Some((txn, e)) = failed {
                 self.refused_row(target, &e, &format!("a row of transaction {txn}"), Some(txn));
             }
@@ -592,8 +605,10 @@ impl Batcher {
 
     /// A target's batch holds such rows from now on.
     pub(crate) fn mark_snapshot_rows(&mut self, target: usize) {
+        // A filter may have rejected every row so far.
+        let has_rows = self.batch_bytes(target) > 0;
         if let Some(t) = self.targets.get_mut(target) {
-            t.has_scan_rows = true;
+            t.has_scan_rows |= has_rows;
         }
     }
 
@@ -747,8 +762,8 @@ impl Batcher {
         self.targets.get(target).is_some_and(|t| matches!(t.writer, Writer::Jsonl { .. }))
     }
 
-    /// As [`Batcher::emit_sized`], but it waits.
-    pub(crate) fn defer<'a, R>(
+    /// As [`Batcher::defer`], after the target's shape was applied.
+    fn hold_back<'a, R>(
         &mut self,
         target: usize,
         meta: &RowMeta<'_>,

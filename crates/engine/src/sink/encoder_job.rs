@@ -3,6 +3,8 @@
 //! Buffers and encoders are shared per job, not per event. Updating reference counts from two threads for each event
 //! would cost more than encoding its rows.
 
+mod shaped;
+
 use core::ops::Range;
 use std::sync::Arc;
 
@@ -11,8 +13,10 @@ use millstream_binlog::event::{RowsEvent, RowsKind};
 use millstream_binlog::{Position, Row, RowChange, RowLayout, TableSchema};
 use millstream_doris_sink::{EncodeError, ImageEncoder, Lines, Op, RowMeta};
 
+pub(crate) use self::shaped::Shaping;
 use crate::delivery::TxnId;
 use crate::schema::versioned;
+use crate::sink::shaper::Shaper;
 
 /// Bytes that an event of a [`BinlogStream`](millstream_wire::BinlogStream) keeps alive.
 const READ_BUFFER: usize = 256 * 1024;
@@ -54,11 +58,17 @@ pub(crate) struct Written {
     pub(crate) lines: Lines,
     /// The first row that has no faithful form; none behind it was written.
     pub(crate) failed: Option<(TxnId, EncodeError)>,
+    pub(crate) shaping: Option<Box<Shaping>>,
 }
 
 impl Written {
-    pub(super) fn new(target: usize, encoder: ImageEncoder, expected: Option<usize>) -> Self {
-        Self { target, encoder, rows: 0, bytes: 0, expected, lines: Lines::default(), failed: None }
+    pub(super) fn new(
+        target: usize,
+        encoder: ImageEncoder,
+        expected: Option<usize>,
+        shaping: Option<Box<Shaping>>,
+    ) -> Self {
+        Self { target, encoder, rows: 0, bytes: 0, expected, lines: Lines::default(), failed: None, shaping }
     }
 
     /// Bytes of lines for 64 bytes of images, if there were enough to tell.
@@ -89,13 +99,28 @@ fn index(n: u32) -> usize {
 #[derive(Clone, Copy, Debug)]
 struct Image {
     op: Op,
+    /// A delete that is the first half of a key change.
+    moved: bool,
     start: u32,
     bytes: u32,
+    /// The size of an update's before image, which ends where this one starts.
+    before: u32,
 }
 
 impl Image {
     fn new(op: Op, image: &[u8], data: &[u8]) -> Self {
-        Self { op, start: number(image.as_ptr().addr().wrapping_sub(data.as_ptr().addr())), bytes: number(image.len()) }
+        let start = number(image.as_ptr().addr().wrapping_sub(data.as_ptr().addr()));
+        Self { op, moved: false, start, bytes: number(image.len()), before: 0 }
+    }
+
+    /// The before and the after image of its change.
+    fn both(self, data: &[u8]) -> [Option<&[u8]>; 2] {
+        let own = Some(self.of(data).1);
+        match self.op {
+            Op::Delete => [own, None],
+            Op::Update => [data.get(index(self.start.wrapping_sub(self.before))..index(self.start)), own],
+            Op::Create | Op::Read => [None, own],
+        }
     }
 
     fn of(self, data: &[u8]) -> (Op, &[u8]) {
@@ -148,6 +173,7 @@ pub(super) struct Job {
     pub(super) held: usize,
     /// Row changes that another thread than the judging encoded.
     pub(super) beside: u64,
+    shaper: Shaper,
 }
 
 /// Without a key a row is known by all of its values, so that one which changes is another one.
@@ -228,9 +254,10 @@ impl Job {
     #[inline]
     fn update(&mut self, same_key: bool, before: &[u8], after: &[u8], data: &[u8]) {
         if !same_key {
-            self.images.push(Image::new(Op::Delete, before, data));
+            self.images.push(Image { moved: true, ..Image::new(Op::Delete, before, data) });
         }
-        self.images.push(Image::new(if same_key { Op::Update } else { Op::Create }, after, data));
+        let op = if same_key { Op::Update } else { Op::Create };
+        self.images.push(Image { before: number(before.len()), ..Image::new(op, after, data) });
     }
 
     /// Keeps the rows that were read last. The task is to be [assigned](Self::assign) to each of their targets.
@@ -306,6 +333,10 @@ impl Job {
                 row: task.row,
                 ts_micros: of.ts_micros,
             };
+            if to.shaping.is_some() {
+                to.push_shaped(&mut self.shaper, (&self.images[task.images()], data), (&first, &of.txn));
+                continue;
+            }
             let images = self.images[task.images()].iter().map(|image| image.of(data));
             if to.failed.is_none()
                 && let Err(e) = to.lines.push_images(&mut to.encoder, images, &first)

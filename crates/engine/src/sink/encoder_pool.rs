@@ -12,7 +12,8 @@ use millstream_binlog::{RowLayout, TableSchema};
 use millstream_doris_sink::{ImageEncoder, RowEncoder};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::sink::encoder_job::{Change, Job, Written};
+use crate::sink::encoder_job::{Change, Job, Shaping, Written};
+use crate::sink::mapping::RowMapping;
 
 /// Bytes of row images that are worth another thread.
 const JOB_BYTES: usize = 240 * 1024;
@@ -158,12 +159,12 @@ impl Encoding {
     pub(crate) fn push<'t>(
         &mut self,
         change: &Change<'_>,
-        targets: impl Iterator<Item = (usize, &'t RowEncoder, Option<&'t [Option<usize>]>)>,
+        targets: impl Iterator<Item = (usize, &'t RowEncoder, &'t RowMapping)>,
     ) {
         let task = self.filling.keep(change);
-        targets.for_each(|(target, rows, ordinals)| {
+        targets.for_each(|(target, rows, mapping)| {
             let make = || LastJob {
-                encoder: ImageEncoder::new(rows, change.schema, ordinals),
+                encoder: ImageEncoder::new(rows, change.schema, mapping.ordinals()),
                 place: usize::MAX,
                 growth: None,
             };
@@ -172,7 +173,8 @@ impl Encoding {
             let written = &mut self.filling.written;
             if written.get(*place).is_none_or(|to| to.target != target) {
                 *place = written.len();
-                written.push(Written::new(target, encoder.clone(), *growth));
+                let shaping = mapping.for_shaper().map(|shape| Shaping::new(shape, change.schema, rows));
+                written.push(Written::new(target, encoder.clone(), *growth, shaping));
             }
             self.filling.assign(&task, *place);
         });
@@ -323,7 +325,8 @@ mod tests {
         let origin = Origin { txn: TxnId::At(Position::new("b", 70)), gtid: None, ts_micros: None };
         let change =
             Change { data: rows.data(), buffer, schema, origin: &origin, at: &Position::new("b", 4), seq, row: 0 };
-        encoding.push(&change, encoders.iter().enumerate().map(|(at, encoder)| (at, encoder, None)));
+        let mapping = RowMapping::new(schema, &[]);
+        encoding.push(&change, encoders.iter().enumerate().map(|(at, encoder)| (at, encoder, &mapping)));
         count.try_into().unwrap()
     }
 

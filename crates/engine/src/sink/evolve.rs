@@ -6,6 +6,7 @@ pub(crate) mod fit;
 pub(crate) mod plan;
 pub(crate) mod queue;
 pub(crate) mod run;
+mod shaped;
 
 #[cfg(test)]
 mod model_tests;

@@ -4,17 +4,24 @@
 use std::sync::Arc;
 
 use millstream_binlog::{ColumnValue, TableSchema};
+use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::table::FoundTable;
 
-/// A source table without its excluded columns, as targets know it.
+use crate::schema::shape::{CanonicalShape, Formula, Origin, Shape};
+
+/// Added to the ordinals of a row that a [`Shaper`](super::shaper::Shaper) has produced. A source row that bypasses the
+/// shaper therefore lacks the computed columns, and never shows a replaced one.
+pub(crate) const SHAPED: usize = 1 << 20;
+
+/// A source table as one target knows it: without excluded columns, and with the target's shape.
 #[derive(Clone, Debug)]
 pub(crate) struct RowMapping {
     schema: TableSchema,
-    /// By source ordinal; `None`: nothing is excluded and ordinals are the same.
+    /// The target ordinals of copied columns, by source ordinal; `None`: ordinals are the same.
     ordinals: Option<Arc<[Option<usize>]>>,
-    /// A column whose values become empty. It stands for a mapping that is no mere projection.
-    #[cfg(test)]
-    pub(crate) blanked: Option<usize>,
+    shape: Option<Arc<Shape>>,
+    /// The shape does more than choose and rename columns.
+    needs_shaper: bool,
 }
 
 /// Where each column of the source is among those of the target, if not at the same place.
@@ -36,12 +43,81 @@ impl RowMapping {
     }
 
     const fn of(schema: TableSchema, ordinals: Option<Arc<[Option<usize>]>>) -> Self {
-        Self {
-            schema,
-            ordinals,
-            #[cfg(test)]
-            blanked: None,
+        Self { schema, ordinals, shape: None, needs_shaper: false }
+    }
+
+    /// The mapping of a target that has shape settings.
+    pub(crate) fn shaped(shape: Shape) -> Self {
+        let mut ordinals = Vec::new();
+        for (shown, origin) in shape.origins.iter().enumerate() {
+            if let Origin::Source(at, _) = origin {
+                ordinals.resize(*at, None);
+                ordinals.push(Some(shown));
+            }
         }
+        let needs_shaper = shape.formulas().next().is_some() || !shape.extra_key.is_empty();
+        Self {
+            schema: shape.schema.clone(),
+            ordinals: Some(ordinals.into()),
+            shape: Some(Arc::new(shape)),
+            needs_shaper,
+        }
+    }
+
+    /// Appends the columns with these target names to the key of an upsert target. A change of such a column deletes the
+    /// row under its old key. `verify` and repairs keep going by the source's key. Names that are in the key already
+    /// are skipped.
+    ///
+    /// # Errors
+    /// A column does not exist or has no stable value, or the target keeps deleted rows.
+    #[allow(dead_code, reason = "partitioned targets are its first caller")]
+    pub(crate) fn with_extra_key(self, names: &[String]) -> Result<Self, String> {
+        if names.is_empty() {
+            return Ok(self);
+        }
+        let mut shape = self.to_shape();
+        for name in names {
+            let at = shape.schema.columns.iter().position(|column| column.name.to_lowercase() == name.to_lowercase());
+            let at = at.ok_or_else(|| format!("the target has no column \"{name}\""))?;
+            if shape.schema.key.contains(&at) {
+                continue;
+            }
+            if shape.origins.get(at).is_some_and(Origin::is_volatile) {
+                return Err(format!("column \"{name}\" depends on the time of the change, so it cannot be in the key"));
+            }
+            if let Some(Formula { key, .. }) = &shape.keep_deleted {
+                return Err(format!(
+                    "{key} cannot be combined with the key column \"{name}\", which is not in the source's key: a new \
+                     row could not replace the kept one. Remove one of the two"
+                ));
+            }
+            shape.schema.key.push(at);
+            shape.extra_key.push(at);
+        }
+        Ok(if shape.extra_key.is_empty() { self } else { Self::shaped(shape) })
+    }
+
+    /// The target's shape, even if it only copies columns.
+    pub(crate) fn to_shape(&self) -> Shape {
+        let copied = (0..).filter(|at| self.ordinal(*at).is_some()).take(self.schema.columns.len());
+        self.shape.as_deref().cloned().unwrap_or_else(|| Shape::copying(self.schema.clone(), copied))
+    }
+
+    /// The target's shape in the form that the state keeps.
+    #[allow(dead_code, reason = "the stored shape is its first caller")]
+    pub(crate) fn canonical(&self) -> CanonicalShape {
+        self.to_shape().canonical()
+    }
+
+    /// The shape, if the target has shape settings or further key columns.
+    pub(crate) const fn shape(&self) -> Option<&Arc<Shape>> {
+        self.shape.as_ref()
+    }
+
+    /// The shape, if source rows must pass through a [`Shaper`](super::shaper::Shaper) before [`apply`](Self::apply).
+    #[inline]
+    pub(crate) fn for_shaper(&self) -> Option<&Arc<Shape>> {
+        self.shape.as_ref().filter(|_| self.needs_shaper)
     }
 
     /// The table as targets know it.
@@ -49,9 +125,11 @@ impl RowMapping {
         &self.schema
     }
 
-    /// Where a column of the source is in [`schema`](Self::schema).
+    /// Where a copied column of the source is in [`schema`](Self::schema).
+    #[inline]
     pub(crate) fn ordinal(&self, source: usize) -> Option<usize> {
-        self.ordinals.as_ref().map_or(Some(source), |ordinals| *ordinals.get(source)?)
+        let Some(ordinals) = &self.ordinals else { return Some(source) };
+        ordinals.get(source).copied().unwrap_or_else(|| source.checked_sub(SHAPED))
     }
 
     /// A row as targets know it.
@@ -60,24 +138,14 @@ impl RowMapping {
         MappedRow { row, mapping: self }
     }
 
-    /// The mapping as a choice of columns, if it is no more than that. Only then may rows be encoded straight from the binlog's bytes.
+    /// Where the copied columns of the source go.
     #[inline]
-    #[cfg_attr(
-        not(test),
-        allow(clippy::unnecessary_wraps, reason = "callers must be ready for a mapping that changes values")
-    )]
-    pub(crate) fn as_ordinals(&self) -> Option<Ordinals<'_>> {
-        #[cfg(test)]
-        if self.blanked.is_some() {
-            return None;
-        }
-        Some(self.ordinals.as_deref())
+    pub(crate) fn ordinals(&self) -> Ordinals<'_> {
+        self.ordinals.as_deref()
     }
 
     #[inline]
     fn map<'a>(&self, (ordinal, value): (usize, ColumnValue<'a>)) -> Option<(usize, ColumnValue<'a>)> {
-        #[cfg(test)]
-        let value = if self.blanked == Some(ordinal) { ColumnValue::Bytes(b"") } else { value };
         Some((self.ordinal(ordinal)?, value))
     }
 
@@ -99,7 +167,7 @@ impl<'a, R: Iterator<Item = (usize, ColumnValue<'a>)>> Iterator for MappedRow<'_
     type Item = (usize, ColumnValue<'a>);
 
     fn next(&mut self) -> Option<Self::Item> {
-        if matches!(self.mapping.as_ordinals(), Some(None)) {
+        if self.mapping.ordinals.is_none() {
             return self.row.next();
         }
         self.row.find_map(|value| self.mapping.map(value))
@@ -107,7 +175,7 @@ impl<'a, R: Iterator<Item = (usize, ColumnValue<'a>)>> Iterator for MappedRow<'_
 
     /// As the row does it, which is much faster than one value after the other.
     fn fold<B, F: FnMut(B, Self::Item) -> B>(self, init: B, mut f: F) -> B {
-        if matches!(self.mapping.as_ordinals(), Some(None)) {
+        if self.mapping.ordinals.is_none() {
             return self.row.fold(init, f);
         }
         self.row.fold(init, |folded, value| match self.mapping.map(value) {
@@ -118,8 +186,15 @@ impl<'a, R: Iterator<Item = (usize, ColumnValue<'a>)>> Iterator for MappedRow<'_
 }
 
 /// Columns that no target gets, and this one has: they would lose their values row by row.
-pub(crate) fn excluded_there(schema: &TableSchema, excluded: &[usize], found: &FoundTable) -> Vec<String> {
+pub(crate) fn excluded_there(
+    schema: &TableSchema,
+    excluded: &[usize],
+    plan: &TargetTable,
+    found: &FoundTable,
+) -> Vec<String> {
     let names = excluded.iter().filter_map(|i| schema.columns.get(*i)).map(|column| column.name.as_str());
+    // A renamed or computed column may have taken the name.
+    let names = names.filter(|name| !plan.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
     let there = names.filter(|name| found.table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
     there.map(|name| format!("column `{name}` is excluded, but exists in the Doris table")).collect()
 }

@@ -14,6 +14,7 @@ pub(crate) mod mapping;
 pub(crate) mod open_load;
 pub(crate) mod schedule;
 pub(crate) mod sequence;
+pub(crate) mod shaper;
 pub(crate) mod spill;
 mod targets;
 pub(crate) mod throttle;

@@ -246,7 +246,7 @@ impl Topology {
         }
         if !(is_upsert
             && may_reread
-            && !notes.keeps_rows
+            && !notes.rebuild_loses_rows()
             && change.steps.iter().all(|step| step.of_columns().is_some()))
         {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));

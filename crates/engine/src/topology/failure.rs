@@ -34,7 +34,7 @@ impl Topology {
             let request = self.request(name);
             request.truncate
                 || request.discard
-                || request.is_any() && self.source(name).is_ok_and(|s| !s.notes.keeps_rows)
+                || request.is_any() && self.source(name).is_ok_and(|s| !s.notes.rebuild_loses_rows())
         };
         if !(is_atomic && self.started) && targets.iter().all(|no| source(no).is_some_and(is_recovered)) {
             return true;
@@ -135,6 +135,7 @@ impl Topology {
             return self.release(name, statement, context, |renewal| {
                 renewal.gone = gone;
                 renewal.notes.keeps_rows &= !emptied;
+                renewal.notes.keeps_deleted &= !emptied;
             });
         }
         // A resync released the table while the statement waited.

@@ -135,7 +135,7 @@ impl Topology {
             if destination.is_quarantined() {
                 if request.discard && before.is_discarded(mode) {
                     destination.alter(vec![Step::Reset], "resync --truncate");
-                } else if request.is_any() && !(before.keeps_rows && mode == TableMode::Upsert) {
+                } else if request.is_any() && !(before.rebuild_loses_rows() && mode == TableMode::Upsert) {
                     self.rebuild(no, (true, "resync"), context)?;
                 } else if retried.contains(&no) {
                     self.rebuild(no, (false, "an automatic retry"), context)?;

@@ -12,6 +12,7 @@ use crate::dispatch::{Dispatcher, TableVersion};
 use crate::key::Collations;
 use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
+use crate::sink::mapping::RowMapping;
 use crate::sink::open_load::{OpenLoad, Writer};
 use crate::topology::CaptureState;
 use crate::topology::Destination;
@@ -85,6 +86,7 @@ pub(crate) struct Subject {
     pub(crate) group: GroupId,
     pub(crate) table: TableVersion,
     pub(crate) plan: TargetTable,
+    pub(crate) mapping: RowMapping,
     pub(crate) values: ValueRules,
     pub(crate) collations: Collations,
 }
@@ -114,6 +116,7 @@ impl Subject {
                 group: target.group,
                 table: table.version.clone(),
                 plan: (**plan).clone(),
+                mapping: target.mapping.clone(),
                 values: target.writer.values().clone(),
                 collations: stream.collations.clone(),
             }),

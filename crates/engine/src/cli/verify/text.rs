@@ -101,7 +101,7 @@ fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
     let unlisted = report::count(outcome.findings.len().saturating_sub(LISTED));
     let counts = [
         (outcome.tally.omitted, "missing in Doris, as expected from the settings (where, snapshot.mode)"),
-        (outcome.tally.kept, "kept in Doris, as expected from the settings (drops, on_existing)"),
+        (outcome.tally.kept, "kept in Doris, as expected from the settings (drops, on_existing, keep_deleted)"),
         (outcome.only_counted, "only counted: columns changed after the load, or this Doris version cannot hash them"),
         (outcome.not_compared, "not compared: loaded without checksums, for example by an earlier release"),
     ];

@@ -5,6 +5,7 @@ use millstream_doris_sink::client::LoadBody;
 use super::accounting_tests::{DELETE, INSERT, Kind, capturing, close, write};
 use super::*;
 use crate::merge::Entry;
+use crate::schema::shape::tests::shape_of;
 
 /// All bytes that leave for the sink.
 fn output(dispatcher: &mut Dispatcher) -> Vec<u8> {
@@ -40,28 +41,27 @@ fn chunk(dispatcher: &mut Dispatcher) {
 }
 
 #[test]
-fn a_column_that_the_mapping_blanks_is_in_no_load() {
+fn a_replaced_column_is_in_no_load() {
     type Path = (&'static str, Kind, fn(&mut Dispatcher));
-    let paths: [Path; 9] = [
+    let paths: [Path; 8] = [
         ("chunk", Kind::Live, chunk),
         ("encoder pool", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 30)),
         ("large event", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 200 << 10)),
         ("huge row", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 4 << 20)),
         ("deferred row", Kind::FullScan, |dispatcher| write(dispatcher, DELETE, &[1], 30)),
         ("deferred huge row", Kind::FullScan, |dispatcher| write(dispatcher, DELETE, &[1], 4 << 20)),
-        ("repair", Kind::Live, |dispatcher| {
-            dispatcher
-                .emit_repair(0, Op::Update, &[(0, ColumnValue::Int(1)), (1, ColumnValue::Bytes(&[b'x'; 30]))])
-                .unwrap();
-        }),
         ("JSON line", Kind::JsonLines, |dispatcher| write(dispatcher, DELETE, &[1], 30)),
         ("huge JSON line", Kind::JsonLines, |dispatcher| write(dispatcher, INSERT, &[1], 4 << 20)),
     ];
     for (name, kind, rows) in paths {
-        let shows_value = |blanked| {
+        let shows_value = |replaced: bool| {
             let dir = tempfile::tempdir().unwrap();
             let mut dispatcher = capturing(kind, dir.path());
-            dispatcher.target_mut(0).unwrap().mapping.blanked = blanked;
+            if replaced {
+                let target = dispatcher.target_mut(0).unwrap();
+                target.mapping =
+                    RowMapping::shaped(shape_of(target.mapping.schema(), "columns.v = \"if(v IS NULL, v, 'y')\""));
+            }
             rows(&mut dispatcher);
             let text = String::from_utf8(output(&mut dispatcher)).unwrap();
             assert!(!text.is_empty(), "{name}");
@@ -69,7 +69,7 @@ fn a_column_that_the_mapping_blanks_is_in_no_load() {
             text.contains("eHh4eHh4") || text.contains("78787878")
         };
         // The delete of an upsert target has only its key.
-        assert!(shows_value(None) || kind == Kind::FullScan, "{name}");
-        assert!(!shows_value(Some(1)), "{name}");
+        assert!(shows_value(false) || kind == Kind::FullScan, "{name}");
+        assert!(!shows_value(true), "{name}");
     }
 }

@@ -29,7 +29,7 @@ impl Unchanged {
         let Some(client) = client.filter(|_| targets.len() > FEW_TARGETS) else { return Self::default() };
         let by_name = by_name(tables);
         let plan = |t: &StoredTarget| {
-            Some((t.target, planned(tables.get(*by_name.get(&(&*t.source.0, &*t.source.1))?), t).ok()?))
+            Some((t.target, planned(tables.get(*by_name.get(&(&*t.source.0, &*t.source.1))?), t, None).ok()?))
         };
         let mut others: Vec<_> = targets.iter().filter_map(plan).collect();
         let mut same = digests(client, &others).await;

@@ -37,7 +37,7 @@ fn row_of<'a>(
 impl Batcher {
     /// As [`emit`](Self::emit), of a change whose images have so many `bytes`.
     #[inline]
-    pub(crate) fn emit_sized<'a, R>(
+    pub(super) fn emit_any_size<'a, R>(
         &mut self,
         target: usize,
         meta: &RowMeta<'_>,

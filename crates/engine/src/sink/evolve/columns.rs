@@ -7,6 +7,7 @@ use millstream_binlog::{Column, ColumnValue, TableSchema};
 use millstream_doris_sink::table::{Source, TargetColumn};
 use millstream_doris_sink::{DorisType, EncodeOptions, Format, Mode, Op, RowEncoder, RowMeta, TargetTable, ValueRules};
 
+use super::shaped;
 use crate::checkpoint::Step;
 use crate::config::Drops;
 use crate::schema::ddl::Evolution;
@@ -30,9 +31,13 @@ impl Shape<'_> {
         matches!(column.source, Source::Column(at) if self.mapping.schema().columns.get(at).is_some_and(is_timestamp))
     }
 
-    /// The target's column that has the source's with this ordinal.
+    /// The target's column that is a copy of the source's with this ordinal.
     fn of(&self, ordinal: usize) -> Option<&TargetColumn> {
-        let shown = self.mapping.ordinal(ordinal)?;
+        self.at(self.mapping.ordinal(ordinal)?)
+    }
+
+    /// The target's column with this ordinal in the mapping.
+    fn at(&self, shown: usize) -> Option<&TargetColumn> {
         self.table.columns.iter().find(|column| column.source == Source::Column(shown))
     }
 }
@@ -74,8 +79,12 @@ pub(crate) fn changes(
     let upsert = new.table.mode == Mode::Upsert;
     let mut all = ColumnChanges::default();
     let (mut carried, mut renames, mut last) = (Vec::new(), Vec::new(), Vec::new());
-    for (ordinal, was) in evolution.was.iter().enumerate() {
-        let Some(now) = new.of(ordinal) else { continue };
+    let copied = evolution.was.iter().enumerate().map(|(at, was)| (new.of(at), was.and_then(|i| old.of(i)), Some(at)));
+    let computed = shaped::computed([old.mapping, new.mapping]).into_iter();
+    for (now, before, ordinal) in
+        copied.chain(computed.map(|(at, was)| (new.at(at), was.and_then(|i| old.at(i)), None)))
+    {
+        let Some(now) = now else { continue };
         let (name, ty) = (now.name.clone(), now.doris_type.to_string());
         let converts = |before: &TargetColumn| {
             before.doris_type != now.doris_type && !is_same_kind(before.doris_type, now.doris_type)
@@ -83,8 +92,12 @@ pub(crate) fn changes(
                 || !new.values.zone.is_utc() && old.is_timestamp(before) != new.is_timestamp(now)
         };
         // In a history what is there keeps its old form, beside a new column.
-        let Some(before) = was.and_then(|i| old.of(i)).filter(|before| upsert || !converts(before)) else {
-            let default = if upsert { in_old_rows(evolution, ordinal, now, (options, new.values)) } else { Some(None) };
+        let Some(before) = before.filter(|before| upsert || !converts(before)) else {
+            let default = if upsert {
+                in_old_rows(evolution, (ordinal, new.mapping), now, (options, new.values))
+            } else {
+                Some(None)
+            };
             all.needs_refill |= default.is_none();
             last.push(Step::Add { name, ty, default: default.flatten() });
             continue;
@@ -142,12 +155,21 @@ fn in_turn(mut pairs: Vec<(String, String)>) -> Vec<Step> {
 /// What a new column is in the rows that are there, as its default in Doris: NULL, or a text. `None`: no default says it.
 fn in_old_rows(
     evolution: &Evolution,
-    ordinal: usize,
+    (ordinal, mapping): (Option<usize>, &RowMapping),
     target: &TargetColumn,
     encoding: (&EncodeOptions, &ValueRules),
 ) -> Option<Option<String>> {
-    let column = evolution.schema.columns.get(ordinal).filter(|_| evolution.was.get(ordinal) == Some(&None))?;
-    let text = match encoded(column, target, evolution.defaults.get(ordinal)?.as_ref()?.value(column)?, encoding)? {
+    let value = match (ordinal, target.source) {
+        (Some(ordinal), _) => {
+            let column = evolution.schema.columns.get(ordinal).filter(|_| evolution.was.get(ordinal) == Some(&None))?;
+            encoded(column, target, evolution.defaults.get(ordinal)?.as_ref()?.value(column)?, encoding)
+        }
+        (None, Source::Column(at)) => shaped::in_old_rows(mapping.shape()?, at, evolution, |value| {
+            encoded(mapping.schema().columns.get(at)?, target, value, encoding)
+        }),
+        (None, Source::Meta(_)) => None,
+    };
+    let text = match value? {
         serde_json::Value::Null => return Some(None),
         serde_json::Value::String(text) => text,
         // These may have more digits than a parsed number of JSON keeps.

@@ -4,6 +4,7 @@
 use millstream_binlog::TableSchema;
 use millstream_doris_sink::EncodeOptions;
 
+use super::shaped;
 use crate::checkpoint::{Step, TableNotes};
 use crate::config::{Drops, Reread, SchemaPolicy};
 use crate::delivery::{TableMode, TargetState};
@@ -79,7 +80,7 @@ fn may_read(read: Read, policy: SchemaPolicy, notes: &TableNotes) -> Result<(), 
     if read != Read::No && policy.reread == Reread::Ask {
         return Err(MUST_ASK.to_owned());
     }
-    if read == Read::Rebuild && notes.keeps_rows {
+    if read == Read::Rebuild && notes.rebuild_loses_rows() {
         return Err(KEEPS_ROWS.to_owned());
     }
     Ok(())
@@ -115,7 +116,13 @@ impl Change<'_> {
         // Such a chunk has values under the wrong names, or makes the stream drop changes of which it lacks a part.
         let read_too_late = self.skips_backfill && self.evolution.reuses_a_name(self.before)
             || target.has_watermarks && (rows == Rows::Emptied || !columns.steps.is_empty());
-        let refill = matches!(rows, Rows::Changed | Rows::Exchanged)
+        let mappings = target.shapes.map(|shapes| shapes.map(|shape| shape.mapping));
+        let values_change = matches!(rows, Rows::Changed | Rows::Exchanged);
+        if mappings.is_some_and(|mappings| shaped::moves_rows(mappings, self.before, self.evolution, values_change)) {
+            return Read::Rebuild;
+        }
+        let refill = values_change
+            || mappings.is_some_and(|mappings| shaped::recomputes(mappings, self.before, self.evolution))
             || columns.needs_refill
             || read_too_late
             || self.evolution.reordered && (target.partly_read || target.has_watermarks);
@@ -157,6 +164,7 @@ impl Change<'_> {
 
     const fn words(&self, upsert: bool, read: Read, columns: &ColumnChanges, notes: &TableNotes) -> &'static str {
         match (upsert, self.evolution.rows, read) {
+            (true, Rows::Emptied, _) if notes.keeps_deleted => "is emptied, or has its rows marked with keep_deleted",
             (true, Rows::Emptied, _) => "is emptied at this binlog position",
             (true, Rows::Dropped, _) => {
                 "keeps the rows of the dropped or truncated partition (schema.drops = \"keep\")"

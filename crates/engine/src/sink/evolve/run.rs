@@ -13,6 +13,7 @@ use millstream_doris_sink::{DorisType, Label, Mode, SinkError, TargetTable};
 use crate::checkpoint::{Altering, Step, TableNotes};
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
+use crate::schema::shape::DELETED_AT;
 pub(crate) use crate::sink::doris::empty::passes;
 use crate::sink::doris::empty::{empty, empty_for_snapshot};
 use crate::sink::doris::replicas::replicas;
@@ -35,6 +36,8 @@ pub(crate) struct Work {
     /// The table that loads go into.
     pub(crate) plan: TargetTable,
     pub(crate) notes: TableNotes,
+    /// With `keep_deleted`, the time with which rows are marked instead of being removed.
+    pub(crate) mark: Option<String>,
     /// Its last load.
     pub(crate) last: Option<Label>,
     /// For a history that continues that of an earlier table: the sequence numbers of the present table's rows.
@@ -83,7 +86,9 @@ impl Work {
     async fn run(&self) -> Result<Option<Outcome>, SinkError> {
         let (client, database, table) = (&self.client, self.plan.database.as_str(), self.plan.table.as_str());
         let Some(step) = self.change.steps.get(self.change.next) else { return Ok(Some(Outcome::Done)) };
-        if let (Step::Replace | Step::Reset | Step::Clear | Step::Sweep, Some(label)) = (step, self.last)
+        let reads_rows = matches!(step, Step::Replace | Step::Reset | Step::Clear | Step::Sweep)
+            || *step == Step::Empty && self.mark.is_some();
+        if let Some(label) = self.last.filter(|_| reads_rows)
             && client.label_status(database, label).await? == TxnStatus::Committed
         {
             return Ok(None);
@@ -101,6 +106,7 @@ impl Work {
                 let mut kept = self.kept();
                 Outcome::Fitted { steps: fitted(&self.change.steps, self.columns_of(table).await?, &mut kept), kept }
             }
+            (Step::Empty, _) if self.mark.is_some() => self.mark_all().await.map(|()| Outcome::Done)?,
             (Step::Empty, _) => empty(client, database, table).await.map(|()| Outcome::Done)?,
             (Step::Create, _) => self.create().await?,
             (Step::Replace, _) => self.replace().await?,
@@ -252,9 +258,26 @@ impl Work {
         Ok(())
     }
 
+    /// With `keep_deleted`, rows that the source no longer has are marked. Those that a new shape leaves out are deleted.
+    fn stale_rows(&self, reshaped: bool) -> StaleRows<'_> {
+        match &self.mark {
+            Some(_) if reshaped => StaleRows::DeleteUnmarked(DELETED_AT),
+            Some(value) => StaleRows::Mark { column: DELETED_AT, value },
+            None => StaleRows::Delete,
+        }
+    }
+
+    /// Follows a TRUNCATE. Later rows are not loaded until this step is done, so every row in the table is older.
+    async fn mark_all(&self) -> Result<(), SinkError> {
+        let (database, table) = (self.plan.database.as_str(), self.plan.table.as_str());
+        let Some(last) = self.client.max_sequence(database, table, Mode::Upsert).await? else { return Ok(()) };
+        self.client.sweep((database, table), last, self.stale_rows(false)).await.map(drop)
+    }
+
     async fn sweep(&self) -> Result<(), SinkError> {
         let Some(sweep) = self.destination.sweep else { return Ok(()) };
-        let rows = self.client.sweep((&self.plan.database, &self.plan.table), sweep.up_to, StaleRows::Delete).await?;
+        let stale = self.stale_rows(sweep.reshaped);
+        let rows = self.client.sweep((&self.plan.database, &self.plan.table), sweep.up_to, stale).await?;
         tracing::info!(table = %self.destination.name, rows, "sweep done: the stale rows are removed");
         Ok(())
     }

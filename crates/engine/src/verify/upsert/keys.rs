@@ -1,6 +1,6 @@
 //! Converts between keys in Doris and key values in the source.
 
-use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Date, Time};
+use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Date, TableSchema, Time};
 use millstream_doris_sink::verify::{Layout, SinkKey};
 use millstream_wire::Value;
 
@@ -189,12 +189,12 @@ fn converts(text: &[u8], charset: Charset) -> bool {
 }
 
 /// A row to delete: its key, and in the other columns anything that they take.
-pub(super) fn tombstone<'v>(table: &TableReader, key: &'v [KeyValue]) -> Vec<(usize, ColumnValue<'v>)> {
+pub(super) fn tombstone<'v>(schema: &TableSchema, key: &'v [KeyValue]) -> Vec<(usize, ColumnValue<'v>)> {
     let value = |ordinal: usize, column| {
-        let part = table.schema.key.iter().zip(key).find(|(at, _)| **at == ordinal);
+        let part = schema.key.iter().zip(key).find(|(at, _)| **at == ordinal);
         part.map_or_else(|| anything(column), |(_, value)| value.as_value())
     };
-    table.schema.columns.iter().enumerate().map(|(ordinal, column)| (ordinal, value(ordinal, column))).collect()
+    schema.columns.iter().enumerate().map(|(ordinal, column)| (ordinal, value(ordinal, column))).collect()
 }
 
 fn anything(column: &Column) -> ColumnValue<'static> {

@@ -7,18 +7,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_doris_sink::InvalidDate;
+use millstream_doris_sink::client::StaleRows;
 use millstream_doris_sink::verify::{RowHash, RowText, SinkKey, SinkRange, StoredRow, Sums};
 use millstream_wire::Row;
 
 use crate::dispatch::BufferedRow;
 use crate::dispatch::verify::Lane;
 use crate::dispatch::verify::Tapped;
+use crate::schema::shape::DELETED_AT;
+use crate::sink::shaper::now;
 use crate::verify::context::Context;
 use crate::verify::link::Halt;
 use crate::verify::proof::{
     Change, Chunk, Difference, Ledger, LoadNo, Mark, Repair, Sides, SourceRow, Tally, Terms, subtract,
 };
-use crate::verify::report::{Finding, Kind, MOST_FINDINGS, count};
+use crate::verify::report::{Finding, Kind, MOST_FINDINGS};
 use crate::verify::subject::Subject;
 use crate::verify::upsert::count::RowCount;
 use crate::verify::upsert::order::SourceOrder;
@@ -98,8 +101,10 @@ impl<'c> Live<'c> {
                 _ => self.ordered.then_some(key.0.as_slice()),
             };
             if ledger.wants(&key, order) {
-                let [before, after] = [before, after].map(|row| Some(rows.text(row?)));
-                ledger.apply(Change { load, key: &key, order, before, after });
+                let [before, after] = [before, after].map(|row| rows.text(row?));
+                if before.is_some() || after.is_some() {
+                    ledger.apply(Change { load, key: &key, order, before, after });
+                }
             }
         });
     }
@@ -127,11 +132,45 @@ impl<'c> Live<'c> {
     }
 
     /// Sends rows that were read after the last mark through the stream, and deletes the other keys. Returns whether it did.
-    async fn enter(&mut self, keys: &[SinkKey], read: Vec<Row>, hw: HighWatermark) -> bool {
+    async fn enter(
+        &mut self,
+        (keys, old): (&[SinkKey], &[StoredRow<RowText>]),
+        read: Vec<Row>,
+        hw: HighWatermark,
+    ) -> bool {
         let repair = Repair::new(keys, read.into_iter().map(|row| (self.rows.key(&row), BufferedRow::Select(row))));
         let (subject, lane) = (Arc::clone(&self.subject), self.context.link.lane);
-        let mut rewrite = Rewrite { subject, rows: self.rows.clone(), repair: Some(repair), hw, lane };
+        let mut stored: BTreeMap<SinkKey, Vec<RowText>> = BTreeMap::new();
+        old.iter().for_each(|row| stored.entry(row.key.clone()).or_default().push(row.value.clone()));
+        let mut rewrite = Rewrite { subject, stored, rows: self.rows.clone(), repair: Some(repair), hw, lane };
         self.context.link.call(move |stream, loads| rewrite.enter(stream, loads)).await
+    }
+
+    /// The rows in Doris with these keys, if a repair needs them: to mark them, or to find their further key columns.
+    async fn rows_to_replace(&mut self, keys: &[SinkKey]) -> Result<Vec<StoredRow<RowText>>, Halt> {
+        let shape = self.subject.mapping.shape();
+        let is_needed = shape.is_some_and(|shape| shape.keep_deleted.is_some() || !shape.extra_key.is_empty());
+        if is_needed { Ok(self.context.doris.rows(&self.rows.layout, keys).await?) } else { Ok(Vec::new()) }
+    }
+
+    /// With `keep_deleted`, marks the `stored` rows that a later `read` of the source has not found. The mark keeps the
+    /// row's sequence number, so it loses against any later change.
+    async fn mark_deleted(&mut self, stored: &[StoredRow<RowText>], read: &[Row]) -> Result<(), Halt> {
+        let Some(value) = self.subject.mapping.shape().and_then(|shape| shape.mark(now())) else { return Ok(()) };
+        let present: Vec<SinkKey> = read.iter().map(|row| self.rows.key(row)).collect();
+        let (client, plan) = (&self.context.link.setup.client, &self.subject.plan);
+        for StoredRow { key, seq, .. } in stored.iter().filter(|row| !present.contains(&row.key)) {
+            let Some(seq) = *seq else { continue };
+            self.watch.check().await?;
+            let mark = StaleRows::Mark { column: DELETED_AT, value: &value };
+            client.sweep_key((&plan.database, &plan.table), (&self.rows.layout, key), seq, mark).await?;
+        }
+        Ok(())
+    }
+
+    /// Counts the rows that `keep_deleted` has marked.
+    pub(super) async fn count_marked(&mut self) -> Result<u64, Halt> {
+        Ok(self.context.doris.count_marked(&self.rows.layout).await?)
     }
 
     async fn select(&mut self, keys: &[SinkKey]) -> Result<(Vec<Row>, HighWatermark), Halt> {
@@ -200,7 +239,7 @@ impl Sides for Live<'_> {
         }
         let (chunk, hw) = Box::pin(self.scan.next(self.context, &mut self.rows, &self.watch.judged)).await?;
         if let Some((rows, counting)) = &mut self.count {
-            rows.read(count(chunk.rows.len()));
+            rows.read(self.scan.last_read);
             *counting = if chunk.last { Counting::Read } else { Counting::Reading };
         }
         self.hw = hw;
@@ -228,7 +267,9 @@ impl Sides for Live<'_> {
             .map_err(|e| Halt::Final(e.to_string()))?;
         let keys: Vec<SinkKey> = differences.iter().map(|difference| difference.key.clone()).collect();
         let (read, hw) = self.select(&keys).await?;
-        self.enter(&keys, read, hw).await;
+        let stored: Vec<_> = differences.iter().flat_map(|difference| difference.stored.clone()).collect();
+        self.mark_deleted(&stored, &read).await?;
+        self.enter((&keys, &stored), read, hw).await;
         for key in &keys {
             // No load can name such a key, so none can race with this. Where Doris refuses, the key stays a difference.
             if keys::values(&self.rows.table, &mut self.rows.layout, key).is_none() {

@@ -8,12 +8,14 @@ mod order;
 mod rewrite;
 mod rows;
 mod scan;
+mod shaped;
 
 use std::sync::Arc;
 
 use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::verify::{Layout, SinkKey, SinkRange};
 
+use self::shaped::ShapedRows;
 use crate::cascades::Work;
 use crate::config::SnapshotMode;
 use crate::dispatch::verify::Lane;
@@ -60,7 +62,12 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     if lane != Lane::Verify {
         return live.wait_for_loads().await;
     }
-    if repairs { Box::pin(repair(&mut live, &progress, &described.subject.name, total)).await } else { Ok(()) }
+    let marked = live.count_marked().await?;
+    if repairs {
+        Box::pin(repair(&mut live, &progress, &described.subject.name, total)).await?;
+    }
+    progress.with(|outcome, _| outcome.tally.kept = outcome.tally.kept.saturating_add(marked));
+    Ok(())
 }
 
 /// A cascade round for one target, by value. Returns `false` if the whole table must be compared instead.
@@ -79,9 +86,20 @@ pub(crate) async fn repair_suspects(context: &mut Context, described: Described,
 
 fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) -> Result<Rows, Halt> {
     let TableReader { schema, codec, sql } = &*subject.table.access;
-    let layout = Layout::new(schema, &subject.plan, found, &setup.encoding, dialect)
-        .map_err(|e| Halt::Failed(format!("column `{}` cannot be compared: {}", e.column, e.reason)))?
-        .with_rules(&subject.values);
+    let shaped = subject.mapping.shape().map(|shape| ShapedRows::new(schema, shape));
+    let layout = Layout::new(
+        shaped.as_ref().map_or(schema, ShapedRows::compared),
+        &subject.plan,
+        found,
+        &setup.encoding,
+        dialect,
+    )
+    .map_err(|e| Halt::Failed(format!("column `{}` cannot be compared: {}", e.column, e.reason)))?
+    .with_rules(&subject.values);
+    let layout = match &shaped {
+        Some(shaped) => shaped.restrict(layout),
+        None => layout,
+    };
     let omitted = match setup.config.snapshot.mode {
         SnapshotMode::Never => Omitted::All,
         _ if sql.is_filtered() => Omitted::Marked,
@@ -92,7 +110,7 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
     let names = converted.iter().filter_map(|ordinal| Some(schema.columns.get(*ordinal)?.name.as_str()));
     let (trailing, sql) = (usize::from(sql.is_filtered()), sql.for_verification(names));
     let table = Arc::new(TableReader { schema: Arc::clone(schema), codec: codec.clone(), sql });
-    Ok(Rows { table, defaults, layout, omitted, converted, trailing })
+    Ok(Rows { shaped, table, defaults, layout, omitted, converted, trailing })
 }
 
 /// Where cells end. Any keys would do: these make them about equally large.

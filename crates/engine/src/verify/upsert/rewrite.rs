@@ -1,9 +1,11 @@
 //! Inserts repaired rows into the stream. This part of a repair runs in the main loop.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_binlog::ColumnValue;
 use millstream_doris_sink::Op;
+use millstream_doris_sink::verify::{RowText, SinkKey};
 
 use crate::dispatch::BufferedRow;
 use crate::dispatch::Dispatcher;
@@ -23,6 +25,8 @@ pub(super) struct Rewrite {
     pub(super) repair: Option<Repair<BufferedRow>>,
     pub(super) hw: HighWatermark,
     pub(super) lane: Lane,
+    /// The rows that Doris had of each key.
+    pub(super) stored: BTreeMap<SinkKey, Vec<RowText>>,
 }
 
 impl Rewrite {
@@ -33,26 +37,32 @@ impl Rewrite {
         let Some(tap) = stream.dispatcher.tap(self.lane).filter(is_whole) else { return Ok(Some(false)) };
         let Some(mut repair) = self.repair.take_if(|_| is_due) else { return Ok(None) };
         self.rows.each_change(&tap.tapped, |rows, Keyed { key, after, .. }| {
-            match after.filter(|row| repair.has(&key) && !rows.text(*row).is_whole()) {
+            match after.filter(|row| repair.has(&key) && rows.text(*row).is_some_and(|text| !text.is_whole())) {
                 Some(patch) => repair.patched(&key, |row| BufferedRow::onto(row, patch.buffered())),
                 None => repair.replaced(&key),
             }
         });
-        let Rows { table, layout, defaults, .. } = &mut self.rows;
+        let Rows { table, layout, defaults, shaped, .. } = &mut self.rows;
         let (target, name) = (self.subject.index, stream.dispatcher.cascades().name(&table.schema));
         let emit = |dispatcher: &mut Dispatcher, op, row: &[(usize, ColumnValue<'_>)], bytes| match self.lane {
             Lane::Verify => dispatcher.emit_repair(target, op, row),
             Lane::Lookup | Lane::Compare => dispatcher.emit_cascaded(target, op, row, bytes),
         };
         for (key, row) in repair.into_rows() {
-            if let Some(row) = row {
-                emit(stream.dispatcher, Op::Read, &row.values(&table.schema, defaults), row.len())?;
-            } else if let Some(values) = keys::values(table, layout, &key) {
-                stream
-                    .dispatcher
-                    .cascades_mut()
-                    .row_repaired(&name, |column| keys::column_text(table, &values, column));
-                emit(stream.dispatcher, Op::Delete, &keys::tombstone(table, &values), 0)?;
+            let values = keys::values(table, layout, &key);
+            if let (None, Some(values)) = (&row, &values) {
+                stream.dispatcher.cascades_mut().row_repaired(&name, |column| keys::column_text(table, values, column));
+            }
+            let (bytes, row) =
+                (row.as_ref().map_or(0, BufferedRow::len), row.as_ref().map(|row| row.values(&table.schema, defaults)));
+            if let Some(shaped) = shaped {
+                let stored = self.stored.get(&key).map_or(&[][..], Vec::as_slice);
+                shaped
+                    .repair((values, row), (layout, stored), &mut |op, row| emit(stream.dispatcher, op, row, bytes))?;
+            } else if let Some(row) = row {
+                emit(stream.dispatcher, Op::Read, &row, bytes)?;
+            } else if let Some(values) = values {
+                emit(stream.dispatcher, Op::Delete, &keys::tombstone(&table.schema, &values), 0)?;
             }
             loads.repaired = loads.repaired.saturating_add((self.lane != Lane::Verify).into());
         }

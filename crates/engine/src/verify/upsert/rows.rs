@@ -6,6 +6,7 @@ use millstream_binlog::{Charset, Column, ColumnValue, TableSchema};
 use millstream_doris_sink::verify::{Layout, RowText, SinkKey};
 use millstream_wire::{Row, Value};
 
+use super::shaped::ShapedRows;
 use crate::dispatch::verify::{Tapped, TappedRow};
 use crate::schema::default::ColumnDefault;
 use crate::schema::exact::labels;
@@ -35,6 +36,7 @@ pub(super) struct Rows {
     pub(super) table: Arc<TableReader>,
     pub(super) defaults: Arc<[ColumnDefault]>,
     pub(super) layout: Layout,
+    pub(super) shaped: Option<ShapedRows>,
     pub(super) omitted: Omitted,
     /// Ordinals of the columns whose text the server converts. It follows the other values of a row.
     pub(super) converted: Vec<usize>,
@@ -71,32 +73,50 @@ fn values<'r>(schema: &'r TableSchema, row: &'r Row, converted: &[usize], traili
     values
 }
 
+/// Writes the text of a source row. Returns `false` if the row is outside the target's filter.
+fn write<'v>(
+    layout: &mut Layout,
+    shaped: &mut Option<ShapedRows>,
+    row: impl Iterator<Item = (usize, ColumnValue<'v>)>,
+    text: &mut RowText,
+) -> bool {
+    let Some(shaped) = shaped else {
+        layout.write(row, text);
+        return true;
+    };
+    shaped.write(layout, row, text)
+}
+
 impl Rows {
     pub(super) fn key(&mut self, row: &Row) -> SinkKey {
         let values = values(&self.table.schema, row, &self.converted, self.trailing);
         self.layout.key(|ordinal| values.get(ordinal).copied())
     }
 
-    /// Each with what `keep` makes of its text.
+    /// The rows inside the target's filter, each with what `keep` makes of its text.
     pub(super) fn selected<V>(&mut self, rows: &[Row], keep: fn(&RowText) -> V) -> Vec<SourceRow<V>> {
         let mut text = RowText::default();
         let one = |row: &Row| {
             let values = values(&self.table.schema, row, &self.converted, self.trailing);
-            self.layout.write(values.iter().copied().enumerate(), &mut text);
+            write(&mut self.layout, &mut self.shaped, values.iter().copied().enumerate(), &mut text).then_some(())?;
             let optional = match self.omitted {
                 Omitted::None => false,
                 Omitted::Marked => !matches!(row.values().last(), Some(Ok(Value::Int(1) | Value::UInt(1)))),
                 Omitted::All => true,
             };
-            SourceRow { key: self.layout.key(|ordinal| values.get(ordinal).copied()), value: keep(&text), optional }
+            Some(SourceRow {
+                key: self.layout.key(|ordinal| values.get(ordinal).copied()),
+                value: keep(&text),
+                optional,
+            })
         };
-        rows.iter().map(one).collect()
+        rows.iter().filter_map(one).collect()
     }
 
-    pub(super) fn text(&mut self, row: TappedRow<'_>) -> RowText {
+    /// `None`: the row is outside the target's filter.
+    pub(super) fn text(&mut self, row: TappedRow<'_>) -> Option<RowText> {
         let mut text = RowText::default();
-        self.layout.write(row.values(&self.defaults).into_iter(), &mut text);
-        text
+        write(&mut self.layout, &mut self.shaped, row.values(&self.defaults).into_iter(), &mut text).then_some(text)
     }
 
     /// An update that changes the key comes as a delete and an insert.

@@ -33,6 +33,8 @@ pub(super) struct Scan {
     pieces: Option<mpsc::Receiver<Piece>>,
     /// Bytes of a row in the last chunk.
     row_bytes: usize,
+    /// The number of rows in the last chunk, including those outside the target's filter.
+    pub(super) last_read: u64,
 }
 
 /// Rows, and where they end unless they are the last ones.
@@ -49,7 +51,15 @@ impl Scan {
             lo: lo.as_ref().and_then(|_| range.lo.clone()),
             hi: hi.as_ref().and_then(|_| range.hi.clone()),
         };
-        *self = Self { range: KeyRange { lo, hi }, end, ordered, again, pieces: None, row_bytes: self.row_bytes };
+        *self = Self {
+            range: KeyRange { lo, hi },
+            end,
+            ordered,
+            again,
+            pieces: None,
+            row_bytes: self.row_bytes,
+            last_read: 0,
+        };
         read
     }
 
@@ -76,12 +86,13 @@ impl Scan {
             self.chunk(context, rows, most, judged).await?
         };
         let (number, widest) = (count(read.len()), read.iter().map(|row| row.packet().len()).max());
+        let (rows, last) = (rows.selected(&read, RowText::hash), reach.is_none());
+        self.last_read = number;
         context.progress.with(|_, cursor| {
-            cursor.read = cursor.read.saturating_add(number);
-            cursor.expected = cursor.expected.saturating_add(if self.again { number } else { 0 });
+            cursor.read = cursor.read.saturating_add(count(rows.len()));
+            cursor.expected = cursor.expected.saturating_add(if self.again { count(rows.len()) } else { 0 });
             cursor.widest = cursor.widest.max(widest.unwrap_or(0));
         });
-        let (rows, last) = (rows.selected(&read, RowText::hash), reach.is_none());
         drop(read);
         context.throttle(number).await;
         Ok((Chunk { rows, reach: reach.unwrap_or_else(|| self.end.clone()), last }, hw))

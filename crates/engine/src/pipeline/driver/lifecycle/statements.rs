@@ -217,6 +217,9 @@ impl<B: Backend> Lifecycle<'_, B> {
         let excluded = (config.table_rules.excluded_names(&schema.database, &schema.table, case), &*notes.excluded);
         notes.excluded =
             renamed_after(excluded, &before.column_names(), schema, &evolution.was, evolution.catalog.is_none());
+        let sections = config.shapes().of_table((&schema.database, &schema.table), case);
+        let origins = (&*evolution.was, evolution.catalog.is_none());
+        notes.shaped = notes.shaped.after(&sections, &before.column_names(), schema, origins);
         notes.note_renames(&before.column_names(), &schema.columns, &evolution.was);
         if let Some(end) = evolution.catalog.as_ref().map(|catalog| &catalog.log_end) {
             let server = self.preparer.server_uuid.clone();
@@ -250,12 +253,14 @@ impl<B: Backend> Lifecycle<'_, B> {
         table: &ToCapture,
         notes: &mut TableNotes,
     ) -> Result<Plan, String> {
-        let (merge, mapping) = (self.dispatcher.merge(), table.mapping());
+        let merge = self.dispatcher.merge();
+        let mapping = table.mapping((&target.database, &target.visible)).map_err(|e| e.to_string())?;
         let values = table.values(&mapping);
         let new;
         let shapes = match &target.writer {
             Writer::Doris { plan, .. } => {
-                new = table.plan((&target.database, &target.table), target.mode).map_err(|e| e.to_string())?;
+                new =
+                    table.plan(&mapping, (&target.database, &target.table), target.mode).map_err(|e| e.to_string())?;
                 Some([
                     Shape { table: plan, mapping: &target.mapping, values: target.writer.values() },
                     Shape { table: &new, mapping: &mapping, values: &values },

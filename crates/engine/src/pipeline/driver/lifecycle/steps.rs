@@ -133,6 +133,7 @@ impl<B: Backend> Lifecycle<'_, B> {
                 plan: (**plan).clone(),
                 present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
                 notes,
+                mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::shaper::now())),
                 last: self.sink.last_label(no),
                 layout: self.preparer.config.layout(source, sink, self.preparer.case),
             },

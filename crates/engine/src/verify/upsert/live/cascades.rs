@@ -72,6 +72,13 @@ impl Live<'_> {
             format!("({})", terms.collect::<Vec<_>>().join(" AND "))
         };
         let ordinals: Vec<usize> = columns.iter().map(|(ordinal, _)| *ordinal).collect();
+        // Doris does not have a replaced column's values, nor the rows that a cascade brings into the filter.
+        let mapping = &self.subject.mapping;
+        let is_placing =
+            |at: usize| mapping.shape().is_some_and(|shape| shape.placing_inputs().any(|input| input == at));
+        if ordinals.iter().any(|at| mapping.ordinal(*at).is_none() || is_placing(*at)) {
+            return None;
+        }
         let rows: Vec<Vec<_>> = values.iter().map(|value| value.iter().map(KeyValue::as_value).collect()).collect();
         Some((self.rows.layout.has_values(&ordinals, &rows)?, values.iter().map(term).collect::<Vec<_>>().join(" OR ")))
     }
@@ -112,15 +119,17 @@ impl Live<'_> {
             if keys.is_empty() {
                 return Ok(());
             }
+            let old = self.rows_to_replace(&keys).await?;
             self.mark().await?;
             let (read, hw) = self.select(&keys).await?;
+            self.mark_deleted(&old, &read).await?;
             let widest = read.iter().map(|row| row.packet().len()).max().unwrap_or(0);
             self.context
                 .progress
                 .with(|_, cursor| (cursor.widest, cursor.read) = (cursor.widest.max(widest), cursor.read.max(1)));
             let rows = self.rows.selected(&read, RowText::hash);
             keys.retain(|key| !rows.iter().any(|row| row.key == *key && stored.get(key) == Some(&Some(row.value))));
-            if !self.enter(&keys, read, hw).await {
+            if !self.enter((&keys, &old), read, hw).await {
                 self.watch.check().await?;
                 return Err(Halt::Away("the connection to the source was lost".to_owned()));
             }

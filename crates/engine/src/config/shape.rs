@@ -1,0 +1,184 @@
+//! Reads `filter`, `keep_deleted`, `rename` and `columns` of `[[table]]` and `[[route]]` sections, and finds the
+//! settings that apply to one target.
+
+use millstream_doris_sink::InvalidDate;
+use zeroize::Zeroizing;
+
+use super::section::{Reading, Section};
+use super::{Config, NameCase, OnInvalidDate, Pattern, Route, Sink, TableMode, Target, text_file};
+use crate::expr::{self, Expr, HashKey, Settings};
+
+/// An expression and the setting that it came from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Rule {
+    /// The key, such as `table[0].columns.phone`.
+    pub(crate) key: String,
+    pub(crate) text: String,
+    pub(crate) expr: Expr,
+}
+
+/// The shape settings of one section.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ShapeSection {
+    /// The section, such as `table[0]`.
+    pub(crate) path: String,
+    pub(crate) pattern: Pattern,
+    /// Set for a `[[route]]`, whose settings apply only to its own targets.
+    route: Option<Route>,
+    pub(crate) filter: Option<Rule>,
+    pub(crate) keep_deleted: Option<Rule>,
+    /// Source names with their target names.
+    pub(crate) rename: Vec<(String, String)>,
+    pub(crate) columns: Vec<(String, Rule)>,
+}
+
+impl ShapeSection {
+    fn rules(&self) -> impl Iterator<Item = &Rule> {
+        self.filter.iter().chain(&self.keep_deleted).chain(self.columns.iter().map(|(_, rule)| rule))
+    }
+
+    /// Every name in the section that may be a source column.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        let keys = self.rename.iter().map(|(name, _)| name).chain(self.columns.iter().map(|(name, _)| name));
+        keys.map(String::as_str).chain(self.rules().flat_map(|rule| rule.expr.columns()))
+    }
+}
+
+/// All sections that have shape settings: first `[[table]]`, then `[[route]]`, each in the order written.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ShapeRules {
+    pub(crate) sections: Vec<ShapeSection>,
+    hash_key: Option<HashKey>,
+    is_jsonl: bool,
+}
+
+fn rule(r: &mut Reading<'_>, key: String, text: String, is_condition: bool) -> Option<Rule> {
+    match expr::parse(&text).and_then(|expr| expr::check_alone(&expr, is_condition).map(|()| expr)) {
+        Ok(expr) => Some(Rule { key, text, expr }),
+        Err(mistake) => {
+            r.problems.push_unread(&key, mistake.explain(&text));
+            None
+        }
+    }
+}
+
+/// A table of strings whose keys are column names.
+fn by_column(r: &mut Reading<'_>, s: &mut Section, key: &'static str) -> Vec<(String, String)> {
+    let entries = s.string_entries(r, key);
+    for (i, (name, _)) in entries.iter().enumerate() {
+        if entries.iter().take(i).any(|(other, _)| other.to_lowercase() == name.to_lowercase()) {
+            r.problems.push(s.key(key), format!("lists \"{name}\" twice: column names are not case-sensitive"));
+        }
+    }
+    entries
+}
+
+impl ShapeRules {
+    /// Starts with the keys of `[sink]`.
+    pub(super) fn read(r: &mut Reading<'_>, sink: &mut Section) -> Self {
+        let (key, secret) = match (sink.string(r, "hash_key"), sink.path(r, "hash_key_file")) {
+            (text, None) => ("hash_key", text.map(Ok)),
+            (None, Some(path)) => ("hash_key_file", Some(text_file::secret(&path))),
+            _ => ("hash_key_file", Some(Err("cannot be used together with sink.hash_key: set only one".to_owned()))),
+        };
+        let hash_key = secret.and_then(|secret| match secret.map(Zeroizing::new) {
+            Ok(secret) if !secret.is_empty() => Some(HashKey::new(secret.as_bytes())),
+            failed => {
+                let empty = || "is empty: use a long random secret, such as from `openssl rand -hex 32`".to_owned();
+                r.problems.push(sink.key(key), failed.err().unwrap_or_else(empty));
+                None
+            }
+        });
+        Self { sections: Vec::new(), hash_key, is_jsonl: sink.typed("type").as_deref() == Some("jsonl") }
+    }
+
+    /// Reads the keys of a `[[table]]` section, or of the section of `route`. `pattern` is `None` if it is invalid.
+    pub(super) fn read_section(
+        &mut self,
+        r: &mut Reading<'_>,
+        s: &mut Section,
+        pattern: Option<&Pattern>,
+        route: Option<&Route>,
+    ) {
+        let [filter, keep_deleted] = ["filter", "keep_deleted"].map(|key| {
+            let text = s.string(r, key)?;
+            rule(r, s.key(key), text, true)
+        });
+        let unstable = "change_time() cannot be used in a filter: whether a row belongs must depend only on the row";
+        if let Some(Rule { key, text, expr }) = &filter
+            && let Err(mistake) = expr.without_change_time(unstable)
+        {
+            r.problems.push(key, mistake.explain(text));
+        }
+        if keep_deleted.is_some() && (self.is_jsonl || route.is_some_and(|route| route.mode == Some(TableMode::Append)))
+        {
+            let message = "is only valid for upsert targets in Doris; a history keeps deleted rows anyway";
+            r.problems.push(s.key("keep_deleted"), message);
+        }
+        let rename = by_column(r, s, "rename");
+        let columns = by_column(r, s, "columns").into_iter();
+        let columns = columns.filter_map(|(name, text)| {
+            let rule = rule(r, s.key(&format!("columns.{name}")), text, false)?;
+            Some((name, rule))
+        });
+        let columns: Vec<_> = columns.collect();
+        let names = rename.iter().map(|(from, to)| ("rename", from, to));
+        for (key, entry, name) in names.chain(columns.iter().map(|(name, _)| ("columns", name, name))) {
+            if name.is_empty() || name.to_lowercase().starts_with("_ms_") {
+                let message = "a column name must not be empty or start with _ms_, which is reserved for millstream";
+                r.problems.push(s.key(&format!("{key}.{entry}")), message);
+            }
+        }
+        let Some(pattern) = pattern.cloned() else { return };
+        let path = s.key("").trim_end_matches('.').to_owned();
+        let section = ShapeSection { path, pattern, route: route.cloned(), filter, keep_deleted, rename, columns };
+        if self.hash_key.is_none() && !r.problems.mentions("sink.hash_key") {
+            for rule in section.rules().filter(|rule| rule.expr.uses_hash()) {
+                r.problems.push(&rule.key, "hash() needs a secret key: set sink.hash_key_file or sink.hash_key");
+            }
+        }
+        if section.rules().next().is_some() || !section.rename.is_empty() {
+            let first_route = self.sections.partition_point(|other| other.route.is_none());
+            self.sections.insert(if route.is_some() { self.sections.len() } else { first_route }, section);
+        }
+    }
+
+    /// The sections for any target of a table.
+    pub(crate) fn of_table(&self, (database, table): (&str, &str), case: NameCase) -> Vec<&ShapeSection> {
+        self.sections.iter().filter(|section| section.pattern.matches(database, table, case)).collect()
+    }
+
+    /// The sections for one target. Each setting, and each entry of a map, comes from the first one that has it.
+    pub(crate) fn of_target(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> Vec<&ShapeSection> {
+        let mut sections = self.of_table(source, case);
+        sections.retain(|section| section.route.as_ref().is_none_or(|route| route.leads(source, sink, case)));
+        sections
+    }
+}
+
+impl Config {
+    pub(crate) const fn shapes(&self) -> &ShapeRules {
+        &self.routes.added.shapes
+    }
+
+    /// Whether any upsert target of the table has `keep_deleted`.
+    pub(crate) fn keeps_deleted(&self, (database, table): (&str, &str), case: NameCase) -> bool {
+        let keeps = |target: &Target| {
+            let sections = self.shapes().of_target((database, table), (&target.database, &target.table), case);
+            target.mode == TableMode::Upsert && sections.iter().any(|section| section.keep_deleted.is_some())
+        };
+        !self.shapes().sections.is_empty() && self.routes.targets(database, table, case).iter().any(keeps)
+    }
+
+    /// The settings that expressions depend on.
+    pub(crate) fn expression_settings(&self, (database, table): (&str, &str), case: NameCase) -> Settings {
+        let values = self.values().of(database, table, case);
+        let invalid_date = match &self.sink {
+            _ if values.zero_dates => InvalidDate::Null,
+            Sink::Doris(doris) if doris.on_invalid_date == OnInvalidDate::Null => InvalidDate::Null,
+            Sink::Doris(doris) if doris.on_invalid_date == OnInvalidDate::Epoch => InvalidDate::Epoch,
+            _ => InvalidDate::Fail,
+        };
+        Settings { invalid_date, zone: values.zone, hash_key: self.shapes().hash_key.clone() }
+    }
+}

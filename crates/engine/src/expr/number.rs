@@ -1,0 +1,104 @@
+//! Exact decimal arithmetic in 128 bits. An operation that would overflow or round returns `None`.
+
+use core::cmp::Ordering;
+use core::fmt;
+
+/// The most digits that a number may have, as in Doris.
+pub(super) const MAX_DIGITS: u8 = 38;
+
+/// The value `digits / 10^scale`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Number {
+    pub(super) digits: i128,
+    pub(super) scale: u8,
+}
+
+pub(super) fn power(exponent: u8) -> Option<i128> {
+    10_i128.checked_pow(exponent.into())
+}
+
+impl Number {
+    pub(super) const fn whole(digits: i128) -> Self {
+        Self { digits, scale: 0 }
+    }
+
+    /// Parses digits with an optional sign and an optional point.
+    pub(super) fn parse(text: &[u8]) -> Option<Self> {
+        let (negative, text) = match text {
+            [sign @ (b'-' | b'+'), rest @ ..] => (*sign == b'-', rest),
+            _ => (false, text),
+        };
+        let (mut digits, mut scale) = (0_i128, None::<u8>);
+        for byte in text {
+            if *byte == b'.' && scale.is_none() {
+                scale = Some(0);
+                continue;
+            }
+            digits = digits.checked_mul(10)?.checked_add(char::from(*byte).to_digit(10)?.into())?;
+            scale = scale.map(|scale| scale.saturating_add(1));
+        }
+        let scale = scale.unwrap_or(0);
+        let fits = text.iter().any(u8::is_ascii_digit) && scale <= MAX_DIGITS && digits < power(MAX_DIGITS)?;
+        fits.then_some(Self { digits: if negative { digits.checked_neg()? } else { digits }, scale })
+    }
+
+    /// The digits of the same value at another scale.
+    pub(super) fn at_scale(self, scale: u8) -> Option<i128> {
+        match scale.checked_sub(self.scale) {
+            Some(0) => Some(self.digits),
+            Some(more) => self.digits.checked_mul(power(more)?),
+            None => {
+                let unit = power(self.scale.saturating_sub(scale))?;
+                (self.digits.checked_rem(unit)? == 0).then_some(self.digits.checked_div(unit)?)
+            }
+        }
+    }
+
+    /// Applies `op` to the digits of both numbers at their common scale.
+    pub(super) fn aligned(self, other: Self, op: fn(i128, i128) -> Option<i128>) -> Option<Self> {
+        let scale = self.scale.max(other.scale);
+        Some(Self { digits: op(self.at_scale(scale)?, other.at_scale(scale)?)?, scale })
+    }
+
+    pub(super) fn times(self, other: Self) -> Option<Self> {
+        Some(Self { digits: self.digits.checked_mul(other.digits)?, scale: self.scale.checked_add(other.scale)? })
+    }
+
+    pub(super) fn compare(self, other: Self) -> Ordering {
+        let scale = self.scale.max(other.scale);
+        match (self.at_scale(scale), other.at_scale(scale)) {
+            (Some(a), Some(b)) => a.cmp(&b),
+            // The one that overflows is further from zero.
+            (None, _) => self.digits.cmp(&0),
+            (_, None) => 0.cmp(&other.digits),
+        }
+    }
+
+    /// The nearest double. `scratch` is left as it was.
+    pub(super) fn to_float(self, scratch: &mut Vec<u8>) -> f64 {
+        let start = scratch.len();
+        self.write_to(scratch);
+        let float = str::from_utf8(scratch.get(start..).unwrap_or_default()).ok().and_then(|text| text.parse().ok());
+        scratch.truncate(start);
+        float.unwrap_or(f64::NAN)
+    }
+
+    pub(super) fn write_to(self, out: &mut Vec<u8>) {
+        let (mut buffer, scale) = (itoa::Buffer::new(), usize::from(self.scale));
+        let digits = buffer.format(self.digits.unsigned_abs()).as_bytes();
+        out.extend((self.digits < 0).then_some(b'-'));
+        out.extend(core::iter::repeat_n(b'0', scale.saturating_add(1).saturating_sub(digits.len())));
+        out.extend_from_slice(digits);
+        if scale > 0 {
+            out.insert(out.len().saturating_sub(scale), b'.');
+        }
+    }
+}
+
+impl fmt::Display for Number {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut text = Vec::new();
+        self.write_to(&mut text);
+        f.write_str(&String::from_utf8_lossy(&text))
+    }
+}

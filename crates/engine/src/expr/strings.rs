@@ -1,0 +1,72 @@
+//! Text functions on UTF-8 bytes. Positions and lengths count characters.
+
+use core::ops::Range;
+
+const fn begins_char(byte: u8) -> bool {
+    byte & 0xc0 != 0x80
+}
+
+pub(super) fn char_length(text: &[u8]) -> usize {
+    if text.is_ascii() { text.len() } else { text.iter().filter(|b| begins_char(**b)).count() }
+}
+
+/// The number of bytes of the first `chars` characters.
+pub(super) fn prefix(text: &[u8], chars: usize) -> usize {
+    if text.get(..=chars).unwrap_or(text).is_ascii() {
+        return chars.min(text.len());
+    }
+    text.iter().enumerate().filter(|(_, b)| begins_char(**b)).nth(chars).map_or(text.len(), |(at, _)| at)
+}
+
+/// A count of characters; a negative one is zero.
+pub(super) fn count(n: i128) -> usize {
+    usize::try_from(n.max(0)).unwrap_or(usize::MAX)
+}
+
+/// MySQL's SUBSTRING: `position` counts from 1, or from the end if it is negative.
+pub(super) fn substring(text: &[u8], position: i128, length: usize) -> Range<usize> {
+    let skipped = match position {
+        1.. => Some(count(position).saturating_sub(1)),
+        0 => None,
+        _ => char_length(text).checked_sub(count(position.saturating_neg())),
+    };
+    let start = skipped.map_or(text.len(), |chars| prefix(text, chars));
+    start..start.saturating_add(prefix(text.get(start..).unwrap_or_default(), length))
+}
+
+/// The text without leading and trailing spaces.
+pub(super) fn trimmed(text: &[u8]) -> Range<usize> {
+    let end = text.iter().rposition(|b| *b != b' ').map_or(0, |last| last.saturating_add(1));
+    text.iter().position(|b| *b != b' ').unwrap_or(0)..end
+}
+
+/// SQL's LIKE, with a backslash as the escape character. It takes at most `text × pattern` steps.
+pub(super) fn like(mut text: &[u8], mut pattern: &[u8]) -> bool {
+    let next_char = |text: &[u8]| prefix(text, 1).max(1);
+    // Where to try again if the text after the last % does not match.
+    let mut retry: Option<(&[u8], &[u8])> = None;
+    loop {
+        let step = match pattern {
+            [] if text.is_empty() => return true,
+            [] => None,
+            [b'%', rest @ ..] => {
+                retry = Some((text, rest));
+                Some((text, rest))
+            }
+            [b'_', rest @ ..] => text.get(next_char(text)..).map(|text| (text, rest)),
+            [b'\\', byte, rest @ ..] | [byte, rest @ ..] => text.strip_prefix(&[*byte]).map(|text| (text, rest)),
+        };
+        if step.is_none() {
+            retry = retry.and_then(|(text, pattern)| Some((text.get(next_char(text)..)?, pattern)));
+        }
+        match step.or(retry) {
+            Some(next) => (text, pattern) = next,
+            None => return false,
+        }
+    }
+}
+
+pub(super) fn push_hex(out: &mut Vec<u8>, byte: u8) {
+    let digit = |half: u8| half.wrapping_add(if half < 10 { b'0' } else { b'a' - 10 });
+    out.extend([digit(byte >> 4), digit(byte & 15)]);
+}

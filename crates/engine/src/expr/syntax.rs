@@ -1,0 +1,268 @@
+//! The syntax tree of an expression, and its canonical text.
+
+use core::fmt::{self, Write as _};
+
+use super::number::Number;
+
+/// What is wrong with an expression, and where.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Mistake {
+    /// The byte offset in the expression's text.
+    pub(super) at: usize,
+    pub(super) message: String,
+}
+
+impl Mistake {
+    pub(super) fn new(at: usize, message: impl Into<String>) -> Self {
+        Self { at, message: message.into() }
+    }
+
+    /// The message with its place in `text`, which is the expression as it was typed.
+    pub(crate) fn explain(&self, text: &str) -> String {
+        let (before, rest) = text.split_at_checked(self.at).unwrap_or((text, ""));
+        if rest.is_empty() {
+            return format!("at the end: {}", self.message);
+        }
+        let near: String = rest.chars().take(24).collect();
+        format!("at character {}, near \"{near}\": {}", before.chars().count().saturating_add(1), self.message)
+    }
+}
+
+/// The type that a CAST names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CastType {
+    Boolean,
+    TinyInt,
+    SmallInt,
+    Int,
+    BigInt,
+    LargeInt,
+    Decimal(u8, u8),
+    Double,
+    Date,
+    DateTime(u8),
+    /// The length is in bytes, as in Doris.
+    VarChar(u32),
+    String,
+}
+
+impl fmt::Display for CastType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Boolean => f.write_str("BOOLEAN"),
+            Self::TinyInt => f.write_str("TINYINT"),
+            Self::SmallInt => f.write_str("SMALLINT"),
+            Self::Int => f.write_str("INT"),
+            Self::BigInt => f.write_str("BIGINT"),
+            Self::LargeInt => f.write_str("LARGEINT"),
+            Self::Decimal(precision, scale) => write!(f, "DECIMAL({precision},{scale})"),
+            Self::Double => f.write_str("DOUBLE"),
+            Self::Date => f.write_str("DATE"),
+            Self::DateTime(fsp) => write!(f, "DATETIME({fsp})"),
+            Self::VarChar(bytes) => write!(f, "VARCHAR({bytes})"),
+            Self::String => f.write_str("STRING"),
+        }
+    }
+}
+
+/// An operator or a function. The parser rewrites BETWEEN, `if`, `nullif` and the negated forms into these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Func {
+    Or,
+    And,
+    Not,
+    Eq,
+    Ne,
+    Lt,
+    Le,
+    Gt,
+    Ge,
+    NullSafeEq,
+    IsNull,
+    In,
+    Like,
+    Add,
+    Sub,
+    Mul,
+    Div,
+    Mod,
+    Neg,
+    /// Adds a number of units to a date. The unit is given in seconds.
+    Shift(u32),
+    /// Pairs of a condition and a result, then the result for all other rows.
+    Case,
+    Cast(CastType),
+    Coalesce,
+    Concat,
+    Lower,
+    Upper,
+    Trim,
+    Left,
+    Right,
+    Substring,
+    CharLength,
+    Replace,
+    Date,
+    FromUnixtime,
+    JsonValue,
+    Mask,
+    Hash,
+    Md5,
+    Sha256,
+    SourceDb,
+    SourceTable,
+    ChangeTime,
+}
+
+/// Functions by name, with the least and the greatest number of arguments.
+pub(super) const FUNCTIONS: [(&str, Func, usize, usize); 20] = [
+    ("coalesce", Func::Coalesce, 1, usize::MAX),
+    ("concat", Func::Concat, 1, usize::MAX),
+    ("lower", Func::Lower, 1, 1),
+    ("upper", Func::Upper, 1, 1),
+    ("trim", Func::Trim, 1, 1),
+    ("left", Func::Left, 2, 2),
+    ("right", Func::Right, 2, 2),
+    ("substring", Func::Substring, 2, 3),
+    ("char_length", Func::CharLength, 1, 1),
+    ("replace", Func::Replace, 3, 3),
+    ("date", Func::Date, 1, 1),
+    ("from_unixtime", Func::FromUnixtime, 1, 1),
+    ("json_value", Func::JsonValue, 2, 2),
+    ("mask", Func::Mask, 3, 3),
+    ("hash", Func::Hash, 1, 1),
+    ("md5", Func::Md5, 1, 1),
+    ("sha256", Func::Sha256, 1, 1),
+    ("source_db", Func::SourceDb, 0, 0),
+    ("source_table", Func::SourceTable, 0, 0),
+    ("change_time", Func::ChangeTime, 0, 0),
+];
+
+/// The units of INTERVAL, in seconds.
+pub(super) const UNITS: [(&str, u32); 4] = [("SECOND", 1), ("MINUTE", 60), ("HOUR", 3600), ("DAY", 86_400)];
+
+impl Func {
+    /// How it is written.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Or => "OR",
+            Self::And => "AND",
+            Self::Not => "NOT",
+            Self::Eq => "=",
+            Self::Ne => "<>",
+            Self::Lt => "<",
+            Self::Le => "<=",
+            Self::Gt => ">",
+            Self::Ge => ">=",
+            Self::NullSafeEq => "<=>",
+            Self::IsNull => "IS NULL",
+            Self::In => "IN",
+            Self::Like => "LIKE",
+            Self::Add => "+",
+            Self::Sub | Self::Neg => "-",
+            Self::Mul => "*",
+            Self::Div => "DIV",
+            Self::Mod => "MOD",
+            Self::Shift(_) => "INTERVAL",
+            Self::Case => "CASE",
+            Self::Cast(_) => "CAST",
+            _ => FUNCTIONS.iter().find(|(_, func, ..)| *func == self).map_or("", |(name, ..)| name),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Null,
+    Bool(bool),
+    Number(Number),
+    Text(String),
+    Column(String),
+    Call(Func, Vec<Expr>),
+}
+
+/// A parsed expression.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Expr {
+    pub(super) kind: Kind,
+    /// The byte offset in the text.
+    pub(super) at: usize,
+    /// The height of the tree and the number of its nodes. The parser limits both.
+    pub(super) height: usize,
+    pub(super) nodes: usize,
+}
+
+impl Expr {
+    fn visit<'e>(&'e self, see: &mut impl FnMut(&'e Self)) {
+        see(self);
+        if let Kind::Call(_, args) = &self.kind {
+            args.iter().for_each(|arg| arg.visit(see));
+        }
+    }
+
+    /// The names of the columns that it reads, as typed.
+    pub(crate) fn columns(&self) -> Vec<&str> {
+        let mut names = Vec::new();
+        self.visit(&mut |e| {
+            if let Kind::Column(name) = &e.kind {
+                names.push(name.as_str());
+            }
+        });
+        names
+    }
+
+    fn find(&self, wanted: Func) -> Option<usize> {
+        let mut at = None;
+        self.visit(&mut |e| {
+            at = at.or_else(|| matches!(e.kind, Kind::Call(func, _) if func == wanted).then_some(e.at))
+        });
+        at
+    }
+
+    /// Whether it calls `hash`.
+    pub(crate) fn uses_hash(&self) -> bool {
+        self.find(Func::Hash).is_some()
+    }
+
+    /// Fails with `message` if it calls `change_time`.
+    pub(crate) fn without_change_time(&self, message: &str) -> Result<(), Mistake> {
+        self.find(Func::ChangeTime).map_or(Ok(()), |at| Err(Mistake::new(at, message)))
+    }
+
+    /// Its text in one fixed spelling, with each column under the name that `name` gives it. The state stores this text,
+    /// so a change of the spelling makes every running pipeline see a changed expression.
+    pub(crate) fn canonical(&self, name: &dyn Fn(&str) -> String) -> String {
+        let list =
+            |args: &[Self], between: &str| args.iter().map(|arg| arg.canonical(name)).collect::<Vec<_>>().join(between);
+        let (func, args) = match &self.kind {
+            Kind::Null => return "NULL".to_owned(),
+            Kind::Bool(value) => return if *value { "TRUE" } else { "FALSE" }.to_owned(),
+            Kind::Number(number) => return number.to_string(),
+            Kind::Text(text) => return format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''")),
+            Kind::Column(column) => return format!("`{}`", name(column).replace('`', "``")),
+            Kind::Call(func, args) => (*func, args.as_slice()),
+        };
+        let (first, rest) = args.split_at_checked(1).unwrap_or_default();
+        match func {
+            Func::Not | Func::Neg => format!("({} {})", func.name(), list(args, "")),
+            Func::IsNull => format!("({} IS NULL)", list(args, "")),
+            Func::In => format!("({} IN ({}))", list(first, ""), list(rest, ", ")),
+            Func::Cast(ty) => format!("CAST({} AS {ty})", list(args, "")),
+            Func::Shift(seconds) => {
+                let unit = UNITS.iter().find(|(_, of)| *of == seconds).map_or("", |(unit, _)| unit);
+                format!("({} + INTERVAL {} {unit})", list(first, ""), list(rest, ""))
+            }
+            Func::Case => {
+                let mut text = "CASE".to_owned();
+                for part in args.chunks(2) {
+                    write!(text, " {} {}", if part.len() == 2 { "WHEN" } else { "ELSE" }, list(part, " THEN ")).ok();
+                }
+                format!("{text} END")
+            }
+            _ if FUNCTIONS.iter().any(|(_, named, ..)| *named == func) => {
+                format!("{}({})", func.name(), list(args, ", "))
+            }
+            _ => format!("({})", list(args, &format!(" {} ", func.name()))),
+        }
+    }
+}

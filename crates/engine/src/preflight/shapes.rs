@@ -1,0 +1,151 @@
+//! Checks `filter`, `rename`, `columns` and `keep_deleted` against the source's tables, and lists each shaped target's
+//! columns.
+
+use millstream_doris_sink::types::doris_type;
+
+use super::{Findings, Plan};
+use crate::config::{Config, NameCase, ShapeSection, Target};
+use crate::schema::catalog::{Catalog, CatalogTable};
+use crate::schema::hidden::{self, is_among};
+use crate::schema::shape::{self, Origin, Shape, SourceTable};
+use millstream_binlog::Charset;
+
+/// The ids of common binary and case-sensitive collations: `latin1_bin`, `utf8mb4_bin`, `utf8mb4_0900_bin` and so on.
+const CASE_SENSITIVE: [u16; 13] = [46, 47, 49, 63, 65, 83, 84, 86, 87, 249, 278, 309, 1070];
+
+/// The shape that a target has with the table as the catalog shows it.
+pub(super) fn bind(
+    (config, case): (&Config, NameCase),
+    CatalogTable { schema, defaults, whole, .. }: &CatalogTable,
+    target: &Target,
+    found: &Findings,
+) -> Result<Option<Shape>, String> {
+    let name = (schema.database.clone(), schema.table.clone());
+    if config.shapes().of_table((&name.0, &name.1), case).is_empty() {
+        return Ok(None);
+    }
+    let excluded = hidden::excluded(&config.table_rules, schema, defaults, found.renamed(&name.0, &name.1), case);
+    let history = found.notes.get(&name).map(|notes| notes.shaped.clone()).unwrap_or_default();
+    let table =
+        SourceTable { schema, defaults, excluded: &excluded.unwrap_or_default(), history: &history, whole: *whole };
+    shape::bind(config, case, table, ((&target.database, &target.table), target.mode))
+}
+
+pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findings) {
+    config.shapes().sections.iter().for_each(|section| check_section(catalog, section, found));
+    let mut has_warned = false;
+    for Plan { table, target } in plans {
+        let Some(table) = catalog.tables.get(*table) else { continue };
+        let (database, name) = (&table.schema.database, &table.schema.table);
+        let shape = match bind((config, catalog.case), table, target, found) {
+            Ok(Some(shape)) => shape,
+            Ok(None) => continue,
+            // The stream may still have to reach the ALTER that explains this. The run decides by the stored schema.
+            Err(problem) if is_altered(table, found) => {
+                found.warnings.push(format!("{problem} (the table's columns have changed; the other tables continue)"));
+                continue;
+            }
+            Err(problem) => {
+                found.table_problem(database, name, problem);
+                continue;
+            }
+        };
+        let image = found.row_image.clone().filter(|image| !matches!(image.as_str(), "" | "FULL" | "FULL_NODUP"));
+        if let Some((setting, image)) = shape.needs_full_images().zip(image) {
+            let problem = format!(
+                "{database}.{name}: {setting} requires full row images, but the source has binlog_row_image = \
+                 '{image}'. To fix this: {}, then reconnect the clients that write",
+                found.full_images
+            );
+            found.table_problem(database, name, problem);
+        }
+        if let Some(warning) = ignores_case(&shape, table).filter(|_| !has_warned) {
+            has_warned = true;
+            found.warnings.push(warning);
+        }
+        describe(&shape, target, &mut found.lines);
+    }
+}
+
+/// Whether the table's columns differ from those in the state, or a column that a setting names is gone.
+fn is_altered(table: &CatalogTable, found: &Findings) -> bool {
+    let name = (table.schema.database.clone(), table.schema.table.clone());
+    found.columns.get(&name).is_some_and(|stored| table.schema.columns.iter().map(|column| &column.name).ne(stored))
+}
+
+/// Refuses a section, or an entry of a section with wildcards, that applies to nothing: a typo must not unmask.
+fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings) {
+    let (ShapeSection { path, pattern, .. }, case) = (section, catalog.case);
+    let matches = |(database, table): &(String, String)| pattern.matches(database, table, case);
+    let tables: Vec<_> =
+        catalog.tables.iter().filter(|t| pattern.matches(&t.schema.database, &t.schema.table, case)).collect();
+    if tables.is_empty() {
+        // A dropped table must not prevent an unattended restart, and one that is left out has its own message.
+        let is_known = found.seen.iter().any(|seen| pattern.matches_name(seen, case))
+            || catalog.left_out.iter().any(|(database, table, _)| pattern.matches(database, table, case));
+        if !is_known {
+            found.problems.push(format!(
+                "{path}.match: no captured table matches \"{pattern}\"{}, so its filter and columns would apply to \
+                 nothing. Correct the name or remove the section",
+                pattern.suggestion(catalog.tables.iter().map(|t| (&*t.schema.database, &*t.schema.table)))
+            ));
+        }
+        return;
+    }
+    if pattern.is_exact() {
+        return;
+    }
+    let reads_itself = |(name, rule): &&(String, crate::config::Rule)| {
+        rule.expr.columns().iter().any(|read| is_among(read, core::slice::from_ref(name)))
+    };
+    let replaced = section.columns.iter().filter(reads_itself).map(|(name, _)| ("columns", name));
+    for (key, name) in replaced.chain(section.rename.iter().map(|(name, _)| ("rename", name))) {
+        let has = |t: &&CatalogTable| t.schema.columns.iter().any(|c| is_among(&c.name, core::slice::from_ref(name)));
+        let had = found.columns.iter().any(|(table, columns)| matches(table) && is_among(name, columns))
+            || found.notes.iter().any(|(table, notes)| {
+                matches(table)
+                    && (notes.shaped.knows(name)
+                        || is_among(name, &notes.superseded)
+                        || is_among(name, &notes.all_kept()))
+            });
+        if !had && !tables.iter().any(has) {
+            found.problems.push(format!(
+                "{path}.{key}.{name}: no captured table that matches \"{pattern}\" has a column \"{name}\". Correct \
+                 the name or remove the entry"
+            ));
+        }
+    }
+}
+
+/// A warning if the filter reads text that the source compares without regard to case.
+fn ignores_case(shape: &Shape, table: &CatalogTable) -> Option<String> {
+    let filter = shape.filter.as_ref()?;
+    let mut columns = filter.program.inputs().iter().filter_map(|at| table.schema.columns.get(*at));
+    let column =
+        columns.find(|column| column.charset != Charset::Binary && !CASE_SENSITIVE.contains(&column.collation))?;
+    Some(format!(
+        "{} compares text byte by byte, as Doris does, but the source may ignore case in {}.{}.{}. Use lower() if 'a' \
+         should equal 'A'",
+        filter.key, table.schema.database, table.schema.table, column.name
+    ))
+}
+
+fn describe(shape: &Shape, target: &Target, lines: &mut Vec<String>) {
+    let mut title = format!("shape    {}.{}", target.database, target.table);
+    for (what, condition) in [("rows where", &shape.filter), ("keeps deleted rows where", &shape.keep_deleted)] {
+        title.extend(condition.iter().map(|condition| format!("; {what} {}", condition.canonical)));
+    }
+    lines.push(crate::text::one_line(&title).to_string());
+    for (at, (column, origin)) in shape.schema.columns.iter().zip(&shape.origins).enumerate() {
+        let ty = doris_type(column, shape.schema.key.contains(&at)).map_or_else(|_| String::new(), |ty| ty.to_string());
+        let origin = match origin {
+            Origin::Source(_, name) => format!("copy of {name}"),
+            Origin::Computed { formula, replaces: Some((_, name)) } => {
+                format!("{}, replaces {name}", formula.canonical)
+            }
+            Origin::Computed { formula, replaces: None } => format!("{}, new", formula.canonical),
+            Origin::DeletedAt => "when the source deleted the row".to_owned(),
+        };
+        lines.push(format!("           {}", crate::text::one_line(&format!("{} {ty}: {origin}", column.name))));
+    }
+}

@@ -1,0 +1,161 @@
+//! The shape of a target: its `filter`, `rename`, `columns` and `keep_deleted`, resolved against one version of the
+//! source table. A shape is a pure function from one source row to at most one target row.
+
+mod bind;
+mod history;
+#[cfg(test)]
+pub(crate) mod tests;
+
+pub(crate) use bind::{SourceTable, bind};
+pub(crate) use history::ColumnHistory;
+use millstream_binlog::TableSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::expr::{Program, Settings};
+
+/// The column in which `keep_deleted` stores when the source deleted a row.
+pub(crate) const DELETED_AT: &str = "_ms_deleted_at";
+
+/// A compiled expression.
+#[derive(Clone, Debug)]
+pub(crate) struct Formula {
+    /// The key in the configuration, such as `table[0].columns.phone`.
+    pub(crate) key: String,
+    pub(crate) program: Program,
+    /// Its canonical text, with the present names of its columns in lower case.
+    pub(crate) canonical: String,
+    uses_hash: bool,
+}
+
+/// Where a target column's value comes from.
+#[derive(Clone, Debug)]
+pub(crate) enum Origin {
+    /// The source column with this ordinal and name.
+    Source(usize, String),
+    /// An entry of `columns`. `replaces` is the source column that it takes the place of, whose value is a secret.
+    Computed { formula: Box<Formula>, replaces: Option<(usize, String)> },
+    /// [`DELETED_AT`].
+    DeletedAt,
+}
+
+impl Origin {
+    /// The ordinals of the source columns that it reads.
+    pub(crate) fn inputs(&self) -> &[usize] {
+        match self {
+            Self::Source(ordinal, _) => core::slice::from_ref(ordinal),
+            Self::Computed { formula, .. } => formula.program.inputs(),
+            Self::DeletedAt => &[],
+        }
+    }
+
+    /// Whether the same source row can give different values.
+    pub(crate) fn is_volatile(&self) -> bool {
+        match self {
+            Self::Source(..) => false,
+            Self::Computed { formula, .. } => formula.program.reads_change_time(),
+            Self::DeletedAt => true,
+        }
+    }
+}
+
+/// How a target's rows derive from the source's.
+#[derive(Clone, Debug)]
+pub(crate) struct Shape {
+    /// The columns and the key of the target's rows. The key is the source's, followed by `extra_key`.
+    pub(crate) schema: TableSchema,
+    /// One for each column of `schema`: the source's columns in their order, then new ones.
+    pub(crate) origins: Vec<Origin>,
+    pub(crate) filter: Option<Formula>,
+    pub(crate) keep_deleted: Option<Formula>,
+    /// Ordinals in `schema` of key columns that are not in the source's key, such as a partition column.
+    pub(crate) extra_key: Vec<usize>,
+    pub(crate) settings: Settings,
+}
+
+impl Shape {
+    /// A shape that only copies columns. `ordinals` has the source ordinal of each column of `schema`.
+    pub(crate) fn copying(schema: TableSchema, ordinals: impl Iterator<Item = usize>) -> Self {
+        let origins =
+            ordinals.zip(&schema.columns).map(|(at, column)| Origin::Source(at, column.name.clone())).collect();
+        Self { schema, origins, filter: None, keep_deleted: None, extra_key: Vec::new(), settings: Settings::default() }
+    }
+
+    pub(crate) fn formulas(&self) -> impl Iterator<Item = &Formula> {
+        let computed = self.origins.iter().filter_map(|origin| match origin {
+            Origin::Computed { formula, .. } => Some(&**formula),
+            _ => None,
+        });
+        self.filter.iter().chain(&self.keep_deleted).chain(computed)
+    }
+
+    /// The source columns that decide whether a row is in the target, and under which of its further key values.
+    pub(crate) fn placing_inputs(&self) -> impl Iterator<Item = usize> {
+        let key = self.extra_key.iter().filter_map(|at| self.origins.get(*at)).flat_map(Origin::inputs);
+        self.filter.iter().flat_map(|filter| filter.program.inputs()).chain(key).copied()
+    }
+
+    /// The setting that needs every column of both row images, if there is one. An expression over only the column
+    /// that it replaces does not: where that column is missing from an update, so is the result.
+    pub(crate) fn needs_full_images(&self) -> Option<&str> {
+        let reads_others = self.origins.iter().find_map(|origin| match origin {
+            Origin::Computed { formula, replaces } => {
+                let is_own = |input: &usize| replaces.as_ref().is_some_and(|(ordinal, _)| ordinal == input);
+                (!origin.inputs().iter().all(is_own)).then_some(&**formula)
+            }
+            _ => None,
+        });
+        let formula = self.filter.as_ref().or(self.keep_deleted.as_ref()).or(reads_others);
+        let extra_key = (!self.extra_key.is_empty()).then_some("a key column that is not in the source's key");
+        formula.map(|formula| formula.key.as_str()).or(extra_key)
+    }
+
+    /// With `keep_deleted`, the value of [`DELETED_AT`] for a row that is marked at `micros` since 1970 UTC.
+    pub(crate) fn mark(&self, micros: u64) -> Option<String> {
+        let mut text = Vec::new();
+        self.keep_deleted.as_ref().and_then(|_| self.settings.civil(micros))?.write_to(6, &mut text);
+        String::from_utf8(text).ok()
+    }
+
+    /// The form in which the state keeps it.
+    pub(crate) fn canonical(&self) -> CanonicalShape {
+        let column = |(column, origin): (&millstream_binlog::Column, &Origin)| {
+            let (source, expression) = match origin {
+                Origin::Source(_, name) => (Some(name), None),
+                Origin::Computed { formula, replaces } => (replaces.as_ref().map(|(_, name)| name), Some(formula)),
+                Origin::DeletedAt => (None, None),
+            };
+            let expression = expression.map(|formula| formula.canonical.clone());
+            CanonicalColumn { name: column.name.clone(), source: source.cloned(), expression }
+        };
+        let hash_key = self.settings.hash_key.as_ref().filter(|_| self.formulas().any(|formula| formula.uses_hash));
+        CanonicalShape {
+            filter: self.filter.as_ref().map(|filter| filter.canonical.clone()),
+            keep_deleted: self.keep_deleted.as_ref().map(|condition| condition.canonical.clone()),
+            hash_key: hash_key.map(|key| key.fingerprint()),
+            columns: self.schema.columns.iter().zip(&self.origins).map(column).collect(),
+        }
+    }
+}
+
+/// A shape in a form that can be stored and compared. Equal shapes are equal here, however they were typed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct CanonicalShape {
+    pub(crate) filter: Option<String>,
+    pub(crate) keep_deleted: Option<String>,
+    /// The fingerprint of the hash key, if an expression uses the key.
+    pub(crate) hash_key: Option<String>,
+    pub(crate) columns: Vec<CanonicalColumn>,
+}
+
+/// A target column. With only `source` it is a copy, with only `expression` it is new, and with both it replaces the
+/// source column. With neither it is [`DELETED_AT`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct CanonicalColumn {
+    pub(crate) name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) source: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) expression: Option<String>,
+}

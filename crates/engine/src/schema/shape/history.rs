@@ -1,0 +1,90 @@
+//! Follows the columns that shape settings name through schema changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_binlog::TableSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::config::ShapeSection;
+use crate::schema::hidden::renamed_after;
+
+/// What became of the columns that the configuration names. The keys are those names, in lower case.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ColumnHistory {
+    /// The present name of each column that was renamed.
+    renamed: BTreeMap<String, String>,
+    /// For a replaced column, the columns that may hold its values. A target gets none of them in clear text.
+    secret: BTreeMap<String, Vec<String>>,
+}
+
+fn names(sections: &[&ShapeSection]) -> BTreeSet<String> {
+    sections.iter().flat_map(|section| section.names()).map(str::to_lowercase).collect()
+}
+
+impl ColumnHistory {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.renamed.is_empty() && self.secret.is_empty()
+    }
+
+    /// The present name of the column that the configuration calls `name`.
+    pub(crate) fn present<'h>(&'h self, name: &'h str) -> &'h str {
+        self.renamed.get(&name.to_lowercase()).map_or(name, String::as_str)
+    }
+
+    pub(super) fn secrets(&self, name: &str) -> &[String] {
+        self.secret.get(&name.to_lowercase()).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether the table had a column of this name, and renamed or dropped it.
+    pub(crate) fn knows(&self, name: &str) -> bool {
+        self.renamed.contains_key(&name.to_lowercase()) || !self.secrets(name).is_empty()
+    }
+
+    /// Forgets the names that the configuration no longer has. Returns whether there were any.
+    pub(crate) fn prune(&mut self, sections: &[&ShapeSection]) -> bool {
+        let (names, before) = (names(sections), self.clone());
+        self.renamed.retain(|name, _| names.contains(name));
+        self.secret.retain(|name, _| names.contains(name));
+        *self != before
+    }
+
+    /// The history after a table with the columns `before` has become `now`. `was` and `exact` are as for
+    /// [`renamed_after`].
+    pub(crate) fn after(
+        &self,
+        sections: &[&ShapeSection],
+        before: &[String],
+        now: &TableSchema,
+        (was, exact): (&[Option<usize>], bool),
+    ) -> Self {
+        let renamed = names(sections).into_iter().filter_map(|name| {
+            let ordinal = before.iter().position(|old| old.to_lowercase() == self.present(&name).to_lowercase())?;
+            let (column, _) = now.columns.iter().zip(was).find(|(_, was)| **was == Some(ordinal))?;
+            (column.name.to_lowercase() != name).then(|| (name, column.name.clone()))
+        });
+        let secret = sections.iter().flat_map(|section| &section.columns).filter_map(|(name, _)| {
+            let names = renamed_after((core::slice::from_ref(name), self.secrets(name)), before, now, was, exact);
+            (!names.is_empty()).then(|| (name.to_lowercase(), names))
+        });
+        Self { renamed: renamed.collect(), secret: secret.collect() }
+    }
+
+    /// The same where the binlog does not tell what happened between the two.
+    pub(crate) fn after_gap(&self, sections: &[&ShapeSection], before: &[String], now: &TableSchema) -> Self {
+        let was = now.columns.iter().map(|c| before.iter().position(|old| old.to_lowercase() == c.name.to_lowercase()));
+        self.after(sections, before, now, (&was.collect::<Vec<_>>(), false))
+    }
+
+    /// For `status`: the names in the configuration that are out of date.
+    pub(crate) fn stale_names(&self) -> Vec<String> {
+        let renamed = self.renamed.iter().map(|(name, now)| format!("{name} (now {now})"));
+        let lost =
+            self.secret.iter().filter(|(name, _)| !self.renamed.contains_key(*name)).filter_map(|(name, all)| {
+                let others: Vec<&str> =
+                    all.iter().map(String::as_str).filter(|other| other.to_lowercase() != *name).collect();
+                (!others.is_empty()).then(|| format!("{name} (withheld in its place: {})", others.join(", ")))
+            });
+        renamed.chain(lost).collect()
+    }
+}

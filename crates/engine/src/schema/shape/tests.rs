@@ -1,0 +1,111 @@
+use std::path::Path;
+
+use millstream_binlog::{Charset, Column, ColumnType};
+
+use super::*;
+use crate::config::{Config, NameCase, TableMode};
+
+fn config(sections: &str) -> Config {
+    let text = format!(
+        "name = \"p\"\n[source]\nurl = \"mysql://u@h\"\ntables = [\"d.*\"]\n[state]\ndir = \"s\"\n[sink]\ntype = \"doris\"\n\
+         fe = [\"http://h\"]\nsql = \"h:9030\"\nuser = \"u\"\nhash_key = \"k\"\n{sections}"
+    );
+    Config::parse(Path::new("c.toml"), &text, &|_| None).unwrap()
+}
+
+fn bound(config: &Config, schema: &TableSchema, history: &ColumnHistory, sink: &str) -> Result<Shape, String> {
+    let excluded = config.table_rules.excluded(schema, NameCase::Sensitive).unwrap();
+    let table = SourceTable { schema, defaults: &[], excluded: &excluded, history, whole: false };
+    bind(config, NameCase::Sensitive, table, (("d", sink), TableMode::Upsert)).map(Option::unwrap)
+}
+
+/// The shape that these keys of a `[[table]]` section give the table `d.t`.
+pub(crate) fn shape_of(schema: &TableSchema, keys: &str) -> Shape {
+    bound(&config(&format!("[[table]]\nmatch = \"d.t\"\n{keys}")), schema, &ColumnHistory::default(), "t").unwrap()
+}
+
+/// `d.t` with text columns. The first is its key.
+pub(crate) fn table(names: &str) -> TableSchema {
+    let ty = ColumnType::VarChar { max_bytes: 40 };
+    let column = |name: &str| Column {
+        name: name.to_owned(),
+        ty: ty.clone(),
+        nullable: true,
+        charset: Charset::Utf8mb4,
+        collation: 46,
+    };
+    TableSchema {
+        database: "d".into(),
+        table: "t".into(),
+        columns: names.split(' ').map(column).collect(),
+        key: vec![0],
+    }
+}
+
+fn columns(shape: &Shape) -> String {
+    let show = |c: CanonicalColumn| format!("{}={}", c.name, c.expression.or(c.source).unwrap_or_default());
+    shape.canonical().columns.into_iter().map(show).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn each_entry_comes_from_the_first_section_that_has_it() {
+    let config = config(
+        r#"[[route]]
+        match = "d.t"
+        to = "d.a"
+        columns = { phone = "'route'", tag = "'a'" }
+        [[route]]
+        match = "d.t"
+        to = "d.b"
+        [[table]]
+        match = "d.t"
+        exclude = ["ssn"]
+        rename = { id = "pk" }
+        columns.mail = "lower(mail)"
+        [[table]]
+        match = "d.*"
+        rename = { other = "x" }
+        columns = { Phone = "hash(phone)", mail = "hash(mail)", ssn = "hash(ssn)", card = "hash(card)" }"#,
+    );
+    let of = |sink| columns(&bound(&config, &table("id phone mail ssn"), &ColumnHistory::default(), sink).unwrap());
+    assert_eq!(of("a"), "pk=id phone=hash(`phone`) mail=lower(`mail`) tag='a'");
+    assert_eq!(of("b"), "pk=id phone=hash(`phone`) mail=lower(`mail`)");
+}
+
+#[test]
+fn settings_that_do_not_fit_name_their_key() {
+    for (keys, expected) in [
+        ("columns.id = \"hash(id)\"", "table[0].columns.id: \"id\" is a key column of d.t"),
+        ("columns.phnoe = \"hash(phnoe)\"", "table[0].columns.phnoe does not fit d.t: at character 6"),
+        ("rename = { nope = \"x\" }", "table[0].rename.nope: d.t has no column \"nope\"; its columns: id, phone"),
+        ("rename = { phone = \"ID\" }", "two columns would be named \"ID\""),
+        ("filter = \"phone\"", "this is text, but this setting needs a condition"),
+    ] {
+        let config = config(&format!("[[table]]\nmatch = \"d.t\"\n{keys}"));
+        let error = bound(&config, &table("id phone"), &ColumnHistory::default(), "t").unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn a_replaced_column_stays_secret_under_any_name() {
+    let config = config("[[table]]\nmatch = \"d.*\"\ncolumns.phone = \"hash(phone)\"");
+    let sections = config.shapes().of_table(("d", "t"), NameCase::Sensitive);
+    let names = |names: &str| names.split(' ').map(str::to_owned).collect::<Vec<_>>();
+    let shown = |schema: &TableSchema, history: &ColumnHistory| columns(&bound(&config, schema, history, "t").unwrap());
+
+    // It is renamed, and a new column takes its name.
+    let now = table("id tel phone");
+    let renamed =
+        ColumnHistory::default().after(&sections, &names("id phone"), &now, (&[Some(0), Some(1), None], true));
+    assert_eq!(shown(&now, &renamed), "id=id tel=hash(`tel`)");
+    assert_eq!(renamed.stale_names(), ["phone (now tel)"]);
+
+    // After a gap, any new column may be it.
+    let now = table("id a b");
+    assert_eq!(shown(&now, &renamed.after_gap(&sections, &names("id tel phone"), &now)), "id=id");
+
+    // A column that the binlog shows to be dropped hides no other.
+    let dropped = ColumnHistory::default().after(&sections, &names("id phone"), &now, (&[Some(0), None, None], true));
+    assert_eq!(shown(&now, &dropped), "id=id a=a b=b");
+}

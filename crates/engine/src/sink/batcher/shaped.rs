@@ -1,0 +1,162 @@
+//! The entry points for rows. They apply the target's shape before a row can reach a batch or a file.
+
+use std::sync::Arc;
+
+use millstream_binlog::ColumnValue;
+use millstream_doris_sink::{Op, RowMeta};
+
+use super::{Batcher, place};
+use crate::delivery::TxnId;
+use crate::error::RunError;
+use crate::expr::Fault;
+use crate::reason::StopReason;
+use crate::sink::encoder_job::Shaping;
+use crate::sink::open_load::Writer;
+use crate::sink::shaper::{ShapeError, ShapedRow, SourceChange};
+use crate::topology::{Cause, Failure};
+
+/// How a change reaches a target with a shape.
+#[derive(Clone, Copy)]
+pub(crate) struct Handling<'h> {
+    /// The size of its larger image.
+    pub(crate) bytes: usize,
+    /// See [`SourceChange::moved`].
+    pub(crate) moved: bool,
+    /// Whether a resulting change of this kind waits for the end of a full table scan.
+    pub(crate) waits: &'h dyn Fn(Op) -> bool,
+}
+
+impl Batcher {
+    /// Whether a target can get other changes than the source's.
+    #[inline]
+    pub(crate) fn is_shaped(&self, target: usize) -> bool {
+        self.targets.get(target).is_some_and(|t| t.mapping.for_shaper().is_some())
+    }
+
+    /// Writes one change, whose images have so many `bytes`, to one target. Only the images that it takes are asked for.
+    #[inline]
+    pub(crate) fn emit_sized<'a, R>(
+        &mut self,
+        target: usize,
+        meta: &RowMeta<'_>,
+        bytes: usize,
+        before: impl Fn() -> Option<R>,
+        after: impl Fn() -> Option<R>,
+    ) -> Result<(), RunError>
+    where
+        R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
+    {
+        if self.is_shaped(target) {
+            let handling = Handling { bytes, moved: false, waits: &|_| false };
+            return self.emit_shaped(target, meta, handling, [before(), after()]);
+        }
+        self.emit_any_size(target, meta, bytes, before, after)
+    }
+
+    /// As [`emit_sized`](Self::emit_sized), but the change waits for the end of a full table scan.
+    pub(crate) fn defer<'a, R>(
+        &mut self,
+        target: usize,
+        meta: &RowMeta<'_>,
+        bytes: usize,
+        before: impl Fn() -> Option<R>,
+        after: impl Fn() -> Option<R>,
+    ) -> Result<(), RunError>
+    where
+        R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
+    {
+        if self.is_shaped(target) {
+            let handling = Handling { bytes, moved: false, waits: &|_| true };
+            return self.emit_shaped(target, meta, handling, [before(), after()]);
+        }
+        self.hold_back(target, meta, bytes, before, after)
+    }
+
+    /// Writes what a change becomes in a target that [is shaped](Self::is_shaped).
+    #[inline(never)]
+    pub(crate) fn emit_shaped<'a>(
+        &mut self,
+        target: usize,
+        meta: &RowMeta<'_>,
+        Handling { bytes, moved, waits }: Handling<'_>,
+        images: [Option<impl Iterator<Item = (usize, ColumnValue<'a>)>>; 2],
+    ) -> Result<(), RunError> {
+        let Some(t) = self.targets.get(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
+        let Some(shape) = t.mapping.for_shaper().map(Arc::clone) else { return Ok(()) };
+        let is_jsonl = matches!(t.writer, Writer::Jsonl { .. });
+        let change = SourceChange { moved, both_images: is_jsonl, ..SourceChange::of(meta) };
+        let (mut shaper, mut rows, mut written) = (core::mem::take(&mut self.shaper), 0_u8, Ok(()));
+        let shaped = shaper.change(&shape, change, images, &mut |op, before, after| {
+            rows = rows.saturating_add(1);
+            if written.is_ok() {
+                written =
+                    self.write_shaped(target, (RowMeta { op, ..*meta }, rows), (bytes, waits(op)), [before, after]);
+            }
+        });
+        self.shaper = shaper;
+        match shaped {
+            Ok(()) if rows == 0 => self.count_filtered(target, 1),
+            Ok(()) => {}
+            Err(e) if is_jsonl => return Err(reason(&e).stopped(e.describe(self.log_values, &place(meta)))),
+            Err(e) => self.unshaped(target, &e, &place(meta), None),
+        }
+        written
+    }
+
+    /// Writes the first or the second change that a source change has become.
+    fn write_shaped(
+        &mut self,
+        target: usize,
+        (mut meta, number): (RowMeta<'_>, u8),
+        (bytes, waits): (usize, bool),
+        [before, after]: [Option<&ShapedRow<'_>>; 2],
+    ) -> Result<(), RunError> {
+        if number > 1 {
+            // Two key values may have the same text in Doris. The insert must win then.
+            meta.seq = self.next_seq()?;
+            self.accept(target, 1);
+        }
+        let (before, after) = (|| before.map(|row| row.iter().copied()), || after.map(|row| row.iter().copied()));
+        if waits {
+            self.hold_back(target, &meta, bytes, before, after)
+        } else {
+            self.emit_any_size(target, &meta, bytes, before, after)
+        }
+    }
+
+    /// Writes a repair: a row that is already shaped, or a source row if the target has no shape.
+    pub(crate) fn emit_as_it_is(
+        &mut self,
+        target: usize,
+        meta: &RowMeta<'_>,
+        bytes: usize,
+        row: &ShapedRow<'_>,
+    ) -> Result<(), RunError> {
+        self.emit_any_size(target, meta, bytes, || None, || Some(row.iter().copied()))
+    }
+
+    /// Takes over the counts and the error of an encoder job.
+    pub(super) fn shaped_in_job(&mut self, target: usize, Shaping { filtered, added, failed, .. }: Shaping) {
+        self.accept(target, added);
+        self.count_filtered(target, filtered);
+        if let Some((txn, e)) = failed {
+            self.unshaped(target, &e, &format!("a row of transaction {txn}"), Some(txn));
+        }
+    }
+
+    fn count_filtered(&mut self, target: usize, rows: u64) {
+        self.rows_filtered = self.rows_filtered.saturating_add(rows);
+        if let Some(t) = self.targets.get_mut(target) {
+            t.account.filter(rows);
+        }
+    }
+
+    fn unshaped(&mut self, target: usize, e: &ShapeError, place: &str, txn: Option<TxnId>) {
+        let failure = Failure { why: reason(e), text: e.describe(self.log_values, place), cause: Cause::Source };
+        self.fail(target, failure, txn);
+    }
+}
+
+fn reason(e: &ShapeError) -> StopReason {
+    if e.fault == Fault::Absent { StopReason::PartialRows } else { StopReason::ValueRefused }
+}

@@ -1,0 +1,68 @@
+//! What a schema change means for the computed columns and the filter of a target. Does no I/O.
+
+use millstream_binlog::{ColumnValue, TableSchema};
+
+use crate::expr::{Context, reads_alike};
+use crate::schema::ddl::Evolution;
+use crate::schema::shape::{Origin, Shape};
+use crate::sink::mapping::RowMapping;
+use crate::sink::shaper::now;
+
+/// The columns of `new` that are no copies, each with its ordinal there and its ordinal in `old`.
+pub(super) fn computed([old, new]: [&RowMapping; 2]) -> Vec<(usize, Option<usize>)> {
+    let [old, new] = [old, new].map(|mapping| mapping.shape().map_or(&[][..], |shape| &shape.origins));
+    let is_same = |a: &Origin, b: &Origin| match (a, b) {
+        (Origin::Computed { formula: a, .. }, Origin::Computed { formula: b, .. }) => a.key == b.key,
+        (a, b) => matches!((a, b), (Origin::DeletedAt, Origin::DeletedAt)),
+    };
+    let computed = new.iter().enumerate().filter(|(_, origin)| !matches!(origin, Origin::Source(..)));
+    computed.map(|(at, origin)| (at, old.iter().position(|before| is_same(before, origin)))).collect()
+}
+
+/// Passes to `read` the value that a new computed column has in all existing rows. `None` if it depends on the row.
+pub(super) fn in_old_rows<T>(
+    shape: &Shape,
+    at: usize,
+    evolution: &Evolution,
+    read: impl FnOnce(ColumnValue<'_>) -> Option<T>,
+) -> Option<T> {
+    let Origin::Computed { formula, .. } = shape.origins.get(at)? else { return read(ColumnValue::Null) };
+    let columns = evolution.schema.columns.iter().zip(&evolution.was).zip(&evolution.defaults);
+    let row: Vec<_> =
+        columns.map(|((column, was), default)| default.as_ref().filter(|_| was.is_none())?.value(column)).collect();
+    let mut text = Vec::new();
+    let mut context = Context { row: &row, change_time: now(), settings: &shape.settings, text: &mut text };
+    read(formula.program.compute(&mut context).ok()?.value(&row, &text)?)
+}
+
+/// Whether expressions that read the columns `old` before the statement, and `new` after it, see the same values.
+fn sees_the_same([old, new]: [&[usize]; 2], before: &TableSchema, evolution: &Evolution) -> bool {
+    let is_kept = |at: &usize| {
+        let was = evolution.was.get(*at).copied().flatten().filter(|was| old.contains(was));
+        let columns = was.and_then(|was| before.columns.get(was)).zip(evolution.schema.columns.get(*at));
+        columns.is_some_and(|(was, now)| reads_alike(was, now))
+    };
+    old.len() == new.len() && new.iter().all(is_kept)
+}
+
+/// Whether an existing computed column gets other values, although the source's values stay.
+pub(super) fn recomputes(mappings: [&RowMapping; 2], before: &TableSchema, evolution: &Evolution) -> bool {
+    let [Some(old), Some(new)] = mappings.map(RowMapping::shape) else { return false };
+    computed(mappings)
+        .into_iter()
+        .filter_map(|(at, was)| old.origins.get(was?).zip(new.origins.get(at)))
+        .any(|(was, now)| !sees_the_same([was.inputs(), now.inputs()], before, evolution))
+}
+
+/// Whether rows may leave the filter, or get other key values, without a change in the binlog. A refill would leave
+/// their old versions behind. `values_change`: the statement changes values of some column.
+pub(super) fn moves_rows(
+    mappings: [&RowMapping; 2],
+    before: &TableSchema,
+    evolution: &Evolution,
+    values_change: bool,
+) -> bool {
+    let inputs =
+        mappings.map(|mapping| mapping.shape().map_or_else(Vec::new, |shape| shape.placing_inputs().collect()));
+    !inputs[1].is_empty() && (values_change || !sees_the_same([&inputs[0], &inputs[1]], before, evolution))
+}

@@ -1,0 +1,362 @@
+//! Applies a [`Shape`] to rows and to changes. Snapshots, the stream, repairs and `verify` all use this module.
+//!
+//! With `f` the shape, a change from `before` to `after` becomes:
+//!
+//! | `f(before)` | `f(after)` | The target gets |
+//! |---|---|---|
+//! | none | none | nothing |
+//! | none | a row | an insert |
+//! | a row | none | a delete, or the row marked as deleted if `keep_deleted` holds |
+//! | a row | a row with the same key | an update |
+//! | a row | a row with another key | a delete and an insert |
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use millstream_binlog::ColumnValue;
+use millstream_doris_sink::{Op, RowMeta};
+
+use crate::expr::{Computed, Context, Fault};
+use crate::schema::shape::{Formula, Origin, Shape};
+use crate::sink::mapping::SHAPED;
+
+/// Texts above this size are not kept for the next row.
+const KEPT_TEXT: usize = 1 << 20;
+
+/// A shaped row. Its ordinals are those of the target plus [`SHAPED`].
+pub(crate) type ShapedRow<'v> = [(usize, ColumnValue<'v>)];
+
+/// A source row by ordinal, with `None` for a column that its image lacks.
+type SourceRow<'v> = [Option<ColumnValue<'v>>];
+
+/// Receives the changes of the target, each with the images that it has.
+pub(crate) type Write<'w> = dyn FnMut(Op, Option<&ShapedRow<'_>>, Option<&ShapedRow<'_>>) + 'w;
+
+/// A row cannot be shaped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ShapeError {
+    pub(crate) fault: Fault,
+    /// The source table and the setting.
+    subject: String,
+    /// The row's key. Key columns are never replaced, so this has no secret.
+    key: String,
+}
+
+impl ShapeError {
+    #[cold]
+    fn new(shape: &Shape, setting: &str, fault: Fault, row: &SourceRow<'_>) -> Box<Self> {
+        let source_key = shape.schema.key.iter().filter(|at| !shape.extra_key.contains(at));
+        let parts = source_key.filter_map(|at| match shape.origins.get(*at)? {
+            Origin::Source(ordinal, name) => Some(format!("{name}={}", (*row.get(*ordinal)?)?)),
+            _ => None,
+        });
+        let subject = format!("{}.{}, {setting}", shape.schema.database, shape.schema.table);
+        Box::new(Self { fault, subject, key: parts.collect::<Vec<_>>().join(", ") })
+    }
+
+    /// The message. `place` says where the row came from; it is used if the key may not be shown.
+    pub(crate) fn describe(&self, show_key: bool, place: &str) -> String {
+        let Self { fault, subject, key } = self;
+        match (show_key, key.is_empty()) {
+            (true, false) => format!("{subject}, row with {key}: {fault}"),
+            (false, false) => format!("{subject}: {fault} ({place}; set log_values = true to see its key)"),
+            (_, true) => format!("{subject}: {fault} ({place})"),
+        }
+    }
+}
+
+pub(crate) type Shaped<T> = Result<T, Box<ShapeError>>;
+
+/// What the shape needs to know of a change, apart from its rows.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SourceChange {
+    pub(crate) op: Op,
+    /// A delete that is the first half of a key change. Such a row is never kept.
+    pub(crate) moved: bool,
+    /// Microseconds since 1970 UTC.
+    pub(crate) time: u64,
+    /// Whether the target wants the before image of an update, as JSON lines do.
+    pub(crate) both_images: bool,
+}
+
+impl SourceChange {
+    /// A row that was read has no commit time, and gets the time at which it is emitted.
+    pub(crate) fn of(meta: &RowMeta<'_>) -> Self {
+        Self { op: meta.op, moved: false, time: meta.ts_micros.unwrap_or_else(now), both_images: false }
+    }
+}
+
+/// The present time, in microseconds since 1970 UTC.
+pub(crate) fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| u64::try_from(since.as_micros()).unwrap_or(0))
+}
+
+/// Reuses an allocation for values of another lifetime. The standard library collects such a vector in place.
+fn recycled<A, B>(mut values: Vec<A>) -> Vec<B> {
+    values.clear();
+    values.into_iter().filter_map(|_| None).collect()
+}
+
+/// The buffers for shaping rows, so that a row causes no allocation. Each pair is for the before and the after image.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Shaper {
+    source: [Vec<Option<ColumnValue<'static>>>; 2],
+    computed: [Vec<Option<Computed>>; 2],
+    shaped: [Vec<(usize, ColumnValue<'static>)>; 2],
+    text: Vec<u8>,
+}
+
+impl Shaper {
+    /// Shapes a change, and calls `write` up to two times. It is not called after an error.
+    pub(crate) fn change<'v>(
+        &mut self,
+        shape: &Shape,
+        change: SourceChange,
+        images: [Option<impl Iterator<Item = (usize, ColumnValue<'v>)>>; 2],
+        write: &mut Write<'_>,
+    ) -> Shaped<()> {
+        let present = images.each_ref().map(Option::is_some);
+        let mut rows: [Vec<Option<ColumnValue<'v>>>; 2] = core::mem::take(&mut self.source).map(recycled);
+        for (row, image) in rows.iter_mut().zip(images) {
+            let Some(image) = image else { continue };
+            image.for_each(|(ordinal, value)| {
+                if row.len() != ordinal {
+                    row.resize(ordinal, None);
+                }
+                row.push(Some(value));
+            });
+        }
+        let [before, after] = &rows;
+        let result = self.apply(shape, change, [present[0].then_some(before), present[1].then_some(after)], write);
+        self.source = rows.map(recycled);
+        self.text.clear();
+        self.text.shrink_to(KEPT_TEXT);
+        result
+    }
+
+    /// Shapes one row, and passes it to `read` unless it is outside the filter.
+    pub(crate) fn row<'v, T>(
+        &mut self,
+        shape: &Shape,
+        row: impl Iterator<Item = (usize, ColumnValue<'v>)>,
+        mut read: impl FnMut(&ShapedRow<'_>) -> T,
+    ) -> Shaped<Option<T>> {
+        let (change, mut result) = (SourceChange { op: Op::Read, moved: false, time: now(), both_images: false }, None);
+        self.change(shape, change, [None, Some(row)], &mut |_, _, after| result = after.map(&mut read))?;
+        Ok(result)
+    }
+
+    fn apply(
+        &mut self,
+        shape: &Shape,
+        change: SourceChange,
+        [before, after]: [Option<&SourceRow<'_>>; 2],
+        write: &mut Write<'_>,
+    ) -> Shaped<()> {
+        let Self { computed: [old, new], text, .. } = self;
+        let mut step = Evaluation { shape, time: change.time, text };
+        let (before, after) = (step.inside(before)?, step.inside(after)?);
+        if let (Some(row), Op::Delete, false) = (before, change.op, change.moved)
+            && shape.keep_deleted.as_ref().map_or(Ok(false), |condition| step.holds(condition, row))?
+        {
+            step.compute(row, true, new)?;
+            return self.finish(shape, [None, Some(row)], &mut |_, marked| write(Op::Update, None, marked));
+        }
+        let needs_before = after.is_none() || change.both_images || !shape.extra_key.is_empty();
+        let ops = (before.is_some(), after.is_some());
+        let before = before.filter(|_| needs_before);
+        before.map_or(Ok(()), |row| step.compute(row, false, old))?;
+        after.map_or(Ok(()), |row| step.compute(row, false, new))?;
+        self.finish(shape, [before, after], &mut |before, after| match ops {
+            (false, false) => {}
+            (false, true) => write(if change.op == Op::Read { Op::Read } else { Op::Create }, None, after),
+            (true, false) => write(Op::Delete, before, None),
+            (true, true)
+                if before.zip(after).is_some_and(|(a, b)| shape.extra_key.iter().any(|i| a.get(*i) != b.get(*i))) =>
+            {
+                write(Op::Delete, before, None);
+                write(Op::Create, None, after);
+            }
+            (true, true) => write(Op::Update, before, after),
+        })
+    }
+
+    /// Assembles the target rows from the source's values and the computed ones.
+    fn finish(
+        &mut self,
+        shape: &Shape,
+        rows: [Option<&SourceRow<'_>>; 2],
+        write: &mut dyn FnMut(Option<&ShapedRow<'_>>, Option<&ShapedRow<'_>>),
+    ) -> Shaped<()> {
+        let mut shaped: [Vec<(usize, ColumnValue<'_>)>; 2] = core::mem::take(&mut self.shaped).map(recycled);
+        for ((out, row), computed) in shaped.iter_mut().zip(rows).zip(&self.computed) {
+            let Some(row) = row else { continue };
+            let mut computed = computed.iter();
+            for (ordinal, origin) in (SHAPED..).zip(&shape.origins) {
+                let value = match origin {
+                    Origin::Source(at, _) => row.get(*at).copied().flatten(),
+                    _ => computed.next().copied().flatten().and_then(|value| value.value(row, &self.text)),
+                };
+                if let Some(value) = value {
+                    out.push((ordinal, value));
+                }
+            }
+            if out.len() < shape.origins.len()
+                && let Some(setting) = shape.needs_full_images()
+            {
+                return Err(ShapeError::new(shape, setting, Fault::Absent, row));
+            }
+        }
+        write(rows[0].map(|_| shaped[0].as_slice()), rows[1].map(|_| shaped[1].as_slice()));
+        self.shaped = shaped.map(recycled);
+        Ok(())
+    }
+}
+
+/// Evaluates the expressions of a shape for one change.
+struct Evaluation<'e> {
+    shape: &'e Shape,
+    time: u64,
+    text: &'e mut Vec<u8>,
+}
+
+impl Evaluation<'_> {
+    fn context<'c, 'v>(&'c mut self, row: &'c SourceRow<'v>) -> Context<'c, 'v> {
+        Context { row, change_time: self.time, settings: &self.shape.settings, text: self.text }
+    }
+
+    fn holds(&mut self, condition: &Formula, row: &SourceRow<'_>) -> Shaped<bool> {
+        let holds = condition.program.holds(&mut self.context(row));
+        holds.map_err(|fault| ShapeError::new(self.shape, &condition.key, fault, row))
+    }
+
+    /// The row, unless the filter rejects it.
+    fn inside<'r, 'v>(&mut self, row: Option<&'r SourceRow<'v>>) -> Shaped<Option<&'r SourceRow<'v>>> {
+        match (row, &self.shape.filter) {
+            (Some(row), Some(filter)) => Ok(self.holds(filter, row)?.then_some(row)),
+            _ => Ok(row),
+        }
+    }
+
+    /// Computes the columns that are not copies, in their order. `None` stands for one whose input the image lacks.
+    fn compute(&mut self, row: &SourceRow<'_>, is_deleted: bool, out: &mut Vec<Option<Computed>>) -> Shaped<()> {
+        let shape = self.shape;
+        out.clear();
+        for origin in &shape.origins {
+            let (setting, value) = match origin {
+                Origin::Source(..) => continue,
+                Origin::Computed { formula, .. } => {
+                    (formula.key.as_str(), formula.program.compute(&mut self.context(row)))
+                }
+                Origin::DeletedAt if is_deleted => ("keep_deleted", Computed::time(self.time, &shape.settings)),
+                Origin::DeletedAt => ("keep_deleted", Ok(Computed::NULL)),
+            };
+            out.push(match value {
+                Ok(value) => Some(value),
+                Err(Fault::Absent) => None,
+                Err(fault) => return Err(ShapeError::new(shape, setting, fault, row)),
+            });
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use millstream_binlog::Charset;
+
+    use super::*;
+    use crate::schema::shape::tests::{shape_of, table};
+    use crate::sink::mapping::RowMapping;
+
+    /// A row of texts. A dash stands for a column that the image lacks.
+    fn row(values: &str) -> Option<impl Iterator<Item = (usize, ColumnValue<'_>)>> {
+        let present = values.split(' ').enumerate().filter(|(_, value)| *value != "-");
+        let row =
+            present.map(|(at, value)| (at, ColumnValue::Text { bytes: value.as_bytes(), charset: Charset::Utf8mb4 }));
+        (!values.is_empty()).then_some(row)
+    }
+
+    fn change(before: &str, after: &str, moved: bool) -> SourceChange {
+        let op = match (before, after) {
+            ("", _) => Op::Create,
+            (_, "") => Op::Delete,
+            _ => Op::Update,
+        };
+        SourceChange { op, moved, time: 86_400_000_000, both_images: false }
+    }
+
+    fn shaped(shape: &Shape, before: &str, after: &str, moved: bool) -> Result<String, Fault> {
+        let mut out = Vec::new();
+        let result = Shaper::default().change(
+            shape,
+            change(before, after, moved),
+            [row(before), row(after)],
+            &mut |op, a, b| {
+                let values: Vec<String> = b.or(a).unwrap().iter().map(|(_, value)| value.to_string()).collect();
+                out.push(format!("{} {}", op.letter(), values.join(" ")));
+            },
+        );
+        result.map(|()| out.join("; ")).map_err(|e| e.fault)
+    }
+
+    #[test]
+    fn a_change_becomes_what_the_shaped_images_differ_by() {
+        let shape = shape_of(&table("id state day"), "filter = \"state <> 'out'\"\ncolumns.day = \"left(day, 1)\"");
+        let shape = RowMapping::shaped(shape).with_extra_key(&["day".to_owned()]).unwrap().to_shape();
+        for (before, after, expected) in [
+            ("", "1 out a", ""),
+            ("1 out a", "1 out b", ""),
+            ("1 out a", "", ""),
+            ("1 out a", "1 in b", "c 1 in b"),
+            ("1 in a", "1 out b", "d 1 in a"),
+            ("1 in a", "", "d 1 in a"),
+            ("1 in ax", "1 new ay", "u 1 new a"),
+            ("1 in a", "1 in b", "d 1 in a; c 1 in b"),
+        ] {
+            assert_eq!(shaped(&shape, before, after, false).as_deref(), Ok(expected), "{before} to {after}");
+        }
+        assert_eq!(shaped(&shape, "1 - -", "", false), Err(Fault::Absent));
+        assert_eq!(shaped(&shape, "1 out -", "1 in -", false), Err(Fault::Absent));
+    }
+
+    #[test]
+    fn the_filter_runs_first_and_a_mask_alone_accepts_partial_images() {
+        let shape = shape_of(&table("id n"), "filter = \"n <> 'x'\"\ncolumns.n = \"CAST(n AS INT)\"");
+        assert_eq!(shaped(&shape, "", "1 x", false).as_deref(), Ok(""));
+        assert_eq!(shaped(&shape, "", "1 y", false), Err(Fault::Lossy));
+        let shape = shape_of(&table("id phone note"), "columns.phone = \"mask(phone, 1, 0)\"");
+        assert_eq!(shaped(&shape, "1 - -", "1 - hi", false).as_deref(), Ok("u 1 hi"));
+        assert_eq!(shaped(&shape, "1 - -", "1 123 -", false).as_deref(), Ok("u 1 1**"));
+    }
+
+    #[test]
+    fn only_real_deletes_are_kept() {
+        let shape = shape_of(&table("id age"), "filter = \"age <> 'out'\"\nkeep_deleted = \"age = 'old'\"");
+        for (before, after, moved, expected) in [
+            ("1 old", "", false, "u 1 old 1970-01-02 00:00:00"),
+            ("1 young", "", false, "d 1 young NULL"),
+            ("1 old", "", true, "d 1 old NULL"),
+            ("1 old", "1 out", false, "d 1 old NULL"),
+            ("", "1 old", false, "c 1 old NULL"),
+        ] {
+            assert_eq!(shaped(&shape, before, after, moved).as_deref(), Ok(expected));
+        }
+        assert!(RowMapping::shaped(shape).with_extra_key(&["age".to_owned()]).unwrap_err().contains("keep_deleted"));
+    }
+
+    #[test]
+    fn a_row_causes_no_allocation() {
+        let keys = r#"filter = "state IN ('a', 'b') AND mail LIKE '%@%'"
+            columns = { phone = "mask(phone, 1, 1)", mail = "hash(lower(mail))", n = "json_value(state, '$.a')" }"#;
+        let shape =
+            shape_of(&table("id state phone mail"), &keys.replace("json_value(state", "json_value('{\\\"a\\\": 1}'"));
+        let (mut shaper, mut rows) = (Shaper::default(), 0);
+        let (before, after) = ("1 a 12345 A@b", "1 b 54321 c@D");
+        let change = SourceChange { both_images: true, ..change(before, after, false) };
+        let mut shape_one =
+            || shaper.change(&shape, change, [row(before), row(after)], &mut |_, _, _| rows += 1).unwrap();
+        shape_one();
+        assert_eq!(allocation_counter::measure(|| (0..100).for_each(|_| shape_one())).count_total, 0);
+        assert_eq!(rows, 101);
+    }
+}

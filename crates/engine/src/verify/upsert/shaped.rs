@@ -1,0 +1,129 @@
+//! Applies a target's shape to the rows that `verify` compares and repairs.
+//!
+//! Rows are always matched by the source's key. Under further key columns, such as a partition column, Doris may hold
+//! several rows with one source key, and a repair deletes each of them.
+
+use std::sync::Arc;
+
+use millstream_binlog::{Column, ColumnValue, TableSchema};
+use millstream_doris_sink::Op;
+use millstream_doris_sink::verify::{Layout, RowText};
+
+use super::keys;
+use crate::error::RunError;
+use crate::key::KeyValue;
+use crate::schema::shape::{DELETED_AT, Origin, Shape};
+use crate::sink::mapping::SHAPED;
+use crate::sink::shaper::{ShapedRow, Shaper};
+
+type Values<'v> = Vec<(usize, ColumnValue<'v>)>;
+
+/// Writes one row of a repair.
+pub(super) type Emit<'e> = dyn FnMut(Op, &ShapedRow<'_>) -> Result<(), RunError> + 'e;
+
+#[derive(Clone)]
+pub(super) struct ShapedRows {
+    shape: Arc<Shape>,
+    shaper: Shaper,
+    /// The source table with the target's columns in the places of their origins, followed by the new columns. The key
+    /// thereby keeps its ordinals.
+    compared: TableSchema,
+    /// The ordinal in `compared` of each column of the target, ascending.
+    places: Vec<usize>,
+}
+
+impl ShapedRows {
+    pub(super) fn new(source: &TableSchema, shape: &Arc<Shape>) -> Self {
+        let mut compared = source.clone();
+        for column in &mut compared.columns {
+            // An excluded column must not be taken for a target column that has its name.
+            if shape.schema.columns.iter().any(|shown| shown.name.to_lowercase() == column.name.to_lowercase()) {
+                column.name.push_str(" (in the source)");
+            }
+        }
+        let mut place = |(column, origin): (&Column, &Origin)| {
+            let at = match origin {
+                Origin::Source(at, _) | Origin::Computed { replaces: Some((at, _)), .. } => *at,
+                _ => compared.columns.len(),
+            };
+            match compared.columns.get_mut(at) {
+                Some(slot) => slot.clone_from(column),
+                None => compared.columns.push(column.clone()),
+            }
+            at
+        };
+        let places = shape.schema.columns.iter().zip(&shape.origins).map(&mut place).collect();
+        Self { shape: Arc::clone(shape), shaper: Shaper::default(), compared, places }
+    }
+
+    pub(super) const fn compared(&self) -> &TableSchema {
+        &self.compared
+    }
+
+    /// Leaves out the columns that cannot be computed again, and the rows that are marked as deleted.
+    pub(super) fn restrict(&self, mut layout: Layout) -> Layout {
+        for (column, origin) in self.shape.schema.columns.iter().zip(&self.shape.origins) {
+            if origin.is_volatile() {
+                layout = layout.without(&column.name, "it depends on the time of the change");
+            }
+        }
+        if self.shape.keep_deleted.is_some() { layout.only_where_null(DELETED_AT) } else { layout }
+    }
+
+    /// Writes the text of the shaped row. Returns `false` if the row is outside the filter. A row that cannot be shaped
+    /// gets a text that equals no row in Doris.
+    pub(super) fn write<'v>(
+        &mut self,
+        layout: &mut Layout,
+        row: impl Iterator<Item = (usize, ColumnValue<'v>)>,
+        text: &mut RowText,
+    ) -> bool {
+        let place = |(ordinal, _): &(usize, ColumnValue<'_>)| self.places.get(ordinal.wrapping_sub(SHAPED)).copied();
+        let written = self.shaper.row(&self.shape, row, |row| {
+            layout.write(row.iter().filter_map(|value| Some((place(value)?, value.1))), text);
+        });
+        written
+            .unwrap_or_else(|_| {
+                layout.write(core::iter::empty(), text);
+                Some(())
+            })
+            .is_some()
+    }
+
+    /// Makes the target's rows with the source key `key` equal to `row`, the source's. `stored` are those rows.
+    pub(super) fn repair(
+        &mut self,
+        (key, row): (Option<Vec<KeyValue>>, Option<Values<'_>>),
+        (layout, stored): (&Layout, &[RowText]),
+        emit: &mut Emit<'_>,
+    ) -> Result<(), RunError> {
+        let shape = Arc::clone(&self.shape);
+        let is_inside = match row.as_ref().map(|row| self.shaper.row(&shape, row.iter().copied(), |_| ())) {
+            Some(Ok(inside)) => inside.is_some(),
+            Some(Err(_)) => return Ok(()),
+            None => false,
+        };
+        // The source has deleted the row, and `keep_deleted` marks such a row in Doris instead.
+        let is_kept = row.is_none() && shape.keep_deleted.is_some();
+        let extra_key = |old: &RowText| -> Option<Vec<KeyValue>> {
+            let value = |at: &usize| {
+                let column = shape.schema.columns.get(*at)?;
+                keys::parse(column, &layout.source_text(old, &column.name)?)
+            };
+            shape.extra_key.iter().map(value).collect()
+        };
+        let stale: Vec<Vec<KeyValue>> = if shape.extra_key.is_empty() {
+            (!is_kept && !is_inside).then(Vec::new).into_iter().collect()
+        } else {
+            stored.iter().filter_map(extra_key).collect()
+        };
+        for extra in stale {
+            let Some(key) = &key else { break };
+            let key = [key.clone(), extra].concat();
+            let row = keys::tombstone(&shape.schema, &key).into_iter().map(|(at, v)| (at.saturating_add(SHAPED), v));
+            emit(Op::Delete, &row.collect::<Vec<_>>())?;
+        }
+        let written = row.map(|row| self.shaper.row(&shape, row.into_iter(), |row| emit(Op::Read, row)));
+        written.and_then(Result::ok).flatten().unwrap_or(Ok(()))
+    }
+}

@@ -1,0 +1,42 @@
+//! Schema changes of tables with a shape.
+
+use super::{rows, run_and_verify, selected, shaped};
+use crate::schema_changes::bed::assert_says;
+
+#[test]
+fn expressions_follow_their_columns() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, n DECIMAL(6,2), note VARCHAR(9), level DECIMAL(4,1));
+        INSERT INTO t VALUES (1, 1.25, 'a', 0.4), (2, 2.50, 'b', 3), (3, 3, 'c', 0)";
+    let sections = r#"[[table]]
+        match = "DB.t"
+        filter = "level > 0"
+        columns = { digest = "sha256(n)", label = "upper(note)" }"#;
+    for bed in shaped("sh_alter", tables, sections) {
+        let equals = |query: &str| {
+            run_and_verify(&bed);
+            let select = format!("SELECT id, digest, label FROM {}.t", bed.up);
+            assert_eq!(
+                super::sorted(bed.rig.sql(&select).unwrap().1.into_iter().map(super::line)),
+                selected(&bed, query)
+            );
+        };
+        equals("SELECT id, SHA2(n, 256), UPPER(note) FROM t WHERE level > 0");
+
+        // The names are swapped and the columns move; each expression keeps its column.
+        bed.sql(
+            "ALTER TABLE t CHANGE n level DECIMAL(6,2), CHANGE level n DECIMAL(4,1) FIRST, CHANGE note memo VARCHAR(40);
+             INSERT INTO t (id, level, memo, n) VALUES (4, 0, REPEAT('x', 40), 1), (5, 1, 'e', 0)",
+        );
+        equals("SELECT id, SHA2(level, 256), UPPER(memo) FROM t WHERE n > 0");
+        assert_says(&bed.status(), &["note (now memo)"]);
+
+        // The value stays, but its text gets longer.
+        bed.sql("ALTER TABLE t MODIFY level DECIMAL(8,3)");
+        equals("SELECT id, SHA2(level, 256), UPPER(memo) FROM t WHERE n > 0");
+
+        // Rounding takes the row 1 out of the filter, and the binlog has no change for it.
+        bed.sql("ALTER TABLE t MODIFY n DECIMAL(4,0)");
+        equals("SELECT id, SHA2(level, 256), UPPER(memo) FROM t WHERE n > 0");
+        assert_eq!(rows(&bed, "t").len(), 2);
+    }
+}

@@ -1,0 +1,62 @@
+//! `keep_deleted`.
+
+use millstream_tests::doris::Damage;
+
+use super::{attempt, rows, run_and_verify, shaped};
+use crate::schema_changes::bed::{Bed, assert_says, report, wait_until};
+
+/// The keys in the target. Those of marked rows have a star.
+fn keys(bed: &Bed<'_>) -> String {
+    let show =
+        |row: &String| format!("{}{}", row.split('|').next().unwrap(), if row.ends_with("|NULL") { "" } else { "*" });
+    rows(bed, "t").iter().map(show).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn old_rows_are_marked_and_young_ones_deleted() {
+    let tables =
+        "CREATE TABLE t (id INT PRIMARY KEY, created DATETIME, v INT); INSERT INTO t VALUES (1, '2020-01-01', 1),
+        (2, '2020-01-01', 1), (3, '2020-01-01', 1), (4, '2020-01-01', 1), (5, '2020-05-01', 1), (6, '2020-05-01', 1)";
+    let sections = r#"[[table]]
+        match = "DB.t"
+        filter = "v > 0"
+        keep_deleted = "created < change_time() - INTERVAL 90 DAY""#;
+    for bed in shaped("sh_keep", tables, sections) {
+        bed.rig.run_well();
+        bed.sql(
+            "UPDATE t SET created = UTC_TIMESTAMP() WHERE id = 5; DELETE FROM t WHERE id IN (1, 2, 5);
+             UPDATE t SET id = 7 WHERE id = 3; UPDATE t SET v = 0 WHERE id = 4; INSERT INTO t VALUES (2, NULL, 2)",
+        );
+        assert_says(&run_and_verify(&bed), &["1 row kept"]);
+        assert_eq!((keys(&bed), bed.columns("t")), ("1* 2 6 7".to_owned(), "id created v _ms_deleted_at".to_owned()));
+        assert!(bed.history("t").contains("d1"));
+        let marked = rows(&bed, "t")[0].clone();
+
+        // A repair and a sweep mark the rows that the source lacks, and delete one that is outside the filter.
+        let mut engine = bed.start();
+        let plant = |id| bed.rig.sim().damage(&bed.up, "t", "id = 6", &Damage::add("id", id)).unwrap();
+        plant("8");
+        plant("4");
+        attempt(&bed, &["verify", "--repair"]);
+        wait_until(&mut engine, "the repair", || keys(&bed) == "1* 2 6 7 8*");
+        plant("9");
+        bed.command(&["resync", "--sweep", "sh_keep.t"]);
+        wait_until(&mut engine, "the sweep", || keys(&bed) == "1* 2 6 7 8* 9*");
+
+        bed.sql("INSERT INTO t VALUES (3, NULL, 3); TRUNCATE t; INSERT INTO t VALUES (6, NULL, 6)");
+        wait_until(&mut engine, "the TRUNCATE", || keys(&bed) == "1* 2* 3* 6 7* 8* 9*");
+        engine.kill9().unwrap();
+        run_and_verify(&bed);
+        assert_eq!(rows(&bed, "t")[0], marked);
+
+        // A rebuild would lose the marked rows, so it needs a decision.
+        bed.sql("ALTER TABLE t MODIFY v DECIMAL(5,1)");
+        assert_says(&report(&bed.rig.run())["quarantined"].to_string(), &["would lose rows"]);
+        assert_eq!(keys(&bed), "1* 2* 3* 6 7* 8* 9*");
+        assert_says(&bed.follow_advice("t").concat(), &["--truncate"]);
+        run_and_verify(&bed);
+        bed.sql("UPDATE t SET created = '2020-01-01'; DELETE FROM t");
+        run_and_verify(&bed);
+        assert_eq!(keys(&bed), "6*");
+    }
+}

@@ -1,0 +1,107 @@
+//! The value of a replaced column appears in no target, file or output.
+
+use std::path::Path;
+
+use millstream_tests::doris::Damage;
+
+use super::{attempt, rows, run_and_verify, shaped, wait_for};
+use crate::schema_changes::bed::{Bed, assert_says, wait_until};
+
+const SECRET: &str = "S3CRET";
+
+/// The files below `dir`, with their contents. It includes the output of every command that has run.
+fn files(dir: &Path) -> Vec<(String, Vec<u8>)> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let read = |path: std::path::PathBuf| match std::fs::metadata(&path) {
+        Ok(kind) if kind.is_dir() => files(&path),
+        Ok(kind) if kind.is_file() => vec![(path.display().to_string(), std::fs::read(path).unwrap_or_default())],
+        _ => Vec::new(),
+    };
+    entries.flat_map(read).collect()
+}
+
+#[track_caller]
+fn assert_never_clear(bed: &Bed<'_>) {
+    for (name, bytes) in files(bed.rig.home.path()) {
+        assert!(!String::from_utf8_lossy(&bytes).contains(SECRET), "{name}");
+    }
+    for database in [&bed.up, &bed.log] {
+        for table in bed.rig.sim().tables(database) {
+            assert!(!format!("{:?}", bed.rig.sim().rows(database, &table)).contains(SECRET), "{database}.{table}");
+        }
+    }
+}
+
+#[test]
+fn a_replaced_value_takes_no_path_out_of_the_process() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, secret LONGTEXT, n INT); INSERT INTO t VALUES (1, 'S3CRET 1', 1), (2, 'S3CRET 2', 2);
+        CREATE TABLE poison (id INT PRIMARY KEY, secret TEXT)";
+    let sections = r#"delivery = "label"
+        [[table]]
+        match = "DB.poison"
+        columns.secret = "CAST(secret AS INT)"
+        [[table]]
+        match = "DB.*"
+        columns.secret = "sha256(secret)""#;
+    for mut bed in shaped("sh_secret", tables, sections) {
+        bed.rig.top = "log_values = true\nmemory = \"16MiB\"".to_owned();
+        let expected = "SELECT id, SHA2(secret, 256), n FROM t";
+        let mut engine = bed.start();
+        wait_for(&bed, &mut engine, "t", expected);
+        bed.sql(
+            "UPDATE t SET secret = 'S3CRET new' WHERE id = 1; DELETE FROM t WHERE id = 2;
+             INSERT INTO t VALUES (3, REPEAT('S3CRET', 800000), 3); INSERT INTO poison VALUES (7, 'S3CRET');",
+        );
+        bed.sql("XA START 'shape'; INSERT INTO t VALUES (4, REPEAT('S3CRET', 700000), 4); XA END 'shape'; XA PREPARE 'shape'");
+        let is_spilled = || {
+            files(bed.rig.home.path()).iter().any(|(name, bytes)| name.ends_with(".rows") && bytes.len() > 4_000_000)
+        };
+        wait_until(&mut engine, "the file of the XA transaction", is_spilled);
+        assert_never_clear(&bed);
+        bed.sql("XA COMMIT 'shape'");
+        wait_for(&bed, &mut engine, "t", expected);
+        wait_until(&mut engine, "the quarantine", || bed.status().contains("row with id=7"));
+
+        bed.rig.sim().damage(&bed.up, "t", "id = 1", &Damage::alter("secret", "wrong")).unwrap();
+        assert_says(&attempt(&bed, &["verify", "--repair", "--show-values", "up_sh_secret.t"]).stdout, &["wrong"]);
+        wait_for(&bed, &mut engine, "t", expected);
+        engine.kill9().unwrap();
+        assert_never_clear(&bed);
+    }
+}
+
+#[test]
+fn a_replaced_column_is_never_clear_under_another_name() {
+    let create =
+        |t| format!("CREATE TABLE {t} (id INT PRIMARY KEY, phone VARCHAR(20)); INSERT INTO {t} VALUES (1, 'S3CRET');");
+    let tables = ["altered", "migrated", "restored"].map(create).concat()
+        + "CREATE TABLE later (id INT PRIMARY KEY); INSERT INTO later VALUES (1)";
+    for bed in shaped("sh_names", &tables, "[[table]]\nmatch = \"DB.*\"\ncolumns.phone = \"mask(phone, 1, 0)\"") {
+        bed.rig.run_well();
+        bed.sql(
+            "ALTER TABLE altered CHANGE phone tel VARCHAR(20); INSERT INTO altered VALUES (2, 'S3CRET');
+             CREATE TABLE _migrated_gho LIKE migrated; ALTER TABLE _migrated_gho CHANGE phone tel VARCHAR(20);
+             INSERT INTO _migrated_gho SELECT * FROM migrated;
+             RENAME TABLE migrated TO _migrated_del, _migrated_gho TO migrated; DROP TABLE _migrated_del;
+             INSERT INTO migrated VALUES (2, 'S3CRET');
+             DROP TABLE restored; CREATE TABLE restored (id INT PRIMARY KEY, tel VARCHAR(20));
+             INSERT INTO restored VALUES (1, 'S3CRET'), (2, 'S3CRET');
+             ALTER TABLE later ADD phone VARCHAR(20) DEFAULT 'S3cret'; INSERT INTO later VALUES (2, 'S3CRET')",
+        );
+        run_and_verify(&bed);
+        for table in ["altered", "migrated"] {
+            assert_eq!(
+                (bed.columns(table), rows(&bed, table).join(" ")),
+                ("id tel".to_owned(), "1|S***** 2|S*****".to_owned())
+            );
+        }
+        assert_eq!(rows(&bed, "later"), ["1|S*****", "2|S*****"]);
+        assert!(!bed.columns("restored").contains("tel") && rows(&bed, "restored").len() == 2);
+        assert_says(&bed.status(), &["phone (now tel)", "withheld in its place: tel"]);
+
+        // The names are remembered when the tables are read from the catalog again.
+        bed.rig.begin_anew();
+        run_and_verify(&bed);
+        assert_never_clear(&bed);
+    }
+}
