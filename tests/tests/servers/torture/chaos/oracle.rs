@@ -38,17 +38,34 @@ fn named(columns: &[Column], values: impl Iterator<Item = String>) -> Row {
     columns.iter().zip(values).map(|(column, text)| (column.name.clone(), normalize(column.ty, text))).collect()
 }
 
-fn read_source(server: &Server, table: &Table) -> Vec<Row> {
-    let columns = table.all_columns();
-    let expression =
-        |c: &Column| if c.ty.starts_with("VARBINARY") { format!("LOWER(HEX({}))", c.name) } else { c.name.clone() };
+/// The columns of a target.
+fn columns_of(table: &Table, target: &Target) -> Vec<Column> {
+    let mut columns = table.all_columns();
+    if target.is_shaped {
+        columns.iter_mut().filter(|column| column.name == "big1").for_each(|column| column.name = "second".to_owned());
+        columns.push(Column { name: "tag".to_owned(), ty: "", since: 0 });
+    }
+    columns
+}
+
+/// What a target must hold.
+fn read_source(server: &Server, table: &Table, target: &Target) -> Vec<Row> {
+    let columns = columns_of(table, target);
+    let expression = |c: &Column| match c.name.as_str() {
+        "big0" if target.is_shaped => "LEFT(big0, 20)".to_owned(),
+        "second" => "big1".to_owned(),
+        "tag" => "CONCAT('u', uid + ver)".to_owned(),
+        name if c.ty.starts_with("VARBINARY") => format!("LOWER(HEX({name}))"),
+        name => name.to_owned(),
+    };
     let list: Vec<String> = columns.iter().map(expression).collect();
     let rows = server.sql(&format!("SELECT {} FROM {table}", list.join(", ")));
-    rows.into_iter().map(|values| named(&columns, values.into_iter())).collect()
+    let rows = rows.into_iter().map(|values| named(&columns, values.into_iter()));
+    rows.filter(|row| target.has(number(row, "ver"))).collect()
 }
 
 fn read_target(doris: &DorisSim, table: &Table, target: &Target) -> Result<Vec<Row>, String> {
-    let mut columns = table.all_columns();
+    let mut columns = columns_of(table, target);
     if target.is_history {
         columns.extend(["_ms_seq", "_ms_op"].map(|name| Column { name: name.to_owned(), ty: "", since: 0 }));
     }
@@ -61,10 +78,10 @@ fn read_target(doris: &DorisSim, table: &Table, target: &Target) -> Result<Vec<R
 
 /// One line for each target of the table that is wrong.
 pub(super) fn differences(server: &Server, doris: &DorisSim, table: &Table) -> Vec<String> {
-    let source = read_source(server, table);
     let of_target = |target: &Target| {
+        let source = read_source(server, table, target);
         let wrong = match read_target(doris, table, target) {
-            Ok(rows) if target.is_history => replay(table, &source, rows),
+            Ok(rows) if target.is_history => replay(table, target, &source, rows),
             Ok(rows) => compare(&source, rows, |_, _| true),
             Err(error) => vec![error],
         };
@@ -97,7 +114,7 @@ fn compare(source: &[Row], target: Vec<Row>, counts: impl Fn(&str, &Row) -> bool
     wrong
 }
 
-fn replay(table: &Table, source: &[Row], mut history: Vec<Row>) -> Vec<String> {
+fn replay(table: &Table, target: &Target, source: &[Row], mut history: Vec<Row>) -> Vec<String> {
     history.sort_by_key(|row| row["_ms_seq"].parse::<i64>().unwrap());
     let (mut wrong, mut seen) = (Vec::new(), BTreeSet::new());
     for row in history.iter().filter(|row| row["_ms_op"] != "r") {
@@ -107,7 +124,11 @@ fn replay(table: &Table, source: &[Row], mut history: Vec<Row>) -> Vec<String> {
         }
     }
     wrong.extend(
-        table.expected.iter().filter(|change| !seen.contains(change)).map(|change| format!("{change:?} is lost")),
+        table
+            .expected
+            .iter()
+            .filter(|change| target.has(change.ver) && !seen.contains(change))
+            .map(|change| format!("{change:?} is lost")),
     );
 
     let mut state: BTreeMap<u64, Row> = BTreeMap::new();
@@ -128,7 +149,7 @@ fn replay(table: &Table, source: &[Row], mut history: Vec<Row>) -> Vec<String> {
         }
     }
     if table.may_repeat_rows {
-        state.retain(|uid, _| table.rows.contains_key(uid));
+        state.retain(|uid, _| table.rows.get(uid).is_some_and(|row| target.has(row.ver)));
     }
     let since = |name: &str| table.columns.iter().find(|column| column.name == name).map_or(0, |column| column.since);
     wrong.extend(compare(source, state.into_values().collect(), |column, row| number(row, "wid") > since(column)));

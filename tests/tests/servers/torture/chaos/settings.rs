@@ -8,7 +8,7 @@ use millstream_tests::doris::{DorisTarget, Profile};
 use millstream_tests::server::{Flavor, ServerOptions};
 
 use super::list;
-use super::table::{DATABASE, Key, Table};
+use super::table::{DATABASE, Key, SHAPE, Table};
 
 /// Each setting with its values. A value that is listed twice is twice as likely.
 pub(super) const CHOICES: &[(&str, &[&str])] = &[
@@ -121,6 +121,9 @@ dir = "state"
                 let mode = if target.is_history && table.key != Key::None { "append" } else { "upsert" };
                 writeln!(config, "[[route]]\nmatch = \"{table}\"\nto = \"{}\"\nmode = \"{mode}\"", target.name)
                     .unwrap();
+                if target.is_shaped {
+                    config.push_str(SHAPE);
+                }
                 if target.is_slow {
                     config.push_str("interval = \"3s\"\n");
                 }

@@ -33,6 +33,19 @@ pub(super) struct Target {
     pub(super) is_history: bool,
     /// It has a longer flush interval than the others.
     pub(super) is_slow: bool,
+    /// It has the settings [`SHAPE`].
+    pub(super) is_shaped: bool,
+}
+
+/// Every third version of a row is outside the filter, so rows leave and enter it all the time.
+pub(super) const SHAPE: &str = "filter = \"ver MOD 3 <> 1\"\nrename = { big1 = \"second\" }\n\
+    columns = { big0 = \"left(big0, 20)\", tag = \"concat('u', CAST(uid + ver AS STRING))\" }\n";
+
+impl Target {
+    /// Whether it has this version of a row.
+    pub(super) const fn has(&self, ver: u64) -> bool {
+        !self.is_shaped || ver % 3 != 1
+    }
 }
 
 #[derive(Clone)]
@@ -95,6 +108,7 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
     let target = |database: &str, table: &str, is_slow| Target {
         name: format!("{database}_{DATABASE}.{table}"),
         is_history: database == "log",
+        is_shaped: table.ends_with("_shaped"),
         is_slow,
     };
     let mut tables = vec![
@@ -108,6 +122,11 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
             ..Table::new("calm", Key::Int, vec![target("up", "calm", false), target("log", "calm", false)], rng)
         },
     ];
+    if settings.get("image") == "FULL" {
+        tables[1].targets.push(target("up", "pair_shaped", false));
+        tables[2].targets.push(target("log", "text_shaped", false));
+        tables[4].targets.push(target("log", "keyless_shaped", false));
+    }
     if settings.get("image") == "MINIMAL" {
         // A history needs full row images.
         tables.iter_mut().for_each(|table| table.targets.retain(|target| !target.is_history));

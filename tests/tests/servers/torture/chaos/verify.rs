@@ -86,7 +86,8 @@ fn any_row<'t>(tables: &'t [Table], is_history: bool, rng: &mut Rng) -> Option<(
     let targets = tables.iter().flat_map(|table| table.targets.iter().map(move |target| (table, target)));
     let (table, target) =
         rng.choice(targets.filter(|(_, target)| target.is_history == is_history).collect::<Vec<_>>())?;
-    Some((table, target, *rng.choice(table.rows.keys())?))
+    let present: Vec<_> = table.rows.iter().filter(|(_, row)| target.has(row.ver)).collect();
+    Some((table, target, *rng.choice(present)?.0))
 }
 
 fn repairs_damage(run: &mut Run<'_>, tables: &[Table], rng: &mut Rng) -> Result<(), Failure> {
