@@ -114,6 +114,8 @@ struct World<'g> {
     graph: &'g Graph,
     mutant: Option<Mutant>,
     rng: Rng,
+    /// How fast the stream is read, from 1 to 4.
+    speed: u8,
     source: Rows,
     /// The table, and the row before and after.
     binlog: Vec<(QualifiedName, Option<Row>, Option<Row>)>,
@@ -155,6 +157,9 @@ impl World<'_> {
     fn write(&mut self, tables: &[&str]) {
         let table = name(tables[self.rng.usize(..tables.len())]);
         let mut new: Row = core::array::from_fn(|_| Some(self.rng.u8(..3)));
+        // Applications often insert a row again as it was.
+        let mut earlier = self.binlog.iter().rev().filter(|(of, ..)| *of == table).filter_map(|(_, _, row)| *row);
+        new = earlier.nth(self.rng.usize(..3)).filter(|_| self.rng.bool()).unwrap_or(new);
         let old = self
             .rng
             .choice(of(&self.source, &table).map(|(_, row)| *row).collect::<Vec<_>>())
@@ -285,7 +290,7 @@ impl World<'_> {
     /// One step of anything but the application.
     fn step(&mut self, now: u64) {
         match self.rng.u8(..100) {
-            ..22 => self.stream(now),
+            ..22 if self.rng.u8(..4) < self.speed => self.stream(now),
             22..32 => self.publish(),
             _ => self.advance_round(now),
         }
@@ -308,6 +313,7 @@ fn world(graph: &Graph, seed: u64, mutant: Option<Mutant>) -> World<'_> {
         graph,
         mutant,
         rng: Rng::with_seed(seed),
+        speed: Rng::with_seed(!seed).u8(1..=4),
         source,
         binlog,
         position: 0,
@@ -319,18 +325,19 @@ fn world(graph: &Graph, seed: u64, mutant: Option<Mutant>) -> World<'_> {
     }
 }
 
+/// The tables that one history writes to.
+const FAMILIES: [&[&str]; 6] = [
+    &["p", "c", "g"],
+    &["p", "q", "k", "k", "h"],
+    &["t"],
+    &["q", "m", "x"],
+    &["p", "u", "w"],
+    &["p", "q", "c", "g", "n", "k", "h", "m", "x"],
+];
+
 /// Whether Doris equals the source at the end of one history.
-fn ends_equal(graph: &Graph, seed: u64, mutant: Option<Mutant>) -> bool {
-    const FAMILIES: [&[&str]; 6] = [
-        &["p", "c", "c", "g", "n"],
-        &["p", "q", "k", "k", "h"],
-        &["t"],
-        &["q", "m", "x"],
-        &["p", "u", "w"],
-        &["p", "q", "c", "g", "k", "h", "m", "x"],
-    ];
+fn ends_equal(graph: &Graph, tables: &[&str], seed: u64, mutant: Option<Mutant>) -> bool {
     let mut world = world(graph, seed, mutant);
-    let tables = FAMILIES[world.rng.usize(..FAMILIES.len())];
     // A history ends in a burst, which later rounds cannot repair by chance.
     let (rate, steps) = (world.rng.u8(5..60), world.rng.u64(50..400));
     for now in 0..100_000 {
@@ -356,7 +363,10 @@ fn ends_equal(graph: &Graph, seed: u64, mutant: Option<Mutant>) -> bool {
 #[test]
 fn every_history_ends_equal() {
     let (graph, seeds) = (graph(), if std::env::var_os("MILLSTREAM_LONG").is_some() { 100_000 } else { 600 });
-    assert_eq!((0..seeds).find(|seed| !ends_equal(&graph, *seed, None)), None);
+    assert_eq!(
+        (0..seeds).zip(FAMILIES.iter().cycle()).find(|(seed, tables)| !ends_equal(&graph, tables, *seed, None)),
+        None
+    );
 }
 
 #[test]
@@ -364,20 +374,43 @@ fn every_rule_is_needed() {
     use Mutant as M;
     let graph = graph();
     let all = [
-        M::NoWaitBeforeLookup,
-        M::NoSourceLookup,
-        M::RepairsAreNoDeletes,
-        M::InsertsAreNotSuspect,
-        M::NoPropagation,
-        M::NoTraceCheck,
-        M::NoWaitForHighWatermark,
-        M::NoWaitAfterRepairs,
-        M::NotStored,
+        (M::NotStored, 0),
+        (M::NoWaitAfterRepairs, 0),
+        (M::NoWaitBeforeLookup, 0),
+        (M::NoSourceLookup, 1),
+        (M::RepairsAreNoDeletes, 0),
+        (M::InsertsAreNotSuspect, 0),
+        (M::NoPropagation, 1),
+        (M::NoTraceCheck, 3),
     ];
-    for mutant in all {
-        let seed = (0..20_000).find(|seed| !ends_equal(&graph, *seed, Some(mutant)));
+    for (mutant, family) in all {
+        let seed = (0..20_000).find(|seed| !ends_equal(&graph, FAMILIES[family], *seed, Some(mutant)));
         println!("{mutant:?}: seed {seed:?}");
         assert!(seed.is_some(), "{mutant:?} survives");
+    }
+}
+
+/// Random histories rarely stop the stream exactly between a delete and the inserts that undo a part of it.
+#[test]
+fn a_round_must_wait_for_its_high_watermark() {
+    let (graph, row) = (graph(), [Some(0); 3]);
+    for (mutant, is_equal) in [(None, true), (Some(Mutant::NoWaitForHighWatermark), false)] {
+        let mut world = world(&graph, 1, mutant);
+        for table in ["p", "c", "g"].map(name) {
+            world.doris.insert(key(&table, row), row);
+        }
+        world.binlog.push((name("p"), Some(row), None));
+        for table in ["p", "c"].map(name) {
+            world.source.insert(key(&table, row), row);
+            world.binlog.push((table, None, Some(row)));
+        }
+        world.stream(0);
+        for now in 0..20 {
+            world.advance_round(now);
+            world.publish();
+        }
+        (20..2000).for_each(|now| world.step(now));
+        assert_eq!(world.source == world.doris, is_equal, "{mutant:?}");
     }
 }
 
