@@ -225,6 +225,14 @@ impl Suspects {
         }
     }
 
+    pub(super) fn withhold(&mut self, is_withheld: impl Fn(&QualifiedName, &str) -> bool) {
+        for (table, work) in &mut self.pending {
+            if work.values.iter().flat_map(|(columns, _)| columns).any(|column| is_withheld(table, column)) {
+                work.make_whole();
+            }
+        }
+    }
+
     /// The table has no target to repair.
     pub(super) fn discard(&mut self, table: &QualifiedName) {
         self.is_unsaved |= self.pending.remove(table).is_some();

@@ -12,7 +12,7 @@ use crate::cascades::graph::Graph;
 use crate::cascades::rows::{ParentEvent, may_cascade};
 use crate::cascades::scope::{Scope, Unfollowed};
 use crate::cascades::suspects::{Origins, Stored, Suspects, Value, Work};
-use crate::schema::ddl::{Statement, TableName, has_keyword};
+use crate::schema::ddl::{ForeignKey, Statement, TableName, has_keyword};
 use crate::schema::ident::QualifiedName;
 
 /// The maximum number of cached table maps.
@@ -288,6 +288,20 @@ impl Cascades {
         let scope = &self.scope;
         self.suspects.check_traces(&self.graph, |table| {
             is_traceable(table) && scope.as_ref().is_some_and(|scope| scope.follows(table))
+        });
+    }
+
+    /// Replaces the suspects that are values of withheld columns, in the child or in its parent, by the whole table.
+    pub(crate) fn withhold(&mut self, is_withheld: impl Fn(&QualifiedName, &str) -> bool) {
+        let graph = &self.graph;
+        self.suspects.withhold(|table, column| {
+            let is_referenced = |key: &ForeignKey| {
+                key.columns
+                    .iter()
+                    .zip(&key.referenced)
+                    .any(|(own, referenced)| own == column && is_withheld(&key.parent, referenced))
+            };
+            is_withheld(table, column) || graph.keys_of(table).iter().any(is_referenced)
         });
     }
 

@@ -157,10 +157,21 @@ fn is_ready(dispatcher: &Dispatcher, target: &OpenLoad) -> bool {
 /// Whether Doris has, or is about to get, every row that the table had at the stream's position.
 fn is_traceable(dispatcher: &Dispatcher, setup: &Setup, table: &QualifiedName) -> bool {
     let is_complete = |(_, target): &(usize, &OpenLoad)| {
-        !subject::is_being_read(dispatcher, target)
+        // `keep_deleted` marks a row outside of any checkpoint, so a crash could lose the trace.
+        target.mapping.shape().is_none_or(|shape| shape.filter.is_none() && shape.keep_deleted.is_none())
+            && !subject::is_being_read(dispatcher, target)
             && dispatcher.table(target.source).is_some_and(|t| !t.access.sql.is_filtered())
     };
     setup.config.snapshot.mode != SnapshotMode::Never && upsert_targets(dispatcher, table).iter().any(is_complete)
+}
+
+/// Whether a column is excluded or replaced in a target, so that its values must reach neither the state nor a query.
+fn is_withheld(dispatcher: &Dispatcher, table: &QualifiedName, column: &str) -> bool {
+    let Some(index) = dispatcher.find_table(&table.database, &table.table) else { return false };
+    let ordinal =
+        dispatcher.table(index).and_then(|t| t.schema.columns.iter().position(|c| c.name.to_lowercase() == column));
+    let mut targets = dispatcher.of_table(index).into_iter().filter_map(|target| dispatcher.target(target));
+    targets.any(|target| ordinal.and_then(|ordinal| target.mapping.ordinal(ordinal)).is_none())
 }
 
 async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
@@ -257,5 +268,6 @@ impl Verifier {
 fn check_traces(dispatcher: &mut Dispatcher, setup: &Setup) {
     let mut cascades = core::mem::take(dispatcher.cascades_mut());
     cascades.check_traces(|table| is_traceable(dispatcher, setup, table));
+    cascades.withhold(|table, column| is_withheld(dispatcher, table, column));
     *dispatcher.cascades_mut() = cascades;
 }

@@ -66,6 +66,39 @@ fn a_parent_without_privileges_is_named() {
 }
 
 #[test]
+fn shaped_targets_follow_cascades() {
+    let tables = "
+        CREATE TABLE p (id INT PRIMARY KEY, code INT UNIQUE);
+        CREATE TABLE c (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
+        CREATE TABLE g (id INT PRIMARY KEY, c INT, FOREIGN KEY (c) REFERENCES c (id) ON DELETE CASCADE);
+        CREATE TABLE n (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE SET NULL);
+        CREATE TABLE m (id INT PRIMARY KEY, code INT, FOREIGN KEY (code) REFERENCES p (code) ON DELETE CASCADE);
+        INSERT INTO p VALUES (1, 987654321), (2, 2); INSERT INTO c SELECT id, id FROM p; INSERT INTO g SELECT * FROM c;
+        INSERT INTO n SELECT * FROM c; INSERT INTO m SELECT * FROM p";
+    for mut bed in beds("fk_shaped", tables) {
+        bed.rig.top = r#"table = [
+            { match = "fk_shaped.c", filter = "id > 1", rename = { p = "parent" } },
+            { match = "fk_shaped.n", filter = "p IS NULL" },
+            { match = "fk_shaped.m", columns = { code = "code + 1" } },
+        ]"#
+        .to_owned();
+        let ids = |table| bed.rig.rows(&bed.up, table).into_iter().filter_map(|row| row[0].clone()).collect::<String>();
+        bed.rig.run_well();
+        assert_eq!(["c", "g", "n", "m"].map(|table| ids(table).len()), [1, 2, 0, 2]);
+        bed.sql("DELETE FROM p WHERE id = 1");
+        bed.rig.run_well();
+        assert_eq!(["c", "g", "n", "m"].map(ids), ["2", "2", "1", "2"]);
+        let state = std::fs::read_dir(bed.rig.home.path().join("state")).unwrap();
+        for bytes in state.filter_map(|file| std::fs::read(file.unwrap().path()).ok()) {
+            assert!(!bytes.windows(9).any(|text| text == b"987654321"), "the state has a value of a replaced column");
+        }
+        bed.sql("DELETE FROM p");
+        bed.rig.run_well();
+        assert_eq!(["c", "g", "n", "m"].map(|table| ids(table).len()), [0, 0, 2, 0]);
+    }
+}
+
+#[test]
 fn an_atomic_database_follows_cascades() {
     for mut bed in beds("fk_atomic", THREE_LEVELS) {
         bed.rig.top = "database = [{ name = \"up_fk_atomic\", atomic = true }]".to_owned();

@@ -36,12 +36,21 @@ impl Rewrite {
         let is_whole = |tap: &&mut Tap| tap.broken.is_none() && !tap.was_lost && !tap.was_overtaken;
         let Some(tap) = stream.dispatcher.tap(self.lane).filter(is_whole) else { return Ok(Some(false)) };
         let Some(mut repair) = self.repair.take_if(|_| is_due) else { return Ok(None) };
+        let mut is_raced = false;
         self.rows.each_change(&tap.tapped, |rows, Keyed { key, after, .. }| {
+            is_raced |= repair.has(&key);
             match after.filter(|row| repair.has(&key) && rows.text(*row).is_some_and(|text| !text.is_whole())) {
                 Some(patch) => repair.patched(&key, |row| BufferedRow::onto(row, patch.buffered())),
                 None => repair.replaced(&key),
             }
         });
+        if is_raced
+            && self.lane != Lane::Verify
+            && self.subject.mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty())
+        {
+            // The stream's change does not replace a stale row that has other values in the further key columns.
+            return Ok(Some(false));
+        }
         let Rows { table, layout, defaults, shaped, .. } = &mut self.rows;
         let (target, name) = (self.subject.index, stream.dispatcher.cascades().name(&table.schema));
         let emit = |dispatcher: &mut Dispatcher, op, row: &[(usize, ColumnValue<'_>)], bytes| match self.lane {

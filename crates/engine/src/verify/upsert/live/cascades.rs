@@ -127,11 +127,13 @@ impl Live<'_> {
             self.context
                 .progress
                 .with(|_, cursor| (cursor.widest, cursor.read) = (cursor.widest.max(widest), cursor.read.max(1)));
-            let rows = self.rows.selected(&read, RowText::hash);
+            let mut rows = self.rows.selected(&read, RowText::hash);
+            // Under further key columns, a stale row may exist in addition to the equal one.
+            rows.retain(|row| old.iter().filter(|old| old.key == row.key).count() < 2);
             keys.retain(|key| !rows.iter().any(|row| row.key == *key && stored.get(key) == Some(&Some(row.value))));
             if !self.enter((&keys, &old), read, hw).await {
                 self.watch.check().await?;
-                return Err(Halt::Away("the connection to the source was lost".to_owned()));
+                return Err(Halt::Away("the rows may have changed since they were read".to_owned()));
             }
         }
     }
