@@ -1,9 +1,9 @@
 //! Encodes the rows of a binlog file repeatedly, so that `.ci/instructions` can measure the cost: `encode_cost FILE
-//! find|json|csv|auto|values append|upsert PASSES`. Prints the row count and byte count of one pass.
+//! find|json|csv|auto|values|zone append|upsert PASSES`. Prints the row count and byte count of one pass.
 //!
 //! `find` is the baseline: it locates the same rows but writes nothing. The extra cost of a format covers decoding and
 //! encoding the values, hashing appended rows, and batching. `values` is `auto` with the general encoder, which is the
-//! path that snapshot rows use.
+//! path that snapshot rows use. `zone` is `auto` with a time zone that has daylight saving time.
 
 #![allow(clippy::print_stdout, reason = "its result")]
 
@@ -14,12 +14,12 @@ use std::sync::Arc;
 use millstream_binlog::event::{EventBody, RowsEvent};
 use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder, Row, RowChange, TableSchema};
 use millstream_doris_sink::{
-    Batch, EncodeOptions, Format, ImageEncoder, Lines, Mode, Op, RowEncoder, RowMeta, TargetTable,
+    Batch, EncodeOptions, Format, ImageEncoder, Lines, Mode, Op, RowEncoder, RowMeta, TargetTable, ValueRules,
 };
 
 type Failure = Box<dyn Error>;
 
-const USAGE: &str = "usage: encode_cost FILE find|json|csv|auto|values append|upsert PASSES";
+const USAGE: &str = "usage: encode_cost FILE find|json|csv|auto|values|zone append|upsert PASSES";
 
 struct Table {
     schema: Arc<TableSchema>,
@@ -38,6 +38,11 @@ impl Table {
             "json" => Some(RowEncoder::new(&schema, &target, &options)),
             "csv" => Some(RowEncoder::new(&schema, &target, &EncodeOptions { format: Format::Csv, ..options })),
             "auto" | "values" => Some(RowEncoder::auto(&schema, &target, &options)),
+            "zone" => {
+                let mut rules = ValueRules::default();
+                rules.zone = "America/New_York".parse()?;
+                Some(RowEncoder::with_rules(&schema, &target, &options, rules, true))
+            }
             _ => return Err(USAGE.into()),
         };
         let schema = Arc::new(schema);
