@@ -2,7 +2,7 @@
 //! so each is stored as a reference to a base set plus the additional GTIDs.
 //!
 //! The reference is a GTID with a reserved UUID, whose transaction number identifies the base. A state that contains a
-//! reference has format 2.
+//! reference has at least format 2.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +19,10 @@ const SMALL: usize = 32;
 
 fn is_small(set: &GtidSet) -> bool {
     set.iter().nth(SMALL).is_none()
+}
+
+fn may_have_bases(values: &BTreeMap<String, String>) -> bool {
+    values.get(FORMAT).and_then(|format| format.parse().ok()) >= Some(WITH_BASES)
 }
 
 fn reference(number: u64) -> Result<Gtid, StoreError> {
@@ -112,7 +116,9 @@ impl Bases {
         changes.remove.extend(
             self.0.extract_if(.., |number, _| !used.contains(number)).map(|(number, _)| format!("{BASE}{number}")),
         );
-        changes.batch.push(encode(FORMAT, &WITH_BASES)?);
+        if !may_have_bases(values) {
+            changes.batch.push(encode(FORMAT, &WITH_BASES)?);
+        }
         for set in sets {
             if self.beyond(set).is_none() {
                 number = number.saturating_add(1);
@@ -130,7 +136,7 @@ fn gtids(place: &mut TargetOffset) -> Option<&mut GtidSet> {
 
 /// Gives the places of a state that was read from `values` their whole sets.
 pub(super) fn expand(state: &mut StoredState, values: &BTreeMap<String, String>) -> Result<(), StoreError> {
-    if values.get(FORMAT) != Some(&WITH_BASES.to_string()) {
+    if !may_have_bases(values) {
         return Ok(());
     }
     let (bases, ours) = (Bases::read(values)?, reference(1)?.tsid);

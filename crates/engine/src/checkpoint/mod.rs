@@ -19,6 +19,7 @@ pub mod remote;
 mod renewal;
 mod resync;
 mod schema;
+mod shaping;
 mod state;
 mod table_write;
 

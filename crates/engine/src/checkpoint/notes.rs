@@ -163,8 +163,14 @@ impl TableNotes {
     /// Records the renames of a statement. `was` has, for each column of `now`, its ordinal in `before`.
     pub(crate) fn note_renames(&mut self, before: &[String], now: &[Column], was: &[Option<usize>]) {
         let pairs = now.iter().zip(was).filter_map(|(now, was)| Some((before.get((*was)?)?, &now.name)));
-        self.renames
-            .extend(pairs.filter(|(a, b)| a.to_lowercase() != b.to_lowercase()).map(|(a, b)| (a.clone(), b.clone())));
+        self.add_renames(
+            pairs.filter(|(a, b)| a.to_lowercase() != b.to_lowercase()).map(|(a, b)| (a.clone(), b.clone())),
+        );
+    }
+
+    /// Records renames as (old, new).
+    pub(crate) fn add_renames(&mut self, renames: impl Iterator<Item = (String, String)>) {
+        self.renames.extend(renames);
         self.renames.drain(..self.renames.len().saturating_sub(RENAMES));
     }
 

@@ -29,8 +29,10 @@ pub(super) const RESYNC: &str = "resync/";
 
 /// The format of a new state.
 const CURRENT: u32 = 1;
-/// That of one with large GTID sets (`gtid_base`), and the latest that this version reads.
+/// That of one with large GTID sets (`gtid_base`).
 pub(super) const WITH_BASES: u32 = 2;
+/// That of one with shape settings (`shaping`), which may also have large GTID sets. It is the latest that this version reads.
+pub(super) const WITH_SHAPES: u32 = 3;
 
 /// The source server, and the position at which reading started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -245,8 +247,8 @@ pub(crate) fn read(values: &BTreeMap<String, String>) -> Result<StoredState, Sto
         values.get(key).ok_or_else(|| StoreError::Corrupt { key: key.to_owned(), reason: "it is missing".to_owned() })
     };
     let found: u32 = decode(FORMAT, need(FORMAT)?)?;
-    if !(CURRENT..=WITH_BASES).contains(&found) {
-        return Err(StoreError::Format { found, known: WITH_BASES });
+    if !(CURRENT..=WITH_SHAPES).contains(&found) {
+        return Err(StoreError::Format { found, known: WITH_SHAPES });
     }
     let pipeline: String = decode(PIPELINE, need(PIPELINE)?)?;
     let pipeline = u64::from_str_radix(&pipeline, 16)

@@ -1,6 +1,6 @@
 //! Stores the state transitions of tables. Each transition of the topology is one atomic write.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checkpoint::change::{
     ALTERING, Altering, BESIDE, LEFTOVER, NOTES, REBUILD, RECOVER, RENEWAL, Rebuild, SWEEP, SWEEP_REQUEST, Sweep,
@@ -124,6 +124,35 @@ impl<B: Backend> Store<B> {
         } else {
             self.stage(&batch.values, &batch.removed)
         }
+    }
+
+    /// Makes several updates and renewals durable together with `values`. Where they write the same key, the last one counts.
+    pub(super) fn write_tables(
+        &mut self,
+        era: u32,
+        writes: &[TableWrite],
+        values: Vec<(String, String)>,
+    ) -> Result<(), StoreError> {
+        self.own(era)?;
+        let mut all: BTreeMap<String, Option<String>> =
+            values.into_iter().map(|(key, text)| (key, Some(text))).collect();
+        for write in writes {
+            let mut batch = Batch::default();
+            match write {
+                TableWrite::Update(update) => self.update(update, &mut batch)?,
+                TableWrite::Released { renewal, .. } => self.release_table((**renewal).clone(), &mut batch)?,
+                other => {
+                    return Err(StoreError::Corrupt {
+                        key: format!("{other:?}"),
+                        reason: "it cannot be part of a batch".to_owned(),
+                    });
+                }
+            }
+            all.extend(batch.removed.into_iter().map(|key| (key, None)));
+            all.extend(batch.values.into_iter().map(|(key, text)| (key, Some(text))));
+        }
+        let removed: Vec<String> = all.iter().filter(|(_, text)| text.is_none()).map(|(key, _)| key.clone()).collect();
+        self.apply(&Vec::from_iter(all.into_iter().filter_map(|(key, text)| Some((key, text?)))), &removed)
     }
 
     fn update(&self, update: &TableUpdate, batch: &mut Batch) -> Result<(), StoreError> {

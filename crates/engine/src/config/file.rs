@@ -216,7 +216,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         pacing,
         layouts,
         remote,
-        warnings: Vec::new(),
+        ..Added::default()
     };
     top.finish(r);
     RawConfig { name, memory, source, snapshot, sink, routes, any_route, tables, schema, databases, state_dir, added }

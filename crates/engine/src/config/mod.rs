@@ -25,6 +25,7 @@ mod schema;
 mod section;
 pub(crate) mod selection;
 mod shape;
+mod shaping;
 mod sink_only;
 mod source_url;
 pub(crate) mod state_dir;
@@ -51,6 +52,7 @@ pub use position::{Start, Until};
 pub use route::{Route, Routes, TableMode, Target, TargetClash, Template};
 pub(crate) use schema::{Changes, Drops, Reread, SchemaPolicy};
 pub(crate) use shape::{Rule, ShapeSection};
+pub(crate) use shaping::Shaping;
 pub use source_url::SourceUrl;
 pub use table::{TableRule, TableRules};
 pub(crate) use table::{column_names, is_key};
@@ -91,6 +93,7 @@ pub(crate) struct Added {
     values: ValueSettings,
     /// `source.start`, if it is a time. [`Source::start`] is then [`Start::Earliest`].
     start_time: Option<std::time::SystemTime>,
+    shaping: Shaping,
     remote: Option<remote::RemoteState>,
     shapes: shape::ShapeRules,
     /// What is allowed, and hardly meant.
@@ -489,7 +492,8 @@ impl Config {
         let table = syntax::parse(path, text)?;
         let mut reading = section::Reading { env, problems: error::Problems::default() };
         let exposed = login::exposed(path, &table);
-        let mut typed = file::read(&mut reading, table);
+        let mut typed = file::read(&mut reading, table.clone());
+        typed.added.shaping = Shaping::of(&table, &typed.added, &reading);
         typed.added.warnings.extend(exposed);
         resolve::resolve(path, typed, reading.problems)
     }

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Shaping;
 use crate::control::protocol::Resync;
 use crate::status::{Overview, Paused};
 
@@ -23,6 +24,10 @@ pub(crate) enum Command {
     Sweep(Resync),
     /// The tables that the process's `exclude` rules name. `check` cannot read them from a locked state.
     Protected,
+    /// What a restart with these shape settings would do, for `check`.
+    Reshape {
+        settings: Shaping,
+    },
     /// As `verify::protocol` has it.
     Verify {
         request: serde_json::Value,
@@ -36,6 +41,8 @@ pub(crate) enum Answer {
     Done(String),
     Overview(Box<Overview>),
     Protected(Vec<String>),
+    /// One line for each target that would change, or why the settings do not fit.
+    Reshape(Result<Vec<String>, String>),
     Verify(serde_json::Value),
     Error(String),
 }

@@ -10,6 +10,7 @@ mod memory_tables;
 mod progress;
 pub(crate) mod quarantine;
 mod ready;
+mod reshape;
 mod session;
 mod shared;
 pub(crate) mod signals;

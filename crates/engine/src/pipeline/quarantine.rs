@@ -56,6 +56,11 @@ impl FailedTargets {
         self.apply(TableEvent::Failed(target, failure))
     }
 
+    /// The transitions so far, for a caller that stores them itself.
+    pub(crate) fn into_writes(self) -> Vec<TableWrite> {
+        self.writes
+    }
+
     /// Applies an event, and collects its writes.
     pub(crate) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {
         let committed = &|no| {

@@ -30,7 +30,7 @@ use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
 use crate::checkpoint::{Backend, MemoryBackend, Remark, Store, TableNotes};
-use crate::config::{Address, Config, Sink, SnapshotMode, TableMode, Target};
+use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, TableMode, Target};
 use crate::connect::is_permanent;
 use crate::connect::prepare;
 use crate::delivery::SourceKind;
@@ -55,9 +55,16 @@ pub struct Checked {
     warnings: Vec<String>,
     /// The statements that create the targets.
     pub(crate) ddl: Vec<String>,
+    /// How the source compares names.
+    pub(crate) case: NameCase,
 }
 
 impl Checked {
+    /// Adds lines to the report.
+    pub(crate) fn extend(&mut self, lines: Vec<String>) {
+        self.lines.extend(lines);
+    }
+
     /// The warnings. They do not prevent a run.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
@@ -292,7 +299,11 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
         values::check(config, catalog, &mut found);
     }
     let Findings { lines, warnings, problems, away, ddl, .. } = found;
-    if problems.is_empty() { Ok(Checked { lines, warnings, ddl }) } else { Err(Refused { problems, away, ddl }) }
+    if problems.is_empty() {
+        Ok(Checked { lines, warnings, ddl, case: catalog.map_or(NameCase::Sensitive, |catalog| catalog.case) })
+    } else {
+        Err(Refused { problems, away, ddl })
+    }
 }
 
 /// One captured table (its place in the catalog) and where it goes.

@@ -5,6 +5,7 @@ pub(crate) mod columns;
 pub(crate) mod fit;
 pub(crate) mod plan;
 pub(crate) mod queue;
+pub(crate) mod reshape;
 pub(crate) mod run;
 mod shaped;
 

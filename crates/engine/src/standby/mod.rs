@@ -43,6 +43,8 @@ pub(crate) struct Member {
     probes: Arc<AtomicBool>,
     /// The object was there.
     has_seen: bool,
+    /// The version of the state's shape settings when this process first saw them.
+    first_shaping: Option<u64>,
     /// It has handed over because of a server that it can connect to: if the others fare no better, it is not worth asking until then.
     rests_until: Option<Instant>,
     _services: JoinSet<()>,
@@ -65,6 +67,7 @@ impl Member {
             standbys,
             probes,
             has_seen: false,
+            first_shaping: None,
             rests_until: None,
             _services: services,
         }

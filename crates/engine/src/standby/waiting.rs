@@ -28,12 +28,15 @@ struct Watch {
     shown: Option<(Instant, u32)>,
     /// The owner that the log has named.
     told: Option<String>,
+    /// Another process has stored other shape settings than this one has.
+    is_outdated: bool,
 }
 
 impl Member {
     /// Waits until the pipeline is this engine's. `limit`: how long servers are waited for while nobody works.
     pub(crate) async fn wait(&mut self, limit: Option<Duration>) -> Result<Lease, RunError> {
-        let mut watch = Watch { seen: None, changed: Instant::now(), answers: false, shown: None, told: None };
+        let mut watch =
+            Watch { seen: None, changed: Instant::now(), answers: false, shown: None, told: None, is_outdated: false };
         self.probe(true);
         loop {
             match self.look(&mut watch).await? {
@@ -75,6 +78,12 @@ impl Member {
             head.read(known.as_ref())
         });
         let is_due = read.await?.and_then(|seen| self.judge(watch, seen));
+        if watch.is_outdated {
+            return Err(StopReason::TargetChanged.refused(
+                "another process has changed the shape of the targets (columns, filter, time_zone or a similar \
+                 setting), so this process's configuration is out of date. Restart it with the new one",
+            ));
+        }
         if !matches!(is_due, Ok(true)) {
             return Ok(is_due.map(|_| None));
         }
@@ -110,6 +119,10 @@ impl Member {
         let is_due = self.is_due(watch);
         if is_due || !watch.answers || watch.shown.is_none_or(|(at, _)| at.elapsed() >= self.head.heartbeat()) {
             let (store, state) = fits(&self.config, &self.head, watch.seen.as_ref())?;
+            // Settings that were stored after this process started are newer than its own, which may lack a mask.
+            let stored = store.shaping()?;
+            let is_newer = *self.first_shaping.get_or_insert(stored.version) != stored.version;
+            watch.is_outdated = is_newer && stored.settings != *self.config.shaping();
             let tables = state.map(|state| stored_tables(&store, &state)).transpose()?.unwrap_or_default();
             watch.shown = Some((Instant::now(), tables.era));
             self.board.set_tables(tables);

@@ -21,6 +21,9 @@ use crate::schema::ident::QualifiedName;
 pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
 pub(crate) const KEEPS_ROWS: &str = "it must be rebuilt, and would lose rows that the source no longer has";
 
+/// The end of a reason for which a target cannot be recovered with its rows.
+pub(crate) const MUST_EMPTY: &str = "so it must be emptied";
+
 impl Destination {
     pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
         if steps.iter().any(|step| matches!(step, Step::Create | Step::Reset | Step::Clear)) {
@@ -107,7 +110,9 @@ impl Topology {
         for (no, plan) in &plans {
             let destination = self.destination_mut(*no)?;
             // The swap of a rebuild in the atomic database may be due, and has to wait for this change.
-            if !matches!(destination.state, DestinationState::Open | DestinationState::Draining) {
+            // A rebuild replaces whatever steps an earlier run has left.
+            let is_ready = matches!(destination.state, DestinationState::Open | DestinationState::Draining);
+            if !is_ready && plan.steps.first() != Some(&Step::Create) {
                 return Err(impossible(format_args!(
                     "{} is changed while it is {:?}",
                     destination.name, destination.state

@@ -53,7 +53,7 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use change::{KEEPS_ROWS, MUST_ASK};
+pub(crate) use change::{KEEPS_ROWS, MUST_ASK, MUST_EMPTY};
 pub(crate) use event::{
     AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, Outcome, TableAction,
     TableEvent, TargetPlan,

@@ -101,7 +101,7 @@ impl Topology {
             Some(StopReason::Statement | StopReason::TargetChanged) => "Run",
             _ => "Fix the cause. Then run",
         };
-        if !self.must_discard(source) && !source.notes.rebuild_refused {
+        if !self.must_discard(source) && !source.notes.rebuild_refused && !reason.contains(super::change::MUST_EMPTY) {
             return format!(
                 "{first} `millstream resync -c FILE {name}`. This rebuilds the quarantined target from the source. If \
                  the old table has values that the new one lacks, it is kept under a dated name."

@@ -3,6 +3,7 @@
 mod late;
 mod losses;
 mod moving;
+mod shapes;
 pub(crate) mod store;
 mod stores;
 mod torture;

@@ -1,6 +1,7 @@
 //! Settings that change how values are stored.
 
 mod binary;
+mod reshape;
 mod time_zone;
 mod types;
 mod zero_dates;

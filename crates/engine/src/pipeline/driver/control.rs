@@ -10,6 +10,7 @@ use crate::control::{Asked, left_out, uncaptured};
 use crate::error::RunError;
 use crate::merge::RangeState;
 use crate::pipeline::driver::{Driver, chunk_bytes};
+use crate::pipeline::reshape;
 use crate::schema::ident::QualifiedName;
 use crate::topology::{SourceTable, TableEvent};
 
@@ -32,6 +33,12 @@ impl<B: Backend> Driver<'_, B> {
             }
             Asked::Accept(gtids, reply) => {
                 reply.send(crate::control::recovery::accept(self.store, &gtids)).ok();
+                return Ok(());
+            }
+            Asked::Reshape(settings, reply) => {
+                let new = reshape::with_settings(&self.preparer.config, &settings);
+                let lines = new.and_then(|new| reshape::describe(&new, self.preparer.case, self.store));
+                reply.send(lines.map_err(|e| e.to_string())).ok();
                 return Ok(());
             }
             Asked::Refresh(done) => {

@@ -2,10 +2,14 @@
 
 use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::Remark;
+use crate::checkpoint::remote::Head;
 use crate::checkpoint::{MemoryBackend, Store, StoredState};
-use crate::config::{Config, SnapshotMode};
+use crate::config::{Config, NameCase, Shaping, SnapshotMode};
+use crate::control::command::{Answer, Command};
+use crate::control::exchange;
 use crate::delivery::resume;
 use crate::error::RunError;
+use crate::pipeline::reshape;
 use crate::pipeline::start::continuity::{self, Candidate, Stored};
 use crate::pipeline::start::layout::{early_topology, has_enough_targets};
 use crate::pipeline::targets::{self, StartMode};
@@ -13,6 +17,7 @@ use crate::preflight::{self, Checked, Refused};
 use crate::reason::StopReason;
 use crate::source::failover::Hosts;
 use crate::source::identity::{self, Unfit};
+use crate::standby::blocking;
 
 /// Reports what a run would do. In addition to [`preflight::check`], it checks the state against the routes and the
 /// source's binlog.
@@ -20,11 +25,34 @@ use crate::source::identity::{self, Unfit};
 /// # Errors
 /// The problems that would prevent a run from starting.
 pub async fn check(config: &Config) -> Result<Checked, Refused> {
-    let (checked, store) = Box::pin(preflight::check_with_state(config)).await?;
-    if let Some(store) = store {
-        Box::pin(dry_run(config, &store)).await.map_err(|e| Refused::by(e.to_string()))?;
-    }
+    let (mut checked, store) = Box::pin(preflight::check_with_state(config)).await?;
+    let refused = |e: RunError| Refused::by(e.to_string());
+    let restart = if let Some(store) = store {
+        Box::pin(dry_run(config, &store)).await.map_err(refused)?;
+        reshape::describe(config, checked.case, &store)
+    } else {
+        let (config, case) = (config.clone(), checked.case);
+        blocking(move || describe_restart(&config, case)).await.flatten()
+    };
+    checked.extend(restart.map_err(refused)?);
     Ok(checked)
+}
+
+/// What changed shape settings will do to the targets of a pipeline that is running.
+fn describe_restart(config: &Config, case: NameCase) -> Result<Vec<String>, RunError> {
+    if let Some(remote) = config.remote_state() {
+        let head = Head::open(remote)?;
+        return reshape::describe(config, case, &head.copy(head.read(None)?.as_ref())?);
+    }
+    // The process has locked the state, so it does the planning.
+    Ok(match exchange(&config.state_dir, &Command::Reshape { settings: config.shaping().clone() }) {
+        Ok(Some(Answer::Reshape(planned))) => planned.map_err(|e| StopReason::TableRefused.refused(e))?,
+        _ if *config.shaping() == Shaping::default() => Vec::new(),
+        _ => vec![
+            "restart  the running process did not say which tables a restart reads again; check after stopping it"
+                .to_owned(),
+        ],
+    })
 }
 
 async fn dry_run(config: &Config, store: &Store<MemoryBackend>) -> Result<(), RunError> {

@@ -9,6 +9,7 @@ use crate::pipeline::start::owner::own;
 use crate::pipeline::start::recover::recover;
 use crate::pipeline::start::unchanged::Unchanged;
 
+use crate::checkpoint::StoredTable;
 use crate::checkpoint::{Backend, Remark, Store, StoredState, StoredTarget, restarted};
 use crate::config::{self, Config, NameCase};
 use crate::delivery::{TargetNo, TargetState};
@@ -16,6 +17,8 @@ use crate::error::RunError;
 use crate::mutants::Rules;
 use crate::pipeline::RunOptions;
 use crate::pipeline::quarantine::FailedTargets;
+use crate::pipeline::reshape::with_settings;
+use crate::pipeline::targets::name;
 use crate::pipeline::targets::{StartMode, Tables, ToCapture, prepare_targets, tables, targets};
 use crate::random::random_bits;
 use crate::reason::StopReason;
@@ -41,6 +44,8 @@ pub(crate) struct Layout {
     /// Where each target stands.
     pub(crate) recovered: BTreeMap<TargetNo, TargetState>,
     pub(crate) pending: PendingChanges,
+    /// The configuration with the shape settings of the last run, if they were other ones.
+    pub(crate) former: Option<Config>,
 }
 
 /// Takes the pipeline over, settles its last epoch, and prepares the targets.
@@ -128,16 +133,37 @@ pub(crate) async fn lay_out<B: Backend>(
     let left: BTreeSet<TargetNo> = targets.iter().filter(|t| is_left(t)).map(|t| t.target).collect();
     let is_due =
         |no| !(failed_targets.is_out(no) || left.contains(&no) || unchanged.has(no) && recovered.contains_key(&no));
-    let due: Vec<StoredTarget> = targets.iter().filter(|t| is_due(t.target)).cloned().collect();
+    let mut due: Vec<StoredTarget> = targets.iter().filter(|t| is_due(t.target)).cloned().collect();
     let new = due.iter().filter(|t| doris.is_some() && !recovered.contains_key(&t.target));
     let new: Vec<(&str, &str)> = new.map(|t| (&*t.source.0, &*t.source.1)).collect();
     let annotations = annotations::read(control, &new, true)
         .await
         .map_err(|e| RunError::away(format!("cannot read the comments of the source's tables: {e}")))?;
+    let stored = store.shaping()?.settings;
+    let former =
+        (past == StartMode::Kept && stored != *config.shaping()).then(|| with_settings(config, &stored)).transpose()?;
+    // Stored targets still have the shape of the last run.
+    let mut unfit_before = Vec::new();
+    if let Some(former) = &former {
+        let known: Vec<StoredTarget> = due.extract_if(.., |t| recovered.contains_key(&t.target)).collect();
+        let sources: BTreeSet<(&str, &str)> = known.iter().map(|t| (&*t.source.0, &*t.source.1)).collect();
+        let before = |t: &StoredTable| ToCapture::new(former, facts.case, t.clone(), &store.notes(name(&t.schema))?);
+        let before = state.tables.iter().filter(|t| sources.contains(&name(&t.schema))).map(before);
+        let before = before.collect::<Result<Vec<_>, _>>()?;
+        unfit_before =
+            prepare_targets(former, doris.as_deref(), (&before, &annotations), &known, &recovered, &mut pending)
+                .await?
+                .1;
+    }
     let (floor, unfit) =
         prepare_targets(config, doris.as_deref(), (&tables, &annotations), &due, &recovered, &mut pending).await?;
-    unfit.iter().try_for_each(|(no, reason)| failed_targets.add(*no, StopReason::TargetChanged, reason))?;
-    unchanged.keep(doris.as_deref(), store, |no| !failed_targets.is_out(no) && !left.contains(&no)).await?;
+    unfit
+        .iter()
+        .chain(&unfit_before)
+        .try_for_each(|(no, reason)| failed_targets.add(*no, StopReason::TargetChanged, reason))?;
+    unchanged
+        .keep(doris.as_deref(), store, |no| former.is_none() && !failed_targets.is_out(no) && !left.contains(&no))
+        .await?;
     era = era.max(floor);
     if let Some(marks) = &mut marks {
         era = if floor < era { era } else { marks.free(era) };
@@ -155,7 +181,7 @@ pub(crate) async fn lay_out<B: Backend>(
     recovered.retain(|no, _| !failed_targets.is_out(*no));
     let targets = targets.into_iter().filter(|t| !failed_targets.is_out(t.target)).collect();
     failed_targets.persist(store, era)?;
-    Ok(Layout { era, marks, tables, appeared, vanished, forgotten, targets, gone, recovered, pending })
+    Ok(Layout { era, marks, tables, appeared, vanished, forgotten, targets, gone, recovered, pending, former })
 }
 
 /// The topology as it will be once the start has stored its tables and targets.

@@ -13,6 +13,7 @@ mod owner;
 mod persist;
 mod rebuild;
 mod recover;
+mod reshape;
 mod translate;
 mod unchanged;
 

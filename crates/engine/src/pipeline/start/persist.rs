@@ -12,6 +12,7 @@ use crate::config::{self, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::merge::KeyRange;
+use crate::pipeline::start::reshape;
 use crate::pipeline::targets::{StartMode, ToCapture};
 use crate::pipeline::upgrade::is_outdated;
 use crate::reason::StopReason;
@@ -27,8 +28,8 @@ pub(crate) async fn persist<B: Backend>(
     store: &mut Store<B>,
     hold: &mut Hold,
 ) -> Result<BTreeSet<TargetNo>, RunError> {
-    let Known { control, state, config, .. } = known;
-    let Layout { marks, tables, appeared, forgotten, targets, gone, recovered, pending, .. } = layout;
+    let Known { control, state, config, facts, .. } = known;
+    let Layout { marks, tables, appeared, forgotten, targets, gone, recovered, pending, former, .. } = layout;
     let (past, era) = (known.past, layout.era);
     let stream = TargetOffset::boundary(offset.begin.clone());
     // New tables and targets are durable before their first chunk is marked.
@@ -70,6 +71,15 @@ pub(crate) async fn persist<B: Backend>(
             let retries = core::mem::take(&mut notes.retries);
             *notes = TableNotes { since: notes.since.take(), frozen_columns, retries, ..found.clone() };
         })?;
+    }
+    if let Some(former) = former {
+        let new: Vec<_> = new_targets.iter().filter_map(|target| recovered.remove_entry(&target.target)).collect();
+        reshape::apply([former, config], facts.case, (store, era), &stream, recovered)?;
+        recovered.extend(new);
+        targets.retain(|target| recovered.contains_key(&target.target));
+    } else if store.shaping()?.settings != *config.shaping() {
+        // Every target starts empty.
+        store.reshape(era, config.shaping(), &[])?;
     }
     store.add_tables(era, &new_tables, &new_targets)?;
     let settled: Vec<(TargetNo, TargetState)> = recovered.iter().map(|(no, s)| (*no, s.clone())).collect();

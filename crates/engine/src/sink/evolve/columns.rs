@@ -136,7 +136,7 @@ impl ColumnChanges {
 }
 
 /// Renames one after the other, so that none takes a name that a later one has to find: a ring is opened by a name of its own.
-fn in_turn(mut pairs: Vec<(String, String)>) -> Vec<Step> {
+pub(super) fn in_turn(mut pairs: Vec<(String, String)>) -> Vec<Step> {
     let mut steps = Vec::new();
     loop {
         let is_free = |to: &str| !pairs.iter().any(|(name, _)| name.to_lowercase() == to.to_lowercase());

@@ -90,6 +90,20 @@ impl<'r> Engines<'r> {
         }
     }
 
+    /// Replaces the sections at the end of the configuration, and kills every process.
+    pub(super) fn restart_with(&mut self, sections: &str) {
+        const MARK: &str = "\n# These change during the run.\n";
+        for host in 0..self.hosts.len() {
+            let file = self.hosts[host].home.path().join("millstream.toml");
+            let (config, new) = (fs::read_to_string(&file).unwrap(), file.with_extension("new"));
+            // A command may be reading the file. The copy has its permissions.
+            fs::copy(&file, &new).unwrap();
+            fs::write(&new, [config.split(MARK).next().unwrap(), MARK, sections].concat()).unwrap();
+            fs::rename(new, file).unwrap();
+            self.signal(host, "KILL");
+        }
+    }
+
     pub(super) fn delay_restart(&mut self, host: usize, delay: Duration) {
         self.hosts[host].not_before = Instant::now() + delay;
     }

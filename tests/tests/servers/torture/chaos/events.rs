@@ -18,6 +18,7 @@ pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("verify", 4, verify),
     kind("verify_continuously", 1, |run, _| run.start("verify --continuous --every 2s")),
     kind("pause", 1, pause),
+    kind("reshape", 2, reshape),
     kind("kill", 3, |run, rng| end_engine(run, "KILL", rng)),
     kind("sigterm", 2, |run, rng| end_engine(run, "TERM", rng)),
     kind("freeze_engine", 2, freeze_engine),
@@ -48,6 +49,19 @@ fn verify(run: &mut Run<'_>, rng: &mut Rng) {
     let table = &run.victims[rng.usize(..run.victims.len())].0;
     let options = ["--repair", "--rows-per-second 300", table].into_iter().filter(|_| rng.bool()).collect::<Vec<_>>();
     run.start(&format!("verify --json --show-values {}", options.join(" ")));
+}
+
+/// Restarts all processes with other shape settings for the tables without a history. The oracle's columns keep their text.
+fn reshape(run: &mut Run<'_>, rng: &mut Rng) {
+    let section = |table: &str| {
+        let settings = ["types = { \"bigint unsigned\" = \"decimal(20,0)\" }"];
+        let chosen: Vec<&str> = settings.into_iter().filter(|_| rng.bool()).collect();
+        format!("[[table]]\nmatch = \"{table}\"\n{}\n", chosen.join("\n"))
+    };
+    let tables = run.victims.iter().filter(|(_, has_history)| !has_history).map(|(table, _)| table.as_str());
+    let sections: String = tables.map(section).collect();
+    run.trace.note(&sections);
+    run.engines.restart_with(&sections);
 }
 
 fn pause(run: &mut Run<'_>, rng: &mut Rng) {

@@ -27,6 +27,8 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("load", &["64MiB", "64KiB"]),
     ("chunk", &["15", "50"]),
     ("rate", &["100", "400", "0"]),
+    // Of the source and of `sink.time_zone`.
+    ("zone", &["+00:00", "+08:00", "-03:30"]),
 ];
 
 pub(super) struct Settings(BTreeMap<&'static str, String>);
@@ -59,6 +61,7 @@ impl Settings {
         // MySQL 9.7 then does not write cascades to the binlog, like the other servers.
         let options =
             if flavor.is_mysql_since((9, 6)) { options.flag("--innodb-native-foreign-keys=ON") } else { options };
+        let options = options.flag(format!("--default-time-zone={}", self.get("zone")));
         match self.get("compress") {
             "OFF" => options,
             _ if flavor.is_mariadb() => options.flag("--log-bin-compress=ON"),
@@ -79,6 +82,7 @@ impl Settings {
     ) -> String {
         let [memory, chunk, rate, drops, delivery, format, interval, load] =
             ["memory", "chunk", "rate", "drops", "delivery", "format", "interval", "load"].map(|name| self.get(name));
+        let zone = self.get("zone");
         let DorisTarget { fe_url, sql_addr, user, password, .. } = doris;
         let mut config = format!(
             r#"name = "chaos"
@@ -102,6 +106,7 @@ user = "{user}"
 password = "{password}"
 on_invalid_date = "fail"
 keyless = "append"
+time_zone = "{zone}"
 retry_quarantined = "1s"
 delivery = "{delivery}"
 format = "{format}"

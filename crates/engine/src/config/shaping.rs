@@ -1,0 +1,105 @@
+//! The part of the configuration that determines what targets contain, in the form that the state keeps.
+//!
+//! The state keeps these settings once for the pipeline, and not a copy for each target. A start resolves the stored
+//! settings and the present ones against the same stored schemas, and compares the results. Schema changes and new
+//! tables therefore need not update anything, and thousands of tables cost one small write.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use super::Config;
+use super::error::Problems;
+use super::expand::{Context, expand};
+use super::pattern::{NameCase, Pattern};
+use super::section::Reading;
+use super::{Added, file};
+
+/// The keys of `[sink]`, `[[table]]` and `[[route]]` that belong to it. `sink.binary` and `sink.on_invalid_date` do
+/// not: they have always applied only to the rows that are written later.
+const SINK_KEYS: [&str; 2] = ["time_zone", "types"];
+const SECTION_KEYS: [&str; 2] = ["binary", "types"];
+/// The keys that say what a section applies to.
+const SCOPE_KEYS: [&str; 2] = ["match", "to"];
+
+/// Settings that differ only in their spelling are equal. The default is a pipeline that copies its tables.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Shaping {
+    sink: Map<String, Value>,
+    tables: Vec<Map<String, Value>>,
+    routes: Vec<Map<String, Value>>,
+    /// The fingerprint of the time zone's rules, which another version may know differently. `None` for UTC.
+    pub(crate) zone: Option<String>,
+}
+
+/// A value with its variables expanded, so that reading it again needs no environment.
+fn expanded(value: &toml::Value, r: &Reading<'_>) -> Value {
+    match value {
+        toml::Value::String(text) => {
+            expand(text, Context::Plain, r.env).unwrap_or_default().replace("${", "$${").into()
+        }
+        toml::Value::Table(table) => table.iter().map(|(key, value)| (key.clone(), expanded(value, r))).collect(),
+        other => serde_json::to_value(other).unwrap_or_default(),
+    }
+}
+
+fn pick(section: &toml::Value, keys: &[&str], r: &Reading<'_>) -> Map<String, Value> {
+    keys.iter().filter_map(|key| Some(((*key).to_owned(), expanded(section.get(key)?, r)))).collect()
+}
+
+impl Shaping {
+    /// Takes the settings from a file's content. `added` is what was read from it; mistakes were reported then.
+    pub(super) fn of(file: &toml::Table, added: &Added, r: &Reading<'_>) -> Self {
+        let sections = |name: &str| {
+            let all = file.get(name).and_then(toml::Value::as_array).into_iter().flatten();
+            let settings = all.map(|section| (pick(section, &SECTION_KEYS, r), pick(section, &SCOPE_KEYS, r)));
+            settings
+                .filter(|(own, _)| !own.is_empty())
+                .map(|(own, scope)| own.into_iter().chain(scope).collect())
+                .collect()
+        };
+        let mut sink = file.get("sink").map(|sink| pick(sink, &SINK_KEYS, r)).unwrap_or_default();
+        let zone = added.values.zone.as_ref().filter(|zone| !zone.is_utc());
+        sink.remove("time_zone");
+        sink.extend(zone.map(|zone| ("time_zone".to_owned(), zone.to_string().into())));
+        Self { sink, tables: sections("table"), routes: sections("route"), zone: zone.map(|zone| zone.fingerprint()) }
+    }
+
+    /// Without the sections for other tables.
+    pub(crate) fn of_table(&self, database: &str, table: &str, case: NameCase) -> Self {
+        let applies = |section: &&Map<String, Value>| {
+            let pattern = section.get("match").and_then(|pattern| Pattern::parse(pattern.as_str()?).ok());
+            pattern.is_none_or(|pattern| pattern.matches(database, table, case))
+        };
+        let [tables, routes] = [&self.tables, &self.routes].map(|all| all.iter().filter(applies).cloned().collect());
+        Self { tables, routes, ..self.clone() }
+    }
+}
+
+impl Config {
+    pub(crate) const fn shaping(&self) -> &Shaping {
+        &self.routes.added.shaping
+    }
+
+    /// This configuration with other shape settings. It is for planning only, and must not be used to write rows.
+    ///
+    /// # Errors
+    /// This version cannot read the settings.
+    pub(crate) fn with_shaping(&self, shaping: &Shaping) -> Result<Self, String> {
+        let mut sink = shaping.sink.clone();
+        let kind = if matches!(self.sink, super::Sink::Doris(_)) { "doris" } else { "jsonl" };
+        sink.insert("type".to_owned(), kind.into());
+        let content = serde_json::json!({ "sink": sink, "table": shaping.tables, "route": shaping.routes });
+        let mut r = Reading { env: &|_| None, problems: Problems::default() };
+        let read = file::read(&mut r, serde_json::from_value(content).map_err(|e| e.to_string())?).added;
+        if let Some(problem) = r.problems.into_vec().first() {
+            return Err(format!("{}: {}", problem.key, problem.message));
+        }
+        let mut config = self.clone();
+        let added = &mut config.routes.added;
+        let zero_dates = added.values.zero_dates;
+        (added.values, added.shaping) = (read.values, shaping.clone());
+        added.values.zero_dates = zero_dates;
+        Ok(config)
+    }
+}

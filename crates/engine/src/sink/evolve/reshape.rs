@@ -1,0 +1,301 @@
+//! Decides what a target needs when its shape settings have changed between two runs. Does no I/O.
+//!
+//! | What changed | Upsert target | Append target |
+//! |---|---|---|
+//! | a column is added, removed or renamed | the same in Doris; a new column is refilled | the same in Doris |
+//! | an expression | refill | applies to later rows |
+//! | the time zone or the hash key | refill | waits until it is emptied |
+//! | a column's type or conversion | rebuild | the old column is set aside |
+//! | the filter | refill and sweep | applies to later rows |
+//! | the key or the partitions | rebuild | nothing |
+//! | a column becomes replaced | rebuild | waits until it is emptied |
+//! | a column is no longer replaced | waits for a resync | waits for a resync |
+
+use millstream_doris_sink::{Conversion, DorisType};
+
+use super::columns::{in_turn, is_same_kind};
+use super::plan::Read;
+use crate::checkpoint::Step;
+use crate::config::{Drops, Reread, SchemaPolicy};
+use crate::delivery::TableMode;
+use crate::topology::{KEEPS_ROWS, MUST_ASK, MUST_EMPTY};
+
+/// How the values of a column, or the result of a filter, derive from a source row.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Recipe {
+    /// In canonical form; `None` for a copy.
+    pub(crate) expression: Option<String>,
+    /// The fingerprints of the time zone and of the hash key, where they have an effect.
+    pub(crate) zone: Option<String>,
+    pub(crate) hash_key: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FormColumn {
+    pub(crate) name: String,
+    /// The source column that it copies or replaces.
+    pub(crate) source: Option<String>,
+    pub(crate) recipe: Recipe,
+    pub(crate) conversion: Option<Conversion>,
+    pub(crate) ty: DorisType,
+    pub(crate) is_key: bool,
+}
+
+impl FormColumn {
+    fn is(&self, other: &Self) -> bool {
+        self.source == other.source && (self.source.is_some() || self.name.to_lowercase() == other.name.to_lowercase())
+    }
+
+    const fn is_copy(&self) -> bool {
+        self.source.is_some() && self.recipe.expression.is_none()
+    }
+
+    /// Whether it says which rows were deleted (`keep_deleted`).
+    const fn is_mark(&self) -> bool {
+        self.source.is_none() && self.recipe.expression.is_none()
+    }
+}
+
+/// A target as one version of the settings makes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Form {
+    pub(crate) columns: Vec<FormColumn>,
+    pub(crate) filter: Recipe,
+    /// The period of its partitions, and their column's place in `columns`.
+    pub(crate) partition: Option<(usize, String)>,
+    /// The fingerprint of the time zone, if it has commit times.
+    pub(crate) commit_zone: Option<String>,
+}
+
+/// What else decides.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Situation<'s> {
+    pub(crate) mode: TableMode,
+    pub(crate) policy: SchemaPolicy,
+    /// It is a table in Doris, not JSON Lines.
+    pub(crate) is_table: bool,
+    /// It has rows that the source no longer has.
+    pub(crate) keeps_rows: bool,
+    /// The columns that it keeps although they get no values.
+    pub(crate) kept: &'s [String],
+    /// A snapshot over its rows would replace every one of them.
+    pub(crate) can_refill: bool,
+    /// Steps of an earlier change are unfinished.
+    pub(crate) is_altering: bool,
+    pub(crate) is_rebuilding: bool,
+}
+
+/// How a target gets its new shape.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Reshape {
+    pub(crate) steps: Vec<Step>,
+    pub(crate) read: Read,
+    /// Rows that the refill does not write are removed.
+    pub(crate) sweep: bool,
+    /// The columns that it keeps afterwards.
+    pub(crate) kept: Vec<String>,
+    /// It holds rows that were marked as deleted, and no longer marks any.
+    pub(crate) keeps_marked_rows: bool,
+    /// For `check`, the log and `status`, behind the target's name.
+    pub(crate) done: String,
+}
+
+/// The differences between two forms.
+#[derive(Default)]
+struct Differences {
+    /// One phrase for each.
+    what: Vec<String>,
+    steps: Vec<Step>,
+    renames: Vec<(String, String)>,
+    kept: Vec<String>,
+    masked: Option<String>,
+    unmasked: Option<String>,
+    /// Old rows have other values than new ones would.
+    values: bool,
+    /// And nothing in a row shows which kind it is.
+    settings: bool,
+    filter: bool,
+    needs_rebuild: bool,
+    ends_marks: bool,
+}
+
+impl Differences {
+    fn between([old, new]: [&Form; 2], target: &Situation<'_>) -> Self {
+        let upsert = target.mode == TableMode::Upsert;
+        let mut all = Self { kept: target.kept.to_vec(), ..Self::default() };
+        for gone in old.columns.iter().filter(|before| !new.columns.iter().any(|now| now.is(before))) {
+            all.removed(gone, upsert && target.policy.drops == Drops::Follow);
+        }
+        let drops = core::mem::take(&mut all.steps);
+        for now in &new.columns {
+            match old.columns.iter().find(|before| before.is(now)) {
+                Some(before) => all.carried(before, now, upsert),
+                None => all.added(now),
+            }
+        }
+        all.steps = [drops, in_turn(all.renames.clone()), all.steps].concat();
+        if old.filter != new.filter {
+            all.filter = true;
+            all.what.push("the filter".to_owned());
+        }
+        if old.commit_zone != new.commit_zone {
+            all.settings = true;
+            all.what.push("the time zone of _ms_ts".to_owned());
+        }
+        let by = |form: &Form| {
+            let (at, period) = form.partition.as_ref()?;
+            form.columns.get(*at).map(|c| (c.source.clone().unwrap_or_else(|| c.name.to_lowercase()), period.clone()))
+        };
+        if upsert && by(old) != by(new) {
+            all.needs_rebuild = true;
+            all.what.push("the partitions".to_owned());
+        }
+        all
+    }
+
+    fn removed(&mut self, column: &FormColumn, drop: bool) {
+        let name = column.name.clone();
+        self.what.push(format!("column `{name}` removed"));
+        self.needs_rebuild |= column.is_key;
+        self.ends_marks |= column.is_mark();
+        if column.is_copy() {
+            self.masked = Some(name);
+        } else if drop && !column.is_mark() {
+            self.steps.push(Step::Drop { name });
+        } else {
+            self.kept.push(name);
+        }
+    }
+
+    fn added(&mut self, column: &FormColumn) {
+        let name = column.name.clone();
+        self.what.push(format!("column `{name}` added"));
+        self.needs_rebuild |= column.is_key;
+        self.values |= !column.is_mark();
+        if column.is_copy() {
+            self.unmasked = Some(name.clone());
+        }
+        // Rows that were marked earlier must stay so.
+        if !column.is_mark() || self.kept.extract_if(.., |kept| *kept == name).count() == 0 {
+            self.steps.push(Step::Add { name, ty: column.ty.to_string(), default: None });
+        }
+    }
+
+    fn carried(&mut self, before: &FormColumn, now: &FormColumn, upsert: bool) {
+        let (name, ty) = (now.name.clone(), now.ty.to_string());
+        let converts = before.conversion != now.conversion || before.ty != now.ty && !is_same_kind(before.ty, now.ty);
+        if before.name.to_lowercase() != name.to_lowercase() {
+            self.what.push(format!("column `{}` renamed to `{name}`", before.name));
+            if upsert || !converts {
+                self.renames.push((before.name.clone(), name.clone()));
+            } else {
+                self.kept.push(before.name.clone());
+            }
+        }
+        self.needs_rebuild |= before.is_key != now.is_key;
+        if before.recipe == now.recipe && !converts && before.ty == now.ty {
+            return;
+        }
+        self.what.push(format!("the values of `{name}`"));
+        match (before.is_copy(), now.is_copy()) {
+            (true, false) => self.masked = Some(name.clone()),
+            (false, true) => self.unmasked = Some(name.clone()),
+            _ => {}
+        }
+        self.values = true;
+        self.settings |= before.recipe != now.recipe && before.recipe.expression == now.recipe.expression;
+        self.needs_rebuild |= converts || now.is_key;
+        if converts {
+            // Fitting the steps to the table sets the old column aside.
+            self.steps.push(Step::Add { name, ty, default: None });
+        } else if !now.ty.fits_described(&before.ty.to_string()) {
+            self.steps.push(Step::Modify { name, ty, nullable: true });
+        }
+    }
+
+    fn read_of_upsert(&self, target: &Situation<'_>, keeps_rows: bool) -> Read {
+        let refill = self.values || self.filter;
+        // A refill cannot reach the rows that only the target has.
+        let misses_rows =
+            refill && !target.can_refill || target.keeps_rows && self.filter || keeps_rows && self.settings;
+        if self.needs_rebuild || self.masked.is_some() || misses_rows || target.is_altering || target.is_rebuilding {
+            Read::Rebuild
+        } else if refill {
+            Read::Refill
+        } else {
+            Read::No
+        }
+    }
+
+    fn read_of_append(&self, target: &Situation<'_>) -> Result<Read, String> {
+        match &self.masked {
+            _ if !target.is_table => Ok(Read::No),
+            // Its new table has no readers yet.
+            _ if target.is_rebuilding => Ok(Read::Rebuild),
+            Some(name) => Err(format!("its history has column `{name}` in clear text, {MUST_EMPTY}")),
+            None if self.settings => {
+                Err(format!("its history has values of another time zone or hash key, {MUST_EMPTY}"))
+            }
+            None if target.is_altering && !self.steps.is_empty() => {
+                Err("its columns must change, and an earlier schema change is unfinished".to_owned())
+            }
+            None => Ok(Read::No),
+        }
+    }
+}
+
+/// The renames from one form to another, as (old, new).
+pub(crate) fn renames([old, new]: [&Form; 2]) -> impl Iterator<Item = (String, String)> {
+    let pairs = old.columns.iter().filter_map(|before| Some((before, new.columns.iter().find(|now| now.is(before))?)));
+    pairs.filter(|(a, b)| a.name.to_lowercase() != b.name.to_lowercase()).map(|(a, b)| (a.name.clone(), b.name.clone()))
+}
+
+/// How a target changes from the first form to the second, if at all; or why it waits for a resync.
+pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<Reshape>, String> {
+    let mut found = Differences::between(forms, target);
+    if found.what.is_empty() && !found.needs_rebuild {
+        return Ok(None);
+    }
+    // The configuration may be an outdated copy.
+    if let Some(name) = &found.unmasked {
+        return Err(format!("column `{name}` is no longer replaced, so it would be loaded in clear text"));
+    }
+    let upsert = target.mode == TableMode::Upsert;
+    let keeps_rows = upsert && (target.keeps_rows || forms[0].columns.iter().any(FormColumn::is_mark));
+    let read = if upsert { found.read_of_upsert(target, keeps_rows) } else { found.read_of_append(target)? };
+    if read != Read::No && target.policy.reread == Reread::Ask && !target.is_rebuilding {
+        return Err(MUST_ASK.to_owned());
+    }
+    if read == Read::Rebuild && keeps_rows && !target.is_rebuilding {
+        return Err(format!("{KEEPS_ROWS}, {MUST_EMPTY}"));
+    }
+    let steps = match read {
+        Read::Rebuild => vec![Step::Create],
+        _ if found.steps.is_empty() || !target.is_table => Vec::new(),
+        _ => [vec![Step::Describe], found.steps].concat(),
+    };
+    let action = match (read, &found.masked) {
+        (Read::Rebuild, Some(name)) => {
+            format!("is read again into a new table, and readers see `{name}` in clear text until that ends")
+        }
+        (Read::Rebuild, None) => "is read again into a new table".to_owned(),
+        (Read::Refill, _) if found.filter => "is read again, and rows outside the filter are removed".to_owned(),
+        (Read::Refill, _) => "is read again".to_owned(),
+        (Read::No, _) if upsert => "keeps its rows".to_owned(),
+        (Read::No, _) => "keeps its history, and later rows have the new shape".to_owned(),
+    };
+    if found.what.len() > 5 {
+        found.what.splice(4.., ["more".to_owned()]);
+    }
+    Ok(Some(Reshape {
+        steps,
+        read,
+        sweep: read == Read::Refill && found.filter,
+        kept: if target.is_table { found.kept } else { Vec::new() },
+        keeps_marked_rows: found.ends_marks && read != Read::Rebuild,
+        done: format!(
+            "{action} (changed: {})",
+            if found.what.is_empty() { "the key".to_owned() } else { found.what.join(", ") }
+        ),
+    }))
+}

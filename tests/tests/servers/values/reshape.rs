@@ -1,0 +1,74 @@
+//! Shape settings that change between two runs.
+
+use millstream_tests::rig::PATIENCE;
+
+use super::{rows, verify};
+use crate::schema_changes::bed::{assert_says, beds, plain, report};
+
+const DATED: &str = "SET time_zone = '+00:00'; CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP NULL, b VARBINARY(4));
+    INSERT INTO t VALUES (1, '2024-01-01 00:00:00', 'ab'), (2, NULL, NULL);";
+
+#[test]
+fn another_time_zone_refills_upsert_targets_and_stops_histories() {
+    for mut bed in beds("val_rezone", &(DATED.to_owned() + &plain(&["other"]))) {
+        bed.rig.run_well();
+        let engine = bed.start();
+        bed.rig.sink = "time_zone = \"UTC\"".to_owned();
+        assert!(!bed.command(&["check"]).contains("restart "));
+        bed.rig.sink = "time_zone = \"+08:00\"".to_owned();
+        let planned = ["up_val_rezone.t is read again (changed: the values of `ts`)", "log_val_rezone.t stops until"];
+        let while_running = bed.command(&["check"]);
+        assert_says(&while_running, &planned);
+        assert!(!while_running.contains("restart  up_val_rezone.other"), "{while_running}");
+        bed.stop_when_equal(engine, &[]);
+        assert_says(&bed.command(&["check"]), &planned);
+
+        bed.sql("SET time_zone = '+00:00'; UPDATE t SET ts = '2024-06-01 00:00:00' WHERE id = 2");
+        let output = bed.rig.run();
+        assert_eq!(rows(&bed, "t"), ["1|2024-01-01 08:00:00|6162", "2|2024-06-01 08:00:00|NULL"], "{}", output.stderr);
+        assert_eq!(bed.history("t"), "r1 r2");
+        for table in ["t", "other"] {
+            assert_eq!(bed.follow_advice(table), [format!("resync --truncate --quarantined val_rezone.{table}")]);
+        }
+        verify(&bed);
+        assert_eq!(bed.history_of("t", &["ts"])[0], [Some("2024-01-01 08:00:00".to_owned())]);
+
+        // The same zone in another spelling.
+        bed.rig.sink = "time_zone = \"Etc/GMT-8\"".to_owned();
+        assert_eq!(report(&bed.rig.run_well())["snapshot_rows"], 0);
+    }
+}
+
+#[test]
+fn another_conversion_rebuilds_and_survives_kills_and_a_change_back() {
+    for mut bed in beds("val_retype", DATED) {
+        bed.rig.run_well();
+        let text = "[[table]]\nmatch = \"val_retype.*\"\nbinary = \"text\"";
+        for (settings, words) in [(text, "this target is read again"), ("", "begins_at"), (text, "begins_at")] {
+            bed.rig.top = settings.to_owned();
+            let mut engine = bed.rig.spawn();
+            engine.wait_for_log(words, PATIENCE, |log| log.contains(words));
+            engine.kill9().unwrap();
+        }
+        bed.sql("UPDATE t SET b = 'cd' WHERE id = 2");
+        let output = bed.rig.run();
+        assert_eq!(rows(&bed, "t"), ["1|2024-01-01 00:00:00|ab", "2|NULL|cd"], "{}", output.stderr);
+        assert_eq!(bed.rig.sim().tables(&bed.up).iter().filter(|name| name.starts_with("ms_new")).count(), 0);
+    }
+}
+
+#[test]
+fn a_history_sets_a_converted_column_aside_and_reread_ask_holds() {
+    for mut bed in beds("val_aside", DATED) {
+        bed.rig.run_well();
+        bed.rig.top = "[[table]]\nmatch = \"val_aside.t\"\nbinary = \"text\"\nreread = \"ask\"".to_owned();
+        bed.sql("UPDATE t SET b = 'cd' WHERE id = 2");
+        assert_says(&bed.rig.run().stderr, &["up_val_aside.t stopped at", "schema.reread"]);
+        assert_eq!(rows(&bed, "t"), ["1|2024-01-01 00:00:00|6162", "2|NULL|NULL"]);
+        let history = bed.history_of("t", &["b_until_1", "b"]);
+        assert_eq!([&history[0], &history[2]], [&[Some("6162".to_owned()), None], &[None, Some("cd".to_owned())]]);
+        bed.follow_advice("t");
+        verify(&bed);
+        assert_eq!(rows(&bed, "t"), ["1|2024-01-01 00:00:00|ab", "2|NULL|cd"]);
+    }
+}
