@@ -143,6 +143,12 @@ impl ShapeRules {
         }
     }
 
+    /// Identifies the hash key, if an expression uses it.
+    pub(super) fn hash_fingerprint(&self) -> Option<String> {
+        let is_used = self.sections.iter().flat_map(ShapeSection::rules).any(|rule| rule.expr.uses_hash());
+        self.hash_key.as_ref().filter(|_| is_used).map(HashKey::fingerprint)
+    }
+
     /// The sections for any target of a table.
     pub(crate) fn of_table(&self, (database, table): (&str, &str), case: NameCase) -> Vec<&ShapeSection> {
         self.sections.iter().filter(|section| section.pattern.matches(database, table, case)).collect()

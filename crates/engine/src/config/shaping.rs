@@ -13,11 +13,13 @@ use super::expand::{Context, expand};
 use super::pattern::{NameCase, Pattern};
 use super::section::Reading;
 use super::{Added, file};
+use crate::expr;
 
 /// The keys of `[sink]`, `[[table]]` and `[[route]]` that belong to it. `sink.binary` and `sink.on_invalid_date` do
 /// not: they have always applied only to the rows that are written later.
 const SINK_KEYS: [&str; 2] = ["time_zone", "types"];
-const SECTION_KEYS: [&str; 2] = ["binary", "types"];
+const SECTION_KEYS: [&str; 6] = ["binary", "types", "rename", "filter", "keep_deleted", "columns"];
+const EXPRESSION_KEYS: [&str; 3] = ["filter", "keep_deleted", "columns"];
 /// The keys that say what a section applies to.
 const SCOPE_KEYS: [&str; 2] = ["match", "to"];
 
@@ -30,21 +32,35 @@ pub(crate) struct Shaping {
     routes: Vec<Map<String, Value>>,
     /// The fingerprint of the time zone's rules, which another version may know differently. `None` for UTC.
     pub(crate) zone: Option<String>,
+    /// The fingerprint of the hash key, if an expression uses it. The key itself is never stored.
+    pub(crate) hash_key: Option<String>,
+}
+
+/// An expression in its canonical spelling, unless the parentheses of that make it too deep to read again.
+fn canonical(text: String) -> String {
+    let canonical = expr::parse(&text).map(|expression| expression.canonical(&str::to_lowercase));
+    canonical.ok().filter(|canonical| expr::parse(canonical).is_ok()).unwrap_or(text)
 }
 
 /// A value with its variables expanded, so that reading it again needs no environment.
-fn expanded(value: &toml::Value, r: &Reading<'_>) -> Value {
+fn expanded(value: &toml::Value, r: &Reading<'_>, is_expression: bool) -> Value {
     match value {
         toml::Value::String(text) => {
-            expand(text, Context::Plain, r.env).unwrap_or_default().replace("${", "$${").into()
+            let text = expand(text, Context::Plain, r.env).unwrap_or_default();
+            let text = if is_expression { canonical(text) } else { text };
+            text.replace("${", "$${").into()
         }
-        toml::Value::Table(table) => table.iter().map(|(key, value)| (key.clone(), expanded(value, r))).collect(),
+        toml::Value::Table(table) => {
+            table.iter().map(|(key, value)| (key.clone(), expanded(value, r, is_expression))).collect()
+        }
         other => serde_json::to_value(other).unwrap_or_default(),
     }
 }
 
 fn pick(section: &toml::Value, keys: &[&str], r: &Reading<'_>) -> Map<String, Value> {
-    keys.iter().filter_map(|key| Some(((*key).to_owned(), expanded(section.get(key)?, r)))).collect()
+    keys.iter()
+        .filter_map(|key| Some(((*key).to_owned(), expanded(section.get(key)?, r, EXPRESSION_KEYS.contains(key)))))
+        .collect()
 }
 
 impl Shaping {
@@ -62,7 +78,13 @@ impl Shaping {
         let zone = added.values.zone.as_ref().filter(|zone| !zone.is_utc());
         sink.remove("time_zone");
         sink.extend(zone.map(|zone| ("time_zone".to_owned(), zone.to_string().into())));
-        Self { sink, tables: sections("table"), routes: sections("route"), zone: zone.map(|zone| zone.fingerprint()) }
+        Self {
+            sink,
+            tables: sections("table"),
+            routes: sections("route"),
+            zone: zone.map(|zone| zone.fingerprint()),
+            hash_key: added.shapes.hash_fingerprint(),
+        }
     }
 
     /// Without the sections for other tables.
@@ -89,6 +111,8 @@ impl Config {
         let mut sink = shaping.sink.clone();
         let kind = if matches!(self.sink, super::Sink::Doris(_)) { "doris" } else { "jsonl" };
         sink.insert("type".to_owned(), kind.into());
+        // Any key will do, since only fingerprints are compared.
+        sink.extend(shaping.hash_key.clone().map(|fingerprint| ("hash_key".to_owned(), fingerprint.into())));
         let content = serde_json::json!({ "sink": sink, "table": shaping.tables, "route": shaping.routes });
         let mut r = Reading { env: &|_| None, problems: Problems::default() };
         let read = file::read(&mut r, serde_json::from_value(content).map_err(|e| e.to_string())?).added;
@@ -98,7 +122,7 @@ impl Config {
         let mut config = self.clone();
         let added = &mut config.routes.added;
         let zero_dates = added.values.zero_dates;
-        (added.values, added.shaping) = (read.values, shaping.clone());
+        (added.values, added.shapes, added.shaping) = (read.values, read.shapes, shaping.clone());
         added.values.zero_dates = zero_dates;
         Ok(config)
     }

@@ -11,6 +11,7 @@ use crate::error::RunError;
 use crate::pipeline::targets::{ToCapture, name};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::schema::shape::{Formula, Origin};
 use crate::sink::evolve::reshape::{self, Form, FormColumn, Recipe, Reshape, Situation};
 use crate::sink::values::is_timestamp;
 
@@ -23,6 +24,8 @@ pub(crate) struct Reshaped {
     /// The names of its columns so far, and those of them that get another name.
     pub(crate) columns: Vec<String>,
     pub(crate) renames: Vec<(String, String)>,
+    /// It has rows that were marked as deleted, and marks none from now on.
+    pub(crate) ends_marks: bool,
     /// What it needs, or why it waits for a resync. `None`: it is filled from scratch before it gets another row.
     pub(crate) plan: Option<Result<Reshape, String>>,
 }
@@ -39,16 +42,34 @@ pub(crate) fn with_settings(config: &Config, settings: &Shaping) -> Result<Confi
 
 /// A target as `config` makes it.
 fn form(config: &Config, table: &ToCapture, sink: (&str, &str), mode: TableMode) -> Result<Form, RunError> {
-    let (mapping, zone) = (table.mapping(), &config.shaping().zone);
-    let (plan, values) = (table.plan(sink, mode)?, table.values(&mapping));
-    let mut form = Form { commit_zone: zone.clone().filter(|_| mode == TableMode::Append), ..Form::default() };
-    for (at, column) in mapping.schema().columns.iter().enumerate() {
+    let (mapping, Shaping { zone, hash_key, .. }) = (table.mapping(sink)?, config.shaping());
+    let (plan, values, shape) = (table.plan(&mapping, sink, mode)?, table.values(&mapping), mapping.to_shape());
+    let reads_timestamp =
+        |inputs: &[usize]| inputs.iter().filter_map(|at| table.schema.columns.get(*at)).any(is_timestamp);
+    let zoned = |is_zoned: bool| Recipe { zone: zone.clone().filter(|_| is_zoned), ..Recipe::default() };
+    let computed = |formula: &Formula| {
+        // A text literal that looks like a call can only cause a refill that was not needed.
+        let calls = |function: &str| formula.canonical.to_lowercase().contains(&format!("{function}("));
+        Recipe {
+            expression: Some(formula.canonical.clone()),
+            hash_key: hash_key.clone().filter(|_| calls("hash")),
+            ..zoned(reads_timestamp(formula.program.inputs()) || calls("from_unixtime") || calls("change_time"))
+        }
+    };
+    let filter = shape.filter.as_ref().map(computed).unwrap_or_default();
+    let mut form = Form { filter, commit_zone: zoned(mode == TableMode::Append).zone, ..Form::default() };
+    for (at, (column, origin)) in shape.schema.columns.iter().zip(&shape.origins).enumerate() {
         let planned = plan.columns.iter().enumerate().find(|(_, planned)| planned.source == Source::Column(at));
         let Some((position, planned)) = planned else { continue };
+        let (source, recipe) = match origin {
+            Origin::Source(_, name) => (Some(name), zoned(reads_timestamp(origin.inputs()))),
+            Origin::Computed { formula, replaces } => (replaces.as_ref().map(|(_, name)| name), computed(formula)),
+            Origin::DeletedAt => (None, zoned(true)),
+        };
         form.columns.push(FormColumn {
             name: column.name.clone(),
-            source: Some(column.name.clone()),
-            recipe: Recipe { zone: zone.clone().filter(|_| is_timestamp(column)), ..Recipe::default() },
+            source: source.cloned(),
+            recipe,
             conversion: values.conversion(&column.name),
             ty: planned.doris_type,
             is_key: position < plan.key_columns,
@@ -106,10 +127,12 @@ fn plan_target(
         mode,
         columns: Vec::new(),
         renames: Vec::new(),
+        ends_marks: false,
         plan: None,
     };
     if let Ok(old) = &old {
         reshaped.columns = old.columns.iter().map(|column| column.name.clone()).collect();
+        reshaped.ends_marks = !is_emptied && old.has_marks() && !new.as_ref().is_ok_and(Form::has_marks);
         reshaped.renames.extend(new.iter().flat_map(|new| reshape::renames([old, new])));
     }
     if is_emptied || target.quarantine.is_some() {

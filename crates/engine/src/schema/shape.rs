@@ -9,7 +9,6 @@ pub(crate) mod tests;
 pub(crate) use bind::{SourceTable, bind};
 pub(crate) use history::ColumnHistory;
 use millstream_binlog::TableSchema;
-use serde::{Deserialize, Serialize};
 
 use crate::expr::{Program, Settings};
 
@@ -24,7 +23,6 @@ pub(crate) struct Formula {
     pub(crate) program: Program,
     /// Its canonical text, with the present names of its columns in lower case.
     pub(crate) canonical: String,
-    uses_hash: bool,
 }
 
 /// Where a target column's value comes from.
@@ -115,47 +113,4 @@ impl Shape {
         self.keep_deleted.as_ref().and_then(|_| self.settings.civil(micros))?.write_to(6, &mut text);
         String::from_utf8(text).ok()
     }
-
-    /// The form in which the state keeps it.
-    pub(crate) fn canonical(&self) -> CanonicalShape {
-        let column = |(column, origin): (&millstream_binlog::Column, &Origin)| {
-            let (source, expression) = match origin {
-                Origin::Source(_, name) => (Some(name), None),
-                Origin::Computed { formula, replaces } => (replaces.as_ref().map(|(_, name)| name), Some(formula)),
-                Origin::DeletedAt => (None, None),
-            };
-            let expression = expression.map(|formula| formula.canonical.clone());
-            CanonicalColumn { name: column.name.clone(), source: source.cloned(), expression }
-        };
-        let hash_key = self.settings.hash_key.as_ref().filter(|_| self.formulas().any(|formula| formula.uses_hash));
-        CanonicalShape {
-            filter: self.filter.as_ref().map(|filter| filter.canonical.clone()),
-            keep_deleted: self.keep_deleted.as_ref().map(|condition| condition.canonical.clone()),
-            hash_key: hash_key.map(|key| key.fingerprint()),
-            columns: self.schema.columns.iter().zip(&self.origins).map(column).collect(),
-        }
-    }
-}
-
-/// A shape in a form that can be stored and compared. Equal shapes are equal here, however they were typed.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct CanonicalShape {
-    pub(crate) filter: Option<String>,
-    pub(crate) keep_deleted: Option<String>,
-    /// The fingerprint of the hash key, if an expression uses the key.
-    pub(crate) hash_key: Option<String>,
-    pub(crate) columns: Vec<CanonicalColumn>,
-}
-
-/// A target column. With only `source` it is a copy, with only `expression` it is new, and with both it replaces the
-/// source column. With neither it is [`DELETED_AT`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct CanonicalColumn {
-    pub(crate) name: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) source: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) expression: Option<String>,
 }

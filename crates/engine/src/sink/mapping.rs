@@ -7,7 +7,7 @@ use millstream_binlog::{ColumnValue, TableSchema};
 use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::table::FoundTable;
 
-use crate::schema::shape::{CanonicalShape, Formula, Origin, Shape};
+use crate::schema::shape::{Formula, Origin, Shape};
 
 /// Added to the ordinals of a row that a [`Shaper`](super::shaper::Shaper) has produced. A source row that bypasses the
 /// shaper therefore lacks the computed columns, and never shows a replaced one.
@@ -101,12 +101,6 @@ impl RowMapping {
     pub(crate) fn to_shape(&self) -> Shape {
         let copied = (0..).filter(|at| self.ordinal(*at).is_some()).take(self.schema.columns.len());
         self.shape.as_deref().cloned().unwrap_or_else(|| Shape::copying(self.schema.clone(), copied))
-    }
-
-    /// The target's shape in the form that the state keeps.
-    #[allow(dead_code, reason = "the stored shape is its first caller")]
-    pub(crate) fn canonical(&self) -> CanonicalShape {
-        self.to_shape().canonical()
     }
 
     /// The shape, if the target has shape settings or further key columns.

@@ -11,7 +11,7 @@ fn a_standby_with_outdated_shape_settings_exits() {
     let mut old = site.machine();
     old.start();
     site.flows();
-    site.rig.sink = "time_zone = \"+08:00\"".to_owned();
+    site.rig.top = "[[table]]\nmatch = \"sb_shapes.t\"\nfilter = \"v > 0\"".to_owned();
     let mut new = site.machine();
     new.start();
     new.becomes("waiting", "standby");

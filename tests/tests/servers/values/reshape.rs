@@ -3,7 +3,7 @@
 use millstream_tests::rig::PATIENCE;
 
 use super::{rows, verify};
-use crate::schema_changes::bed::{assert_says, beds, plain, report};
+use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report};
 
 const DATED: &str = "SET time_zone = '+00:00'; CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP NULL, b VARBINARY(4));
     INSERT INTO t VALUES (1, '2024-01-01 00:00:00', 'ab'), (2, NULL, NULL);";
@@ -70,5 +70,83 @@ fn a_history_sets_a_converted_column_aside_and_reread_ask_holds() {
         bed.follow_advice("t");
         verify(&bed);
         assert_eq!(rows(&bed, "t"), ["1|2024-01-01 00:00:00|ab", "2|NULL|cd"]);
+    }
+}
+
+const PEOPLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT, phone VARCHAR(12));
+    INSERT INTO t VALUES (1, 10, '5550001'), (2, 20, '5550002'), (3, 30, '5550003');";
+
+fn shape(bed: &mut Bed<'_>, settings: &str) {
+    bed.rig.top = format!("[[table]]\nmatch = \"{}.t\"\n{settings}", bed.database);
+}
+
+#[test]
+fn columns_and_filters_change_in_place() {
+    for mut bed in beds("val_refilter", PEOPLE) {
+        bed.rig.run_well();
+        shape(&mut bed, "rename = { v = \"value\" }");
+        assert_eq!(report(&bed.rig.run_well())["snapshot_rows"], 0);
+        assert_eq!(bed.columns("t"), "id value phone");
+
+        shape(&mut bed, "filter = \"v >= 20\"\ncolumns.twice = \"v * 2\"");
+        bed.sql("UPDATE t SET v = 5 WHERE id = 3; INSERT INTO t VALUES (4, 40, NULL)");
+        assert_says(
+            &bed.command(&["check"]),
+            &["up_val_refilter.t is read again, and rows outside the filter are removed"],
+        );
+        verify(&bed);
+        assert_eq!(rows(&bed, "t"), ["2|20|5550002|40", "4|40|NULL|80"]);
+        assert_eq!(bed.history_of("t", &["twice"]).last().unwrap(), &[Some("80".to_owned())]);
+
+        shape(&mut bed, "filter = \"(V>=20)\"\ncolumns.twice = \"v*2\"");
+        assert!(!bed.command(&["check"]).contains("restart "));
+        shape(&mut bed, "keep_deleted = \"true\"");
+        bed.rig.run_well();
+        bed.sql("DELETE FROM t WHERE id = 1");
+        bed.rig.run_well();
+        shape(&mut bed, "");
+        verify(&bed);
+        let marked = bed.rig.sql("SELECT id FROM up_val_refilter.t WHERE _ms_deleted_at IS NOT NULL").unwrap().1;
+        assert_eq!((bed.rig.row_count(&bed.up, "t"), marked), (4, vec![vec![Some("1".to_owned())]]));
+    }
+}
+
+#[test]
+fn a_new_mask_rebuilds_and_a_removed_one_waits() {
+    for mut bed in beds("val_remask", &(PEOPLE.to_owned() + &plain(&["other"]))) {
+        bed.rig.run_well();
+        shape(&mut bed, "columns.phone = \"mask(phone, 0, 1)\"");
+        bed.sql("DELETE FROM t WHERE id = 3");
+        assert_says(&bed.rig.run().stderr, &["readers see `phone` in clear text", "history has column `phone`"]);
+        let masked = ["1|10|******1", "2|20|******2"];
+        assert_eq!(rows(&bed, "t"), masked);
+        assert_eq!(bed.follow_advice("t"), ["resync --truncate --quarantined val_remask.t"]);
+        verify(&bed);
+        assert_eq!(bed.history_of("t", &["phone"]).concat(), ["******1", "******2"].map(|text| Some(text.to_owned())));
+
+        shape(&mut bed, "");
+        bed.sql("UPDATE t SET v = 11 WHERE id = 1");
+        for _ in 0..2 {
+            assert_says(&bed.rig.run().stderr, &["`phone` is no longer replaced"]);
+            assert_eq!((rows(&bed, "t"), bed.history("t")), (masked.map(str::to_owned).to_vec(), "r1 r2".to_owned()));
+        }
+        bed.follow_advice("t");
+        bed.ends_equal(&["t"]);
+    }
+}
+
+#[test]
+fn another_hash_key_refills() {
+    for mut bed in beds("val_rehash", PEOPLE) {
+        bed.rig.appends = false;
+        shape(&mut bed, "columns.phone = \"hash(phone)\"");
+        let [first, second] = ["first-secret", "second-secret"].map(|key| {
+            bed.rig.sink = format!("hash_key = \"{key}\"");
+            verify(&bed);
+            rows(&bed, "t")
+        });
+        assert!(first.len() == 3 && first.iter().zip(&second).all(|(a, b)| a != b), "{first:?} {second:?}");
+        let state = std::fs::read(bed.rig.home.path().join("state/millstream.redb")).unwrap();
+        assert!(!state.windows(7).any(|bytes| bytes == b"-secret"));
     }
 }

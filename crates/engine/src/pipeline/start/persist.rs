@@ -69,13 +69,18 @@ pub(crate) async fn persist<B: Backend>(
             let frozen_columns =
                 if past == StartMode::Dropped { Vec::new() } else { core::mem::take(&mut notes.frozen_columns) };
             let retries = core::mem::take(&mut notes.retries);
-            *notes = TableNotes { since: notes.since.take(), frozen_columns, retries, ..found.clone() };
+            // The old shape settings need their columns' history until they are replaced.
+            let shaped = if former.is_some() { notes.shaped.clone() } else { found.shaped.clone() };
+            *notes = TableNotes { since: notes.since.take(), frozen_columns, retries, shaped, ..found.clone() };
         })?;
     }
     if let Some(former) = former {
         let new: Vec<_> = new_targets.iter().filter_map(|target| recovered.remove_entry(&target.target)).collect();
         reshape::apply([former, config], facts.case, (store, era), &stream, recovered)?;
         recovered.extend(new);
+        for ((database, table), found) in &pending.notes {
+            store.note(era, (database, table), |notes| notes.shaped.clone_from(&found.shaped))?;
+        }
         targets.retain(|target| recovered.contains_key(&target.target));
     } else if store.shaping()?.settings != *config.shaping() {
         // Every target starts empty.

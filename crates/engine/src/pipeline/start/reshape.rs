@@ -59,11 +59,12 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     let mut done = Vec::new();
     for target in changed {
         notes.supersede(target.columns.iter().cloned());
+        notes.keeps_rows |= target.ends_marks;
         notes.add_renames(target.renames.iter().cloned());
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {}", plan.done);
         notes.kept_mut(target.mode).clone_from(&plan.kept);
-        notes.keeps_rows |= plan.keeps_marked_rows;
+
         done.push(format!("{} {}", target.name, plan.done));
     }
     if !done.is_empty() {
@@ -93,6 +94,11 @@ fn end_histories([old, new]: [&Config; 2], case: NameCase, mut renewal: Renewal)
     let settings = |config: &Config| config.shaping().of_table(&renewal.database, &renewal.table, case);
     if settings(old) == settings(new) {
         return None;
+    }
+    for section in old.shapes().of_table((&renewal.database, &renewal.table), case) {
+        // A rebuild must not take these for columns that a user has added.
+        let renamed = section.rename.iter().flat_map(|(from, to)| [from, to]);
+        renewal.notes.supersede(renamed.chain(section.columns.iter().map(|(name, _)| name)).cloned());
     }
     for target in renewal.detached.iter_mut().filter(|t| t.mode == TableMode::Append && t.quarantine.is_none()) {
         let text = format!("{}.{} has a history from before {CAUSE}, {MUST_EMPTY}", target.sink.0, target.sink.1);

@@ -60,7 +60,7 @@ impl SourceTable<'_> {
             format!("{key} does not fit {table}: {mistake}")
         })?;
         let canonical = expr.canonical(&|name| self.history.present(name).to_lowercase());
-        Ok(Formula { key: key.clone(), program, canonical, uses_hash: expr.uses_hash() })
+        Ok(Formula { key: key.clone(), program, canonical })
     }
 
     fn entries(&self, sections: &[&ShapeSection]) -> Result<Entries, String> {

@@ -43,8 +43,12 @@ pub(crate) fn table(names: &str) -> TableSchema {
 }
 
 fn columns(shape: &Shape) -> String {
-    let show = |c: CanonicalColumn| format!("{}={}", c.name, c.expression.or(c.source).unwrap_or_default());
-    shape.canonical().columns.into_iter().map(show).collect::<Vec<_>>().join(" ")
+    let show = |(column, origin): (&Column, &Origin)| match origin {
+        Origin::Source(_, name) => format!("{}={name}", column.name),
+        Origin::Computed { formula, .. } => format!("{}={}", column.name, formula.canonical),
+        Origin::DeletedAt => format!("{}=", column.name),
+    };
+    shape.schema.columns.iter().zip(&shape.origins).map(show).collect::<Vec<_>>().join(" ")
 }
 
 #[test]

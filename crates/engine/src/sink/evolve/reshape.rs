@@ -67,6 +67,13 @@ pub(crate) struct Form {
     pub(crate) commit_zone: Option<String>,
 }
 
+impl Form {
+    /// Whether it keeps deleted rows.
+    pub(crate) fn has_marks(&self) -> bool {
+        self.columns.iter().any(FormColumn::is_mark)
+    }
+}
+
 /// What else decides.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Situation<'s> {
@@ -94,8 +101,7 @@ pub(crate) struct Reshape {
     pub(crate) sweep: bool,
     /// The columns that it keeps afterwards.
     pub(crate) kept: Vec<String>,
-    /// It holds rows that were marked as deleted, and no longer marks any.
-    pub(crate) keeps_marked_rows: bool,
+
     /// For `check`, the log and `status`, behind the target's name.
     pub(crate) done: String,
 }
@@ -116,7 +122,6 @@ struct Differences {
     settings: bool,
     filter: bool,
     needs_rebuild: bool,
-    ends_marks: bool,
 }
 
 impl Differences {
@@ -157,7 +162,7 @@ impl Differences {
         let name = column.name.clone();
         self.what.push(format!("column `{name}` removed"));
         self.needs_rebuild |= column.is_key;
-        self.ends_marks |= column.is_mark();
+
         if column.is_copy() {
             self.masked = Some(name);
         } else if drop && !column.is_mark() {
@@ -261,7 +266,7 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
         return Err(format!("column `{name}` is no longer replaced, so it would be loaded in clear text"));
     }
     let upsert = target.mode == TableMode::Upsert;
-    let keeps_rows = upsert && (target.keeps_rows || forms[0].columns.iter().any(FormColumn::is_mark));
+    let keeps_rows = upsert && (target.keeps_rows || forms[0].has_marks());
     let read = if upsert { found.read_of_upsert(target, keeps_rows) } else { found.read_of_append(target)? };
     if read != Read::No && target.policy.reread == Reread::Ask && !target.is_rebuilding {
         return Err(MUST_ASK.to_owned());
@@ -292,7 +297,7 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
         read,
         sweep: read == Read::Refill && found.filter,
         kept: if target.is_table { found.kept } else { Vec::new() },
-        keeps_marked_rows: found.ends_marks && read != Read::Rebuild,
+
         done: format!(
             "{action} (changed: {})",
             if found.what.is_empty() { "the key".to_owned() } else { found.what.join(", ") }

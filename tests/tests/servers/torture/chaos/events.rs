@@ -54,7 +54,7 @@ fn verify(run: &mut Run<'_>, rng: &mut Rng) {
 /// Restarts all processes with other shape settings for the tables without a history. The oracle's columns keep their text.
 fn reshape(run: &mut Run<'_>, rng: &mut Rng) {
     let section = |table: &str| {
-        let settings = ["types = { \"bigint unsigned\" = \"decimal(20,0)\" }"];
+        let settings = ["types = { \"bigint unsigned\" = \"decimal(20,0)\" }", "columns.restarted = \"'yes'\""];
         let chosen: Vec<&str> = settings.into_iter().filter(|_| rng.bool()).collect();
         format!("[[table]]\nmatch = \"{table}\"\n{}\n", chosen.join("\n"))
     };
