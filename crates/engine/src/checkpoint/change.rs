@@ -171,6 +171,7 @@ impl PendingChanges {
         let empties = |step: &Step| matches!(step, Step::Reset | Step::Clear | Step::Create);
         let request = self.requests.get(&QualifiedName::from(&target.source));
         target.emptying
+            || self.notes.get(&target.source).is_some_and(|notes| notes.must_replace(target))
             || request.is_some_and(|request| request.truncate)
             || self.altering.get(&target.target).is_some_and(|change| change.steps.iter().any(empties))
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use millstream_binlog::Column;
 use serde::{Deserialize, Serialize};
 
+use crate::checkpoint::state::StoredTarget;
 use crate::delivery::{SourceOffset, TableMode, TargetNo};
 use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
@@ -74,6 +75,9 @@ pub(crate) struct TableNotes {
     /// A digest of the last mismatch between the binlog's rows and the schema.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) mismatch: Option<u64>,
+    /// Tables in Doris, each with its database, that are older than their targets and have not been replaced yet. They get no loads.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) replaces: Vec<(String, String)>,
 }
 
 /// The automatic retries of one target. Times are in Unix seconds.
@@ -139,6 +143,7 @@ impl TableNotes {
     /// The targets are emptied: what they kept counts no more.
     pub(crate) fn emptied(&mut self) {
         self.gaps.clear();
+        self.replaces.clear();
         self.history_end = None;
         add_names(&mut self.superseded, self.kept_columns.drain(..).chain(self.kept_in_history.drain(..)));
         (self.keeps_rows, self.history_lacks_rows, self.rebuild_refused, self.last) = (false, false, false, None);
@@ -148,6 +153,11 @@ impl TableNotes {
     /// rebuilt instead, which keeps the old one.
     pub(crate) fn is_discarded(&self, mode: TableMode) -> bool {
         mode == TableMode::Upsert || !self.rebuild_loses_rows() || self.rebuild_refused
+    }
+
+    /// Whether a target that has no rows yet is to be filled in a new table (`sink.on_existing = "replace"`).
+    pub(crate) fn must_replace(&self, target: &StoredTarget) -> bool {
+        self.replaces.contains(&target.sink) && target.state.done.is_empty()
     }
 
     /// Asks for the upsert targets to be compared with the source.

@@ -1,5 +1,5 @@
-//! The settings for tables that cannot be captured by default: `sink.keyless`, and `trust_key` and
-//! `allow_read_lock` in `[[table]]`.
+//! The settings for tables that cannot be captured by default: `sink.keyless`, `sink.on_existing = "replace"`,
+//! and `trust_key` and `allow_read_lock` in `[[table]]`.
 
 use crate::config::pattern::{NameCase, Pattern};
 use crate::config::section::{Reading, Section};
@@ -18,6 +18,8 @@ pub(crate) enum Keyless {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CaptureRules {
     pub(crate) keyless: Keyless,
+    /// `sink.on_existing = "replace"`. The public setting is then `Fail`.
+    pub(crate) replaces: bool,
     trust_key: Vec<(Pattern, bool)>,
     allow_read_lock: Vec<(Pattern, bool)>,
 }

@@ -103,7 +103,8 @@ pub(crate) struct Doris {
     pub(crate) delivery: Option<Delivery>,
     pub(crate) group_commit: Option<GroupCommit>,
     pub(crate) allow_duplicates: Option<bool>,
-    pub(crate) on_existing: Option<OnExisting>,
+    /// `Some(None)` is `replace`.
+    pub(crate) on_existing: Option<Option<OnExisting>>,
     pub(crate) on_invalid_date: Option<OnInvalidDate>,
     pub(crate) on_poison: Option<OnPoison>,
     /// `Some(None)` is `auto`.
@@ -200,6 +201,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         schema.tables.push((rule.pattern.clone(), policy));
         tables.push(rule);
     }
+    capture.replaces = matches!(&sink, Sink::Doris(doris) if doris.on_existing == Some(None));
     schema.capture = capture;
     let databases = top.sections(r, "database").into_iter().map(|s| database(r, s)).collect();
     let mut state = top.section(r, "state");
@@ -392,7 +394,12 @@ fn doris(r: &mut Reading<'_>, s: &mut Section) -> Doris {
         on_existing: s.choice(
             r,
             "on_existing",
-            &[("fail", OnExisting::Fail), ("truncate", OnExisting::Truncate), ("keep", OnExisting::Keep)],
+            &[
+                ("fail", Some(OnExisting::Fail)),
+                ("truncate", Some(OnExisting::Truncate)),
+                ("keep", Some(OnExisting::Keep)),
+                ("replace", None),
+            ],
         ),
         on_invalid_date: s.choice(
             r,

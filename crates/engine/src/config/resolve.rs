@@ -91,6 +91,12 @@ pub(crate) fn resolve(path: &Path, mut typed: RawConfig, mut problems: Problems)
     if let (Some(sink), Some(_)) = (&sink, &typed.added.remote) {
         typed.added.warnings.extend(can_be_taken_over(p, sink));
     }
+    if typed.schema.capture.replaces && snapshot.mode == SnapshotMode::Never {
+        p.push(
+            "sink.on_existing",
+            "\"replace\" fills new tables with a snapshot, so it cannot be used with snapshot.mode = \"never\"",
+        );
+    }
     let state_dir = working_dir(p, typed.state_dir);
     match (source, sink) {
         (Some(source), Some(sink)) if problems.is_empty() => Ok(Config {
@@ -322,7 +328,7 @@ fn resolve_doris(p: &mut Problems, typed: file::Doris, memory: u64) -> Doris {
         password: typed.password.unwrap_or_default().with_login(typed.login),
         delivery,
         group_commit,
-        on_existing: typed.on_existing.unwrap_or(OnExisting::Fail),
+        on_existing: typed.on_existing.flatten().unwrap_or(OnExisting::Fail),
         on_invalid_date: typed.on_invalid_date.unwrap_or(OnInvalidDate::Fail),
         format: typed.format.flatten().unwrap_or_default(),
         binary: typed.binary.unwrap_or_default(),

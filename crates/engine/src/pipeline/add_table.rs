@@ -12,7 +12,7 @@ use crate::config::{Config, NameCase, TablePatterns};
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::{RunError, RunErrorKind};
 use crate::key::Collations;
-use crate::pipeline::targets::{ToCapture, follow_configuration, new_target, prepare_targets, targets_of};
+use crate::pipeline::targets::{ToCapture, follow_configuration, is_replaced, new_target, prepare_targets, targets_of};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
@@ -110,7 +110,7 @@ impl TablePreparer {
                     .is_some_and(|t| t.mode == TableMode::Append)
         };
         let routes = targets_of(&self.config, &table.schema, self.case, is_history);
-        let routes = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
+        let routes: Vec<_> = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
         let mut notes =
             renewal.map_or_else(TableNotes::default, |Renewal { notes, columns, statement, altered, .. }| {
                 let excluded = (self.config.table_rules.excluded_names(database, name, self.case), &*notes.excluded);
@@ -142,6 +142,13 @@ impl TablePreparer {
             connection.execute(&tried).await?;
         }
         connection.close().await;
+        for (route, mode) in routes.iter().filter(|(route, _)| renewal.is_none_or(|renewal| !renewal.owns(route))) {
+            if let Some(client) = &self.client
+                && is_replaced(&self.config, client, &table.plan((&route.database, &route.table), *mode)?).await?
+            {
+                notes.replaces.push(route.pair());
+            }
+        }
         Ok((Description { table: table.stored(), notes, fence, routes, excluded: table.excluded_names() }, collations))
     }
 
@@ -215,7 +222,7 @@ impl TablePreparer {
         let source = QualifiedName::of(&table.schema).pair();
         let tables = [ToCapture::new(&self.config, self.case, table, &notes)?];
         let new = |(sink, mode): (QualifiedName, _)| new_target(TargetNo(0), source.clone(), sink.pair(), mode);
-        let targets: Vec<StoredTarget> = destinations.into_iter().map(new).collect();
+        let targets: Vec<StoredTarget> = destinations.into_iter().map(new).filter(|target| !notes.must_replace(target)).collect();
         let annotations = if targets.is_empty() || self.client.is_none() {
             Annotations::new()
         } else {
@@ -225,7 +232,13 @@ impl TablePreparer {
         let (floor, _) =
             prepare_targets(&self.config, client, (&tables, &annotations), &targets, &BTreeMap::new(), &mut pending)
                 .await?;
-        Ok((floor, pending.notes(&source.0, &source.1).keeps_rows))
+        let found = pending.notes(&source.0, &source.1);
+        if !found.replaces.is_empty() {
+            return Err(PrepareError::Later(
+                "its table in Doris has just been created or loaded by someone else".to_owned(),
+            ));
+        }
+        Ok((floor, found.keeps_rows))
     }
 
     async fn look(

@@ -36,6 +36,7 @@ use crate::sink::doris::empty::empty_for_snapshot;
 use crate::sink::layout::ColumnNames;
 use crate::sink::mapping::RowMapping;
 use crate::sink::open_load::{OpenLoad, Writer};
+use crate::sink::replacement::Replacement;
 use crate::sink::schedule::millis;
 use crate::sink::sequence::era_above;
 use crate::sink::spill::{Pieces, Spilled};
@@ -563,6 +564,16 @@ pub(crate) async fn prepare_targets(
         if !known {
             crate::verify::kept::note(config, client, target).await?;
         }
+        if !known && is_replaced(config, client, &plan).await? {
+            let replaces = &mut pending.notes.entry(target.source.clone()).or_default().replaces;
+            replaces.retain(|name| *name != target.sink);
+            replaces.push(target.sink.clone());
+            tracing::info!(
+                table = format!("{database}.{table}"),
+                "filling a new table, which will replace the existing one"
+            );
+            continue;
+        }
         let Some(existing) = client.find_table(database, table).await.map_err(unread)? else {
             if known {
                 unfit.push((target.target, format!("{database}.{table} no longer exists in Doris")));
@@ -595,7 +606,7 @@ pub(crate) async fn prepare_targets(
         }
         if !differences.is_empty() {
             return Err(StopReason::TargetChanged.refused(format!(
-                "{database}.{table} already exists in Doris with an incompatible definition: {}. Drop it, or route to \
+                "{database}.{table} already exists in Doris with an incompatible definition: {}. Set sink.on_existing = \"replace\", drop it, or route to \
                  a different table",
                 differences.join("; ")
             )));
@@ -607,7 +618,7 @@ pub(crate) async fn prepare_targets(
             config::OnExisting::Fail => {
                 return Err(StopReason::TargetHasRows.refused(format!(
                     "{database}.{table} already has rows, and this pipeline has no state for it. Set sink.on_existing \
-                     = \"truncate\" to empty it, or \"keep\" to keep its rows"
+                     = \"truncate\" to empty it, \"replace\" to swap in a new table, or \"keep\" to keep its rows"
                 )));
             }
             config::OnExisting::Truncate => empty_for_snapshot(client, database, table).await.map_err(unavailable)?,
@@ -635,6 +646,17 @@ pub(crate) async fn prepare_targets(
         tracing::info!(tables = created, "created target tables");
     }
     Ok((floor, unfit))
+}
+
+/// Whether a new target's table exists and is to be replaced.
+pub(crate) async fn is_replaced(config: &Config, client: &DorisClient, plan: &TargetTable) -> Result<bool, RunError> {
+    if !config.table_rules.capture().replaces {
+        return Ok(false);
+    }
+    let Some(replacement) = Replacement::of(client, plan).await.map_err(crate::sink::unanswered)? else {
+        return Ok(false);
+    };
+    replacement.problem().map_or(Ok(true), |problem| Err(StopReason::TargetChanged.refused(problem)))
 }
 
 /// `visible`: the name that readers see, if the target is being rebuilt under another one.

@@ -18,6 +18,7 @@ use crate::schema::hidden;
 use crate::schema::ident::QualifiedName;
 use crate::sink::layout::ColumnNames;
 use crate::sink::mapping::RowMapping;
+use crate::sink::replacement::Replacement;
 use crate::sink::values;
 use crate::status::Side;
 
@@ -166,12 +167,26 @@ pub(crate) async fn doris(
             }
         }
     }
+    let mut replaces = false;
     for planned in targets.iter().filter(|planned| !closed.contains(&*planned.target.database)) {
         if found.was_tried(&planned.schema.database, &planned.schema.table) {
             continue;
         }
         let target = &planned.target;
-        match existing(&client, planned, doris.on_existing, fresh, found).await {
+        let is_new =
+            fresh || !found.columns.contains_key(&(planned.schema.database.clone(), planned.schema.table.clone()));
+        let fate = if is_new && config.table_rules.capture().replaces {
+            replaced(&client, planned, found).await
+        } else {
+            Ok(false)
+        };
+        replaces |= matches!(fate, Ok(true));
+        let fate = match fate {
+            Ok(true) => Ok("will be replaced".to_owned()),
+            Ok(false) => existing(&client, planned, doris.on_existing, fresh, found).await,
+            Err(e) => Err(e),
+        };
+        match fate {
             Ok(fate) => found.lines.push(format!(
                 "         {}.{} -> {}.{} ({:?}, {fate})",
                 planned.schema.database, planned.schema.table, target.database, target.table, target.mode
@@ -186,6 +201,33 @@ pub(crate) async fn doris(
             }
         }
     }
+    if replaces && config.values().zone.is_none() {
+        found.warnings.push(
+        "sink.time_zone is not set, so TIMESTAMP columns are written in UTC. The replaced tables may have had local times: set \
+         sink.time_zone to the zone of the old tool, or to \"UTC\"".to_owned(),
+    );
+    }
+}
+
+/// Whether the target's table will be replaced, and what that changes.
+async fn replaced(
+    client: &DorisClient,
+    Planned { schema, target, .. }: &Planned<'_>,
+    found: &mut Findings,
+) -> Result<bool, SinkError> {
+    let Some(replacement) = Replacement::of(client, target).await? else { return Ok(false) };
+    let grant = client.missing_grant(&target.database, &[Right::Create, Right::Alter]).await?;
+    let denied = grant.map(|grant| {
+        format!("the Doris user (sink.user) may not replace tables in database {}. Run: {grant}", target.database)
+    });
+    if let Some(problem) = replacement.problem().or(denied).filter(|problem| !found.problems.contains(problem)) {
+        found.table_problem(&schema.database, &schema.table, problem);
+    }
+    let changes = replacement.changes();
+    if !changes.is_empty() {
+        found.warnings.push(format!("when {}.{} is replaced, {}", target.database, target.table, changes.join("; ")));
+    }
+    Ok(true)
 }
 
 /// The statements that a run uses to create the databases and the targets.
@@ -314,7 +356,7 @@ async fn existing(
     differences.extend(crate::sink::mapping::excluded_there(schema, excluded, target, &there));
     if !differences.is_empty() {
         found.problems.push(format!(
-            "the Doris table {database}.{table} exists and differs from the required schema: {}; drop it, or route \
+            "the Doris table {database}.{table} exists and differs from the required schema: {}; set sink.on_existing = \"replace\", drop it, or route \
              to another table",
             differences.join("; ")
         ));
@@ -327,7 +369,7 @@ async fn existing(
         (_, OnExisting::Fail) => {
             found.problems.push(format!(
                 "the Doris table {database}.{table} already has {count}, but there is no checkpoint for it. Empty or \
-                 drop the table, set sink.on_existing = \"truncate\" or \"keep\", or restore the state directory"
+                 drop the table, set sink.on_existing = \"replace\", \"truncate\" or \"keep\", or restore the state directory"
             ));
             "is not empty".to_owned()
         }

@@ -12,6 +12,7 @@ mod jsonl;
 pub(crate) mod layout;
 pub(crate) mod mapping;
 pub(crate) mod open_load;
+pub(crate) mod replacement;
 pub(crate) mod schedule;
 pub(crate) mod sequence;
 pub(crate) mod shaper;

@@ -249,6 +249,11 @@ impl Topology {
                     tracing::info!(table = %destination.name, "target released from quarantine");
                 }
             }
+            let is_loaded_as_it_is =
+                destination.rebuild.is_none() && !destination.is_reset() && !destination.is_quarantined();
+            if is_loaded_as_it_is && notes.replaces.contains(&destination.name.pair()) {
+                self.begin_replacement(&mut destination);
+            }
             self.add_target(name, no, destination);
         }
         if (request.truncate || request.discard) && kept_modes.is_empty() {

@@ -56,6 +56,11 @@ impl Topology {
         leftover
     }
 
+    /// The same for a table that is older than its target.
+    pub(super) fn begin_replacement(&mut self, destination: &mut Destination) {
+        self.begin_rebuild(destination, TargetOffset::default(), false, "sink.on_existing = replace");
+    }
+
     /// The same for a target of a captured table.
     pub(super) fn rebuild(
         &mut self,
@@ -226,6 +231,7 @@ impl Topology {
         let is_any_out = self.targets_of(self.source(&name)?).any(|(_, destination)| destination.is_quarantined());
         let notes = &mut self.source_mut(&name)?.notes;
         notes.rebuild_refused &= is_any_out;
+        notes.replaces.retain(|name| *name != table.pair());
         if is_last && mode == TableMode::Upsert {
             notes.kept_columns.retain(|kept| is_among(kept, extra));
         } else if is_last {

@@ -85,6 +85,9 @@ impl Topology {
             destination.alter(vec![Step::Reset], "resync --truncate");
             notes.emptied();
             self.outdated.insert(no);
+        } else if notes.must_replace(target) && !pending.altering.contains_key(&no) {
+            self.begin_replacement(&mut destination);
+            self.outdated.insert(no);
         } else {
             destination.sweep = pending.sweeps.get(&no).copied().filter(|_| visible.is_none());
             if let Some(change) = pending.altering.get(&no) {

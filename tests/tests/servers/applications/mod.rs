@@ -2,6 +2,7 @@
 
 mod engines;
 mod keys;
+mod replace;
 
 use millstream_tests::engine::Output;
 use millstream_tests::rig::PATIENCE;
