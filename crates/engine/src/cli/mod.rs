@@ -5,6 +5,7 @@ mod check;
 pub mod control;
 mod file;
 mod generate;
+mod init;
 mod log;
 mod recovery;
 mod run;
@@ -58,6 +59,8 @@ pub struct Program {
 
 #[derive(Debug, Subcommand)]
 enum Commands {
+    /// Inspect MySQL and Doris, and write a configuration file for one database
+    Init(init::InitArgs),
     /// Copy the existing rows, then replicate changes from the binlog
     #[command(after_help = "Examples:
   millstream run -c shop.toml                 replicate until stopped
@@ -146,6 +149,7 @@ impl Program {
     pub fn execute(self) -> Result<(), Failure> {
         let command = match self.command {
             Commands::Run { args, verify } => return run::run(&args, verify),
+            Commands::Init(args) => return init::init(&args),
             Commands::Verify(args) => return verify::verify(&args),
             Commands::Check { args, ddl } => return check::check(&args, ddl),
             Commands::Set(args) => Command::Set(args),

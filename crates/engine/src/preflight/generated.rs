@@ -11,6 +11,16 @@ use crate::schema::hidden;
 /// `binlog_row_image` says. (10.11 logs them, 11.8 does not; the versions between were not tried.)
 const LEFT_OUT_SINCE: (u16, u16, u16) = (11, 0, 0);
 
+/// The names of a table's columns that this server omits, apart from those of the key.
+pub(crate) fn unlogged_columns(version: ServerVersion, table: &crate::schema::catalog::CatalogTable) -> Vec<String> {
+    let omits = version.is_at_least(Flavor::MariaDb, LEFT_OUT_SINCE);
+    let columns = table.schema.columns.iter().zip(&table.defaults).enumerate();
+    let unlogged = columns.filter(|(i, (_, default))| {
+        omits && matches!(default, ColumnDefault::Generated { .. }) && !table.schema.key.contains(i)
+    });
+    unlogged.map(|(_, (column, _))| column.name.clone()).collect()
+}
+
 /// One warning for each captured table with such columns, unless they are excluded.
 pub(crate) fn warnings(version: ServerVersion, rules: &TableRules, catalog: &Catalog) -> Vec<String> {
     if !version.is_at_least(Flavor::MariaDb, LEFT_OUT_SINCE) {

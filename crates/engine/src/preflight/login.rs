@@ -16,7 +16,7 @@ pub(super) fn source_is_doris(address: &Address) -> String {
     )
 }
 
-pub(super) fn source(config: &Config, address: &Address, e: &Error) -> String {
+pub(crate) fn source(config: &Config, address: &Address, e: &Error) -> String {
     let (source, text) = (&config.source, chain(e));
     let is_sink = matches!((&config.sink, address), (Sink::Doris(doris), Address::Tcp(at)) if doris.sql.contains(at));
     let hint = if is_sink {

@@ -8,7 +8,7 @@ mod cascades;
 mod environment;
 mod files;
 mod full_scan;
-mod generated;
+pub(crate) mod generated;
 mod keys;
 pub(crate) mod login;
 pub(crate) mod probe;
@@ -42,7 +42,7 @@ use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
 use crate::status::Side;
 use crate::text::{lines, one_line};
-use account::Account;
+pub(crate) use account::Account;
 use settings::Facts;
 
 /// So many tables are asked about one by one.
@@ -567,6 +567,8 @@ async fn replication_grants(
             let renamed = version.is_at_least(Flavor::MariaDb, (10, 5, 2));
             let privilege = if renamed { "BINLOG MONITOR" } else { "REPLICATION CLIENT" };
             found.problems.push(account.lacks(privilege, "*.*"));
+            // The start of the oldest binlog also shows whether a dump is allowed.
+            end = logs.then(|| (String::new(), 4));
         }
         // Without a log there is nothing to show, and that is a problem already.
         Err(e) if e.server_error().is_some() && !logs => {}

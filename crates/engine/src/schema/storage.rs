@@ -66,9 +66,14 @@ impl Storage {
         Ok(found.text(row, "e").map(|engine| Self { engine: engine.to_owned(), rows: number("r"), bytes: number("b") }))
     }
 
+    /// The expected duration of a snapshot's lock.
+    pub(crate) fn seconds(&self) -> u64 {
+        self.rows.div_ceil(ROWS_PER_SECOND).max(self.bytes.div_ceil(BYTES_PER_SECOND))
+    }
+
     /// How long writers are expected to wait for a snapshot, such as `about 3 s (MyISAM, 900,000 rows, 40.0 MiB)`.
     pub(crate) fn expected_wait(&self) -> String {
-        let wait = Duration::from_secs(self.rows.div_ceil(ROWS_PER_SECOND).max(self.bytes.div_ceil(BYTES_PER_SECOND)));
+        let wait = Duration::from_secs(self.seconds());
         let wait = if wait.as_secs() > 1 {
             format!("about {}", text::span(wait.as_secs_f64()))
         } else {

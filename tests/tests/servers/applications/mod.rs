@@ -1,6 +1,7 @@
 //! The databases of real applications: tables without a key or without transactions, another tool's targets, and `init`.
 
 mod engines;
+mod init;
 mod keys;
 mod replace;
 

@@ -1,0 +1,188 @@
+//! Inspects the source for `init`, and chooses the settings that its tables need.
+
+use millstream_binlog::{Column, ColumnType};
+use millstream_doris_sink::{Mode, TargetTable};
+use millstream_wire::{Connection, Error};
+
+use super::draft::{Draft, comment, list, string};
+use super::time_zone;
+use crate::config::Config;
+use crate::error::chain;
+use crate::preflight::{self, Account, generated, login};
+use crate::schema::catalog::{self, Catalog, CatalogTable};
+use crate::schema::ident::quoted;
+use crate::schema::storage::{self, Storage};
+use crate::text::some_of;
+
+/// With more tables than this, one section with a wildcard covers them.
+const SECTIONS: usize = 10;
+/// How many rows of a table, and how many bytes of each value, are sampled to find text in binary columns.
+const SAMPLE: (usize, usize) = (200, 1000);
+
+/// Completes the draft. The error lists what must be fixed before that is possible.
+pub(super) async fn source(config: &Config, draft: &mut Draft) -> Result<(), Vec<String>> {
+    let failed = |e: Error| {
+        vec![format!("{} (--source and MYSQL_PASSWORD set these)", login::source(config, &config.source.address, &e))]
+    };
+    let mut connection = crate::connect::connect(&config.source.connect_options()).await.map_err(failed)?;
+    // Like a first start, it fails without any table. A table that cannot be captured is only listed.
+    let read = catalog::read_known(&mut connection, &config.source.tables, &config.table_rules, |database, _| {
+        database.is_empty()
+    });
+    let catalog = match read.await {
+        Ok(catalog) => catalog,
+        Err(e) if e.problems().is_empty() => return Err(vec![chain(&e)]),
+        Err(_) => {
+            let (account, database) = (Account::read(&mut connection).await.map_err(failed)?, &draft.urls.database);
+            let lacks = account.lacks("SELECT", &format!("{}.*", quoted(database)));
+            let first = format!("the database {database} does not exist or has no tables, or {lacks}");
+            let others = Box::pin(preflight::check(config))
+                .await
+                .err()
+                .map(|refused| refused.problems().to_vec())
+                .unwrap_or_default();
+            return Err([first]
+                .into_iter()
+                .chain(others.into_iter().filter(|problem| !problem.starts_with("source.tables")))
+                .collect());
+        }
+    };
+    let tables = choose_tables(config, catalog, draft);
+    settings(&mut connection, &tables, draft)
+        .await
+        .map_err(|e| vec![format!("cannot inspect the source: {}", chain(&e))])?;
+    connection.close().await;
+    Ok(())
+}
+
+/// Excludes the tables that no setting makes replicable, and returns the others.
+fn choose_tables(config: &Config, mut catalog: Catalog, draft: &mut Draft) -> Vec<CatalogTable> {
+    let helpers = catalog.migration_helpers(&config.source.tables);
+    catalog.read_whole(|_, _| true);
+    for (_, table, problems) in &catalog.left_out {
+        // The final check reports what a GRANT or a second try fixes.
+        if !problems.iter().any(|problem| problem.contains("GRANT") || problem.contains("is locked")) {
+            draft.exclude(table, &problems.join("; "));
+        }
+    }
+    let mut tables = catalog.tables;
+    tables.retain(|CatalogTable { schema, engine, .. }| {
+        let is_supported = storage::has_consistent_reads(engine) || storage::needs_read_lock(engine);
+        if !is_supported {
+            draft.exclude(&schema.table, &format!("the storage engine {engine} is not supported"));
+        }
+        is_supported && !helpers.contains(&(schema.database.clone(), schema.table.clone()))
+    });
+    draft.tables = tables.len();
+    tables
+}
+
+async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &mut Draft) -> Result<(), Error> {
+    connection.execute("SET SESSION lock_wait_timeout = 2").await?;
+    draft.sink.push(time_zone::setting(connection, tables).await?);
+    let keyless: Vec<String> =
+        tables.iter().filter(|t| t.schema.key.is_empty()).map(|t| t.schema.table.clone()).collect();
+    let now = if keyless.is_empty() { "none at present".to_owned() } else { some_of(&keyless) };
+    draft.sink.push(format!(
+        "keyless = \"append\"  {}",
+        comment(&format!("tables without a key get one row for each change: {now}"))
+    ));
+
+    let mut waits = Vec::new();
+    for table @ CatalogTable { schema, engine, .. } in tables {
+        let plan = |mode| TargetTable::plan(schema, &schema.database, &schema.table, mode);
+        if let (false, Err(refused), Ok(_)) = (schema.key.is_empty(), plan(Mode::Upsert), plan(Mode::Append)) {
+            draft.section(
+                &schema.table,
+                &format!("Doris cannot use this key, so each change becomes a row: {refused}"),
+                "mode = \"append\"",
+            );
+        }
+        let unlogged = generated::unlogged_columns(connection.version(), table);
+        if !unlogged.is_empty() {
+            let why = "This server omits generated columns from the binlog, so they cannot be replicated.";
+            draft.section(&schema.table, why, &format!("exclude = {}", list(&unlogged)));
+        }
+        if storage::needs_read_lock(engine)
+            && let Some(storage) = Storage::read(connection, &schema.database, &schema.table).await?
+        {
+            waits.push((&schema.table, storage));
+        }
+    }
+    let lock = "This table is locked for reading while it is copied or verified. Writers wait";
+    match waits.iter().max_by_key(|(_, storage)| storage.seconds()) {
+        Some((table, storage)) if waits.len() > SECTIONS => {
+            let why = format!(
+                "{} tables without transactions are each locked for reading while they are copied or verified. Writers wait longest for {table}:",
+                waits.len()
+            );
+            draft.section("*", &format!("{why} {}.", storage.expected_wait()), "allow_read_lock = true");
+        }
+        _ => waits.iter().for_each(|(table, storage)| {
+            draft.section(table, &format!("{lock} {}.", storage.expected_wait()), "allow_read_lock = true")
+        }),
+    }
+    suggest_text(connection, tables, draft).await
+}
+
+/// A sample cannot prove that a column holds only text, so this is a suggestion in comments.
+async fn suggest_text(connection: &mut Connection, tables: &[CatalogTable], draft: &mut Draft) -> Result<(), Error> {
+    let (mut lines, mut names) = (Vec::new(), Vec::new());
+    for table in tables {
+        let columns = text_columns(connection, table).await?;
+        if !columns.is_empty() {
+            let entries: Vec<String> = columns.iter().map(|column| format!("{} = \"text\"", string(column))).collect();
+            let name = draft.pattern(&table.schema.table);
+            lines.push(format!("# [[table]]\n# match = {}\n# binary = {{ {} }}", string(&name), entries.join(", ")));
+            names.push(name);
+        }
+    }
+    if !lines.is_empty() {
+        draft.notes.push(format!(
+            "binary columns of {} seem to hold text, and arrive as hex. The file shows how to get them as text",
+            some_of(&names)
+        ));
+        draft.sections.push(format!(
+            "# These binary columns held UTF-8 text in a sample. They arrive as hex, unless you uncomment their section before the\n\
+             # first run. A value that is not valid UTF-8 then quarantines its table.\n{}",
+            lines.join("\n")
+        ));
+    }
+    Ok(())
+}
+
+/// The binary columns whose sampled values are all text, and not all empty.
+async fn text_columns<'t>(connection: &mut Connection, table: &'t CatalogTable) -> Result<Vec<&'t str>, Error> {
+    let is_binary = |c: &&Column| {
+        matches!(c.ty, ColumnType::Binary { .. } | ColumnType::VarBinary { .. } | ColumnType::Blob { .. })
+    };
+    let columns: Vec<&str> = table.schema.columns.iter().filter(is_binary).map(|c| c.name.as_str()).collect();
+    if columns.is_empty() {
+        return Ok(columns);
+    }
+    let values: Vec<String> = columns.iter().map(|name| format!("LEFT({}, {})", quoted(name), SAMPLE.1)).collect();
+    let name = format!("{}.{}", quoted(&table.schema.database), quoted(&table.schema.table));
+    let mut rows = match connection.query(&format!("SELECT {} FROM {name} LIMIT {}", values.join(", "), SAMPLE.0)).await
+    {
+        Err(e) if e.server_error().is_some() => return Ok(Vec::new()),
+        rows => rows?,
+    };
+    let mut verdicts = vec![None; columns.len()];
+    while let Some(row) = rows.next().await? {
+        for (verdict, value) in verdicts.iter_mut().zip(row.texts()) {
+            if let Ok(Some(bytes @ [_, ..])) = value {
+                *verdict = Some(verdict.unwrap_or(true) && is_text(bytes));
+            }
+        }
+    }
+    Ok(columns.into_iter().zip(verdicts).filter(|(_, verdict)| *verdict == Some(true)).map(|(name, _)| name).collect())
+}
+
+fn is_text(bytes: &[u8]) -> bool {
+    // The sample may end inside a character, and BINARY is padded with zeros.
+    let is_cut = |e: core::str::Utf8Error| e.error_len().is_none() && bytes.len() == SAMPLE.1;
+    let mut unpadded = bytes.iter().rev().skip_while(|byte| **byte == 0).peekable();
+    core::str::from_utf8(bytes).err().is_none_or(is_cut)
+        && unpadded.peek().is_some()
+        && unpadded.all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace())
+}

@@ -1,0 +1,156 @@
+//! `millstream init`, and a whole application from two URLs.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use millstream_tests::engine::{Home, Output};
+use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::server::{self, Flavor, Server, ServerOptions};
+
+use crate::schema_changes::bed::{assert_says, is_long, wait_until};
+
+const PASSWORD: &str = "p@ss \"${word}";
+
+fn home(rig: &Rig, password: &str) -> Home {
+    Home::new().unwrap().env("MYSQL_PASSWORD", password).env("DORIS_PASSWORD", &*rig.cluster.password)
+}
+
+/// `init` for a database, which goes to `up_DATABASE`.
+fn init(home: &Home, rig: &Rig, server: &Server, database: &str) -> Output {
+    let source = format!("mysql://{database}@127.0.0.1:{}/{database}", server.port());
+    let doris = format!("{}/up_{database}", rig.cluster.fe_url.replace("://", &format!("://{}@", rig.cluster.user)));
+    home.finish(None, &["init", "--source", &source, "--doris", &doris, "--sql", &rig.cluster.sql_addr], PATIENCE)
+}
+
+/// Runs the GRANT statements that a command has printed.
+fn grant(server: &Server, printed: &str) {
+    for statement in printed.lines().filter_map(|line| line.split_once("Run: GRANT ")) {
+        server.sql(&format!("GRANT {}", statement.1));
+    }
+}
+
+#[test]
+fn init_writes_no_file_that_it_cannot_complete_and_overwrites_none() {
+    let Some(server) = server::shared() else { return };
+    server.sql(&format!(
+        r#"CREATE DATABASE app_init; USE app_init; CREATE USER app_init IDENTIFIED BY '{PASSWORD}'; CREATE TABLE t (id INT PRIMARY KEY);
+           CREATE TABLE `a"\n${{b}}` (n INT NOT NULL) ENGINE = CSV"#
+    ));
+    let Some(rig) = Rig::simulated(server, &["app_init.*"]) else { return };
+    let wrong = init(&home(&rig, "wrong"), &rig, server, "app_init");
+    assert_eq!(wrong.exit.code, 2);
+    assert_says(&wrong.stderr, &["Access denied", "MYSQL_PASSWORD", "millstream.toml was not written"]);
+
+    let home = home(&rig, PASSWORD);
+    let (blind, path) = (init(&home, &rig, server, "app_init"), home.path().join("millstream.toml"));
+    assert_says(&blind.stderr, &["GRANT SELECT ON `app_init`.* TO 'app_init'@'%'", "GRANT REPLICATION SLAVE"]);
+    assert!(blind.exit.code == 2 && !path.exists());
+    grant(server, &blind.stderr);
+    let done = init(&home, &rig, server, "app_init");
+    assert_says(
+        &done.stdout,
+        &["Wrote millstream.toml for 1 table.", "engine CSV is not supported", "Next: millstream run"],
+    );
+    assert!(home.finish(None, &["check"], PATIENCE).exit.success());
+
+    std::fs::write(&path, "mine").unwrap();
+    let again = init(&home, &rig, server, "app_init");
+    assert!(again.exit.code == 2 && again.stderr.contains("already exists"), "{}", again.stderr);
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), "mine");
+}
+
+/// A forum with the traits of real schemas.
+const FORUM: &str = "
+    CREATE DATABASE forum CHARACTER SET utf8mb4; USE forum; SET sql_mode = '';
+    CREATE TABLE member (id INT PRIMARY KEY, name VARBINARY(40) NOT NULL, joined TIMESTAMP NULL);
+    CREATE TABLE thread (id INT PRIMARY KEY, author INT, published DATETIME NOT NULL DEFAULT '0000-00-00 00:00:00',
+        FOREIGN KEY (author) REFERENCES member (id) ON DELETE CASCADE ON UPDATE CASCADE);
+    CREATE TABLE post (id INT AUTO_INCREMENT PRIMARY KEY, thread INT, editor INT, body TEXT,
+        FOREIGN KEY (thread) REFERENCES thread (id) ON DELETE CASCADE,
+        FOREIGN KEY (editor) REFERENCES member (id) ON DELETE SET NULL ON UPDATE SET NULL);
+    CREATE TABLE visit (member INT, page VARCHAR(20));
+    CREATE TABLE word (thread INT PRIMARY KEY, hits INT NOT NULL, digest BINARY(2)) ENGINE = MyISAM;
+    CREATE TABLE online (member INT PRIMARY KEY) ENGINE = MEMORY;
+    INSERT INTO member VALUES (1, 'Zoë', '2026-01-02 03:04:05'); INSERT INTO word VALUES (0, 0, X'FF00');";
+
+/// The requests of one new member.
+fn requests(n: u64) -> String {
+    let (old, older) = (n - 3, n - 7);
+    let mut sql = format!(
+        "USE forum; SET sql_mode = '';
+         BEGIN; INSERT INTO member VALUES ({n}, 'user {n}', NOW()); INSERT INTO thread (id, author) VALUES ({n}, {n});
+         INSERT INTO post (thread, editor, body) SELECT {n}, id, 'hello' FROM member WHERE id IN (1, {old}, {older}); COMMIT;
+         BEGIN; INSERT INTO word (thread, hits) VALUES ({n}, 1); REPLACE INTO online VALUES ({n} % 9); SAVEPOINT s;
+         UPDATE post SET body = 'never' WHERE thread = {n}; ROLLBACK TO s; INSERT INTO visit VALUES ({n}, 'never'); ROLLBACK;
+         INSERT INTO visit VALUES (1, 'index'); UPDATE word SET hits = hits + 1 WHERE thread = {old};"
+    );
+    sql += &match n % 4 {
+        0 => format!("DELETE FROM member WHERE id = {older}; DELETE FROM online WHERE member = {n} % 7;"),
+        1 => format!("UPDATE member SET id = -id WHERE id = {old};"),
+        2 => format!("UPDATE thread SET published = NOW() WHERE id = {old}; DELETE FROM visit LIMIT 1;"),
+        _ => format!("DELETE FROM thread WHERE id = {older}; DELETE FROM word WHERE thread = {older};"),
+    };
+    sql + "DO SLEEP(0.02)"
+}
+
+#[test]
+fn an_application_is_replicated_from_two_urls() {
+    let flavors = [Flavor::Mariadb1011, Flavor::Mysql57, Flavor::Mysql84];
+    for flavor in flavors.into_iter().take(if is_long() { 3 } else { 1 }) {
+        println!("forum on {flavor}");
+        let options = ServerOptions::new().flavor(flavor).flag("--default-time-zone=+08:00");
+        let Some(server) = server::or_skip(Server::start(options)) else { continue };
+        server.sql(&format!("{FORUM} CREATE USER forum IDENTIFIED BY '{PASSWORD}'; GRANT SELECT ON forum.* TO forum"));
+        let Some(rig) = Rig::simulated(&server, &["forum.*"]) else { return };
+        let home = home(&rig, PASSWORD);
+        let printed = init(&home, &rig, &server, "forum");
+        assert!(printed.exit.success(), "{}", printed.stderr);
+        assert_says(&printed.stdout, &["for 6 tables", "GRANT LOCK TABLES ON `forum`.*", "GRANT REPLICATION SLAVE"]);
+        grant(&server, &printed.stdout);
+        let path = home.path().join("millstream.toml");
+        let config = std::fs::read_to_string(&path).unwrap();
+        println!("{}{config}", printed.stdout);
+        assert_says(&config, &["time_zone = \"+08:00\"", "Writers wait under 1 s (MyISAM", "for each change: visit"]);
+        assert!(!config.contains("p@ss") && !config.contains("digest"), "{config}");
+        let accepted = config.replace("# [[table]]\n# match", "[[table]]\nmatch").replace("# binary =", "binary =");
+        std::fs::write(&path, accepted).unwrap();
+
+        let (done, written) = (AtomicBool::new(false), AtomicU64::new(10));
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                let mut session = server.session().unwrap();
+                for n in (10..2000).take_while(|_| !done.load(Ordering::SeqCst)) {
+                    session.sql(&requests(n)).unwrap();
+                    written.store(n, Ordering::SeqCst);
+                }
+            });
+            for kill in 0..3 {
+                let mut engine = home.spawn(None, &["run"]).unwrap();
+                engine.wait_for_log("its start", PATIENCE, |log| log.contains("begins_at"));
+                // The first one is killed during its snapshot.
+                let goal = if kill == 0 { 0 } else { written.load(Ordering::SeqCst) };
+                let has = |row: &Vec<Option<String>>| row[0].as_deref().unwrap().parse::<u64>().unwrap() >= goal;
+                wait_until(&mut engine, "new rows", || goal == 0 || rig.rows("up_forum", "word").iter().any(has));
+                engine.kill9().unwrap();
+            }
+            done.store(true, Ordering::SeqCst);
+        });
+        let verified = home.finish(None, &["run", "--until", "current", "--verify"], PATIENCE);
+        assert!(verified.exit.success(), "{}{}", verified.stdout, verified.stderr);
+
+        // Independently of `verify`.
+        rig.assert_upsert_equal(&server.endpoint(), "forum", &["post", "word", "online"]);
+        assert_eq!(rig.bag_faults(&server.endpoint(), "up_forum", ("forum", "visit")), Vec::<String>::new());
+        for (table, columns) in
+            [("member", "id, name, joined"), ("thread", "id, author, IF(published = 0, NULL, published)")]
+        {
+            let mut expected =
+                server.sql(&format!("SET NAMES utf8mb4; SELECT CONCAT_WS('|', {columns}) FROM forum.{table}")).concat();
+            let rows = rig.rows("up_forum", table).into_iter();
+            let mut found: Vec<String> =
+                rows.map(|row| row.into_iter().flatten().collect::<Vec<_>>().join("|")).collect();
+            expected.sort();
+            found.sort();
+            assert_eq!(found, expected);
+        }
+    }
+}
