@@ -143,8 +143,9 @@ impl TablePreparer {
         }
         connection.close().await;
         for (route, mode) in routes.iter().filter(|(route, _)| renewal.is_none_or(|renewal| !renewal.owns(route))) {
+            let sink = (&*route.database, &*route.table);
             if let Some(client) = &self.client
-                && is_replaced(&self.config, client, &table.plan((&route.database, &route.table), *mode)?).await?
+                && is_replaced(&self.config, client, &table.plan(&table.mapping(sink)?, sink, *mode)?).await?
             {
                 notes.replaces.push(route.pair());
             }
@@ -222,7 +223,8 @@ impl TablePreparer {
         let source = QualifiedName::of(&table.schema).pair();
         let tables = [ToCapture::new(&self.config, self.case, table, &notes)?];
         let new = |(sink, mode): (QualifiedName, _)| new_target(TargetNo(0), source.clone(), sink.pair(), mode);
-        let targets: Vec<StoredTarget> = destinations.into_iter().map(new).filter(|target| !notes.must_replace(target)).collect();
+        let targets: Vec<StoredTarget> =
+            destinations.into_iter().map(new).filter(|target| !notes.must_replace(target)).collect();
         let annotations = if targets.is_empty() || self.client.is_none() {
             Annotations::new()
         } else {
