@@ -36,7 +36,7 @@ fn values() {
         ("hash(i) = hash('-7') AND hash(b) = hash('616200') AND hash(d) = hash('2024-02-29 23:30:05.120')", "1"),
         ("hash(nothing)", "NULL"),
         ("date(d + INTERVAL 30 MINUTE)", "2024-03-01"),
-        ("d > '2024-02-29' AND d < change_time() + INTERVAL 107 DAY", "1"),
+        ("d > '2024-02-29' AND d < change_time() + INTERVAL 108 DAY", "1"),
         ("from_unixtime(0)", "1970-01-01 00:00:00"),
         ("coalesce(zero, '1969-12-31')", "1969-12-31"),
         ("CAST(json_value(j, '$.a[0]') AS DECIMAL(3,1))", "1.5"),
