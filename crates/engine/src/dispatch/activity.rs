@@ -20,6 +20,8 @@ pub(crate) struct Activity {
     at_end: bool,
     /// The microseconds that the latest transaction took from its origin to the source.
     transit: u64,
+    /// The server ID of the latest table map, and of the latest transaction that changed a captured table.
+    writer: (u32, Option<u32>),
 }
 
 impl Activity {
@@ -46,6 +48,7 @@ impl Activity {
     pub(super) fn commit(&mut self, ordinals: &[u32], time: Option<u64>) {
         self.tables.resize(ordinals.len(), TableActivity::default());
         for table in &self.touched {
+            self.writer.1 = Some(self.writer.0);
             if let (Some(of), Some(changes)) = (self.tables.get_mut(*table), ordinals.get(*table)) {
                 *of = TableActivity { changes: of.changes.saturating_add(u64::from(*changes)), last: time };
             }
@@ -61,6 +64,15 @@ impl Activity {
 
     pub(super) const fn set_at_end(&mut self, at_end: bool) {
         self.at_end = at_end;
+    }
+
+    pub(super) const fn written_by(&mut self, server_id: u32) {
+        self.writer.0 = server_id;
+    }
+
+    /// The server at which the latest change of a captured table originated.
+    pub(crate) const fn writer(&self) -> Option<u32> {
+        self.writer.1
     }
 
     /// The commit times of a transaction on the source and at its origin. 0 is unknown.

@@ -503,6 +503,7 @@ impl Dispatcher {
             }
             EventBody::TableMap(ref map) => {
                 self.history.table_map(event.header.timestamp);
+                self.activity.written_by(event.header.server_id);
                 self.cascades.table_map(map);
                 self.table_map(map)
             }

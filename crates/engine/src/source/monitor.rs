@@ -90,6 +90,7 @@ async fn watch(watched: Watched, server: String, mut delay: Delay, board: Board,
         if was_other {
             continue;
         }
+        let upstream = upstream.last_written_by(board.writer());
         delay.observe(&upstream, Instant::now());
         delay.report(&board);
         findings.try_send(Finding::Settings(upstream)).ok();

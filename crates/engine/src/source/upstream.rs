@@ -47,6 +47,8 @@ pub(crate) struct Upstream {
     /// It is a replica that does not write the changes it receives to its binlog.
     omits_updates: bool,
     channels: Vec<Filters>,
+    /// Its server ID, unless it is a member of a cluster.
+    standalone_id: Option<u32>,
 }
 
 /// Values by their names in lower case.
@@ -91,6 +93,8 @@ impl Upstream {
         let is_off = |name| variables.get(name) == "OFF";
         this.omits_updates =
             !this.channels.is_empty() && (is_off("log_replica_updates") || is_off("log_slave_updates"));
+        let is_member = variables.get("wsrep_on") == "ON" || !variables.get("group_replication_group_name").is_empty();
+        this.standalone_id = variables.get("server_id").parse().ok().filter(|_| !is_member);
         if variables.get("wsrep_on") == "ON" {
             this.add_galera(&Values::of_variables(&connection.query_all(STATUS).await?));
         }
@@ -181,6 +185,12 @@ impl Upstream {
             }
         }
         Ok(())
+    }
+
+    /// A server whose own clients change the captured tables is their primary, even if it has a stopped channel.
+    pub(super) fn last_written_by(mut self, writer: Option<u32>) -> Self {
+        self.stall.take_if(|_| writer.is_some() && writer == self.standalone_id);
+        self
     }
 
     /// The replication filters that are set.

@@ -62,6 +62,8 @@ pub(crate) struct Pulse {
     pub(crate) blocked: bool,
     /// The seconds that the latest transaction took to reach the source from its origin.
     pub(crate) transit: f64,
+    /// The server ID at which the latest change of a captured table originated.
+    pub(crate) writer: Option<u32>,
     pub(crate) counters: Counters,
     /// `None`: it has no work, or is paused.
     pub(crate) wait: Option<Wait>,
@@ -232,6 +234,11 @@ impl Board {
         self.notes().upstream.1
     }
 
+    /// See [`Pulse::writer`].
+    pub(crate) fn writer(&self) -> Option<u32> {
+        self.notes().pulse.writer
+    }
+
     pub(crate) fn connected(&self, side: Side) {
         if side == Side::Source && self.is_source_stalled() {
             return;
@@ -259,7 +266,11 @@ impl Board {
     /// Takes the loop's news. Gives what is paused, and by how many seconds the source's clock is ahead.
     pub(crate) fn pulse(&self, pulse: Pulse) -> (Paused, f64) {
         let mut notes = self.notes();
-        notes.pulse = Pulse { visible: pulse.visible.or(notes.pulse.visible), ..pulse };
+        notes.pulse = Pulse {
+            visible: pulse.visible.or(notes.pulse.visible),
+            writer: pulse.writer.or(notes.pulse.writer),
+            ..pulse
+        };
         notes.pulsed = Instant::now();
         (notes.overview.paused, notes.log.clock_ahead)
     }

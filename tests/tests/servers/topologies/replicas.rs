@@ -86,10 +86,12 @@ fn a_name_that_moves_to_another_server_is_followed() {
     rig.source_url = old.url("repl").replace(&format!(":{}", old.port()), &format!(":{}", name.port()));
     let mut engine = rig.spawn();
     wait_until_equal(&rig, &mut engine, &old);
-    promote(&new);
+    // The channel stays configured, but the new primary writes the captured table.
+    replication(&new, "STOP REPLICA");
     name.retarget(([127, 0, 0, 1], new.port()).into());
     new.sql("INSERT INTO d.t VALUES (2, 2)");
     wait_until_equal(&rig, &mut engine, &new);
+    wait_until(&mut engine, "no lag", || status(&rig)["lag_seconds"] == 0.0 && status(&rig)["state"] == "running");
     assert_says(&stop(engine).stderr, &["now leads to a different server"]);
     rig.assert_exact(&new.endpoint(), "d", &["t"]);
 }

@@ -172,6 +172,7 @@ impl<B: Backend> Driver<'_, B> {
             caught_up: at_end && nothing_new && held_back.is_none() && reporter.freshness.is_settled(),
             blocked: reporter.busy.saturating_duration_since(reporter.heard) > HEARTBEAT && reporter.busy == now,
             transit: if is_recent { dispatcher.activity().transit() } else { 0.0 },
+            writer: dispatcher.activity().writer(),
             counters: dispatcher.report().into(),
             wait,
         });
