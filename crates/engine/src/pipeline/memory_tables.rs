@@ -1,7 +1,12 @@
-//! Opens the captured MEMORY tables after each restart of the source, so that the source logs that they are empty.
+//! Notices that a restart of the source has emptied the captured MEMORY tables.
+//!
+//! A server logs this when each table is next opened, so they are opened here. MySQL 8 logs nothing if a query of the table's
+//! statistics comes first. There, each start also compares these tables with the source, and a restart of the source causes a start.
 
 use std::sync::Arc;
 use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::pipeline::add_table::TablePreparer;
 use crate::schema::catalog::{self, CatalogError};
@@ -10,24 +15,30 @@ use crate::schema::storage;
 /// The interval of pings, and of attempts to connect.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Runs until it is cancelled. A restart is noticed as the end of an idle connection.
-pub(crate) async fn watch(preparer: Arc<TablePreparer>) -> ! {
-    loop {
-        if let Err(e) = Box::pin(open_and_wait(&preparer)).await {
-            tracing::debug!(reason = %e, "the connection that watches MEMORY tables has ended");
-        }
+/// Returns after a restart that the source may not log. A restart is noticed as the end of an idle connection.
+pub(crate) async fn watch(preparer: Arc<TablePreparer>) {
+    let mut last_seen = None;
+    while let Err(e) = Box::pin(open_and_wait(&preparer, &mut last_seen)).await {
+        tracing::debug!(reason = %e, "the connection that watches MEMORY tables has ended");
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
-async fn open_and_wait(preparer: &TablePreparer) -> Result<(), CatalogError> {
+async fn open_and_wait(preparer: &TablePreparer, last_seen: &mut Option<Instant>) -> Result<(), CatalogError> {
     let mut connection = crate::connect::connect(&preparer.connect).await?;
-    for (database, table) in
-        catalog::memory_tables(&mut connection, &preparer.config.source.tables, preparer.case).await?
-    {
-        storage::open(&mut connection, &database, &table).await?;
+    let tables = catalog::memory_tables(&mut connection, &preparer.config.source.tables, preparer.case).await?;
+    for (database, table) in &tables {
+        storage::open(&mut connection, database, table).await?;
+    }
+    if let Some(seen) = last_seen.filter(|_| !tables.is_empty() && storage::may_empty_silently(connection.version())) {
+        let status = connection.query_all("SHOW GLOBAL STATUS LIKE 'Uptime'").await?;
+        let uptime = status.text(0, "Value").and_then(|seconds| seconds.parse().ok()).unwrap_or(0);
+        if Duration::from_secs(uptime) <= seen.elapsed().saturating_add(INTERVAL) {
+            return Ok(());
+        }
     }
     loop {
+        *last_seen = Some(Instant::now());
         tokio::time::sleep(INTERVAL).await;
         connection.execute("DO 0").await?;
     }

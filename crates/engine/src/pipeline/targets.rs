@@ -351,6 +351,14 @@ pub(crate) async fn tables(
         if follow_configuration(config, facts.case, name(schema), &mut notes) {
             tables.notes.push(((schema.database.clone(), schema.table.clone()), notes.clone()));
         }
+        let is_in_memory = in_catalog.get(&name(schema)).is_some_and(|now| now.engine.eq_ignore_ascii_case("MEMORY"));
+        let has_upserts = || {
+            state.targets.iter().any(|t| t.mode == TableMode::Upsert && (&*t.source.0, &*t.source.1) == name(schema))
+        };
+        if is_in_memory && crate::schema::storage::may_empty_silently(control.version()) && has_upserts() {
+            notes.request_check();
+            tables.notes.push(((schema.database.clone(), schema.table.clone()), notes.clone()));
+        }
         // The configuration may call a column of the key by the name that it had.
         let key = config.table_rules.key(&schema.database, &schema.table, facts.case).unwrap_or_default();
         if notes.since.is_none() || key.iter().all(|name| hidden::is_among(name, &stored.column_names())) {

@@ -19,10 +19,6 @@ pub(crate) async fn look(
     for table in catalog.tables.iter().filter(|t| t.whole) {
         let (database, name) = (&table.schema.database, &table.schema.table);
         let needs_read_lock = storage::needs_read_lock(&table.engine);
-        if table.engine.eq_ignore_ascii_case("MEMORY") {
-            // Before `--until current` reads the end of the binlog.
-            storage::open(connection, database, name).await?;
-        }
         if found.known.as_ref().is_some_and(|_| found.is_known(database, name)) {
             continue;
         }
@@ -67,6 +63,15 @@ pub(crate) async fn look(
             "{tables} no usable key and will be read with a full table scan. A scan locks its table briefly, starts \
              again if it is interrupted, and blocks ALTER TABLE until it is complete"
         ));
+    }
+    Ok(())
+}
+
+/// Makes the server log which MEMORY tables a restart has emptied. This must precede any query of their sizes, and the position of
+/// `--until current`.
+pub(crate) async fn open_memory_tables(connection: &mut Connection, catalog: &Catalog) -> Result<(), Error> {
+    for table in catalog.tables.iter().filter(|t| t.whole && t.engine.eq_ignore_ascii_case("MEMORY")) {
+        storage::open(connection, &table.schema.database, &table.schema.table).await?;
     }
     Ok(())
 }

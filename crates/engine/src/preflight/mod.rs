@@ -435,6 +435,7 @@ async fn examine(
         }
     }
     found.warnings.extend(catalog.warnings.iter().cloned());
+    full_scan::open_memory_tables(connection, &catalog).await?;
     replication::check(connection, (&config.source.tables, &catalog), &account, found).await?;
     let to_try = found.to_try(&catalog);
 

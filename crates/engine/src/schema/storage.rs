@@ -83,6 +83,11 @@ impl Storage {
     }
 }
 
+/// Whether the server may never log that a restart has emptied a MEMORY table.
+pub(crate) fn may_empty_silently(version: millstream_wire::ServerVersion) -> bool {
+    version.is_at_least(Flavor::MySql, (8, 0, 0))
+}
+
 /// Opens a table. A restart empties MEMORY tables, but the server logs that only when each one is next opened.
 pub(crate) async fn open(connection: &mut Connection, database: &str, table: &str) -> Result<(), Error> {
     match connection.execute(&format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(database), quoted(table))).await {

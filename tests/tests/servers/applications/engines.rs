@@ -124,7 +124,10 @@ fn a_memory_table_is_emptied_with_its_server() {
         let mut engine = bed.start();
         bed.rig.wait_for_rows(&mut engine, &bed.up, "h", 2);
         server.restart().unwrap();
-        // No other session opens the table.
+        if flavor.is_mysql_since((8, 0)) {
+            // As monitoring does. MySQL 8 then never logs that the table is empty.
+            bed.sql("SELECT SUM(TABLE_ROWS) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'app_memory'");
+        }
         wait_until(&mut engine, "empty target", || {
             bed.rig.table(&bed.up, "h").is_some_and(|(_, rows)| rows.is_empty())
         });

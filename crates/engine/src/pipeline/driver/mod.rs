@@ -316,7 +316,7 @@ impl<B: Backend> Driver<'_, B> {
             outcome = self.workers.next() => self.chunks.outcomes.push_back(outcome),
             answers = self.weight_fetcher.next(), if self.weight_fetcher.is_busy() => self.on_weights(answers)?,
             asked = self.session.control.next() => self.on_request(asked)?,
-            finished = self.background.next(), if self.dispatcher.topology().is_busy() => self.lifecycle().finished(finished)?,
+            finished = self.background.next(), if self.dispatcher.topology().is_busy() || self.background.is_watching() => self.lifecycle().finished(finished)?,
             answer = self.xa_poller.next(), if self.xa_poller.is_busy() => self.xa_listed(answer)?,
             answer = self.questions.next(), if self.questions.is_busy() => self.answered(answer)?,
             answer = self.cascades.next(), if self.cascades.is_reading() => self.on_foreign_keys(answer)?,

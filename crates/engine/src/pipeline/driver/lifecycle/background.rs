@@ -27,6 +27,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 const CONCURRENT_DESCRIPTIONS: usize = 2;
 
 pub(crate) enum Finished {
+    /// It may have emptied MEMORY tables without logging that.
+    SourceRestarted,
     Described(Box<Answer>),
     Step(TargetNo, StepResult),
     Event(Box<TableEvent>),
@@ -49,7 +51,7 @@ pub(crate) struct Background {
     /// Tasks that end with an event for the topology.
     others: JoinSet<Finished>,
     /// The task that watches MEMORY tables, if any may be captured.
-    watching: JoinSet<()>,
+    watching: JoinSet<Finished>,
     pub(crate) steps: Steps,
     pub(crate) comments: super::comments::CommentCopier,
     /// Something may be ready to begin.
@@ -67,12 +69,18 @@ async fn next_of(tasks: &mut JoinSet<Finished>) -> Finished {
 }
 
 impl Background {
+    /// Whether MEMORY tables are watched, which can end while the topology is idle.
+    pub(crate) fn is_watching(&self) -> bool {
+        !self.watching.is_empty()
+    }
+
     /// What ends next. Waits for ever if nothing runs. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Finished {
         tokio::select! {
             biased;
             (target, result) = self.steps.next() => Finished::Step(target, result),
             finished = next_of(&mut self.describing) => finished,
+            finished = next_of(&mut self.watching) => finished,
             finished = next_of(&mut self.others) => finished,
         }
     }
@@ -125,7 +133,10 @@ impl<B: Backend> Lifecycle<'_, B> {
     pub(super) fn begin_descriptions(&mut self, now: Instant) -> Result<(), RunError> {
         if self.background.watching.is_empty() && self.preparer.config.table_rules.capture().allows_any_read_lock() {
             let preparer = Arc::clone(self.preparer);
-            self.background.watching.spawn(async move { memory_tables::watch(preparer).await });
+            self.background.watching.spawn(async move {
+                memory_tables::watch(preparer).await;
+                Finished::SourceRestarted
+            });
         }
         while self.background.describing.len() < CONCURRENT_DESCRIPTIONS {
             let waiting = &mut self.background.waiting;
@@ -153,6 +164,9 @@ impl<B: Backend> Lifecycle<'_, B> {
     pub(crate) fn finished(&mut self, finished: Finished) -> Result<(), RunError> {
         self.background.is_due = true;
         match finished {
+            Finished::SourceRestarted => {
+                Err(RunError::away("the source has restarted; its MEMORY tables will be compared with their targets"))
+            }
             Finished::Described(answer) => self.described(*answer),
             Finished::Step(no, result) => self.step_ended(no, result),
             Finished::Event(event) => self.apply(*event),
