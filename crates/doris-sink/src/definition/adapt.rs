@@ -213,8 +213,14 @@ impl Draft {
             let kinds = [is_text as fn(DorisType) -> bool, is_integer, is_temporal];
             is_orderable(now) && was.is_some_and(|was| kinds.iter().any(|is| is(was) && is(now)))
         };
+        // Automatic ranges need a value in every row.
+        let is_optional = |by: &[String]| {
+            self.table.partitioning.as_ref().is_some_and(|p| p.by.before.starts_with("AUTO PARTITION BY RANGE"))
+                && !is_upsert
+                && by.iter().filter_map(|name| self.table.column(name)).any(|column| column.nullable)
+        };
         if let Some(by) = self.table.partitioning.as_ref().map(|partitioning| &partitioning.by.columns)
-            && !(by.iter().all(is_key) && self.allows(by, keeps_bounds))
+            && !(by.iter().all(is_key) && self.allows(by, keeps_bounds) && !is_optional(by))
         {
             self.lost.push(format!("the partitioning by ({})", by.join(", ")));
             self.table.partitioning = None;

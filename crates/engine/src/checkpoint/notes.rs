@@ -29,6 +29,9 @@ pub(crate) struct TableNotes {
     /// What became of the columns that shape settings name.
     #[serde(skip_serializing_if = "ColumnHistory::is_empty")]
     pub(crate) shaped: ColumnHistory,
+    /// Targets that a user has created with more key columns than the source has, each with those columns.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) adopted_keys: Vec<((String, String), Vec<String>)>,
     /// Columns that the source has no more, and upsert targets keep.
     pub(crate) kept_columns: Vec<String>,
     /// And those that append targets keep.
@@ -132,6 +135,20 @@ impl TableNotes {
     /// Whether upsert targets hold rows that the source no longer has. They are then never rebuilt automatically.
     pub(crate) const fn rebuild_loses_rows(&self) -> bool {
         self.keeps_rows || self.keeps_deleted
+    }
+
+    pub(crate) fn adopted_key(&self, sink: (&str, &str)) -> &[String] {
+        let found = self.adopted_keys.iter().find(|((database, table), _)| (&**database, &**table) == sink);
+        found.map_or(&[], |(_, columns)| columns)
+    }
+
+    /// A target has these key columns besides those that it has by the configuration.
+    pub(crate) fn adopt_key(&mut self, sink: (&str, &str), columns: Vec<String>) {
+        if self.adopted_key(sink) == columns {
+            return;
+        }
+        self.adopted_keys.retain(|((database, table), _)| (&**database, &**table) != sink);
+        self.adopted_keys.extend((!columns.is_empty()).then(|| ((sink.0.to_owned(), sink.1.to_owned()), columns)));
     }
 
     /// The columns that any target keeps.

@@ -1,15 +1,26 @@
-//! Reads the settings for the layout of new Doris tables: `distribute`, `buckets`, `indexes` and `properties` in
-//! `[[table]]` and `[[route]]`, and `sink.properties`.
+//! Reads the settings for the layout of new Doris tables: `partition`, `distribute`, `buckets`, `indexes` and
+//! `properties` in `[[table]]` and `[[route]]`, and `sink.properties`.
 
-use millstream_doris_sink::layout::{TableLayout, index_parts, is_reserved_property};
+use millstream_doris_sink::layout::{Period, TableLayout, index_parts, is_reserved_property};
 
 use super::expand::Context;
 use super::section::{Reading, Section};
 use super::{Config, NameCase, Pattern, Route, Sink};
 
+/// One `partition` setting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Partition {
+    /// Its key, such as `table[0].partition`.
+    pub(crate) key: String,
+    /// The target's name for the column.
+    pub(crate) by: String,
+    pub(crate) every: Period,
+}
+
 /// The settings of one section.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Settings {
+    partition: Option<Partition>,
     distribute: Option<Vec<String>>,
     /// `Some(None)` is `auto`.
     buckets: Option<Option<i64>>,
@@ -34,10 +45,27 @@ pub(super) fn properties(r: &mut Reading<'_>, s: &mut Section) -> Vec<(String, S
     properties
 }
 
+fn partition(r: &mut Reading<'_>, parent: &mut Section) -> Option<Partition> {
+    let is_given = parent.has("partition");
+    let (key, mut s) = (parent.key("partition"), parent.section(r, "partition"));
+    let is_complete = s.has("by") && s.has("every");
+    let by = s.string(r, "by");
+    let every = s.choice(r, "every", &[Period::Day, Period::Week, Period::Month, Period::Year].map(|p| (p.name(), p)));
+    if is_given && !is_complete {
+        r.problems.push(&key, "needs a column and a period, such as { by = \"created\", every = \"month\" }");
+    }
+    s.finish(r);
+    Some(Partition { key, by: by?, every: every? })
+}
+
 /// The settings of a `[[table]]` or `[[route]]` section, if it has any. `is_doris`: they may be used.
 pub(super) fn read(r: &mut Reading<'_>, s: &mut Section, is_doris: bool) -> Option<Settings> {
     if !is_doris {
-        s.elsewhere(r, &["distribute", "buckets", "indexes", "properties"], "is only valid with sink.type = \"doris\"");
+        s.elsewhere(
+            r,
+            &["partition", "distribute", "buckets", "indexes", "properties"],
+            "is only valid with sink.type = \"doris\"",
+        );
         return None;
     }
     let distribute = s.strings(r, "distribute", Context::Plain);
@@ -53,17 +81,53 @@ pub(super) fn read(r: &mut Reading<'_>, s: &mut Section, is_doris: bool) -> Opti
         r.problems.push(s.key(&format!("indexes[{i}]")), form);
     }
     let buckets = s.auto_or_integer(r, "buckets", 1, 768);
-    Some(Settings { distribute, buckets, indexes, properties: properties(r, s) }).filter(|s| *s != Settings::default())
+    Some(Settings { partition: partition(r, s), distribute, buckets, indexes, properties: properties(r, s) })
+        .filter(|s| *s != Settings::default())
+}
+
+impl Layouts {
+    /// The sections for a target, each with its pattern. The first one has priority.
+    fn sections(
+        &self,
+        (database, table): (&str, &str),
+        sink: (&str, &str),
+        case: NameCase,
+    ) -> Vec<(&Pattern, &Settings)> {
+        let tables = self.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
+        let routes = self.routes.iter().filter(|(route, _)| route.leads((database, table), sink, case));
+        tables.map(|(pattern, s)| (pattern, s)).chain(routes.map(|(route, s)| (&route.pattern, s))).collect()
+    }
 }
 
 impl Config {
-    /// The layout that a new table for this target gets, without what the source's catalog adds. Each setting, and each
+    /// Every `partition` setting, with the pattern of its section.
+    pub(crate) fn all_partitions(&self) -> impl Iterator<Item = (&Pattern, &Partition)> {
+        let all = &self.routes.added.layouts;
+        let sections = all
+            .tables
+            .iter()
+            .map(|(pattern, s)| (pattern, s))
+            .chain(all.routes.iter().map(|(route, s)| (&route.pattern, s)));
+        sections.filter_map(|(pattern, settings)| Some((pattern, settings.partition.as_ref()?)))
+    }
+
+    /// The `partition` settings for a target in the order of their priority, each with whether it is optional. One in a
+    /// section with wildcards is: it applies only if the target has the column.
+    pub(crate) fn partitions(
+        &self,
+        source: (&str, &str),
+        sink: (&str, &str),
+        case: NameCase,
+    ) -> Vec<(Partition, bool)> {
+        let sections = self.routes.added.layouts.sections(source, sink, case).into_iter();
+        sections.filter_map(|(pattern, settings)| Some((settings.partition.clone()?, !pattern.is_exact()))).collect()
+    }
+
+    /// The layout that a new table for this target gets, without what depends on its columns. Each setting, and each
     /// property, comes from the first `[[table]]` section that has it, else from the route, else from `[sink]`.
-    pub(crate) fn layout(&self, (database, table): (&str, &str), sink: (&str, &str), case: NameCase) -> TableLayout {
+    pub(crate) fn layout(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> TableLayout {
         let (Sink::Doris(doris), all) = (&self.sink, &self.routes.added.layouts) else { return TableLayout::default() };
-        let tables = all.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
-        let routes = all.routes.iter().filter(|(route, _)| route.leads((database, table), sink, case));
-        let sections: Vec<&Settings> = tables.map(|of| &of.1).chain(routes.map(|of| &of.1)).collect();
+        let sections: Vec<&Settings> = all.sections(source, sink, case).into_iter().map(|(_, s)| s).collect();
         let buckets = sections.iter().find_map(|s| s.buckets);
         let buckets = buckets.map_or_else(|| doris.buckets.map(u32::from), |n| u32::try_from(n?).ok());
         let mut layout = TableLayout::new(doris.replication_num, buckets);

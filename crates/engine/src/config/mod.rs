@@ -46,6 +46,7 @@ pub use address::{HostPort, HttpEndpoint};
 pub(crate) use capture::{CaptureRules, Keyless};
 pub use error::{ConfigError, Problem};
 pub(crate) use init_urls::InitUrls;
+pub(crate) use layout::Partition;
 pub(crate) use locator::Locator;
 pub use operation::Operation;
 pub use password::Password;

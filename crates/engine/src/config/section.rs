@@ -60,6 +60,10 @@ impl Section {
         string_of(r, &self.key(key), value, Context::Url)
     }
 
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.table.contains_key(key)
+    }
+
     /// A string as it stands there, without taking it.
     pub(crate) fn typed(&self, key: &str) -> Option<String> {
         self.table.get(key).and_then(Value::as_str).map(str::to_owned)

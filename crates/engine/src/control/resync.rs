@@ -224,7 +224,10 @@ impl Asking<'_> {
                     "The upsert targets stay complete, and rows that exist only in Doris are removed at the end. Append \
                      targets are not changed, unless they are quarantined."
                 }
-                _ => "Rows already deleted in the source stay in Doris. Add --sweep or --truncate to remove them.",
+                _ => {
+                    "Rows already deleted in the source stay in Doris, unless the target has a filter or a partition \
+                     column. Add --sweep or --truncate to remove them."
+                }
             };
             kinds.entry(how).or_default().push(k.name.to_string());
         }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_binlog::{Position, TableSchema};
+use millstream_doris_sink::SinkError;
 use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::{PendingChanges, Renewal, StoredTarget, TableNotes};
@@ -132,6 +134,8 @@ impl TablePreparer {
             });
         follow_configuration(&self.config, self.case, (database, name), &mut notes);
         let table = ToCapture::new(&self.config, self.case, table.into(), &notes)?;
+        let notes = self.adopt_keys(&table, &routes, renewal, notes).await?;
+        let table = ToCapture::new(&self.config, self.case, table.stored(), &notes)?;
         table.check_shapes()?;
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
@@ -151,6 +155,37 @@ impl TablePreparer {
             }
         }
         Ok((Description { table: table.stored(), notes, fence, routes, excluded: table.excluded_names() }, collations))
+    }
+
+    /// `notes` with the further key columns of upsert targets that a user has created. A table that was a target before
+    /// counts only if it is partitioned and empty, which is how a user replaces one. Its key may just be an outdated one.
+    async fn adopt_keys(
+        &self,
+        table: &ToCapture,
+        routes: &[(QualifiedName, TableMode)],
+        renewal: Option<&Renewal>,
+        mut notes: TableNotes,
+    ) -> Result<TableNotes, PrepareError> {
+        let Some(client) = &self.client else { return Ok(notes) };
+        for (route, _) in routes.iter().filter(|(_, mode)| *mode == TableMode::Upsert) {
+            let (sink, is_new) =
+                ((&*route.database, &*route.table), renewal.is_none_or(|renewal| !renewal.owns(route)));
+            let further = async {
+                let Some(found) = client.find_table(sink.0, sink.1).await? else { return Ok(Vec::new()) };
+                let further = table.further_keys(sink, &found).unwrap_or_default();
+                let is_users = further.is_empty()
+                    || is_new
+                    || found.partitions != Partitions::None && client.count(sink.0, sink.1).await? == 0;
+                Ok::<_, SinkError>(if is_users { further } else { Vec::new() })
+            };
+            match further.await {
+                Ok(further) if !further.is_empty() => notes.adopt_key(sink, further),
+                Err(e) if e.is_retryable() => return Err(PrepareError::Later(e.to_string())),
+                // Any other error comes again when the target is used.
+                _ => {}
+            }
+        }
+        Ok(notes)
     }
 
     /// What the catalog says of the objects of a statement.
@@ -231,6 +266,7 @@ impl TablePreparer {
             self.annotations(&[(&source.0, &source.1)], true).await?
         };
         let (client, mut pending) = (self.client.as_deref(), PendingChanges::default());
+        pending.notes.entry(source.clone()).or_default().adopted_keys.clone_from(&notes.adopted_keys);
         let (floor, _) =
             prepare_targets(&self.config, client, (&tables, &annotations), &targets, &BTreeMap::new(), &mut pending)
                 .await?;
@@ -239,6 +275,9 @@ impl TablePreparer {
             return Err(PrepareError::Later(
                 "its table in Doris has just been created or loaded by someone else".to_owned(),
             ));
+        }
+        if pending.notes.get(&source).is_some_and(|now| now.adopted_keys != notes.adopted_keys) {
+            return Err(PrepareError::Later("the key of its table in Doris has changed".to_owned()));
         }
         Ok((floor, found.keeps_rows))
     }

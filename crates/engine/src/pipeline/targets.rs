@@ -8,6 +8,7 @@ use millstream_binlog::TableSchema;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::jsonl::EventEncoder;
 use millstream_doris_sink::layout::TableLayout;
+use millstream_doris_sink::table::FoundTable;
 use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, RowEncoder, SinkError, TargetTable, ValueRules};
 use millstream_wire::Connection;
 
@@ -37,6 +38,7 @@ use crate::sink::layout::ColumnNames;
 use crate::sink::mapping::RowMapping;
 use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::replacement::Replacement;
+use crate::sink::partition::{self, Partitioning};
 use crate::sink::schedule::millis;
 use crate::sink::sequence::era_above;
 use crate::sink::spill::{Pieces, Spilled};
@@ -94,6 +96,8 @@ pub(crate) struct ToCapture {
     /// The shape of each target, or why its settings do not fit. Empty if the table has no shape settings.
     shapes: Vec<((String, String), Bound)>,
     values: config::TableValues,
+    /// Of each target. Empty if the configuration has no `partition`, and no target has further key columns.
+    partitionings: Vec<((String, String), Partitioning)>,
 }
 
 impl ToCapture {
@@ -109,6 +113,15 @@ impl ToCapture {
         let values = config.values().of(&schema.database, &schema.table, case);
         let source =
             SourceTable { schema: &schema, defaults: &defaults, excluded: &excluded, history: &notes.shaped, whole };
+        let is_partitioned = config.all_partitions().next().is_some() || !notes.adopted_keys.is_empty();
+        let targets =
+            if is_partitioned { config.routes.targets(&schema.database, &schema.table, case) } else { Vec::new() };
+        let partitioning = |config::Target { database, table, mode }| {
+            let target = ((&*database, &*table), mode == TableMode::Upsert && !schema.key.is_empty());
+            let partitioning = Partitioning::of((config, case), name(&schema), target, notes);
+            ((database, table), partitioning)
+        };
+        let partitionings = targets.into_iter().map(partitioning).collect();
         let mut shapes = Vec::new();
         if !config.shapes().of_table(name(&schema), case).is_empty() {
             for (sink, mode) in targets_of(config, &schema, case, |_| false) {
@@ -116,7 +129,17 @@ impl ToCapture {
                 shapes.push((sink, shape));
             }
         }
-        Ok(Self { shapes, schema: Arc::new(schema), index, defaults: defaults.into(), excluded, whole, case, values })
+        Ok(Self {
+            partitionings,
+            shapes,
+            schema: Arc::new(schema),
+            index,
+            defaults: defaults.into(),
+            excluded,
+            whole,
+            case,
+            values,
+        })
     }
 
     /// What is kept of it in the state.
@@ -139,7 +162,8 @@ impl ToCapture {
 
     /// Fails if the shape settings of any target do not fit the table.
     pub(crate) fn check_shapes(&self) -> Result<(), RunError> {
-        self.shapes.iter().try_for_each(|(sink, _)| self.mapping((&sink.0, &sink.1)).map(drop))
+        let mut sinks = self.shapes.iter().map(|(sink, _)| sink).chain(self.partitionings.iter().map(|(sink, _)| sink));
+        sinks.try_for_each(|sink| self.mapping((&sink.0, &sink.1)).map(drop))
     }
 
     /// The table in Doris that the rows of `mapping` need under this name.
@@ -149,8 +173,10 @@ impl ToCapture {
         (database, table): (&str, &str),
         mode: TableMode,
     ) -> Result<TargetTable, RunError> {
-        values::plan(mapping.schema(), &self.values(mapping), (database, table), sink_mode(mode))
-            .map_err(|e| StopReason::TableRefused.refused(e.to_string()))
+        let mut plan = values::plan(mapping.schema(), &self.values(mapping), (database, table), sink_mode(mode))
+            .map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
+        partition::require_value(mapping, &mut plan);
+        Ok(plan)
     }
 
     /// How the values of its mapped rows are stored.
@@ -159,13 +185,16 @@ impl ToCapture {
     }
 
     /// The layout of a new table for the target `plan`.
-    fn layout(&self, config: &Config, plan: &TargetTable, annotations: &Annotations) -> TableLayout {
+    fn layout(
+        &self,
+        config: &Config,
+        (mapping, plan): (&RowMapping, &TargetTable),
+        annotations: &Annotations,
+    ) -> TableLayout {
         let mut layout = config.layout(name(&self.schema), (&plan.database, &plan.table), self.case);
-        // A shape that does not fit has no plan.
-        if let Ok(mapping) = self.mapping((&plan.database, &plan.table)) {
-            let names = ColumnNames::of(&self.schema, &mapping, plan);
-            names.annotate(&mut layout, annotations.get(&QualifiedName::of(&self.schema)));
-        }
+        layout.partition = mapping.partition_by();
+        let names = ColumnNames::of(&self.schema, mapping, plan);
+        names.annotate(&mut layout, annotations.get(&QualifiedName::of(&self.schema)));
         layout
     }
 
@@ -204,6 +233,22 @@ impl ToCapture {
 
     /// The table as one target knows it. `sink` is the name that its route gives it, also during a rebuild.
     pub(crate) fn mapping(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
+        let mapping = self.unpartitioned(sink)?;
+        match self.partitionings.iter().find(|((database, table), _)| (&**database, &**table) == sink) {
+            Some((_, partitioning)) => partitioning.apply(mapping).map_err(|why| StopReason::TableRefused.refused(why)),
+            None => Ok(mapping),
+        }
+    }
+
+    /// The further key columns that a table which a user has created for the upsert target `sink` needs.
+    pub(crate) fn further_keys(&self, sink: (&str, &str), found: &FoundTable) -> Result<Vec<String>, RunError> {
+        let mut table = self.clone();
+        table.partitionings.iter_mut().for_each(|(_, partitioning)| partitioning.adopted.clear());
+        let mapping = table.mapping(sink)?;
+        Ok(partition::further_keys(&mapping, &table.plan(&mapping, sink, TableMode::Upsert)?, found))
+    }
+
+    fn unpartitioned(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
         let shape = match self.shapes.as_slice() {
             [] => Ok(None),
             [(_, only)] => only.clone(),
@@ -563,7 +608,9 @@ pub(crate) async fn prepare_targets(
         let known = recovered.contains_key(&target.target);
         let (database, table) = (&target.sink.0, &target.sink.1);
         let table_of = by_name.get(&(target.source.0.as_str(), target.source.1.as_str()));
-        let plan = planned(table_of.and_then(|i| tables.get(*i)), target, pending.beside.get(&target.target))?;
+        let source = source_of(table_of.and_then(|i| tables.get(*i)), target)?;
+        let mapping = source.mapping((database, pending.beside.get(&target.target).unwrap_or(table)))?;
+        let plan = source.plan(&mapping, (database, table), target.mode)?;
         if !known && databases.insert(database) {
             client.ensure_database(database).await.map_err(unavailable)?;
             // Before anything is made or emptied.
@@ -587,8 +634,7 @@ pub(crate) async fn prepare_targets(
                 unfit.push((target.target, format!("{database}.{table} no longer exists in Doris")));
                 continue;
             }
-            let source = table_of.and_then(|i| tables.get(*i));
-            let mut layout = source.map(|source| source.layout(config, &plan, annotations)).unwrap_or_default();
+            let mut layout = source.layout(config, (&mapping, &plan), annotations);
             layout.replicas = Some(replicas);
             client.create_table_with(&plan, &layout).await.map_err(unavailable)?;
             created = created.saturating_add(1);
@@ -599,15 +645,26 @@ pub(crate) async fn prepare_targets(
             }
             continue;
         };
-        let mut differences = plan.compare_found(&existing);
-        let notes = pending.notes(&target.source.0, &target.source.1);
-        if let Some(source) = table_of.and_then(|i| tables.get(*i)) {
-            let name = |i: &usize| source.schema.columns.get(*i).map(|column| column.name.clone());
-            // A column that is kept is another one than the excluded one which has its name now.
-            let is_kept = |i: &usize| name(i).is_some_and(|name| hidden::is_among(&name, &notes.all_kept()));
-            let excluded: Vec<usize> = source.excluded.iter().copied().filter(|i| !is_kept(i)).collect();
-            differences.extend(crate::sink::mapping::excluded_there(&source.schema, &excluded, &plan, &existing));
+        let (mut plan, mut mapping) = (plan, mapping);
+        if !known && target.mode == TableMode::Upsert {
+            let (sink, before) = ((&**database, &**table), pending.notes(&target.source.0, &target.source.1));
+            let further = source.further_keys(sink, &existing)?;
+            if further != before.adopted_key(sink) {
+                let notes = pending.notes.entry(target.source.clone()).or_default();
+                notes.adopt_key(sink, further);
+                let source = ToCapture::new(config, source.case, source.stored(), notes)?;
+                mapping = source.mapping(sink)?;
+                plan = source.plan(&mapping, sink, target.mode)?;
+            }
         }
+        let mut differences = partition::differences(&mapping, &plan, &existing);
+        let notes = pending.notes(&target.source.0, &target.source.1);
+
+        let name = |i: &usize| source.schema.columns.get(*i).map(|column| column.name.clone());
+        // A column that is kept is another one than the excluded one which has its name now.
+        let is_kept = |i: &usize| name(i).is_some_and(|name| hidden::is_among(&name, &notes.all_kept()));
+        let excluded: Vec<usize> = source.excluded.iter().copied().filter(|i| !is_kept(i)).collect();
+        differences.extend(crate::sink::mapping::excluded_there(&source.schema, &excluded, &plan, &existing));
         if known && !differences.is_empty() {
             unfit.push((target.target, format!("{database}.{table} was changed in Doris: {}", differences.join("; "))));
             continue;
@@ -667,15 +724,19 @@ pub(crate) async fn is_replaced(config: &Config, client: &DorisClient, plan: &Ta
     replacement.problem().map_or(Ok(true), |problem| Err(StopReason::TargetChanged.refused(problem)))
 }
 
+fn source_of<'t>(table: Option<&'t ToCapture>, target: &StoredTarget) -> Result<&'t ToCapture, RunError> {
+    table.ok_or_else(|| {
+        StopReason::StateDamaged.stopped(format!("{}.{} has no schema", target.source.0, target.source.1))
+    })
+}
+
 /// `visible`: the name that readers see, if the target is being rebuilt under another one.
 pub(crate) fn planned(
     table: Option<&ToCapture>,
     target: &StoredTarget,
     visible: Option<&String>,
 ) -> Result<TargetTable, RunError> {
-    let table = table.ok_or_else(|| {
-        StopReason::StateDamaged.stopped(format!("{}.{} has no schema", target.source.0, target.source.1))
-    })?;
+    let table = source_of(table, target)?;
     let mapping = table.mapping((&target.sink.0, visible.unwrap_or(&target.sink.1)))?;
     table.plan(&mapping, (&target.sink.0, &target.sink.1), target.mode)
 }

@@ -11,6 +11,7 @@ mod full_scan;
 pub(crate) mod generated;
 mod keys;
 pub(crate) mod login;
+mod partitions;
 pub(crate) mod probe;
 mod replication;
 mod retention;
@@ -441,6 +442,7 @@ async fn examine(
 
     if matches!(config.sink, Sink::Doris(_)) && found.is_check {
         found.annotations = annotations::read(connection, &to_try, true).await?;
+        partitions::count(connection, config, &catalog, found).await?;
     }
     found.warnings.extend(generated::warnings(facts.number(), &config.table_rules, &catalog));
     found.warnings.extend(values::zone_warning(config, &facts, &catalog));

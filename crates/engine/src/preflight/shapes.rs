@@ -68,7 +68,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
 }
 
 /// Whether the table's columns differ from those in the state, or a column that a setting names is gone.
-fn is_altered(table: &CatalogTable, found: &Findings) -> bool {
+pub(super) fn is_altered(table: &CatalogTable, found: &Findings) -> bool {
     let name = (table.schema.database.clone(), table.schema.table.clone());
     found.columns.get(&name).is_some_and(|stored| table.schema.columns.iter().map(|column| &column.name).ne(stored))
 }

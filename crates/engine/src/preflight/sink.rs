@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use millstream_binlog::TableSchema;
+use millstream_doris_sink::ValueRules;
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::Right;
 use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::{Partitions, quote_name};
 use millstream_doris_sink::{Cluster, DorisClient, Mode, SinkError, TargetTable};
 
+use super::partitions;
 use crate::config::{Config, Delivery, Doris, Jsonl, OnExisting, TableMode};
 use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
@@ -19,6 +21,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::layout::ColumnNames;
 use crate::sink::mapping::RowMapping;
 use crate::sink::replacement::Replacement;
+use crate::sink::partition::{self, Partitioning};
 use crate::sink::values;
 use crate::status::Side;
 
@@ -68,21 +71,43 @@ pub(crate) async fn doris(
         // A shape that does not fit is reported with the other shapes.
         let Ok(shape) = super::shapes::bind((config, catalog.case), table, target, found) else { continue };
         let mapping = shape.map_or_else(|| RowMapping::new(&table.schema, &excluded), RowMapping::shaped);
+        let (source, sink) = ((&*table.schema.database, &*table.schema.table), (&*target.database, &*target.table));
+        let notes = found.notes.get(&(source.0.to_owned(), source.1.to_owned())).cloned().unwrap_or_default();
+        let mapping = match Partitioning::of((config, catalog.case), source, (sink, mode == Mode::Upsert), &notes)
+            .apply(mapping)
+        {
+            Ok(mapping) => mapping,
+            // The stream may still have to reach the ALTER that explains this.
+            Err(problem) if super::shapes::is_altered(table, found) || !notes.frozen_columns.is_empty() => {
+                found.shape_problem(source.0, source.1, problem);
+                continue;
+            }
+            Err(problem) => {
+                found.table_problem(source.0, source.1, problem);
+                continue;
+            }
+        };
+        partitions::images(&mapping, found);
         let settings = config.values().of(&table.schema.database, &table.schema.table, catalog.case);
         let rules = values::rules(&settings, &table.schema, &mapping);
         match values::plan(mapping.schema(), &rules, (&target.database, &target.table), mode) {
-            Ok(planned) => {
-                let (schema, sink) = (&table.schema, (&*target.database, &*target.table));
-                let mut layout = config.layout((&schema.database, &schema.table), sink, catalog.case);
-                let names = ColumnNames::of(schema, &RowMapping::new(schema, &excluded), &planned);
+            Ok(mut planned) => {
+                partition::require_value(&mapping, &mut planned);
+                let (schema, mut layout) = (&table.schema, config.layout(source, sink, catalog.case));
+                layout.partition = mapping.partition_by();
+                let names = ColumnNames::of(schema, &mapping, &planned);
                 names.annotate(&mut layout, found.annotations.get(&QualifiedName::of(schema)));
-                targets.push(Planned { schema, excluded, target: planned, layout });
+                targets.push(Planned { schema, excluded, target: planned, layout, mapping, rules });
             }
             Err(refused) => {
                 let (database, name) = (&table.schema.database, &table.schema.table);
                 found.shape_problem(database, name, refused.to_string());
             }
         }
+    }
+    if let Some(catalog) = catalog {
+        let all: Vec<_> = targets.iter().map(|t| ((&*t.schema.database, &*t.schema.table), &t.target)).collect();
+        partitions::unused(config, catalog, &all, found);
     }
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.target.database.as_str()).collect();
     if databases.len() > 1 {
@@ -298,12 +323,14 @@ struct Planned<'c> {
     excluded: Vec<usize>,
     target: TargetTable,
     layout: TableLayout,
+    mapping: RowMapping,
+    rules: ValueRules,
 }
 
 /// What will become of a target: created, or used as it is. An existing table must be as we would create it.
 async fn existing(
     client: &DorisClient,
-    Planned { schema, excluded, target, layout }: &Planned<'_>,
+    Planned { schema, excluded, target, layout, mapping, rules }: &Planned<'_>,
     on_existing: OnExisting,
     fresh: bool,
     found: &mut Findings,
@@ -337,7 +364,8 @@ async fn existing(
         if is_configured && found.is_check { client.layout_differences(target, layout).await? } else { Vec::new() };
     if !differences.is_empty() {
         found.warnings.push(format!(
-            "{database}.{table} exists and differs from these settings, which apply only to new tables: {}. Alter the \
+            "{database}.{table} exists and differs from these settings, which apply only to new tables (a changed partition \
+             rebuilds an upsert target): {}. Alter the \
              table in Doris, or drop it and resync it with --truncate",
             differences.join("; ")
         ));
@@ -352,7 +380,18 @@ async fn existing(
         // The run compares it with the table as the state has it: the source's may be a later one.
         return Ok("will be resumed".to_owned());
     }
-    let mut differences = target.compare_found(&there);
+    let mut differences = match mapping.clone().with_extra_key(&partition::further_keys(mapping, target, &there)) {
+        Ok(adopted) if adopted.schema().key.len() > mapping.schema().key.len() => {
+            partitions::images(&adopted, found);
+            let plan = values::plan(adopted.schema(), rules, (database, table), target.mode);
+            plan.map_or_else(
+                |refused| vec![refused.to_string()],
+                |plan| partition::differences(&adopted, &plan, &there),
+            )
+        }
+        Ok(_) => partition::differences(mapping, target, &there),
+        Err(why) => vec![why],
+    };
     differences.extend(crate::sink::mapping::excluded_there(schema, excluded, target, &there));
     if !differences.is_empty() {
         found.problems.push(format!(

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use millstream_binlog::{ColumnValue, TableSchema};
 use millstream_doris_sink::TargetTable;
+use millstream_doris_sink::layout::Period;
 use millstream_doris_sink::table::FoundTable;
 
 use crate::schema::shape::{Formula, Origin, Shape};
@@ -22,6 +23,8 @@ pub(crate) struct RowMapping {
     shape: Option<Arc<Shape>>,
     /// The shape does more than choose and rename columns.
     needs_shaper: bool,
+    /// The ordinal in `schema` of the column that `partition` names, and the period.
+    pub(crate) partition: Option<(usize, Period)>,
 }
 
 /// Where each column of the source is among those of the target, if not at the same place.
@@ -43,7 +46,7 @@ impl RowMapping {
     }
 
     const fn of(schema: TableSchema, ordinals: Option<Arc<[Option<usize>]>>) -> Self {
-        Self { schema, ordinals, shape: None, needs_shaper: false }
+        Self { schema, ordinals, shape: None, needs_shaper: false, partition: None }
     }
 
     /// The mapping of a target that has shape settings.
@@ -61,6 +64,7 @@ impl RowMapping {
             ordinals: Some(ordinals.into()),
             shape: Some(Arc::new(shape)),
             needs_shaper,
+            partition: None,
         }
     }
 
@@ -70,7 +74,6 @@ impl RowMapping {
     ///
     /// # Errors
     /// A column does not exist or has no stable value, or the target keeps deleted rows.
-    #[allow(dead_code, reason = "partitioned targets are its first caller")]
     pub(crate) fn with_extra_key(self, names: &[String]) -> Result<Self, String> {
         if names.is_empty() {
             return Ok(self);
@@ -95,6 +98,15 @@ impl RowMapping {
             shape.extra_key.push(at);
         }
         Ok(if shape.extra_key.is_empty() { self } else { Self::shaped(shape) })
+    }
+
+    pub(crate) fn partitioned(self, partition: Option<(usize, Period)>) -> Self {
+        Self { partition, ..self }
+    }
+
+    /// The name of the partition column, and the period.
+    pub(crate) fn partition_by(&self) -> Option<(String, Period)> {
+        self.partition.and_then(|(at, period)| Some((self.schema.columns.get(at)?.name.clone(), period)))
     }
 
     /// The target's shape, even if it only copies columns.

@@ -47,6 +47,9 @@ pub(crate) struct Barrier {
     pub(crate) skips_snapshot: bool,
     /// The next sequence numbers of full scan rows, and of changes.
     pub(crate) sequence: (i64, i64),
+    /// Targets with a filter or further key columns. Every refill of theirs is swept, as a missed change leaves a row
+    /// outside the filter, or twice.
+    pub(crate) always_swept: Arc<BTreeSet<TargetNo>>,
 }
 
 /// A table as the catalog has it.

@@ -130,6 +130,7 @@ impl Topology {
         let mut leftovers = Vec::new();
         for no in source.targets.clone() {
             let cannot_be_swept = self.cannot_be_swept(no)?;
+            let sweeps = request.sweep || request.refill && barrier.always_swept.contains(&no);
             let destination = self.destination_mut(no)?;
             let (table, mode) = (destination.name.clone(), destination.mode);
             if destination.is_quarantined() {
@@ -147,11 +148,11 @@ impl Topology {
             } else if core::mem::take(&mut destination.interrupted) {
                 destination.alter(vec![Step::Clear], "an interrupted full table scan");
                 rescanned.push((no, restarted(mode, &(context.committed)(no), true)));
-            } else if request.sweep && mode == TableMode::Upsert && cannot_be_swept {
+            } else if sweeps && mode == TableMode::Upsert && cannot_be_swept {
                 leftovers.extend(self.rebuild(no, (true, "resync --sweep"), context)?);
                 rescanned.push((no, restarted(mode, &(context.committed)(no), true)));
             } else if request.refill && mode == TableMode::Upsert && !whole {
-                if request.sweep {
+                if sweeps {
                     destination.add_sweep(Sweep::before(barrier.sequence.1, false));
                 }
                 destination.alter(vec![Step::Adopt], "resync");

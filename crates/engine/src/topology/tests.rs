@@ -45,6 +45,7 @@ pub(super) fn barrier(at: usize) -> TableEvent {
         may_add: true,
         skips_snapshot: false,
         sequence: (1, 2),
+        always_swept: Default::default(),
     })
 }
 

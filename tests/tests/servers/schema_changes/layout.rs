@@ -7,12 +7,12 @@ use millstream_tests::rig::PATIENCE;
 use super::bed::{Bed, assert_says, beds, plain, wait_until};
 
 /// Runs a command with more sections at the end of the configuration.
-pub(super) fn with(bed: &Bed<'_>, sections: &str, args: &[&str]) -> Output {
+fn with(bed: &Bed<'_>, sections: &str, args: &[&str]) -> Output {
     bed.rig.home.finish(Some(&format!("{}\n{sections}", bed.rig.config())), args, PATIENCE)
 }
 
 #[track_caller]
-pub(super) fn run_with(bed: &Bed<'_>, sections: &str) -> Output {
+fn run_with(bed: &Bed<'_>, sections: &str) -> Output {
     let output = with(bed, sections, &["run", "--until", "current"]);
     assert!(output.exit.success(), "{}", output.stderr);
     output

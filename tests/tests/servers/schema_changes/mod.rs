@@ -10,6 +10,7 @@ mod differential;
 mod doris;
 mod layout;
 mod names;
+mod partitions;
 mod policy;
 mod random;
 mod reasons;

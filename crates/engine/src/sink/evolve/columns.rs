@@ -116,6 +116,8 @@ pub(crate) fn changes(
     for gone in old.table.columns.iter().filter(|c| matches!(c.source, Source::Column(_)) && !carried.contains(c)) {
         all.lose(gone, upsert && drops == Drops::Follow);
     }
+    // A partition column may have joined or left the key.
+    all.needs_rebuild |= old.table.key_columns != new.table.key_columns;
     all.steps.extend(in_turn(renames));
     all.steps.extend(last);
     all

@@ -129,6 +129,12 @@ dir = "state"
                 if target.is_shaped {
                     config.push_str(SHAPE);
                 }
+                if target.is_partitioned {
+                    config.push_str(
+                        "columns.month = \"coalesce(date(from_unixtime(ver MOD 3 * 2678400)), '1970-01-01')\"\n",
+                    );
+                    config.push_str("partition = { by = \"month\", every = \"month\" }\n");
+                }
                 if target.is_slow {
                     config.push_str("interval = \"3s\"\n");
                 }

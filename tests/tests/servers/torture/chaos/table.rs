@@ -31,6 +31,8 @@ pub(super) struct Target {
     /// `database.table` in Doris.
     pub(super) name: String,
     pub(super) is_history: bool,
+    /// It is partitioned by a date that most updates change.
+    pub(super) is_partitioned: bool,
     /// It has a longer flush interval than the others.
     pub(super) is_slow: bool,
     /// It has the settings [`SHAPE`].
@@ -108,6 +110,8 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
     let target = |database: &str, table: &str, is_slow| Target {
         name: format!("{database}_{DATABASE}.{table}"),
         is_history: database == "log",
+        // Partial row images cannot move a row.
+        is_partitioned: settings.get("image") == "FULL" && ["by_pair", "by_text"].contains(&table) && database == "up",
         is_shaped: table.ends_with("_shaped"),
         is_slow,
     };

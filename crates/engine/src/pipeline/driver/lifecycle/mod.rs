@@ -118,6 +118,10 @@ impl<B: Backend> Lifecycle<'_, B> {
 
     /// Adds and resyncs all tables that are ready for it.
     pub(super) async fn barrier(&mut self, proof: AllCommitted) -> Result<(), RunError> {
+        let places_rows = |target: &&OpenLoad| {
+            target.mapping.shape().is_some_and(|shape| shape.filter.is_some() || !shape.extra_key.is_empty())
+        };
+        let always_swept = Arc::new(self.dispatcher.targets().filter(places_rows).map(|target| target.no).collect());
         while self.wants_barrier() {
             let barrier = Barrier {
                 proof,
@@ -126,6 +130,7 @@ impl<B: Backend> Lifecycle<'_, B> {
                 may_add: self.may_add(),
                 skips_snapshot: self.skips_snapshot(),
                 sequence: self.dispatcher.outputs().sequence().upcoming(),
+                always_swept: Arc::clone(&always_swept),
             };
             for action in self.dispatcher.transition(TableEvent::Barrier(barrier), unix_seconds())? {
                 let TableAction::Create { description, destinations } = action else {

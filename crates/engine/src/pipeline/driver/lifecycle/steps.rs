@@ -124,6 +124,8 @@ impl<B: Backend> Lifecycle<'_, B> {
             && !change.steps.contains(&Step::Reset);
         let outputs = self.dispatcher.outputs();
         let (source, sink) = (name(&table.schema), (&*destination.name.database, &*destination.name.table));
+        let mut layout = self.preparer.config.layout(source, sink, self.preparer.case);
+        layout.partition = target.mapping.partition_by();
         Ok(Some((
             Work {
                 client: client.clone(),
@@ -135,7 +137,7 @@ impl<B: Backend> Lifecycle<'_, B> {
                 notes,
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::shaper::now())),
                 last: self.sink.last_label(no),
-                layout: self.preparer.config.layout(source, sink, self.preparer.case),
+                layout,
             },
             ColumnNames::of(&table.schema, &target.mapping, plan),
         )))

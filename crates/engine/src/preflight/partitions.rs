@@ -1,0 +1,104 @@
+//! Checks the `partition` settings against the source's tables and their data.
+
+use millstream_doris_sink::TargetTable;
+use millstream_wire::{Connection, Error};
+
+use super::Findings;
+use crate::config::{Config, Partition};
+use crate::schema::catalog::Catalog;
+use crate::schema::hidden::is_among;
+use crate::schema::ident::{quoted, text_literal};
+use crate::sink::mapping::RowMapping;
+
+/// Doris' default of `max_auto_partition_num`.
+const MOST_PARTITIONS: u64 = 2000;
+
+/// Warns of tables whose dates span more periods than Doris allows. Only a column that starts an index is looked at.
+pub(super) async fn count(
+    connection: &mut Connection,
+    config: &Config,
+    catalog: &Catalog,
+    found: &mut Findings,
+) -> Result<(), Error> {
+    for (pattern, Partition { key, by, every }) in config.all_partitions() {
+        for schema in catalog.tables.iter().map(|table| &table.schema) {
+            let (database, table) = (&schema.database, &schema.table);
+            let is_first = |target: &crate::config::Target| {
+                let all = config.partitions((database, table), (&target.database, &target.table), catalog.case);
+                all.first().is_some_and(|(first, _)| first.key == *key)
+            };
+            if !pattern.matches(database, table, catalog.case)
+                || !config.routes.targets(database, table, catalog.case).iter().any(is_first)
+            {
+                continue;
+            }
+            let days = match days(connection, (database, table), by).await {
+                Err(e) if e.server_error().is_none() => return Err(e),
+                days => days.ok().flatten().unwrap_or(0),
+            };
+            let periods = days.saturating_mul(every.per_year()) / 365;
+            if periods > MOST_PARTITIONS {
+                found.warnings.push(format!(
+                    "{key}: the values of {database}.{table}.{by} span about {periods} {}s, and Doris allows \
+                     {MOST_PARTITIONS} automatic partitions by default. If more have rows, the target is quarantined. Choose \
+                     a longer period, or raise max_auto_partition_num on the FEs",
+                    every.name()
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn days(
+    connection: &mut Connection,
+    (database, table): (&str, &str),
+    column: &str,
+) -> Result<Option<u64>, Error> {
+    let [d, t, c] = [database, table, column].map(text_literal);
+    let indexes = format!(
+        "SELECT 1 FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = {d} AND TABLE_NAME = {t} AND COLUMN_NAME = {c} \
+         AND SEQ_IN_INDEX = 1"
+    );
+    if connection.query_all(&indexes).await?.is_empty() {
+        return Ok(None);
+    }
+    let [d, t, c] = [database, table, column].map(quoted);
+    let span = connection.query_all(&format!("SELECT DATEDIFF(MAX({c}), MIN({c})) FROM {d}.{t}")).await?;
+    Ok(span.scalar().and_then(|days| days.parse().ok()))
+}
+
+/// Reports the settings with wildcards that no target has the column for. `targets` are with their source tables.
+pub(super) fn unused(
+    config: &Config,
+    catalog: &Catalog,
+    targets: &[((&str, &str), &TargetTable)],
+    found: &mut Findings,
+) {
+    for (pattern, Partition { key, by, .. }) in config.all_partitions().filter(|(pattern, _)| !pattern.is_exact()) {
+        let mut matching =
+            targets.iter().filter(|((database, table), _)| pattern.matches(database, table, catalog.case));
+        if !matching.any(|(_, target)| target.columns.iter().any(|c| is_among(&c.name, core::slice::from_ref(by)))) {
+            // A running pipeline may have renamed or dropped the column.
+            let list = if found.fresh { &mut found.problems } else { &mut found.warnings };
+            list.push(format!(
+                "{key}: no target of a table that matches \"{pattern}\" has a column \"{by}\"; correct the name"
+            ));
+        }
+    }
+}
+
+/// A row moves by its before image, so that has to be complete.
+pub(super) fn images(mapping: &RowMapping, found: &mut Findings) {
+    let schema = mapping.schema();
+    let column = mapping.shape().and_then(|shape| schema.columns.get(*shape.extra_key.first()?));
+    let image = found.row_image.as_deref().filter(|image| !matches!(*image, "" | "FULL" | "FULL_NODUP"));
+    if let Some((column, image)) = column.zip(image) {
+        let problem = format!(
+            "{}.{}: \"{}\" is a key or partition column only in Doris, which requires full row images, but the source \
+             has binlog_row_image = '{image}'. To fix this: {}, then reconnect the clients that write",
+            schema.database, schema.table, column.name, found.full_images
+        );
+        found.table_problem(&schema.database, &schema.table, problem);
+    }
+}

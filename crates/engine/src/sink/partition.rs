@@ -1,0 +1,143 @@
+//! Resolves a target's `partition`, and the further key columns of a table that a user has created.
+//!
+//! Doris needs the partition column of an upsert target in its key. [`RowMapping::with_extra_key`] then deletes the old
+//! row whenever that column changes, so the target keeps one row for each source key.
+
+use millstream_binlog::{Column, ColumnType};
+use millstream_doris_sink::table::{FoundTable, Model, Partitions, Source};
+use millstream_doris_sink::types::doris_type;
+use millstream_doris_sink::{Mode, TargetTable};
+
+use super::mapping::RowMapping;
+use crate::checkpoint::TableNotes;
+use crate::config::{Config, NameCase, Partition};
+use crate::schema::hidden::is_among;
+
+/// What decides the partitions and the further key columns of one target.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Partitioning {
+    /// Each with whether it is skipped if the target lacks its column.
+    settings: Vec<(Partition, bool)>,
+    /// The further key columns of a table that existed before.
+    pub(crate) adopted: Vec<String>,
+    /// The source's latest column renames, which the names above may not know of.
+    renames: Vec<(String, String)>,
+    is_upsert: bool,
+}
+
+/// Whether every row has a value there that Doris accepts in a key.
+fn can_be_key(column: &Column) -> bool {
+    !column.nullable && column.ty != ColumnType::Json && doris_type(column, true).is_ok()
+}
+
+const fn is_dated(ty: &ColumnType) -> bool {
+    use ColumnType as T;
+    matches!(ty, T::Date | T::DateTime { .. } | T::Timestamp { .. } | T::OldDateTime { .. } | T::OldTimestamp { .. })
+}
+
+impl Partitioning {
+    pub(crate) fn of(
+        (config, case): (&Config, NameCase),
+        source: (&str, &str),
+        (sink, is_upsert): ((&str, &str), bool),
+        notes: &TableNotes,
+    ) -> Self {
+        let (settings, adopted) = (config.partitions(source, sink, case), notes.adopted_key(sink).to_vec());
+        Self { settings, adopted, renames: notes.renames.clone(), is_upsert }
+    }
+
+    /// The column that has this name, or had it.
+    fn find<'m>(&self, mapping: &'m RowMapping, name: &str) -> Option<(usize, &'m Column)> {
+        let same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
+        let named =
+            |name: &str| mapping.schema().columns.iter().enumerate().find(|(_, column)| same(&column.name, name));
+        let latest = self.renames.iter().fold(name, |name, (from, to)| if same(from, name) { to } else { name });
+        named(name).or_else(|| named(latest))
+    }
+
+    /// `mapping` with the target's key and partition column.
+    ///
+    /// # Errors
+    /// The `partition` setting does not fit the columns. The message has its key and a remedy.
+    pub(crate) fn apply(&self, mapping: RowMapping) -> Result<RowMapping, String> {
+        let table = format!("{}.{}", mapping.schema().database, mapping.schema().table);
+        // A column that can no longer be in the key leaves it. That rebuilds the target.
+        let adopted = self.adopted.iter().filter_map(|name| self.find(&mapping, name)).map(|(_, column)| column);
+        let mut keys: Vec<String> =
+            adopted.filter(|column| can_be_key(column)).map(|column| column.name.clone()).collect();
+        let setting = self
+            .settings
+            .iter()
+            .find(|(setting, is_optional)| !is_optional || self.find(&mapping, &setting.by).is_some());
+        let mut partition = None;
+        if let Some((Partition { key, by, every }, _)) = setting {
+            let Some((at, Column { name, ty, nullable, .. })) = self.find(&mapping, by) else {
+                let names: Vec<&str> = mapping.schema().columns.iter().map(|column| &*column.name).collect();
+                return Err(format!(
+                    "{key}: the target of {table} has no column \"{by}\"; its columns: {}",
+                    names.join(", ")
+                ));
+            };
+            if !is_dated(ty) {
+                return Err(format!(
+                    "{key}: column \"{name}\" of {table} is not a DATE, DATETIME or TIMESTAMP. Choose another column, or \
+                     compute a date with \"columns\""
+                ));
+            }
+            if *nullable {
+                return Err(format!(
+                    "{key}: column \"{name}\" of {table} allows NULL, and Doris needs a NOT NULL partition column. Add \
+                     columns.day = \"coalesce(date({name}), '1970-01-01')\" and partition by \"day\""
+                ));
+            }
+            keys.push(name.clone());
+            partition = Some((at, *every));
+        }
+        let keys = if self.is_upsert { &keys[..] } else { &[] };
+        let key = setting.map_or("the key of its Doris table", |(setting, _)| &setting.key);
+        Ok(mapping.with_extra_key(keys).map_err(|why| format!("{table}, {key}: {why}"))?.partitioned(partition))
+    }
+}
+
+/// Makes the partition column NOT NULL, also in an append target.
+pub(crate) fn require_value(mapping: &RowMapping, plan: &mut TargetTable) {
+    let Some((at, _)) = mapping.partition else { return };
+    plan.columns.iter_mut().filter(|column| column.source == Source::Column(at)).for_each(|c| c.nullable = false);
+}
+
+/// The key columns of an existing table beyond those of `plan`, if they can be taken from each row. If some cannot,
+/// there are none, and [`differences`] says why.
+pub(crate) fn further_keys(mapping: &RowMapping, plan: &TargetTable, found: &FoundTable) -> Vec<String> {
+    let further = beyond(mapping, plan, found).filter(|columns| columns.iter().all(|column| can_be_key(column)));
+    further.into_iter().flatten().map(|column| column.name.clone()).collect()
+}
+
+/// `None` unless the table's key is that of `plan` plus other columns of `mapping`.
+fn beyond<'m>(mapping: &'m RowMapping, plan: &TargetTable, found: &FoundTable) -> Option<Vec<&'m Column>> {
+    let (planned, keys): (Vec<String>, _) =
+        (plan.keys().map(|column| column.name.clone()).collect(), &found.table.keys);
+    let column = |name| mapping.schema().columns.iter().find(|c| is_among(&c.name, core::slice::from_ref(name)));
+    let fits = plan.mode == Mode::Upsert
+        && found.table.model == Model::Unique
+        && planned.iter().all(|name| is_among(name, keys));
+    fits.then(|| keys.iter().filter(|name| !is_among(name, &planned)).map(column).collect())?
+}
+
+/// How an existing table differs from `plan`. With further key columns, the order of the key is the user's choice. A
+/// partitioned history may require the values that its source requires.
+pub(crate) fn differences(mapping: &RowMapping, plan: &TargetTable, found: &FoundTable) -> Vec<String> {
+    let (further, mut found) = (beyond(mapping, plan, found), found.clone());
+    if mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()) && further.as_ref().is_some_and(Vec::is_empty) {
+        found.table.keys = plan.keys().map(|column| column.name.clone()).collect();
+    }
+    if plan.mode == Mode::Append && found.partitions != Partitions::None {
+        let dates = mapping.schema().columns.iter().filter(|column| !column.nullable && is_dated(&column.ty));
+        let dates: Vec<String> = dates.map(|column| column.name.clone()).collect();
+        found.table.columns.iter_mut().for_each(|column| column.nullable |= is_among(&column.name, &dates));
+    }
+    let mut differences = plan.compare_found(&found);
+    differences.extend(further.into_iter().flatten().filter(|column| column.nullable).map(|Column { name, .. }| {
+        format!("`{name}` allows NULL in the source, so it cannot be a further key column (compute one with coalesce() in \"columns\")")
+    }));
+    differences
+}

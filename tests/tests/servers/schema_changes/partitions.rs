@@ -1,0 +1,159 @@
+//! `partition`, and tables that a user has created with further key columns.
+
+use std::collections::BTreeSet;
+
+use millstream_tests::rig::PATIENCE;
+
+use super::bed::{Bed, assert_says, beds, wait_until};
+use super::layout::{comments, shown};
+
+const TABLE: &str =
+    "CREATE TABLE t (id INT PRIMARY KEY, created DATETIME NOT NULL, v INT COMMENT 'a\\\\b 值') COMMENT 'it''s';
+    INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 60)
+    SELECT i, '2024-01-15' + INTERVAL i % 3 MONTH, i FROM n;";
+
+fn partition(bed: &mut Bed<'_>, table: &str, settings: &str) {
+    bed.rig.sink = format!("[[table]]\nmatch = \"{}.{table}\"\n{settings}", bed.database);
+}
+
+const MONTHLY: &str = "partition = { by = \"created\", every = \"month\" }";
+
+#[track_caller]
+fn assert_each_once(bed: &Bed<'_>) {
+    let ids = bed.rig.sim().sql(&format!("SELECT id FROM {}.t", bed.up)).unwrap_or_default();
+    assert_eq!(ids.len(), ids.iter().collect::<BTreeSet<_>>().len(), "{ids:?}");
+}
+
+/// Rows move twice in one transaction, and back, while their snapshot runs and the engine is killed.
+fn rows_move(bed: &mut Bed<'_>) {
+    bed.rig.snapshot = "chunk_rows = 5\nrows_per_second = 30\nworkers = 1".to_owned();
+    let shift = |months: i32, every: i32| {
+        format!("UPDATE t SET created = created + INTERVAL {months} MONTH WHERE id % {every} = 0;")
+    };
+    for rows in [20, 45] {
+        let mut engine = bed.start();
+        bed.sql(&format!("BEGIN; {} {} COMMIT; {}", shift(1, 2), shift(5, 2), shift(-6, 4)));
+        bed.sql(&format!(
+            "BEGIN; {} {} COMMIT; UPDATE t SET id = -id, created = '2023-03-03' WHERE id = {rows}",
+            shift(1, 3),
+            shift(-1, 3)
+        ));
+        wait_until(&mut engine, "progress", || {
+            assert_each_once(bed);
+            bed.rig.row_count(&bed.up, "t") >= rows
+        });
+        engine.kill9().unwrap();
+    }
+    bed.rig.snapshot.clear();
+    bed.sql(&format!("{} DELETE FROM t WHERE id = 6", shift(2, 5)));
+    bed.ends_equal(&["t"]);
+    assert_each_once(bed);
+}
+
+#[test]
+fn a_row_whose_partition_value_changes_exists_once_and_the_layout_survives_truncate_and_rebuilds() {
+    for mut bed in beds("part_moves", TABLE) {
+        let settings = "indexes = [\"INDEX by_v (v) USING INVERTED\"]\nproperties.compression = \"zlib\"";
+        partition(&mut bed, "t", &format!("{MONTHLY}\n{settings}"));
+        rows_move(&mut bed);
+        assert_eq!(bed.rig.append_faults(&bed.server.endpoint(), "part_moves", "t"), [""; 0]);
+        assert_says(&shown(&bed, &bed.log, "t"), &["DUPLICATE KEY(`_ms_seq`)", "date_trunc(`created`, 'month')"]);
+        let insert = "INSERT INTO t VALUES (1, '2020-01-01', 1), (2, '2021-01-01', 2)";
+        for (change, column) in [
+            (format!("TRUNCATE t; {insert}"), "created"),
+            ("ALTER TABLE t MODIFY id BIGINT".to_owned(), "created"),
+            ("ALTER TABLE t RENAME COLUMN created TO made; UPDATE t SET made = '2022-02-02'".to_owned(), "made"),
+        ] {
+            bed.sql(&change);
+            bed.rig.run();
+            assert_eq!(bed.differences("t"), [""; 0], "{change}");
+            assert_each_once(&bed);
+            let (key, by) = (format!("UNIQUE KEY(`id`, `{column}`)"), format!("date_trunc(`{column}`, 'month')"));
+            assert_says(&shown(&bed, &bed.up, "t"), &[&key, &by, "HASH(`id`)", "by_v", "ZLIB"]);
+            assert_eq!(comments(&bed, &bed.up), ["it's", "", "", "a\\b 值"]);
+        }
+    }
+}
+
+#[test]
+fn a_table_with_further_key_columns_is_adopted_and_its_stale_rows_are_found() {
+    for mut bed in beds("part_own", TABLE) {
+        bed.rig.appends = false;
+        bed.rig.sim().sql(&format!("CREATE DATABASE {}", bed.up)).unwrap();
+        for (table, key) in [
+            ("t", "id INT NOT NULL, created DATETIME NOT NULL"),
+            ("later", "created DATETIME NOT NULL, id INT NOT NULL"),
+        ] {
+            let names = key.split(", ").map(|column| column.split(' ').next().unwrap()).collect::<Vec<_>>().join(", ");
+            bed.rig.sim().sql(&format!(
+                "CREATE TABLE {}.{table} ({key}, v INT NULL) UNIQUE KEY({names}) AUTO PARTITION BY RANGE (date_trunc(created, \
+                 'month')) () DISTRIBUTED BY HASH(id) BUCKETS 1 PROPERTIES ('replication_num' = '1', \
+                 'function_column.sequence_type' = 'bigint')", bed.up
+            )).unwrap();
+        }
+        rows_move(&mut bed);
+        bed.sql("CREATE TABLE later LIKE t; INSERT INTO later SELECT * FROM t");
+        bed.ends_equal(&["later"]);
+        bed.sql("UPDATE later SET created = '2019-09-09' WHERE id < 9");
+        bed.ends_equal(&["later"]);
+        assert_eq!(bed.rig.row_count(&bed.up, "later"), 59);
+
+        let plant = format!(
+            "INSERT INTO {0}.t (id, created, v, __DORIS_SEQUENCE_COL__) SELECT id, '2001-01-01', v, 1 FROM {0}.t WHERE id = 7",
+            bed.up
+        );
+        let mut engine = bed.start();
+        for command in [&["verify", "--repair"][..], &["resync", "part_own.t"]] {
+            bed.rig.sim().sql(&plant.replace("2001", if command[0] == "verify" { "2001" } else { "2002" })).unwrap();
+            assert_eq!(bed.rig.row_count(&bed.up, "t"), 60);
+            let output = bed.rig.home.finish(Some(&bed.rig.config()), command, PATIENCE);
+            assert_eq!(
+                output.exit.code,
+                if command[0] == "verify" { 3 } else { 0 },
+                "{}{}",
+                output.stdout,
+                output.stderr
+            );
+            wait_until(&mut engine, "removal", || bed.rig.row_count(&bed.up, "t") == 59);
+        }
+        bed.stop_when_equal(engine, &["t", "later"]);
+    }
+}
+
+#[test]
+fn null_a_zero_date_and_too_many_partitions_each_stop_one_table() {
+    let tables = "CREATE TABLE n (id INT PRIMARY KEY, paid DATE, v INT); INSERT INTO n VALUES (1, NULL, 1), (2, '2024-02-02', 2);
+        CREATE TABLE z (id INT PRIMARY KEY, day DATE NOT NULL, KEY (day)); CREATE TABLE many LIKE z; CREATE TABLE plain (id INT PRIMARY KEY)";
+    for mut bed in beds("part_limits", tables) {
+        bed.rig.appends = false;
+        for (table, by, message) in [
+            ("n", "paid", "columns.day = \"coalesce(date(paid), '1970-01-01')\""),
+            ("n", "v", "is not a DATE, DATETIME or TIMESTAMP"),
+            ("n", "nope", "has no column \"nope\""),
+            ("*", "nope", "no target of a table that matches"),
+        ] {
+            partition(&mut bed, table, &format!("partition = {{ by = \"{by}\", every = \"day\" }}"));
+            let output = bed.rig.run();
+            assert_eq!(output.exit.code, 2, "{}", output.stderr);
+            assert_says(&output.stderr, &["table[0].partition", message]);
+        }
+        let remedy = "[[table]]\nmatch = \"part_limits.n\"\ncolumns.day = \"coalesce(date(paid), '1970-01-01')\"";
+        partition(&mut bed, "*", &format!("partition = {{ by = \"day\", every = \"day\" }}\n{remedy}"));
+        bed.rig.run_well();
+        bed.sql(
+            "SET sql_mode = ''; INSERT INTO z VALUES (1, '0000-00-00'); SET sql_mode = DEFAULT;
+             INSERT INTO many WITH RECURSIVE s (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM s WHERE i < 45)
+             SELECT a.i * 46 + b.i, '2010-01-01' + INTERVAL a.i * 46 + b.i DAY FROM s a, s b ORDER BY 1;
+             UPDATE n SET paid = '2024-03-03' WHERE id = 1; INSERT INTO plain VALUES (1)",
+        );
+        let output = bed.rig.run();
+        assert_says(
+            &(bed.status() + &output.stderr),
+            &["the date is zero or invalid", "max_auto_partition_num", "longer period"],
+        );
+        assert_eq!(bed.differences("n").len() + bed.differences("plain").len(), 0, "{}", output.stderr);
+        assert_eq!((bed.rig.row_count(&bed.up, "n"), bed.columns("n")), (2, "id day paid v".to_owned()));
+        let checked = bed.rig.home.finish(Some(&bed.rig.config()), &["check"], PATIENCE);
+        assert_says(&(checked.stdout + &checked.stderr), &["part_limits.many.day span about 2115 days"]);
+    }
+}
