@@ -18,7 +18,7 @@ use crate::expr;
 /// The keys of `[sink]`, `[[table]]` and `[[route]]` that belong to it. `sink.binary` and `sink.on_invalid_date` do
 /// not: they have always applied only to the rows that are written later.
 const SINK_KEYS: [&str; 2] = ["time_zone", "types"];
-const SECTION_KEYS: [&str; 6] = ["binary", "types", "rename", "filter", "keep_deleted", "columns"];
+const SECTION_KEYS: [&str; 7] = ["partition", "binary", "types", "rename", "filter", "keep_deleted", "columns"];
 const EXPRESSION_KEYS: [&str; 3] = ["filter", "keep_deleted", "columns"];
 /// The keys that say what a section applies to.
 const SCOPE_KEYS: [&str; 2] = ["match", "to"];
@@ -124,6 +124,7 @@ impl Config {
         let zero_dates = added.values.zero_dates;
         (added.values, added.shapes, added.shaping) = (read.values, read.shapes, shaping.clone());
         added.values.zero_dates = zero_dates;
+        added.layouts = read.layouts;
         Ok(config)
     }
 }

@@ -57,7 +57,8 @@ fn form(config: &Config, table: &ToCapture, sink: (&str, &str), mode: TableMode)
         }
     };
     let filter = shape.filter.as_ref().map(computed).unwrap_or_default();
-    let mut form = Form { filter, commit_zone: zoned(mode == TableMode::Append).zone, ..Form::default() };
+    let partition = mapping.partition.map(|(at, period)| (at, period.name().to_owned()));
+    let mut form = Form { filter, partition, commit_zone: zoned(mode == TableMode::Append).zone, ..Form::default() };
     for (at, (column, origin)) in shape.schema.columns.iter().zip(&shape.origins).enumerate() {
         let planned = plan.columns.iter().enumerate().find(|(_, planned)| planned.source == Source::Column(at));
         let Some((position, planned)) = planned else { continue };
