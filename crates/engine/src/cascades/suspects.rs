@@ -129,6 +129,10 @@ impl Suspects {
         self.pending.is_empty() && self.running.is_empty()
     }
 
+    pub(super) fn tables(&self) -> BTreeSet<&QualifiedName> {
+        self.pending.keys().chain(self.running.keys()).collect()
+    }
+
     /// The tables that wait for a round and have none running, oldest first.
     pub(super) fn waiting(&self) -> Vec<(&QualifiedName, &Work)> {
         let mut waiting: Vec<_> = self.pending.iter().filter(|(table, _)| !self.running.contains_key(table)).collect();

@@ -269,6 +269,11 @@ impl Cascades {
         self.graph.children().next().is_some()
     }
 
+    /// The tables that have suspects.
+    pub(crate) fn suspect_tables(&self) -> BTreeSet<&QualifiedName> {
+        self.suspects.tables()
+    }
+
     pub(crate) fn has_suspects(&self) -> bool {
         !self.suspects.is_empty()
     }

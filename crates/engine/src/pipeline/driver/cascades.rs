@@ -117,6 +117,18 @@ impl<B: Backend> Driver<'_, B> {
         Ok(self.store.set_suspects(self.era, &suspects, at_once)?)
     }
 
+    /// A stop does not wait for the rounds, so it names the tables that stay stale until the next start.
+    pub(super) fn warn_of_pending_cascades(&self) {
+        let tables: Vec<String> =
+            self.dispatcher.cascades().suspect_tables().into_iter().take(20).map(ToString::to_string).collect();
+        if self.stop_seen.is_some() && !tables.is_empty() {
+            tracing::warn!(
+                tables = tables.join(", "),
+                "stopped before all foreign key cascades were applied; the next start applies them"
+            );
+        }
+    }
+
     /// Starts to read the definitions that the stream waits for.
     pub(super) fn ask_for_foreign_keys(&mut self) {
         let cascades = self.dispatcher.cascades();

@@ -247,6 +247,7 @@ impl<'r, B: Backend> Driver<'r, B> {
         self.session.began_to_run(&self.plan.connect);
         let result = self.turn().await;
         self.cascades.warn(true);
+        self.warn_of_pending_cascades();
         self.dispatcher.finish_report();
         self.reporter.refresh_quarantines(&mut self.dispatcher);
         let paces = self.dispatcher.targets().map(|t| (t.no, t.throttle.carried())).collect();
