@@ -20,8 +20,8 @@ use crate::schema::hidden;
 use crate::schema::ident::QualifiedName;
 use crate::sink::layout::ColumnNames;
 use crate::sink::mapping::RowMapping;
-use crate::sink::replacement::Replacement;
 use crate::sink::partition::{self, Partitioning};
+use crate::sink::replacement::Replacement;
 use crate::sink::values;
 use crate::status::Side;
 
