@@ -134,7 +134,7 @@ impl TablePreparer {
             });
         follow_configuration(&self.config, self.case, (database, name), &mut notes);
         let table = ToCapture::new(&self.config, self.case, table.into(), &notes)?;
-        let notes = self.adopt_keys(&table, &routes, renewal, notes).await?;
+        let mut notes = self.adopt_keys(&table, &routes, renewal, notes).await?;
         let table = ToCapture::new(&self.config, self.case, table.stored(), &notes)?;
         table.check_shapes()?;
         let version =
