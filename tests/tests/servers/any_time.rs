@@ -304,7 +304,7 @@ fn killed_while_tables_are_added_and_read_again() {
     let mut writers = workload.start(&endpoint, Some(80.0));
     for life in 0..10 {
         let mut engine = rig.spawn();
-        if rng.bool() || life == 0 {
+        if rng.bool() || life <= 1 {
             engine.wait_for_log("the stream", PATIENCE, |log| log.contains("running"));
         }
         let table = format!("made_{life}");
@@ -323,6 +323,9 @@ fn killed_while_tables_are_added_and_read_again() {
         } else {
             // An engine that is starting or was killed: the request may fail, and may be kept.
             command(&rig, &["resync", "--truncate", "any5.stock", "any5.orders"]);
+            if life == 1 {
+                engine.wait_for_log("an emptied target", PATIENCE, |log| log.contains("emptied"));
+            }
         }
         std::thread::sleep(Duration::from_millis(rng.u64(0..500)));
         if rng.u8(0..4) == 0 {

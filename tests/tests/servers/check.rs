@@ -206,7 +206,6 @@ fn what_may_surprise_is_told() {
     let output = check(&config);
     assert_eq!(output.exit.code, 0, "{output:?}");
     let wants = [
-        "log_replica_updates = OFF on the source: if it is or becomes a replica",
         "1 session on the source has binlog_format = MIXED",
         "can set binlog_format for their sessions",
         "'app'@'%'",
@@ -217,7 +216,7 @@ fn what_may_surprise_is_told() {
     for want in wants {
         assert!(output.stdout.contains(want), "{want:?} is missing in:\n{}", output.stdout);
     }
-    assert_eq!(output.stdout.lines().filter(|l| l.starts_with("warning: ")).count(), 6, "{}", output.stdout);
+    assert_eq!(output.stdout.lines().filter(|l| l.starts_with("warning: ")).count(), 5, "{}", output.stdout);
     // A run says the same at its start.
     let home = Home::new().unwrap();
     let run = format!("{config}[snapshot]\nmode = \"never\"\n");

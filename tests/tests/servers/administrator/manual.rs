@@ -28,7 +28,10 @@ fn the_migrated_pipeline_runs_with_the_least_rights_and_needs_each() {
     for file in ["mysql-password", "doris-password"] {
         std::fs::write(rig.home.path().join(file), "a password\n").unwrap();
     }
-    let config = blocks("migrating.md", "toml")[0]
+    let config = blocks("migrating.md", "toml")
+        .iter()
+        .find(|block| block.starts_with("name = "))
+        .unwrap()
         .replace("mysql:3306", &format!("127.0.0.1:{}", server.port()))
         .replace("http://doris:8030", &rig.cluster.fe_url)
         .replace("doris:9030", &rig.cluster.sql_addr);
