@@ -121,7 +121,7 @@ fn a_table_with_further_key_columns_is_adopted_and_its_stale_rows_are_found() {
 }
 
 #[test]
-fn null_a_zero_date_and_too_many_partitions_each_stop_one_table() {
+fn null_a_zero_date_and_too_many_partitions_are_reported_and_other_tables_continue() {
     let tables = "CREATE TABLE n (id INT PRIMARY KEY, paid DATE, v INT); INSERT INTO n VALUES (1, NULL, 1), (2, '2024-02-02', 2);
         CREATE TABLE z (id INT PRIMARY KEY, day DATE NOT NULL, KEY (day)); CREATE TABLE many LIKE z; CREATE TABLE plain (id INT PRIMARY KEY)";
     for mut bed in beds("part_limits", tables) {

@@ -16,7 +16,7 @@ pub(super) type Write = fn(&mut Table, &mut Source<'_>, &mut Rng);
 
 /// Unusual writes. The ordinary ones are in [`Transaction::any_change`].
 pub(super) const WRITES: &[Kind<Write>] =
-    &[kind("huge_row", 2, huge_row), kind("bulk", 2, bulk), kind("zero_date", 3, zero_date), kind("undone", 2, undone)];
+    &[kind("huge_row", 2, huge_row), kind("bulk", 2, bulk), kind("partial_date", 3, partial_date), kind("undone", 2, undone)];
 
 /// One table's part of a transaction. It changes the table's model at once, and restores it unless the transaction commits.
 pub(super) struct Transaction<'t> {
@@ -184,11 +184,11 @@ fn undone(table: &mut Table, source: &mut Source<'_>, _: &mut Rng) {
 }
 
 /// A date that Doris cannot store, which quarantines the table's targets. The row is then corrected or deleted.
-fn zero_date(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
+fn partial_date(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     let Some(uid) = rng.choice(table.rows.keys().copied()) else { return };
     let day = |value: &str| vec![("day".to_owned(), value.to_owned())];
     let mut transaction = Transaction::on(table);
-    transaction.update(&[uid], day("'0000-00-00'"));
+    transaction.update(&[uid], day("'2024-00-00'"));
     if finish(vec![transaction], source, Some("sql_mode = ''"), true) {
         let deletes = rng.bool();
         insist(table, source, |fix| if deletes { fix.delete(uid) } else { fix.update(&[uid], day("NULL")) });
