@@ -319,7 +319,8 @@ fn pump(shared: &Shared, id: u64, direction: Direction, mut from: TcpStream, mut
             return Ok(());
         }
         let (allowed, cut) = pass_gate(shared, id, direction, read);
-        to.write_all(&buffer[..allowed])?;
+        // A cut that is due counts even if the receiver has already closed the connection.
+        to.write_all(&buffer[..allowed]).or_else(|error| if cut { Ok(()) } else { Err(error) })?;
         let mut state = shared.state();
         let State { links, stats, .. } = &mut *state;
         let counter = match direction {
