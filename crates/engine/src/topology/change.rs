@@ -117,7 +117,7 @@ impl Topology {
             // The swap of a rebuild in the atomic database may be due, and has to wait for this change.
             // A rebuild replaces whatever steps an earlier run has left.
             let is_ready = matches!(destination.state, DestinationState::Open | DestinationState::Draining);
-            if !is_ready && plan.steps.first() != Some(&Step::Create) {
+            if !is_ready && (destination.is_quarantined() || plan.steps.first() != Some(&Step::Create)) {
                 return Err(impossible(format_args!(
                     "{} is changed while it is {:?}",
                     destination.name, destination.state

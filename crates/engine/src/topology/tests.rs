@@ -221,7 +221,7 @@ fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
             (TableEvent::Created { table: t(), result: Err(None) }, &["creating"]),
             (TableEvent::Created { table: t(), result: Err(Some("has rows".into())) }, &["creating"]),
             (Bench::changed(vec![Step::Empty]), &OPEN),
-            (Bench::changed(vec![Step::Create]), &OPEN),
+            (Bench::changed(vec![Step::Create]), &served),
             (TableEvent::ChangedInPlace { schema, notes: Box::default() }, &captured),
             (Bench::replaced(true), &all),
             (Bench::replaced(false), &all),
