@@ -411,7 +411,7 @@ mod tests {
             ),
             ("checksum", "Slave can not handle replication events with the checksum that master is configured to log"),
             ("other", "event read from binlog did not pass crc check"),
-            ("other", "Binary log is not open"),
+            ("starting", "Binary log is not open"),
         ] {
             for text in [text.to_owned(), format!("{text}{BEHIND}")] {
                 let e = server(1236, &text);
@@ -422,7 +422,7 @@ mod tests {
                 assert_eq!(e.is_checksum_undeclared(), is("checksum"), "{text}");
                 assert_eq!(e.is_duplicate_replica(), is("duplicate"), "{text}");
                 assert_eq!(e.is_position_lost(), is("purged") || is("position") || is("diverged"), "{text}");
-                assert_eq!(e.is_retryable(), is("duplicate"), "{text}");
+                assert_eq!(e.is_retryable(), is("duplicate") || is("starting"), "{text}");
                 assert!(!e.is_connection_usable());
                 assert_eq!(e.to_string().contains("a unique server id and UUID"), is("duplicate"), "{e}");
             }
