@@ -368,6 +368,8 @@ impl Server {
         let before = std::fs::metadata(&log).map_or(0, |file| file.len());
         let mut command = self.command();
         command.args(flags);
+        // A test can put the scripts that the server calls into its directory.
+        command.env("PATH", format!("{}:{}", self.dir().display(), std::env::var("PATH").unwrap_or_default()));
         let mut process = Guarded::spawn(&command, &self.dir.path().join("out"), &log)?;
         let deadline = Instant::now() + Duration::from_secs(120);
         while !template::answers(&self.socket()) {

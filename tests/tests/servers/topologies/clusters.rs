@@ -1,5 +1,6 @@
 //! Replica chains, group replication and Galera, under writes and kills. They run in `.ci/long servers`.
 
+use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::AtomicU64;
 
 use millstream_tests::workload::Workload;
@@ -87,6 +88,24 @@ fn a_member_that_leaves_its_group() {
     survives(&primary, &member, || catch_up(&member, &primary), || drop(member.sql("STOP GROUP_REPLICATION")));
 }
 
+/// A state transfer script for nodes that begin with the same data: it passes only the cluster's position, through `file`.
+fn position_transfer(file: &std::path::Path) -> String {
+    let file = file.display();
+    format!(
+        r#"#!/bin/sh
+case "$*" in *joiner*)
+  echo "ready 127.0.0.1:1"
+  until cat '{file}' 2>/dev/null; do sleep 0.1; done
+  exit
+esac
+until [ "$1" = --gtid ]; do shift; done
+echo "$2 5" > '{file}.new' && mv '{file}.new' '{file}'
+timeout 1 cat > /dev/null
+echo "done $2"
+"#
+    )
+}
+
 #[test]
 fn a_galera_node_that_leaves_its_cluster() {
     let Some(library) = is_wanted().then(|| server::or_skip(server::galera_library())).flatten() else { return };
@@ -94,23 +113,32 @@ fn a_galera_node_that_leaves_its_cluster() {
     let [Some(one), Some(two), Some(port_one), Some(port_two)] = [(); 4].map(|()| start(Flavor::Mariadb1011)) else {
         return;
     };
-    for (node, port, members) in
-        [(&one, &port_one, String::new()), (&two, &port_two, format!("127.0.0.1:{}", port_one.port()))]
-    {
-        [node, port].into_iter().for_each(|server| server.stop().unwrap());
+    [&one, &two, &port_one, &port_two].into_iter().for_each(|server| server.stop().unwrap());
+    let join = |node: &Server, port: &Server, members: &str| {
         let provider = format!("--wsrep-provider={}", library.display());
         let address = format!("--wsrep-cluster-address=gcomm://{members}");
         let listen =
             format!("--wsrep-provider-options=gmcast.listen_addr=tcp://127.0.0.1:{};gcache.size=16M", port.port());
         let own = format!("--wsrep-node-address=127.0.0.1:{}", port.port());
-        // Both nodes begin with the same data, so no state is transferred.
-        let common = ["--wsrep-on=ON", "--wsrep-sst-method=skip", "--innodb-autoinc-lock-mode=2", "--server-id=1"];
+        let script = node.dir().join("wsrep_sst_position");
+        std::fs::write(&script, position_transfer(&one.dir().join("position"))).unwrap();
+        std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).unwrap();
+        let common = ["--wsrep-on=ON", "--wsrep-sst-method=position", "--innodb-autoinc-lock-mode=2", "--server-id=1"];
         let gtids = ["--wsrep-gtid-mode=ON", "--wsrep-gtid-domain-id=5"];
         node.start_with(&[&common[..], &gtids, &[&provider, &address, &listen, &own]].concat()).unwrap();
         eventually("ready node", || {
             node.try_sql("SHOW STATUS LIKE 'wsrep_ready'").is_ok_and(|rows| rows[0][1] == "ON")
         });
-    }
+    };
+    // The second node begins as a copy of the first, whose data has the cluster's state after one start.
+    join(&one, &port_one, "");
+    one.stop().unwrap();
+    std::fs::remove_dir_all(two.data_dir()).unwrap();
+    assert!(
+        std::process::Command::new("cp").arg("-a").args([one.data_dir(), two.data_dir()]).status().unwrap().success()
+    );
+    join(&one, &port_one, "");
+    join(&two, &port_two, &format!("127.0.0.1:{}", port_one.port()));
     let sync = || drop(two.sql("SET wsrep_sync_wait = 1; SELECT COUNT(*) FROM mysql.user"));
     survives(&one, &two, sync, || {
         one.sql("SET GLOBAL wsrep_provider_options = 'pc.weight=2'");

@@ -15,8 +15,12 @@ const ROWS: usize = 150;
 pub(super) type Write = fn(&mut Table, &mut Source<'_>, &mut Rng);
 
 /// Unusual writes. The ordinary ones are in [`Transaction::any_change`].
-pub(super) const WRITES: &[Kind<Write>] =
-    &[kind("huge_row", 2, huge_row), kind("bulk", 2, bulk), kind("partial_date", 3, partial_date), kind("undone", 2, undone)];
+pub(super) const WRITES: &[Kind<Write>] = &[
+    kind("huge_row", 2, huge_row),
+    kind("bulk", 2, bulk),
+    kind("partial_date", 3, partial_date),
+    kind("undone", 2, undone),
+];
 
 /// One table's part of a transaction. It changes the table's model at once, and restores it unless the transaction commits.
 pub(super) struct Transaction<'t> {
