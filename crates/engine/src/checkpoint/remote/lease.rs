@@ -158,10 +158,10 @@ impl Lease {
         result
     }
 
-    /// Asks for the values of now to be written, with `anew` even if they are. Gives the change to wait for.
-    fn flush(&self, anew: bool) -> u64 {
+    /// Requests a write of the current values, with `force` even if they are already written. Returns the change to wait for.
+    fn flush(&self, force: bool) -> u64 {
         self.change(|held| {
-            held.changed = held.changed.saturating_add(anew.into());
+            held.changed = held.changed.saturating_add(force.into());
             held.wanted = held.changed;
             held.wanted
         })
@@ -209,11 +209,11 @@ impl Lease {
         self.clone().reached(self.flush(true))
     }
 
-    /// Waits until what is staged is durable, with `anew` by a write that begins after this call.
-    pub(crate) fn write_soon(&self, anew: bool) -> impl Future<Output = Result<(), StoreError>> + use<> {
+    /// Waits until the staged changes are durable. With `force`, it waits for a write that begins after this call.
+    pub(crate) fn write_soon(&self, force: bool) -> impl Future<Output = Result<(), StoreError>> + use<> {
         let this = self.clone();
         let change = self.change(|held| {
-            held.changed = held.changed.saturating_add(anew.into());
+            held.changed = held.changed.saturating_add(force.into());
             held.changed
         });
         async move {
