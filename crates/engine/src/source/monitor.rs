@@ -17,6 +17,8 @@ use crate::source::upstream::{Queue, Upstream};
 use crate::status::Board;
 
 const INTERVAL: Duration = Duration::from_secs(5);
+/// Failed checks in a row, about a minute. The stream reports shorter outages.
+const FAILURES_BEFORE_WARNING: u32 = 12;
 /// The time limit for one look at one host.
 const PATIENCE: Duration = Duration::from_secs(4);
 
@@ -79,10 +81,20 @@ pub(crate) async fn look(host: &ConnectOptions) -> Option<(String, Upstream)> {
 
 async fn watch(watched: Watched, server: String, mut delay: Delay, board: Board, findings: mpsc::Sender<Finding>) {
     let Watched { hosts, current, patience } = watched;
-    let mut was_other = false;
+    let (mut was_other, mut failures) = (false, 0_u32);
     while let Some(host) = hosts.get(current) {
         sleep(INTERVAL).await;
-        let Some((identity, upstream)) = look(host).await else { continue };
+        let Some((identity, upstream)) = look(host).await else {
+            failures = failures.saturating_add(1);
+            if failures == FAILURES_BEFORE_WARNING {
+                tracing::warn!(
+                    "cannot read the source's replication status, so a stopped replica or a new replication filter is \
+                     not noticed. If the source is reachable, check that the account can open one more connection"
+                );
+            }
+            continue;
+        };
+        failures = 0;
         // A name may flip back and forth while it is being moved.
         if core::mem::replace(&mut was_other, identity != server) && identity != server {
             findings.try_send(Finding::Moved(identity)).ok();
