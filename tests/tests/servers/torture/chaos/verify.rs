@@ -97,7 +97,9 @@ fn repairs_damage(run: &mut Run<'_>, tables: &[Table], rng: &mut Rng) -> Result<
     run.engines.run("verify --stop")?;
     damage(run, table, target, &format!("uid = {uid}"), &how);
     let (output, is_first_try) = verdict(run, &format!("--repair {}", target.name))?;
-    if output.exit.code != DIFFERENT && is_first_try {
+    // The background comparison after an online migration may have repaired the row first.
+    let is_repaired = || oracle::differences(run.server, run.rig.sim(), table).is_empty();
+    if output.exit.code != DIFFERENT && is_first_try && !is_repaired() {
         return Err(format!("`verify` misses {how:?} of uid {uid} in {}: {}", target.name, output.stdout));
     }
     eventually(run, |run| {
