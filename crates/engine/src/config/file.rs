@@ -9,6 +9,7 @@ use toml::Table;
 
 use super::values::ValueSettings;
 use crate::config::CaptureRules;
+use crate::config::Template;
 use crate::config::address::{self, HostPort, HttpEndpoint, MysqlUrl};
 use crate::config::expand::Context;
 use crate::config::layout::{self, Layouts};
@@ -186,9 +187,10 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let sink = sink(of_sink, r, &mut values);
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();
+    let mut routing = Routing::default();
     let routes = route_sections
         .into_iter()
-        .filter_map(|s| route(r, s, (is_doris, &mut layouts), &mut pacing, &mut shapes))
+        .filter_map(|s| route(r, s, (is_doris, &mut layouts), &mut pacing, &mut shapes, &mut routing))
         .collect();
     let mut schema = schema(top.section(r, "schema"), r);
     schema.all.cascades = cascades;
@@ -210,6 +212,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     state.finish(r);
     let auto_format = if let Sink::Doris(doris) = &sink { doris.format.map(|format| format.is_none()) } else { None };
     let added = Added {
+        shards: routing.shards,
         shapes,
         start_time: source.start_time,
         values,
@@ -434,32 +437,61 @@ fn flush(r: &mut Reading<'_>, s: &mut Section) -> Flush {
     flush
 }
 
+/// What the routes so far have set.
+#[derive(Default)]
+struct Routing {
+    shards: Vec<(Route, Template)>,
+    /// The patterns of routes with `last = true`.
+    taken: Vec<Pattern>,
+}
+
+/// Reads `match` or `regex`.
+fn selected(r: &mut Reading<'_>, s: &mut Section) -> Option<Pattern> {
+    let has_regex = s.has("regex");
+    match (s.string(r, "match"), s.string(r, "regex")) {
+        (Some(text), None) => return noted(r, s.key("match"), Pattern::parse(&text)),
+        (None, Some(text)) => return noted(r, s.key("regex"), Pattern::regex(&text)),
+        (Some(_), Some(_)) => r.problems.push(s.key("regex"), "cannot be used together with match: set only one"),
+        (None, None) if has_regex => {}
+        (None, None) => r.problems.push(
+            s.key("match"),
+            "is missing: set it to a pattern for source tables, such as \"shop.orders\" or \"shop.*\"",
+        ),
+    }
+    None
+}
+
 fn route(
     r: &mut Reading<'_>,
     mut s: Section,
     (is_doris, layouts): (bool, &mut Layouts),
     pacing: &mut Pacing,
     shapes: &mut ShapeRules,
+    routing: &mut Routing,
 ) -> Option<Route> {
-    let pattern = s.string(r, "match");
-    let to = s.string(r, "to");
-    let mode = s.choice(r, "mode", &MODES);
-    for (key, missing, form) in [
-        ("match", pattern.is_none(), "set it to a pattern for source tables, such as \"shop.orders\" or \"shop.*\""),
-        ("to", to.is_none(), "set it to the target table, such as \"ods.{table}_log\""),
-    ] {
-        if missing {
-            r.problems.push(s.key(key), format!("is missing: {form}"));
-        }
+    let has_regex = s.has("regex");
+    let pattern = selected(r, &mut s);
+    let (to, shard) = (s.string(r, "to"), s.string(r, "shard"));
+    let (mode, last) = (s.choice(r, "mode", &MODES), s.boolean(r, "last"));
+    if to.is_none() {
+        r.problems.push(s.key("to"), "is missing: set it to the target table, such as \"ods.{table}_log\"");
     }
-    let pattern = pattern.and_then(|text| noted(r, s.key("match"), Pattern::parse(&text)));
-    let to = to.and_then(|text| noted(r, s.key("to"), Route::parse_to(&text)));
+    if shard.as_deref().is_some_and(|text| text.trim().is_empty()) {
+        r.problems.push(s.key("shard"), "must not be empty: set it to a name such as \"{db}.{table}\"");
+    }
+    // Without a valid regular expression its groups are unknown.
+    let groups = pattern.as_ref().map(Pattern::groups).or_else(|| (!has_regex).then(Vec::new));
+    let to = to.and_then(|text| noted(r, s.key("to"), Route::parse_to(&text, groups.as_ref()?)));
+    let shard = shard.and_then(|text| noted(r, s.key("shard"), Template::parse(&text, groups.as_ref()?)));
+    let remaining = pattern.clone().map(|pattern| pattern.except(&routing.taken));
+    routing.taken.extend(pattern.filter(|_| last == Some(true)));
     let interval = pacing::own_interval(r, &mut s);
     let layout = layout::read(r, &mut s, is_doris);
-    let route = pattern.zip(to).map(|(pattern, (database, table))| Route { pattern, database, table, mode });
+    let route = remaining.zip(to).map(|(pattern, (database, table))| Route { pattern, database, table, mode });
     shapes.read_section(r, &mut s, route.as_ref().map(|route| &route.pattern), route.as_ref());
     s.finish(r);
     let route = route?;
+    routing.shards.extend(shard.map(|shard| (route.clone(), shard)));
     layouts.routes.extend(layout.map(|layout| (route.clone(), layout)));
     pacing.routes.extend(interval.map(|interval| (route.clone(), interval)));
     Some(route)
@@ -474,14 +506,7 @@ fn table_rule(
     values: &mut ValueSettings,
     capture: &mut CaptureRules,
 ) -> Option<(TableRule, SomePolicy)> {
-    let pattern = s.string(r, "match");
-    if pattern.is_none() {
-        r.problems.push(
-            s.key("match"),
-            "is missing: set it to a pattern for source tables, such as \"shop.orders\" or \"shop.*\"",
-        );
-    }
-    let pattern = pattern.and_then(|text| noted(r, s.key("match"), Pattern::parse(&text)));
+    let pattern = selected(r, &mut s);
     let filter = s.string(r, "where");
     if filter.as_deref().is_some_and(|text| text.trim().is_empty() || text.contains(['\0', ';'])) {
         r.problems.push(

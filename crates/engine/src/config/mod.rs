@@ -32,9 +32,12 @@ mod source_url;
 pub(crate) mod state_dir;
 mod syntax;
 mod table;
+mod table_regex;
+mod template;
 mod text_file;
 mod units;
 mod values;
+mod writers;
 
 use core::time::Duration;
 use std::path::{Path, PathBuf};
@@ -52,14 +55,16 @@ pub use operation::Operation;
 pub use password::Password;
 pub use pattern::{NameCase, Pattern, TablePatterns};
 pub use position::{Start, Until};
-pub use route::{Route, Routes, TableMode, Target, TargetClash, Template};
+pub use route::{Route, Routes, TableMode, Target, TargetClash};
 pub(crate) use schema::{Changes, Drops, Reread, SchemaPolicy};
 pub(crate) use shape::{Rule, ShapeSection};
 pub(crate) use shaping::Shaping;
 pub use source_url::SourceUrl;
 pub use table::{TableRule, TableRules};
 pub(crate) use table::{column_names, is_key};
+pub use template::Template;
 pub(crate) use values::{TableValues, ValueSettings};
+pub(crate) use writers::Writers;
 
 /// A validated configuration, with all defaults applied.
 #[derive(Clone, Debug)]
@@ -99,6 +104,8 @@ pub(crate) struct Added {
     shaping: Shaping,
     remote: Option<remote::RemoteState>,
     shapes: shape::ShapeRules,
+    /// The routes that have `shard`.
+    shards: Vec<(Route, Template)>,
     /// What is allowed, and hardly meant.
     pub(crate) warnings: Vec<String>,
 }

@@ -2,7 +2,9 @@
 
 use core::fmt;
 
+use super::table_regex::TableRegex;
 use crate::config::regex;
+use std::sync::Arc;
 
 /// How the server compares names (`lower_case_table_names`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +38,10 @@ impl NameCase {
 pub struct Pattern {
     database: String,
     table: String,
+    /// If set, it decides instead of the two parts above, which are `*`.
+    regex: Option<Arc<TableRegex>>,
+    /// Tables that earlier routes with `last = true` take.
+    except: Vec<Self>,
 }
 
 impl Pattern {
@@ -46,13 +52,38 @@ impl Pattern {
     pub fn parse(text: &str) -> Result<Self, String> {
         match text.split_once('.') {
             Some((database, table)) if !database.is_empty() && !table.is_empty() => {
-                Ok(Self { database: database.to_owned(), table: table.to_owned() })
+                Ok(Self { database: database.to_owned(), table: table.to_owned(), regex: None, except: Vec::new() })
             }
             _ if text.starts_with(".*") => Err(no_regex(text)),
             _ => Err(format!(
                 "\"{text}\" is not of the form db.table, such as \"shop.orders\", \"shop.*\" or \"shop_?.tmp_*\""
             )),
         }
+    }
+
+    /// A pattern that is a regular expression over `db.table`.
+    pub(super) fn regex(text: &str) -> Result<Self, String> {
+        Ok(Self { regex: Some(Arc::new(TableRegex::parse(text)?)), ..Self::parse("*.*")? })
+    }
+
+    pub(crate) const fn is_regex(&self) -> bool {
+        self.regex.is_some()
+    }
+
+    /// The same without the tables that `others` match.
+    pub(super) fn except(self, others: &[Self]) -> Self {
+        Self { except: others.to_vec(), ..self }
+    }
+
+    /// The named groups of its regular expression.
+    pub(super) fn groups(&self) -> Vec<&str> {
+        self.regex.as_ref().map_or_else(Vec::new, |regex| regex.groups())
+    }
+
+    /// What the group with this name matches in a table's name.
+    pub(super) fn group(&self, name: &str, (database, table): (&str, &str), case: NameCase) -> Option<String> {
+        let regex = self.regex.as_ref().filter(|regex| regex.groups().contains(&name))?;
+        Some(regex.captures(&format!("{database}.{table}"), case)?.name(name)?.as_str().to_owned())
     }
 
     /// Whether the pattern names exactly one table: it has no `*` or `?`.
@@ -76,7 +107,11 @@ impl Pattern {
     /// Whether the pattern matches `database`.`table`.
     #[must_use]
     pub fn matches(&self, database: &str, table: &str, case: NameCase) -> bool {
-        self.matches_database(database, case) && glob(&self.table, table, case)
+        let is_match = match &self.regex {
+            Some(regex) => regex.matches(&format!("{database}.{table}"), case),
+            None => self.matches_database(database, case) && glob(&self.table, table, case),
+        };
+        is_match && !self.except.iter().any(|other| other.matches(database, table, case))
     }
 
     /// Whether the pattern matches `db.table`. Both parts may contain dots.
@@ -133,7 +168,10 @@ impl fmt::Debug for Pattern {
 
 impl fmt::Display for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.database, self.table)
+        match &self.regex {
+            Some(regex) => f.write_str(&regex.text),
+            None => write!(f, "{}.{}", self.database, self.table),
+        }
     }
 }
 

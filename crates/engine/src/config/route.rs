@@ -2,6 +2,8 @@
 
 use core::fmt;
 
+use super::Template;
+use super::Writers;
 use crate::config::{Added, NameCase, Pattern};
 pub use crate::delivery::TableMode;
 
@@ -18,74 +20,37 @@ pub struct Route {
     pub mode: Option<TableMode>,
 }
 
-/// A name that may contain the placeholders `{db}` and `{table}`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Template(Vec<Piece>);
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Piece {
-    Literal(String),
-    Database,
-    Table,
-}
-
-impl Template {
-    fn parse(text: &str) -> Result<Self, String> {
-        let mut pieces = Vec::new();
-        let mut rest = text;
-        while let Some((before, after)) = rest.split_once('{') {
-            if !before.is_empty() {
-                pieces.push(Piece::Literal(before.to_owned()));
-            }
-            match after.split_once('}') {
-                Some(("db", tail)) => {
-                    pieces.push(Piece::Database);
-                    rest = tail;
-                }
-                Some(("table", tail)) => {
-                    pieces.push(Piece::Table);
-                    rest = tail;
-                }
-                _ => return Err("only the placeholders {db} and {table} are supported".to_owned()),
-            }
-        }
-        if rest.contains('}') {
-            return Err("has \"}\" without \"{\"".to_owned());
-        }
-        if !rest.is_empty() {
-            pieces.push(Piece::Literal(rest.to_owned()));
-        }
-        Ok(Self(pieces))
-    }
-
-    fn fill(&self, database: &str, table: &str) -> String {
-        self.0
-            .iter()
-            .map(|piece| match piece {
-                Piece::Literal(text) => text.as_str(),
-                Piece::Database => database,
-                Piece::Table => table,
-            })
-            .collect()
-    }
-}
-
 impl Route {
     /// Whether it leads from this source table to this target.
     pub(super) fn leads(&self, (database, table): (&str, &str), sink: (&str, &str), case: NameCase) -> bool {
-        self.pattern.matches(database, table, case)
-            && self.database.fill(database, table) == sink.0
-            && self.table.fill(database, table) == sink.1
+        self.pattern.matches(database, table, case) && {
+            let (to_database, to_table) = self.to((database, table), case);
+            (&*to_database, &*to_table) == sink
+        }
+    }
+
+    /// The database and the table to which it sends a table that it matches.
+    fn to(&self, source: (&str, &str), case: NameCase) -> (String, String) {
+        (self.database.fill(&self.pattern, source, case), self.table.fill(&self.pattern, source, case))
+    }
+
+    /// Its targets, with `*` for each placeholder.
+    pub(crate) fn outline(&self, default_mode: TableMode) -> Target {
+        Target {
+            database: self.database.outline(),
+            table: self.table.outline(),
+            mode: self.mode.unwrap_or(default_mode),
+        }
     }
 
     /// Splits `to` at the first point outside braces and parses both sides.
-    pub(crate) fn parse_to(to: &str) -> Result<(Template, Template), String> {
+    pub(crate) fn parse_to(to: &str, groups: &[&str]) -> Result<(Template, Template), String> {
         let form = "must be of the form database.table and may contain {db} and {table}, such as \"ods.{table}_log\"";
         let Some((database, table)) = to.split_once('.') else { return Err(form.to_owned()) };
         if database.is_empty() || table.is_empty() || table.contains('.') {
             return Err(form.to_owned());
         }
-        Ok((Template::parse(database)?, Template::parse(table)?))
+        Ok((Template::parse(database, groups)?, Template::parse(table, groups)?))
     }
 }
 
@@ -130,7 +95,8 @@ impl fmt::Display for TargetClash {
             write!(
                 f,
                 "route: {a} and {b} would both write to {target}; give each its own target, for example with {{db}} or \
-                 {{table}} in \"to\""
+                 {{table}} in \"to\". To merge them, set shard = \"{{db}}.{{table}}\" in the route, so that each has a shard name \
+                 of its own"
             )
         }
     }
@@ -153,10 +119,9 @@ impl Routes {
             .list
             .iter()
             .filter(|r| r.pattern.matches(database, table, case))
-            .map(|r| Target {
-                database: r.database.fill(database, table),
-                table: r.table.fill(database, table),
-                mode: mode.or(r.mode).unwrap_or(self.default_mode),
+            .map(|r| {
+                let (database, table) = r.to((database, table), case);
+                Target { database, table, mode: mode.or(r.mode).unwrap_or(self.default_mode) }
             })
             .collect();
         if routed.is_empty() {
@@ -166,27 +131,34 @@ impl Routes {
         routed
     }
 
-    /// Finds targets that would be written twice. Doris database names are case-sensitive, but table names may not be,
-    /// so names that differ only in case count as the same.
+    /// Finds targets that would be written twice. Shards of a merged table clash only if they have the same shard name.
+    /// Doris database names are case-sensitive, but table names may not be, so names that differ only in case count as
+    /// the same.
     #[must_use]
     pub fn clashes<'t>(
         &self,
         tables: impl IntoIterator<Item = (&'t str, &'t str)>,
         case: NameCase,
     ) -> Vec<TargetClash> {
-        let mut seen = std::collections::BTreeMap::<(String, String), String>::new();
+        let mut writers = Writers::default();
         let mut clashes = Vec::new();
         for (database, table) in tables {
             for target in self.targets(database, table, case) {
-                let source = format!("{database}.{table}");
-                let key = (target.database.to_lowercase(), target.table.to_lowercase());
-                if let Some(other) = seen.insert(key, source.clone()) {
-                    let target = format!("{}.{}", target.database, target.table);
-                    clashes.push(TargetClash { target, sources: [other, source] });
+                let shard = self.shard_of((database, table), (&target.database, &target.table), case);
+                let (source, target) = (format!("{database}.{table}"), format!("{}.{}", target.database, target.table));
+                match writers.clash(&target, shard.as_deref()) {
+                    Some(other) => clashes.push(TargetClash { target, sources: [String::clone(other), source] }),
+                    None => writers.add(&target, shard.as_deref(), source),
                 }
             }
         }
         clashes
+    }
+
+    /// The shard name of a source table in the target `sink`; `None` unless that is a merged table.
+    pub(crate) fn shard_of(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> Option<String> {
+        let (route, shard) = self.added.shards.iter().find(|(route, _)| route.leads(source, sink, case))?;
+        Some(shard.fill(&route.pattern, source, case))
     }
 
     /// The routes that match none of `tables`. They have no effect, so the caller should warn about them.
@@ -201,7 +173,7 @@ mod tests {
     use super::*;
 
     fn route(pattern: &str, to: &str, mode: TableMode) -> Route {
-        let (database, table) = Route::parse_to(to).unwrap();
+        let (database, table) = Route::parse_to(to, &[]).unwrap();
         Route { pattern: Pattern::parse(pattern).unwrap(), database, table, mode: Some(mode) }
     }
 
@@ -255,8 +227,8 @@ mod tests {
 
     #[test]
     fn templates_refuse_what_they_do_not_know() {
-        for bad in ["orders", "ods.", ".x", "ods.{tabel}", "ods.{table", "ods.t}", "a.b.c"] {
-            assert!(Route::parse_to(bad).is_err(), "{bad}");
+        for bad in ["orders", "ods.", ".x", "ods.{tabel}", "ods.{table", "ods.t}", "a.b.c", "ods.{table|title}"] {
+            assert!(Route::parse_to(bad, &[]).is_err(), "{bad}");
         }
     }
 }

@@ -21,7 +21,7 @@ const SINK_KEYS: [&str; 2] = ["time_zone", "types"];
 const SECTION_KEYS: [&str; 7] = ["partition", "binary", "types", "rename", "filter", "keep_deleted", "columns"];
 const EXPRESSION_KEYS: [&str; 3] = ["filter", "keep_deleted", "columns"];
 /// The keys that say what a section applies to.
-const SCOPE_KEYS: [&str; 2] = ["match", "to"];
+const SCOPE_KEYS: [&str; 3] = ["match", "regex", "to"];
 
 /// Settings that differ only in their spelling are equal. The default is a pipeline that copies its tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,6 +91,7 @@ impl Shaping {
     pub(crate) fn of_table(&self, database: &str, table: &str, case: NameCase) -> Self {
         let applies = |section: &&Map<String, Value>| {
             let pattern = section.get("match").and_then(|pattern| Pattern::parse(pattern.as_str()?).ok());
+            let pattern = pattern.or_else(|| Pattern::regex(section.get("regex")?.as_str()?).ok());
             pattern.is_none_or(|pattern| pattern.matches(database, table, case))
         };
         let [tables, routes] = [&self.tables, &self.routes].map(|all| all.iter().filter(applies).cloned().collect());

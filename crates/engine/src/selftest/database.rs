@@ -8,9 +8,12 @@ use crate::preflight::login;
 
 /// The targets of the configuration's patterns. Their names may contain the patterns' wildcards.
 fn targets(config: &Config) -> impl Iterator<Item = Target> {
-    let routed = config.routes.list.iter().map(|route| &route.pattern);
+    // A regular expression has no names to put in.
+    let routed = config.routes.list.iter().map(|route| &route.pattern).filter(|pattern| !pattern.is_regex());
     let patterns = routed.chain(config.source.tables.include());
-    patterns.flat_map(|pattern| config.routes.targets(pattern.database(), pattern.table(), NameCase::Sensitive))
+    let of_patterns =
+        patterns.flat_map(|pattern| config.routes.targets(pattern.database(), pattern.table(), NameCase::Sensitive));
+    of_patterns.chain(config.routes.list.iter().map(|route| route.outline(config.routes.default_mode)))
 }
 
 pub(super) fn has_upsert_targets(config: &Config) -> bool {

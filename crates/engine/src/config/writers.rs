@@ -1,0 +1,37 @@
+//! Tracks who writes to which Doris table, so that no two targets of a pipeline write the same rows.
+
+use std::collections::BTreeMap;
+
+/// The writers of each table, by shard name. A one-to-one target has no shard name, and clashes with every other
+/// writer. Table names that differ only in case count as one table.
+#[derive(Clone, Debug)]
+pub(crate) struct Writers<T>(BTreeMap<String, Table<T>>);
+
+#[derive(Clone, Debug)]
+struct Table<T> {
+    /// All shards must spell it alike, as Doris may or may not tell the spellings apart.
+    spelling: String,
+    shards: BTreeMap<Option<String>, T>,
+}
+
+impl<T> Default for Writers<T> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<T> Writers<T> {
+    /// A writer that is in the way of a new one.
+    pub(crate) fn clash(&self, table: &str, shard: Option<&str>) -> Option<&T> {
+        let Table { spelling, shards } = self.0.get(&table.to_lowercase())?;
+        match shard.filter(|_| spelling == table) {
+            Some(shard) => shards.get(&None).or_else(|| shards.get(&Some(shard.to_owned()))),
+            None => shards.values().next(),
+        }
+    }
+
+    pub(crate) fn add(&mut self, table: &str, shard: Option<&str>, writer: T) {
+        let new = || Table { spelling: table.to_owned(), shards: BTreeMap::new() };
+        self.0.entry(table.to_lowercase()).or_insert_with(new).shards.insert(shard.map(str::to_owned), writer);
+    }
+}
