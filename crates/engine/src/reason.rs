@@ -140,6 +140,11 @@ reasons! {
     TooManyLoads "E0208" "a transaction needs too many loads"
         "One source transaction is larger than 65,536 loads of the configured size."
         "Increase `sink.flush.bytes` and `memory`, then start millstream again.";
+    Claimed "E0209" "a target belongs to another pipeline"
+        "Another pipeline writes to the same Doris table or to the same shard of it, or it writes to the same merged \
+         table with other settings. The table `ms_claims` of the Doris database lists the owners."
+        "Route to another table, or merge the tables with `shard` and give all of their pipelines the same settings. If \
+         the other pipeline no longer exists, run the `millstream retire` command in the message.";
     OldState "E0301" "the state directory is an old copy"
         "The targets contain rows that are newer than the state. An old copy of the state was restored, or the state \
          file was lost."
@@ -169,6 +174,11 @@ reasons! {
          version of millstream wrote the state, or the state was moved."
         "Correct the setting that the message names. `millstream check` tests the object store, and `millstream state \
          move` moves the state to it or back.";
+    Retired "E0308" "the pipeline was retired"
+        "`millstream retire` was run for this pipeline, or a new pipeline with the same name and the same source has \
+         taken its targets over."
+        "Remove this pipeline. To start it over instead, run `millstream resync -c FILE --all --truncate`, then start \
+         millstream again.";
     TableRefused "E0401" "a table cannot be replicated"
         "The table lacks the key that its targets need, has an unsupported column type, or does not match its \
          settings in `[[table]]`."

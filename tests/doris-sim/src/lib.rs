@@ -245,7 +245,7 @@ impl Shared {
         let at = match delay {
             Some(Some(ms)) => now.saturating_add(ms),
             Some(None) => i64::MAX,
-            None if self.publish_held.load(Ordering::SeqCst) => i64::MAX,
+            None if self.publish_held.load(Ordering::SeqCst) && table != knob::CLAIMS => i64::MAX,
             None => now.saturating_add(after),
         };
         let mut world = lock(&self.world);
@@ -571,8 +571,11 @@ impl DorisSim {
     }
 
     /// Every transaction of a database that is remembered, by id.
+    /// Writes to `ms_claims` are omitted.
     pub fn transactions(&self, db: &str) -> Vec<Txn> {
-        self.shared.world().dbs.get(db).map(|d| d.txns.txns().cloned().collect()).unwrap_or_default()
+        let world = self.shared.world();
+let all = world.dbs.get(db).into_iter().flat_map(|db| db.txns.txns());
+all.filter(|txn| txn.table != knob::CLAIMS).cloned().collect()
     }
 
     /// Visible rows of a table.

@@ -343,7 +343,7 @@ fn a_mark_that_was_dropped_is_made_anew() {
     p.refused(2, "old copy");
 }
 
-/// Two pipelines may write to one append table, as they could before there were marks.
+/// Two pipelines that wrote to one append table before there were claims may continue.
 #[test]
 fn another_pipeline_in_the_same_table_is_no_copy() {
     let Some(mut p) = Pipeline::new("copy_one", "append") else { return };
@@ -360,6 +360,9 @@ fn another_pipeline_in_the_same_table_is_no_copy() {
         for (home, config) in [(&p.rig.home, &first), (&home, &second), (&p.rig.home, &first)] {
             let output = home.finish(Some(config), &["run", "--until", "current"], PATIENCE);
             assert!(output.exit.success(), "{n}: {}", output.stderr);
+if n == 0 {
+    p.rig.sql("DROP TABLE log_copy_one.ms_claims FORCE").unwrap();
+}
         }
         other.sql("INSERT INTO t SELECT MAX(id) + 1, 0 FROM t");
         if n % 2 == 0 {

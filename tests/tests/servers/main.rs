@@ -14,6 +14,7 @@ mod big;
 mod cascades;
 mod catalog;
 mod check;
+mod claims;
 mod copies;
 mod cuts;
 mod demo_small;

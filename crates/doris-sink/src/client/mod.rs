@@ -3,6 +3,7 @@
 mod alter;
 mod body;
 mod catalog;
+mod claims;
 mod comments;
 mod endpoint;
 mod fence;
@@ -31,6 +32,7 @@ pub use crate::cluster::Cluster;
 pub use crate::definition::Carried;
 pub use alter::{Altered, ColumnChange, SchemaStep};
 pub use body::{LoadBody, Parts, Stored};
+pub use claims::{CLAIMS, Claim, ClaimState, ClaimTable};
 pub use endpoint::Endpoint;
 pub use fence::{Admission, Fence, Scope, TableStatement};
 pub use load::{Load, LoadStyle, Loaded};

@@ -70,7 +70,7 @@ const PASSING: [&str; 15] = [
 /// What a statement came to.
 pub(crate) type SqlResult<T> = Result<T, SinkError>;
 
-fn is_missing(error: &Error) -> bool {
+pub(super) fn is_missing(error: &Error) -> bool {
     let error = error.server_error().filter(|error| !rights::is_denied(&error.message));
     error.is_some_and(|error| matches!(error.code, 1049 | 1051 | 1109 | 1146) || says_missing(&error.message))
 }

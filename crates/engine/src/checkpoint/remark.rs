@@ -22,6 +22,10 @@ pub(crate) enum Remark {
     History,
     /// The GTIDs that `millstream accept` has declared harmless.
     Accepted,
+    /// The least era of the next start, because a table that is to be added has higher sequence numbers.
+    LeastEra,
+    /// The Doris databases in which the pipeline may have claims.
+    ClaimDatabases,
     /// A [`RebuildWhen`].
     Rebuild,
 }
@@ -42,7 +46,9 @@ impl Remark {
             Self::History => "remark/history",
             Self::Accepted => "remark/accepted",
             Self::Rebuild => "remark/rebuild",
-            Self::Worker => "remark/worker",
+            Self::LeastEra => "remark/least_era",
+Self::ClaimDatabases => "remark/claim_databases",
+Self::Worker => "remark/worker",
             Self::ProtectedTables => "remark/protected_tables",
             Self::LastStop => "remark/last_stop",
             Self::CheckedTargets => "remark/checked_targets",

@@ -5,6 +5,7 @@
 //! binlog events into loads.
 
 mod add_table;
+mod claims;
 mod driver;
 mod memory_tables;
 mod progress;

@@ -5,6 +5,7 @@
 mod account;
 mod atomic;
 mod cascades;
+mod claims;
 mod environment;
 mod files;
 mod full_scan;

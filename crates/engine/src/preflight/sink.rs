@@ -192,9 +192,13 @@ pub(crate) async fn doris(
             }
         }
     }
-    let mut replaces = false;
+    let claimed = match catalog {
+    Some(catalog) => super::claims::check(config, &client, (catalog, plans), found).await,
+    None => BTreeSet::new(),
+};
+let mut replaces = false;
     for planned in targets.iter().filter(|planned| !closed.contains(&*planned.target.database)) {
-        if found.was_tried(&planned.schema.database, &planned.schema.table) {
+        if found.was_tried(&planned.schema.database, &planned.schema.table) || claimed.contains(&QualifiedName::of(planned.schema)) {
             continue;
         }
         let target = &planned.target;

@@ -99,7 +99,6 @@ fn execute(shared: &Shared, session: &mut Session, statement: Statement) -> Resu
         Statement::Commit => transaction::commit(shared, session),
         Statement::Rollback => Ok(transaction::rollback(shared, session, "user rollback")),
         Statement::Insert(insert) => transaction::insert(shared, session, &insert),
-        Statement::InsertValues(name) => Err(transaction::values(session, &name)),
         Statement::Delete { table, filter } => {
             transaction::may_delete(session, &table)?;
             delete::run(shared, session, &table, filter)

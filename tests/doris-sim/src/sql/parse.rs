@@ -33,7 +33,7 @@ pub(crate) enum Statement {
     Commit,
     Rollback,
     Insert(Box<Insert>),
-    InsertValues(Name),
+    
     Delete {
         table: Name,
         filter: Vec<Condition>,
@@ -62,13 +62,21 @@ pub(crate) struct Name {
     pub(crate) table: String,
 }
 
-/// INSERT INTO … SELECT.
+/// INSERT INTO … SELECT or VALUES.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Insert {
     pub(crate) table: Name,
     /// Empty: the visible columns.
     pub(crate) columns: Vec<String>,
-    pub(crate) select: Select,
+    pub(crate) rows: Inserted,
+}
+
+/// The rows of an INSERT.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Inserted {
+Select(Box<Select>),
+/// Literals; None is NULL.
+Values(Vec<Vec<Option<String>>>),
 }
 
 /// A condition of a WHERE.
@@ -362,15 +370,27 @@ impl Parser {
             }
             self.expect_symbol(")")?;
         }
-        if self.word("VALUES") {
-            // What they are does not matter: they are refused.
-            self.at = self.tokens.len();
-            return Ok(Statement::InsertValues(table));
-        }
-        self.expect_word("SELECT")?;
-        let select = select(self)?;
-        Ok(Statement::Insert(Box::new(Insert { table, columns, select })))
+        let rows = if self.word("VALUES") {
+    Inserted::Values(self.list(|p| {
+        p.expect_symbol("(")?;
+        let row = p.list(Self::literal)?;
+        p.expect_symbol(")").map(|()| row)
+    })?)
+} else {
+    self.expect_word("SELECT")?;
+    Inserted::Select(Box::new(select(self)?))
+};
+Ok(Statement::Insert(Box::new(Insert { table, columns, rows })))
+}
+
+/// One or more of something, separated by commas.
+fn list<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, String>) -> Result<Vec<T>, String> {
+    let mut all = vec![one(self)?];
+    while self.symbol(",") {
+        all.push(one(self)?);
     }
+    Ok(all)
+}
 }
 
 /// The beginning of a statement, for errors.

@@ -4,7 +4,9 @@
 //! keeps its rows until COMMIT, which makes all of them visible at one moment. The end of the session rolls back.
 
 use super::exec::{detail, known_db, unknown_table};
-use super::parse::{Insert, Name, Statement};
+use super::parse::{Insert, Inserted, Name, Statement};
+use super::proto::ColumnDef;
+use super::rights::needs_on;
 use super::select::run as select;
 use super::{Fail, Outcome, Session};
 use crate::knob::{Fault, LostAt, Op};
@@ -17,6 +19,7 @@ use crate::stream_load::wait_visible;
 use crate::table::{DELETE_SIGN, SEQUENCE_COL, Schema};
 use crate::txn::Selector;
 use crate::{Shared, clock};
+use crate::accounts::Rights;
 use std::sync::Arc;
 
 /// The transaction of a session.
@@ -58,7 +61,7 @@ pub(super) fn is_acceptable(statement: &Statement) -> bool {
             | Statement::Commit
             | Statement::Rollback
             | Statement::Insert(_)
-            | Statement::InsertValues(_)
+            
             | Statement::Delete { .. }
     )
 }
@@ -70,24 +73,39 @@ pub(super) fn begin(session: &mut Session, label: Option<String>) -> Outcome {
     Outcome::Remark(0, remark(&open.label, "PREPARE", ""))
 }
 
-/// INSERT … VALUES, which nothing here needs.
-pub(super) fn values(session: &Session, name: &Name) -> Fail {
-    if session.txn.as_ref().is_some_and(|open| open.begun.is_some()) {
-        return detail("Transaction insert can not insert into values and insert into select at the same time");
+/// The rows of INSERT … VALUES, which is known only outside of transactions.
+fn values(session: &Session, name: &Name, rows: &[Vec<Option<String>>]) -> Result<Outcome, Fail> {
+    if let Some(open) = &session.txn {
+        return Err(detail(match open.begun {
+            Some(_) => "Transaction insert can not insert into values and insert into select at the same time".to_owned(),
+            None => format!("the simulator does not know INSERT INTO {} VALUES in a transaction", name.table),
+        }));
     }
-    detail(format!("the simulator does not know INSERT INTO {} VALUES", name.table))
+    let width = rows[0].len();
+    if rows.iter().any(|row| row.len() != width) {
+        return Err(detail("Column count doesn't match value count"));
+    }
+    let columns = (0..width).map(|i| ColumnDef { name: i.to_string(), kind: 254 }).collect();
+    let row = |row: &Vec<Option<String>>| row.iter().map(|value| value.clone().map(String::into_bytes)).collect();
+    Ok(Outcome::Rows(columns, rows.iter().map(row).collect()))
 }
 
-/// INSERT … SELECT: a part of the session's transaction, or one of its own.
+/// INSERT: a part of the session's transaction, or one of its own.
 pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) -> Result<Outcome, Fail> {
-    if session.txn.is_some() && shared.release() < Release::V3_0 {
+    if session.txn.is_some() && shared.release() < Release::V3_0 && matches!(insert.rows, Inserted::Select(_)) {
         return Err(detail("Insert into ** select is not supported in a transaction"));
     }
     let db = known_db(shared, session, insert.table.db.as_deref())?;
     let table = &insert.table.table;
     let found = shared.world().table(&db, table).map(|t| (t.id, t.schema.clone()));
     let (table_id, schema) = found.ok_or_else(|| unknown_table(&db, table))?;
-    let rows = select(shared, session, &insert.select)?;
+    let rows = match &insert.rows {
+    Inserted::Select(query) => select(shared, session, query)?,
+    Inserted::Values(rows) => {
+        needs_on(shared, session, Rights::LOAD, "LOAD", (&db, table))?;
+        values(session, &insert.table, rows)?
+    }
+};
     let mut loader = loader(shared, session, &schema, insert, &rows)?;
     let label = match &session.txn {
         Some(open) => open.label.clone(),

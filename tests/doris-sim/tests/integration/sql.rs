@@ -60,7 +60,7 @@ async fn what_it_does_not_know_is_refused_by_name() {
     fill(&sim).await;
     let mut c = sql(&sim).await;
     for (statement, want) in [
-        ("INSERT INTO d.a VALUES (1, 'x')", "the simulator does not know INSERT INTO a VALUES"),
+        ("INSERT INTO d.a VALUES (1, now())", "in the place of a literal"),
         ("ALTER TABLE d.a ADD ROLLUP r (k)", "in: ALTER TABLE d.a ADD ROLLUP r (k)"),
         ("SELECT k FROM d.a GROUP BY k HAVING k > 1", "the simulator does not know what"),
         ("SELECT group_concat(v) FROM d.a", "the simulator does not know group_concat()"),

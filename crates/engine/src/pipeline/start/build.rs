@@ -54,7 +54,7 @@ pub(crate) async fn build<'r, B: Backend>(
     carried: &mut RetryState,
 ) -> Result<Driver<'r, B>, RunError> {
     let Known { mut control, connect, facts, upstream, fence, parts_are_logged, state, doris, config, .. } = known;
-    let Layout { era, marks, tables, appeared, vanished, targets, recovered, .. } = layout;
+    let Layout { era, marks, claims, tables, appeared, vanished, targets, recovered, .. } = layout;
     let Offset { begin, source, xa: xa_place, history } = offset;
     let (config, hosts) = (&config, &mut carried.hosts);
     let stream = TargetOffset::boundary(begin.clone());
@@ -156,7 +156,7 @@ pub(crate) async fn build<'r, B: Backend>(
     };
     let preparer = TablePreparer {
         config: config.clone(),
-        client,
+        client, claims,
         connect: connect.clone(),
         server_uuid: facts.server_uuid.clone(),
         case: facts.case,

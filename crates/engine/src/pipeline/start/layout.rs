@@ -1,6 +1,7 @@
 //! Determines the tables and targets of a run, takes ownership of them, and finds each target's position.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::checkpoint::PendingChanges;
 use crate::pipeline::add_table::TableKey;
@@ -27,11 +28,14 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
 use crate::topology::{Cause, Destination, Failure, Policy, QuarantinedTarget, Topology};
+use crate::pipeline::claims::StartClaims;
+use crate::sink::doris::claims::{Claimant, Ledger};
 
 /// What was found of them.
 pub(crate) struct Layout {
     pub(crate) era: u32,
     pub(crate) marks: Option<Marks>,
+pub(crate) claims: Option<Arc<Ledger>>,
     pub(crate) tables: Vec<ToCapture>,
     /// Tables that are added while the stream goes on, and quarantined ones that the source has dropped.
     pub(crate) appeared: Vec<TableKey>,
@@ -90,7 +94,14 @@ pub(crate) async fn lay_out<B: Backend>(
     let topology = early_topology(config, facts.case, (state, &pending), &tables, &targets);
     topology.quarantined().iter().for_each(QuarantinedTarget::log);
     has_enough_targets(config, &topology, !appeared.is_empty() || !vanished.is_empty())?;
-    let mut failed_targets = FailedTargets::new(topology, state);
+    let mut claims = match doris {
+    Some(client) => {
+        let claimant = Claimant { pipeline: state.pipeline, server: facts.server_uuid.clone(), case: facts.case };
+        Some(Box::pin(StartClaims::resume((config, client, claimant), store, (state, past, era), &topology)).await?)
+    }
+    None => None,
+};
+let mut failed_targets = FailedTargets::new(topology, state);
     for (source, reason) in &unfit {
         for target in targets.iter().filter(|t| t.source == *source && t.quarantine.is_none()) {
             let failure = Failure { why: StopReason::TargetChanged, text: reason.clone(), cause: Cause::Source };
@@ -155,8 +166,14 @@ pub(crate) async fn lay_out<B: Backend>(
                 .await?
                 .1;
     }
-    let (floor, unfit) =
-        prepare_targets(config, doris.as_deref(), (&tables, &annotations), &due, &recovered, &mut pending).await?;
+    let mut prepare = async || {
+    prepare_targets(config, doris.as_deref(), (&tables, &annotations), &due, &recovered, &mut pending).await
+};
+let (floor, unfit) = match &mut claims {
+    Some(claims) => Box::pin(claims.claim_and_prepare(config, prepare)).await?,
+    None => prepare().await?,
+};
+let floor = floor.max(store.remark(Remark::LeastEra).unwrap_or(0));
     unfit
         .iter()
         .chain(&unfit_before)
@@ -178,10 +195,11 @@ pub(crate) async fn lay_out<B: Backend>(
             );
         }
     }
-    recovered.retain(|no, _| !failed_targets.is_out(*no));
+    let claims = claims.map(|claims| claims.into_ledger(era));
+recovered.retain(|no, _| !failed_targets.is_out(*no));
     let targets = targets.into_iter().filter(|t| !failed_targets.is_out(t.target)).collect();
     failed_targets.persist(store, era)?;
-    Ok(Layout { era, marks, tables, appeared, vanished, forgotten, targets, gone, recovered, pending, former })
+    Ok(Layout { era, marks, claims, tables, appeared, vanished, forgotten, targets, gone, recovered, pending, former })
 }
 
 /// The topology as it will be once the start has stored its tables and targets.

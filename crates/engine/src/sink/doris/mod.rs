@@ -2,6 +2,7 @@
 
 pub(crate) mod atomic;
 pub(crate) mod checked;
+pub(crate) mod claims;
 mod detach;
 pub(crate) mod empty;
 pub(crate) mod finish;
@@ -15,7 +16,7 @@ pub(crate) mod replicas;
 pub(crate) mod takeover;
 pub(crate) mod txn;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use millstream_doris_sink::client::{DorisClient, NameSum};
@@ -357,6 +358,18 @@ impl DorisSink {
         if let CommitStrategy::Ahead(load_log) = &self.strategy {
             labels.for_each(|label| load_log.forget(label));
         }
+    }
+
+    /// Leaves the ownership mark in databases that get their first target. No epoch may be on its way.
+    pub(crate) async fn mark<B: Backend>(&mut self, store: &mut Store<B>, era: u32, databases: &BTreeSet<String>) -> Result<(), RunError> {
+        self.marks.go_on(store, era, databases).await?;
+        self.owned = Arc::new(self.marks.owned());
+        Ok(())
+    }
+
+    /// The last load of each target that may not be visible yet, with its database.
+    pub(crate) fn unseen(&self) -> Vec<(String, Label)> {
+        self.publishing.unseen()
     }
 
     /// A target is about to be emptied, which is durable.

@@ -2,6 +2,7 @@
 //! It makes no decisions itself.
 
 mod background;
+mod claims;
 mod comments;
 mod statements;
 mod steps;
@@ -16,7 +17,7 @@ pub(super) use background::Background;
 use super::chunks::ChunkScheduler;
 use super::deliver::CommitState;
 use super::report::Reporter;
-use crate::checkpoint::{Backend, Store, TableNotes};
+use crate::checkpoint::{Backend, Store, TableNotes, TableWrite};
 use crate::config::SnapshotMode;
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::dispatch::{Detached, Dispatcher};
@@ -88,6 +89,9 @@ impl<B: Backend> Lifecycle<'_, B> {
 
     fn perform(&mut self, action: TableAction) -> Result<(), RunError> {
         self.reporter.quarantines_changed = true;
+if let TableAction::Persist(TableWrite::Released { .. } | TableWrite::Gone(_)) = action {
+    self.background.claims.touch();
+}
         match action {
             TableAction::Persist(write) => self.store.write_table(self.era, &write)?,
             TableAction::Describe { table, ticket } => self.background.describe(table, ticket, Instant::now()),
@@ -132,20 +136,23 @@ impl<B: Backend> Lifecycle<'_, B> {
                 sequence: self.dispatcher.outputs().sequence().upcoming(),
                 always_swept: Arc::clone(&always_swept),
             };
-            for action in self.dispatcher.transition(TableEvent::Barrier(barrier), unix_seconds())? {
+            let actions = self.dispatcher.transition(TableEvent::Barrier(barrier), unix_seconds())?;
+let mut unclaimed = self.claim(&actions).await?;
+for action in actions {
                 let TableAction::Create { description, destinations } = action else {
                     self.perform(action)?;
                     continue;
                 };
                 let table = QualifiedName::of(&description.table.schema);
-                let result = match self.preparer.make_targets(*description, destinations).await {
-                    Ok((floor, _)) if floor > self.era => {
-                        return Err(RunError::away(format!(
-                            "a target of {table} already has rows with higher sequence numbers; a restart is needed \
-                             to continue above them"
-                        )));
-                    }
-                    Ok((_, keeps_rows)) => Ok(keeps_rows),
+                let made = match unclaimed.remove(&table) {
+    Some(why) => Err(why),
+    None => self.preparer.make_targets(*description, destinations).await,
+};
+let result = match made {
+    Ok((floor, _)) if floor > self.era => {
+        return Err(self.restart_in(floor, &format!("a target of {table} already has rows")));
+    }
+Ok((_, keeps_rows)) => Ok(keeps_rows),
                     Err(PrepareError::Refused(reason)) => Err(Some(reason)),
                     Err(other) => {
                         self.background.postpone(&table, &other);

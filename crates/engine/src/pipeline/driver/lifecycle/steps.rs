@@ -95,6 +95,9 @@ impl<B: Backend> Lifecycle<'_, B> {
                     stored.await.map_err(|e| e.to_string())?;
                 }
                 let Some((mut work, names)) = work else { return Ok(Outcome::Done) };
+if let Some(outcome) = super::claims::forbidden(&preparer, &source, &work).await? {
+    return Ok(outcome);
+}
                 // The step does not wait for the source: comments are copied later, and a size is optional.
                 if work.may_create()
                     && let Ok(Ok(all)) =
@@ -147,7 +150,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         // A rebuild would begin the target's snapshot again, and the checkpoint of an earlier epoch would undo that.
         let is_in_epoch = self.dispatcher.delivery().committed_state(no).is_some();
         let result = match result {
-            Ok(Outcome::Refused(why)) if is_in_epoch => Err(why),
+            Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why),
             other => other,
         };
         match result {

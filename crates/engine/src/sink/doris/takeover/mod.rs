@@ -33,7 +33,7 @@ pub(crate) use owned::Owned;
 use crate::checkpoint::{
     Backend, Claims, MAX_ERA, Mark, Standing, Store, StoredState, StoredTarget, era_of, first_number,
 };
-use crate::error::RunError;
+use crate::error::{RESYNC_HINT, RunError};
 use crate::reason::StopReason;
 use crate::sink::doris::replicas::replicas;
 use crate::sink::doris::txn::{Labels, sweep, unanswered, wait_published};
@@ -44,7 +44,7 @@ const PREFIX: &str = "ms_mark_";
 /// Loads in one phase cannot be aborted once they are there. So an engine looks at its marks so shortly before it sends some,
 const JUST_LOOKED: Duration = Duration::from_millis(200);
 /// and a successor waits so long for what was sent after such a look,
-const JUST_SENT: Duration = Duration::from_secs(1);
+pub(crate) const JUST_SENT: Duration = Duration::from_secs(1);
 /// and so long for its end.
 const SENT_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -75,7 +75,55 @@ pub(crate) struct Marks {
     own: Option<Mark>,
 }
 
+/// The last era of a pipeline that has this mark since it was retired.
+fn retired_in(mark: &Mark) -> Option<u32> {
+    u32::try_from(mark.bits).ok().filter(|last| mark.era > MAX_ERA && *last <= MAX_ERA)
+}
+
+/// The error of a pipeline that was retired.
+pub(crate) fn retired() -> RunError {
+    StopReason::Retired.stopped(format!(
+        "this pipeline was retired, by `millstream retire` or by a new pipeline with the same name, and other pipelines \
+         may own its targets now. To start over, remove its state, or {RESYNC_HINT}"
+    ))
+}
+
+/// Replaces a pipeline's mark with one that no start continues from. Returns the pipeline's last era, and whether the
+/// account may do that.
+pub(crate) async fn mark_retired(
+    client: &DorisClient,
+    database: &str,
+    pipeline: u64,
+    replication_num: Option<u16>,
+) -> Result<(u32, bool), RunError> {
+    let table = format!("{PREFIX}{pipeline:016x}");
+    let mut seen = client.mark(database, &table).await.map_err(unanswered)?;
+    loop {
+        let mark: Option<Mark> = seen.as_ref().and_then(|seen| seen.parse().ok());
+        if let Some(mark) = mark.filter(|mark| mark.era > MAX_ERA) {
+            return Ok((retired_in(&mark).unwrap_or(MAX_ERA), true));
+        }
+        let era = mark.map_or(0, |mark| mark.era);
+        let last = Mark { era: MAX_ERA.saturating_add(1), bits: era.into() }.to_string();
+        let put = match &seen {
+            Some(seen) => client.replace_mark(database, &table, seen, &last).await,
+            None => {
+                let replicas = replicas(replication_num, client).await.map_err(unanswered)?;
+                client.create_mark(database, &table, &last, replicas).await
+            }
+        };
+        let Err(error) = put else { return Ok((era, true)) };
+        let now = client.mark(database, &table).await.map_err(unanswered)?;
+        if core::mem::replace(&mut seen, now) == seen {
+            return if error.is_retryable() { Err(unanswered(error)) } else { Ok((era, false)) };
+        }
+    }
+}
+
 fn superseded(database: &str, mark: Option<&Mark>) -> RunError {
+    if mark.and_then(retired_in).is_some() {
+        return retired();
+    }
     tracing::debug!(database, era = ?mark.map(|mark| mark.era), "found the ownership mark of another process");
     StopReason::TakenOver.stopped(format!(
         "another millstream process has taken this pipeline over, using another copy of the state directory \
@@ -129,7 +177,8 @@ impl Marks {
     /// Nobody goes on with this pipeline under its number.
     pub(crate) async fn retire<B: Backend>(mut self, store: &Store<B>) -> Result<(), RunError> {
         let mark = Mark { era: MAX_ERA.saturating_add(1), bits: random()? };
-        let marked: Vec<String> = self.seen.iter().filter(|(_, mark)| mark.is_some()).map(|(d, _)| d.clone()).collect();
+        let is_active = |mark: &Option<Mark>| mark.is_some_and(|mark| mark.era <= MAX_ERA);
+let marked: Vec<String> = self.seen.iter().filter(|(_, mark)| is_active(mark)).map(|(d, _)| d.clone()).collect();
         for database in marked {
             self.put(&store.claims()?, &database, mark).await?;
         }
@@ -147,6 +196,9 @@ impl Marks {
     ) -> Result<(u32, Found), RunError> {
         let claims = store.claims()?;
         let mut behind = claims.behind;
+if self.seen.values().flatten().any(|mark| retired_in(mark).is_some()) {
+    return Err(if *hold > Hold::Nothing { retired() } else { retired().before_any_change() });
+}
         for (database, mark) in &self.seen {
             match mark.as_ref().map(|mark| claims.standing(mark)) {
                 None | Some(Standing::Current) => {}
@@ -228,7 +280,16 @@ impl Marks {
         era: u32,
         databases: &BTreeSet<String>,
     ) -> Result<&BTreeSet<String>, RunError> {
-        if self.own.is_none_or(|own| own.era != era) {
+        for database in databases {
+    // A database that had no target at the start may have the mark of an earlier one.
+    if !self.seen.contains_key(database)
+        && let Some(mark) = self.read(database).await?
+        && store.claims()?.standing(&mark) == Standing::Behind
+    {
+        return Err(superseded(database, Some(&mark)));
+    }
+}
+if self.own.is_none_or(|own| own.era != era) {
             self.claim(store, era, false)?;
         }
         self.leave(store, databases).await?;

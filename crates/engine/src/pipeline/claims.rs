@@ -1,0 +1,144 @@
+//! Finds the claims that a pipeline's targets need, and acquires them at a start.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use millstream_doris_sink::DorisClient;
+
+use crate::checkpoint::{Backend, Remark, Store, StoredState};
+use crate::config::{self, Config, OnExisting, TableMode};
+use crate::delivery::TargetNo;
+use crate::error::{RunError, RunErrorKind};
+use crate::pipeline::targets::StartMode;
+use crate::schema::ident::QualifiedName;
+use crate::sink::doris::claims::{Claimant, History, Ledger, Obstacle, Slot, Wanted, retire};
+use crate::topology::Topology;
+
+/// Every Doris table that a source table writes to or may return to, with the number of its target if it is captured.
+pub(super) fn routes(
+    topology: &Topology,
+) -> impl Iterator<Item = (Option<TargetNo>, &QualifiedName, QualifiedName, TableMode)> {
+    topology.sources().flat_map(|(name, source)| {
+        let captured = topology.targets_of(source).map(move |(no, to)| (Some(no), name, to.name.clone(), to.mode));
+        let detached = source.renewal.iter().flat_map(|renewal| &renewal.detached);
+        captured.chain(detached.map(move |target| (None, name, QualifiedName::from(&target.sink), target.mode)))
+    })
+}
+
+/// Stores the databases of claims before these are written, so that a later start finds those that it must release.
+pub(super) fn remember<B: Backend>(store: &mut Store<B>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
+    let mut databases: BTreeSet<String> = store.remark(Remark::ClaimDatabases).unwrap_or_default();
+    let before = databases.len();
+    databases.extend(wanted.iter().map(|wanted| wanted.sink.database.to_string()));
+    if databases.len() > before {
+        store.set_remark(Remark::ClaimDatabases, &databases)?;
+        store.flush()?;
+    }
+    Ok(databases)
+}
+
+/// The claims of a start.
+pub(super) struct StartClaims {
+    ledger: Arc<Ledger>,
+    least_era: u32,
+    client: Arc<DorisClient>,
+    replication_num: Option<u16>,
+    /// The targets that this start creates or empties.
+    new: Vec<Wanted>,
+    /// Those of them that the state does not have yet.
+unstored: BTreeSet<Slot>,
+}
+
+impl StartClaims {
+    /// Checks the claims of the stored targets. That comes before any of their loads is committed.
+    pub(super) async fn resume<B: Backend>(
+        (config, client, claimant): (&Config, &Arc<DorisClient>, Claimant),
+        store: &mut Store<B>,
+        (state, past, era): (&StoredState, StartMode, u32),
+        topology: &Topology,
+    ) -> Result<Self, RunError> {
+        let numbers: BTreeSet<TargetNo> = state.targets.iter().map(|target| target.target).collect();
+        let history = match past {
+            StartMode::Kept if store.claims()?.behind => History::OldCopy,
+            StartMode::Kept => History::Loaded,
+            // A first start that was interrupted has stored its targets, and loaded nothing.
+            StartMode::New | StartMode::Dropped => History::Emptied,
+        };
+        let wants = |(no, source, sink, mode): (Option<TargetNo>, _, _, _)| {
+            let is_stored = no.is_none_or(|no| numbers.contains(&no));
+            claimant.wants(config, (source, &sink, mode), if is_stored { history } else { History::New })
+        };
+        let wanted: Vec<Wanted> = routes(topology).map(wants).collect();
+        let databases = remember(store, &wanted)?;
+        let unstored = wanted.iter().filter(|wanted| wanted.history == History::New).map(Wanted::slot).collect();
+        let (new, loaded): (Vec<_>, Vec<_>) =
+            wanted.into_iter().partition(|wanted| matches!(wanted.history, History::New | History::Emptied));
+        let read_later: BTreeSet<&str> = new.iter().map(|wanted| &*wanted.sink.database).collect();
+        let databases = databases.into_iter().filter(|database| !read_later.contains(&**database)).collect();
+
+        let replication_num = if let config::Sink::Doris(doris) = &config.sink { doris.replication_num } else { None };
+        let ledger = Arc::new(Ledger::new(Arc::clone(client), claimant, replication_num, era));
+        let least_era = ledger.resume(loaded, databases).await?;
+        Ok(Self { ledger, least_era, client: Arc::clone(client), replication_num, new, unstored })
+    }
+
+    /// Claims the other targets. Returns the predecessors that own some: pipelines with the same name, server and source
+    /// table, whose state was lost.
+    async fn acquire(&mut self) -> Result<BTreeSet<u64>, RunError> {
+        self.new.retain(|wanted| !self.ledger.has_won(wanted));
+        let mut acquired = self.ledger.acquire(&self.new).await?;
+        self.least_era = self.least_era.max(acquired.least_era);
+        let predecessor = |(wanted, obstacle): &(Wanted, Obstacle)| match obstacle {
+            Obstacle::Owner(other) if wanted.succeeds(other) => Some(other.pipeline),
+            _ => None,
+        };
+        let predecessors: BTreeSet<u64> = acquired.refused.iter().filter_map(predecessor).collect();
+        acquired.refused.retain(|(_, obstacle)| !predecessors.contains(&obstacle.claim().pipeline));
+        acquired.refusal().map_or(Ok(predecessors), Err)
+    }
+
+    /// Retires predecessors, and claims what they had.
+    async fn succeed(&mut self, predecessors: BTreeSet<u64>) -> Result<(), RunError> {
+        for pipeline in predecessors {
+            tracing::info!(id = format!("{pipeline:016x}"), "retiring an earlier pipeline with the same name and source");
+            let done = retire(&self.client, pipeline, self.replication_num).await?;
+            done.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        }
+        if self.acquire().await?.is_empty() {
+            return Ok(());
+        }
+        Err(RunError::away("another new pipeline with the same name has claimed the targets"))
+    }
+
+    /// Claims the other targets, and then lets `prepare` create, check or empty them. Raises the least era that it returns
+    /// above those of earlier owners.
+    pub(super) async fn claim_and_prepare<T>(
+        &mut self,
+        config: &Config,
+        mut prepare: impl AsyncFnMut() -> Result<(u32, T), RunError>,
+    ) -> Result<(u32, T), RunError> {
+        let prepared = async {
+            let predecessors = self.acquire().await?;
+            if !predecessors.is_empty() {
+                // A start with the wrong state directory fails here, before it has stopped the running pipeline.
+                if matches!(&config.sink, config::Sink::Doris(doris) if doris.on_existing == OnExisting::Fail) {
+                    prepare().await?;
+                }
+                self.succeed(predecessors).await?;
+            }
+            prepare().await
+        };
+        let prepared = prepared.await;
+        if prepared.as_ref().is_err_and(|e| e.kind() != RunErrorKind::Away) {
+            // A start that is rejected must not block other pipelines.
+            self.ledger.release(self.ledger.give_up(|slot| !self.unstored.contains(slot)), Vec::new()).await;
+        }
+        prepared.map(|(least_era, rest)| (least_era.max(self.least_era), rest))
+    }
+
+    /// The start has chosen the era in which it loads.
+    pub(super) fn into_ledger(self, era: u32) -> Arc<Ledger> {
+        self.ledger.set_era(era);
+        self.ledger
+    }
+}

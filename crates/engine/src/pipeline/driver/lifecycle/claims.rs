@@ -1,0 +1,197 @@
+//! Claims in a running pipeline: acquires those of new tables, releases those of tables that are gone, and keeps steps
+//! from removing another pipeline's data. Rows of other tables never wait for the background work.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::Lifecycle;
+use crate::checkpoint::{Backend, Remark, Step};
+use crate::error::{RunError, RunErrorKind};
+use crate::pipeline::add_table::{PrepareError, TablePreparer};
+use crate::pipeline::claims::{remember, routes};
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+use crate::sink::Sink;
+use crate::sink::doris::claims::{History, Ledger, Wanted, obstacles};
+use crate::sink::evolve::run::Work;
+use crate::topology::{CaptureState, Outcome, TableAction, TableEvent};
+
+/// The time between two reads of the claims. It starts shorter where pipelines may be starting together.
+const INTERVAL: Duration = Duration::from_secs(60);
+const FIRST_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The same while a table waits for another pipeline's claim.
+const WAITING_INTERVAL: Duration = Duration::from_secs(15);
+
+#[derive(Default)]
+pub(crate) struct ClaimKeeper {
+    /// Since the last search for claims to release, no table has gone.
+    is_tidy: bool,
+    releasing: JoinSet<()>,
+    /// Returns the waiting tables that are free now.
+    refreshing: JoinSet<Result<Vec<QualifiedName>, RunError>>,
+    /// When the last refresh began, and the time until the next one.
+    schedule: Option<(Instant, Duration)>,
+    waiting: BTreeMap<QualifiedName, Vec<Wanted>>,
+}
+
+impl ClaimKeeper {
+    /// A table may have gone, or was not added.
+    pub(super) const fn touch(&mut self) {
+        self.is_tidy = false;
+    }
+
+    /// Whether a first attempt to release claims is due or running.
+    pub(crate) fn is_busy(&self) -> bool {
+        !self.is_tidy || !self.releasing.is_empty()
+    }
+}
+
+async fn refresh(
+    preparer: Arc<TablePreparer>,
+    ledger: Arc<Ledger>,
+    waiting: Vec<Wanted>,
+) -> Result<Vec<QualifiedName>, RunError> {
+    ledger.refresh().await?;
+    let Some(client) = &preparer.client else { return Ok(Vec::new()) };
+    let Ok(blocked) = obstacles(client, &waiting, |_| false).await else { return Ok(Vec::new()) };
+    let blocked: BTreeSet<_> = blocked.into_iter().map(|(wanted, _)| &wanted.source).collect();
+    Ok(waiting.iter().map(|wanted| &wanted.source).filter(|table| !blocked.contains(table)).cloned().collect())
+}
+
+/// The outcome of a step that would remove another pipeline's data from a one-to-one target.
+pub(super) async fn forbidden(
+    preparer: &TablePreparer,
+    source: &QualifiedName,
+    work: &Work,
+) -> Result<Option<Outcome>, String> {
+    let only_adds = |step: &Step| matches!(step, Step::Describe | Step::Add { .. } | Step::Modify { .. } | Step::Adopt);
+    let (Some(ledger), false) = (&preparer.claims, work.change.steps.get(work.change.next).is_none_or(only_adds)) else {
+        return Ok(None);
+    };
+    let slot = ledger.claimant.slot(&preparer.config, source, &work.destination.name);
+    if !slot.2.is_empty() {
+        return Ok(None);
+    }
+    Ok(ledger.sharer(&slot).await.map_err(|e| e.to_string())?.map(|name| {
+        Outcome::Shared(format!(
+            "pipeline {name:?} also writes to it, and would lose its data. Merge the tables into a new one with `shard`, \
+             or retire that pipeline, before the resync"
+        ))
+    }))
+}
+
+impl<B: Backend> Lifecycle<'_, B> {
+    /// Claims the targets of all tables that a barrier adds. Returns the tables that cannot be added, and why.
+    pub(super) async fn claim(
+        &mut self,
+        actions: &[TableAction],
+    ) -> Result<BTreeMap<QualifiedName, PrepareError>, RunError> {
+        let Some(ledger) = self.preparer.claims.clone() else { return Ok(BTreeMap::new()) };
+        let mut wanted = Vec::new();
+        for action in actions {
+            let TableAction::Create { description, .. } = action else { continue };
+            let source = QualifiedName::of(&description.table.schema);
+            self.background.claims.waiting.remove(&source);
+            let wants = |(sink, mode): &_| ledger.claimant.wants(&self.preparer.config, (&source, sink, *mode), History::New);
+            wanted.extend(description.routes.iter().map(wants).filter(|wanted| !ledger.has_won(wanted)));
+        }
+        if wanted.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        self.background.claims.touch();
+        remember(self.store, &wanted)?;
+        let acquired = match Box::pin(ledger.acquire(&wanted)).await {
+            Ok(acquired) => acquired,
+            Err(e) if e.kind() == RunErrorKind::Stopped => return Err(e),
+            Err(e) => {
+                let why = if e.kind() == RunErrorKind::Away { PrepareError::Later } else { PrepareError::Refused };
+                return Ok(wanted.into_iter().map(|wanted| (wanted.source, why(e.to_string()))).collect());
+            }
+        };
+        if acquired.least_era > self.era {
+            return Err(self.restart_in(acquired.least_era, "a new target had another owner"));
+        }
+        if let Sink::Doris(sink) = &mut *self.sink {
+            // A retirement stops the pipeline through the marks.
+            let won = wanted.iter().filter(|wanted| ledger.has_won(wanted));
+            sink.mark(self.store, self.era, &won.map(|wanted| wanted.sink.database.to_string()).collect()).await?;
+        }
+        let mut refused = BTreeMap::new();
+        for (wanted, obstacle) in acquired.refused {
+            let text = format!("{}. The table is added automatically once that is fixed", wanted.explain(&obstacle));
+            refused.insert(wanted.source.clone(), PrepareError::Refused(StopReason::Claimed.marked(&text)));
+            let keeper = &mut self.background.claims;
+            keeper.schedule = Some((Instant::now(), FIRST_INTERVAL));
+            keeper.waiting.entry(wanted.source.clone()).or_default().push(wanted);
+        }
+        Ok(refused)
+    }
+
+    /// Ends the attempt, so that the next one has at least this era.
+    pub(super) fn restart_in(&mut self, era: u32, why: &str) -> RunError {
+        match self.store.set_remark(Remark::LeastEra, &era) {
+            Ok(()) => RunError::away(format!("{why}; a restart is needed to continue with higher sequence numbers")),
+            Err(e) => e.into(),
+        }
+    }
+
+    /// At every tick: takes the results of the background work, and starts what is due.
+    pub(crate) fn keep_claims(&mut self, now: Instant) -> Result<(), RunError> {
+        let Some(ledger) = self.preparer.claims.clone() else {
+            self.background.claims.is_tidy = true;
+            return Ok(());
+        };
+        ledger.is_active()?;
+        if let Some(Ok(free)) = self.background.claims.refreshing.try_join_next() {
+            self.background.claims.touch();
+            for table in free? {
+                let is_refused = self.is_refused(&table);
+                if self.background.claims.waiting.remove(&table).is_some() && is_refused {
+                    self.apply(TableEvent::Appeared(table))?;
+                }
+            }
+        }
+        self.release_claims(&ledger)?;
+
+        let keeper = &mut self.background.claims;
+        let first = || if ledger.has_merged_tables() || ledger.is_unchecked() { FIRST_INTERVAL } else { INTERVAL };
+        let (last, interval) = *keeper.schedule.get_or_insert_with(|| (now, first()));
+        if keeper.refreshing.is_empty() && now.saturating_duration_since(last) >= interval {
+            let longest = if keeper.waiting.is_empty() { INTERVAL } else { WAITING_INTERVAL };
+            keeper.schedule = Some((now, interval.saturating_mul(2).min(longest)));
+            let waiting = keeper.waiting.values().flatten().cloned().collect();
+            keeper.refreshing.spawn(refresh(Arc::clone(self.preparer), ledger, waiting));
+        }
+        Ok(())
+    }
+
+    fn is_refused(&self, table: &QualifiedName) -> bool {
+        self.dispatcher.topology().source(table).is_ok_and(|source| matches!(source.state, CaptureState::Refused))
+    }
+
+    /// Claims are released only while no table changes, as a table that is gone may still be swept.
+    fn release_claims(&mut self, ledger: &Arc<Ledger>) -> Result<(), RunError> {
+        let (keeper, topology) = (&mut self.background.claims, self.dispatcher.topology());
+        keeper.releasing.try_join_next();
+        if keeper.is_tidy || topology.is_busy() || !keeper.releasing.is_empty() {
+            return Ok(());
+        }
+        keeper.is_tidy = true;
+        keeper.waiting.retain(|table, _| topology.source(table).is_ok());
+        let slot = |(_, source, sink, _)| ledger.claimant.slot(&self.preparer.config, source, &sink);
+        let needed: BTreeSet<_> = routes(topology).map(slot).collect();
+        let writes = ledger.give_up(|slot| needed.contains(slot));
+        if let (Sink::Doris(sink), false) = (&*self.sink, writes.is_empty()) {
+            // No start may find a target in the state whose claim is about to be released.
+            self.store.flush()?;
+            let (ledger, unseen) = (Arc::clone(ledger), sink.unseen());
+            keeper.releasing.spawn(async move { ledger.release(writes, unseen).await });
+        }
+        Ok(())
+    }
+}

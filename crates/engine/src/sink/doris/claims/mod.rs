@@ -1,0 +1,441 @@
+//! Claims keep two pipelines from writing to the same rows. See docs/internals/claims.md.
+//!
+//! [`rules`] decides, and the [`Ledger`] reads and writes the table `ms_claims` of each target database.
+
+#[cfg(test)]
+mod model_tests;
+mod retire;
+mod rules;
+mod wanted;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use millstream_doris_sink::client::{Claim, ClaimState};
+use millstream_doris_sink::{DorisClient, Label, SinkError};
+pub(crate) use retire::retire;
+pub(crate) use rules::{History, Obstacle};
+use rules::{Plan, View};
+use tokio::time::{sleep, timeout};
+use wanted::slot;
+pub(crate) use wanted::{Claimant, Slot, Wanted};
+
+use crate::error::{RunError, RunErrorKind, chain};
+use crate::reason::StopReason;
+use crate::sink::doris::replicas::replicas;
+use crate::sink::doris::takeover::retired;
+use crate::sink::doris::txn::{unanswered, wait_published};
+
+/// How often pipelines that want the same rows at the same moment try.
+const CONTESTS: u64 = 5;
+
+/// How long Doris is waited for where the pipeline can continue without the answer.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// How long a claim may take to become visible.
+const VISIBLE_WITHIN: Duration = Duration::from_secs(60);
+
+/// The targets that cannot have their claims, and the least era that the others need.
+#[derive(Debug, Default)]
+pub(crate) struct Acquired {
+    pub(crate) refused: Vec<(Wanted, Obstacle)>,
+    pub(crate) least_era: u32,
+}
+
+#[derive(Default)]
+struct Book {
+    era: u32,
+    /// Of the last write.
+    version: i64,
+    /// What the pipeline may write to.
+    won: BTreeMap<Slot, Wanted>,
+    /// Its claims that may be live in Doris.
+    live: BTreeMap<Slot, Claim>,
+    /// Stored targets whose claims could not be checked yet, and databases that may have claims to release.
+    unchecked: Option<(Vec<Wanted>, BTreeSet<String>)>,
+    /// Tables that another pipeline writes to as well, with its name.
+    shared: BTreeMap<Slot, String>,
+    warnings: BTreeSet<String>,
+    is_retired: bool,
+}
+
+impl Book {
+    /// The next write of a claim. It is newer than all earlier ones, including those of earlier starts.
+    fn stamp(&mut self, database: &str, claim: &Claim, state: ClaimState) -> Claim {
+        self.version = self.version.max(i64::from(self.era) << 32).saturating_add(1);
+        let mut claim = claim.clone();
+        (claim.state, claim.era, claim.version) = (state, self.era, self.version);
+        self.live.insert(slot(database, &claim), claim.clone());
+        claim
+    }
+
+    fn warn_once(&mut self, warning: String) {
+        if !self.warnings.contains(&warning) {
+            tracing::warn!("{warning}");
+            self.warnings.insert(warning);
+        }
+    }
+
+    /// Notes whom the pipeline shares a target with.
+    fn compare(&mut self, view: &View<'_>, wanted: &Wanted) {
+        let Wanted { sink, claim, .. } = wanted;
+        if !claim.shard.is_empty() {
+            if let Some(Claim { name, fingerprint, .. }) = view.dissenter(claim) {
+                self.warn_once(format!(
+                    "pipeline {name:?} writes to {sink} with other settings ({fingerprint}) than this pipeline ({}), so \
+                     their rows are not comparable. Give all of its pipelines the same settings",
+                    claim.fingerprint
+                ));
+            }
+        } else if let Some(Claim { name, pipeline, .. }) = view.sharer(claim) {
+            self.shared.insert(wanted.slot(), name.clone());
+            self.warn_once(format!(
+                "pipeline {name:?} also writes to {sink}, so rows with equal keys overwrite each other. The table is \
+                 never emptied or rebuilt, and its columns are never renamed or dropped. Merge the tables into a new \
+                 one with `shard`. If that pipeline no longer exists, run `millstream retire -c FILE {pipeline:016x}`"
+            ));
+        } else {
+            self.shared.remove(&wanted.slot());
+        }
+    }
+}
+
+/// The claims of one attempt of a pipeline.
+pub(crate) struct Ledger {
+    pub(crate) claimant: Claimant,
+    client: Arc<DorisClient>,
+    replication_num: Option<u16>,
+    book: Mutex<Book>,
+}
+
+/// Why claims were not read or written.
+enum Trouble {
+    Run(RunError),
+    /// The account or the cluster does not allow claims.
+    Impossible(SinkError),
+}
+
+impl From<RunError> for Trouble {
+    fn from(e: RunError) -> Self {
+        Self::Run(e)
+    }
+}
+
+impl From<SinkError> for Trouble {
+    fn from(e: SinkError) -> Self {
+        if e.is_retryable() { Self::Run(unanswered(e)) } else { Self::Impossible(e) }
+    }
+}
+
+fn by_database<'w>(wanted: impl IntoIterator<Item = &'w Wanted>) -> BTreeMap<&'w str, Vec<&'w Wanted>> {
+    let mut all: BTreeMap<&str, Vec<&Wanted>> = BTreeMap::new();
+    wanted.into_iter().for_each(|wanted| all.entry(&wanted.sink.database).or_default().push(wanted));
+    all
+}
+
+fn targets<'w>(claims: impl IntoIterator<Item = &'w Claim>) -> Vec<&'w str> {
+    Vec::from_iter(claims.into_iter().map(|claim| &*claim.target).collect::<BTreeSet<_>>())
+}
+
+/// What keeps targets from their claims at present, apart from the claims that are `ignored`. Writes nothing.
+pub(crate) async fn obstacles<'w>(
+    client: &DorisClient,
+    wanted: &'w [Wanted],
+    ignored: impl Fn(&Claim) -> bool,
+) -> Result<Vec<(&'w Wanted, Obstacle)>, SinkError> {
+    let mut found = Vec::new();
+    for (database, wanted) in by_database(wanted) {
+        let (names, pipeline) = (targets(wanted.iter().map(|w| &w.claim)), wanted.first().map_or(0, |w| w.claim.pipeline));
+        let mut claims = client.claims(database).read(&names, pipeline).await?.unwrap_or_default();
+        claims.retain(|claim| !ignored(claim));
+        let view = View::new(&claims, pipeline);
+        found.extend(wanted.into_iter().filter_map(|w| Some((w, view.obstacle(&w.claim, w.history)?))));
+    }
+    Ok(found)
+}
+
+impl Ledger {
+    pub(crate) fn new(client: Arc<DorisClient>, claimant: Claimant, replication_num: Option<u16>, era: u32) -> Self {
+        Self { claimant, client, replication_num, book: Mutex::new(Book { era, ..Book::default() }) }
+    }
+
+    fn book(&self) -> MutexGuard<'_, Book> {
+        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The era in which the pipeline loads.
+    pub(crate) fn set_era(&self, era: u32) {
+        self.book().era = era;
+    }
+
+    pub(crate) fn has_won(&self, wanted: &Wanted) -> bool {
+        self.book().won.contains_key(&wanted.slot())
+    }
+
+    pub(crate) fn has_merged_tables(&self) -> bool {
+        self.book().won.keys().any(|(.., shard)| !shard.is_empty())
+    }
+
+    /// Fails if a read has shown that the pipeline was retired.
+    pub(crate) fn is_active(&self) -> Result<(), RunError> {
+        if self.book().is_retired { Err(retired()) } else { Ok(()) }
+    }
+
+    fn note_retirement(&self, claims: &[Claim]) -> Result<(), RunError> {
+        let is_end = |claim: &Claim| claim.pipeline == self.claimant.pipeline && claim.state == ClaimState::Retired;
+        self.book().is_retired |= claims.iter().any(is_end);
+        self.is_active()
+    }
+
+    async fn read(&self, database: &str, targets: &[&str]) -> Result<Option<Vec<Claim>>, Trouble> {
+        let claims = match self.client.claims(database).read(targets, self.claimant.pipeline).await {
+            // A table that cannot be read may name an owner.
+            Err(e) if !e.is_auth() => return Err(unanswered(e).into()),
+            other => other?,
+        };
+        self.note_retirement(claims.as_deref().unwrap_or_default())?;
+        let mut book = self.book();
+        for own in claims.iter().flatten().filter(|claim| claim.pipeline == self.claimant.pipeline) {
+            book.version = book.version.max(own.version);
+            if own.state.is_live() {
+                book.live.entry(slot(database, own)).or_insert_with(|| own.clone());
+            }
+        }
+        Ok(claims)
+    }
+
+    /// Writes claims, and returns the first read that shows them. It therefore shows every earlier write too.
+    async fn publish(&self, database: &str, written: &[Claim]) -> Result<Vec<Claim>, Trouble> {
+        self.client.claims(database).write(written).await?;
+        let visible = async {
+            let mut pause = Duration::from_millis(10);
+            loop {
+                let claims = self.read(database, &targets(written)).await?.unwrap_or_default();
+                let view = View::new(&claims, self.claimant.pipeline);
+                if written.iter().all(|claim| view.shows(claim)) {
+                    return Ok::<_, Trouble>(claims);
+                }
+                sleep(pause).await;
+                pause = pause.saturating_mul(2).min(Duration::from_secs(1));
+            }
+        };
+        let late = || RunError::away(format!("Doris has not made the rows written to {database}.ms_claims visible"));
+        let claims = timeout(VISIBLE_WITHIN, visible).await.map_err(|_| late())??;
+        let mut book = self.book();
+        for released in written.iter().filter(|claim| !claim.state.is_live()) {
+            let slot = slot(database, released);
+            if book.live.get(&slot) == Some(released) {
+                book.live.remove(&slot);
+            }
+        }
+        Ok(claims)
+    }
+
+    /// Claims targets. A source table gets no claim if one of its targets in the same database has an owner.
+    pub(crate) async fn acquire(&self, wanted: &[Wanted]) -> Result<Acquired, RunError> {
+        let mut acquired = Acquired::default();
+        for (database, wanted) in by_database(wanted) {
+            match self.acquire_in(database, wanted.clone(), &mut acquired).await {
+                Ok(()) => {}
+                Err(Trouble::Run(e)) => return Err(e),
+                Err(Trouble::Impossible(e)) => self.do_without(database, &wanted, &e, &acquired)?,
+            }
+        }
+        Ok(acquired)
+    }
+
+    async fn acquire_in(&self, database: &str, mut wanted: Vec<&Wanted>, acquired: &mut Acquired) -> Result<(), Trouble> {
+        let pipeline = self.claimant.pipeline;
+        for contest in 1..=CONTESTS {
+            let found = self.read(database, &targets(wanted.iter().map(|w| &w.claim))).await?;
+            let (exists, mut claims) = (found.is_some(), found.unwrap_or_default());
+            let (view, mut plans, mut blocked) = (View::new(&claims, pipeline), Vec::new(), BTreeSet::new());
+            for wanted in wanted.drain(..) {
+                match view.plan(&wanted.claim, wanted.history) {
+                    Plan::Refuse(obstacle) => {
+                        blocked.insert(&wanted.source);
+                        acquired.refused.push((wanted.clone(), obstacle));
+                    }
+                    plan => plans.push((wanted, plan)),
+                }
+            }
+            plans.retain(|(wanted, _)| !blocked.contains(&wanted.source));
+            let stamp = |wanted: &Wanted, state| self.book().stamp(database, &wanted.claim, state);
+            let first = |(wanted, plan): &(&Wanted, Plan)| match plan {
+                Plan::Contest => Some(stamp(wanted, ClaimState::Pending)),
+                Plan::Confirm => Some(stamp(wanted, ClaimState::Owned)),
+                _ => None,
+            };
+            let first: Vec<Claim> = plans.iter().filter_map(first).collect();
+            if !first.is_empty() {
+                if !exists {
+                    self.client.ensure_database(database).await?;
+                    self.client.claims(database).create(replicas(self.replication_num, &self.client).await?).await?;
+                }
+                claims = self.publish(database, &first).await?;
+            }
+            let (view, mut second, mut won) = (View::new(&claims, pipeline), Vec::new(), Vec::new());
+            for (one, plan) in plans {
+                let obstacle = (plan == Plan::Contest).then(|| view.obstacle(&one.claim, one.history));
+                let state = |lost: bool| if lost { ClaimState::Released } else { ClaimState::Owned };
+                second.extend(obstacle.as_ref().map(|obstacle| stamp(one, state(obstacle.is_some()))));
+                match obstacle.flatten() {
+                    None => won.push(one),
+                    Some(obstacle) if contest == CONTESTS => acquired.refused.push((one.clone(), obstacle)),
+                    Some(_) => wanted.push(one),
+                }
+            }
+            if !second.is_empty() {
+                self.publish(database, &second).await?;
+            }
+            for one in won {
+                acquired.least_era = acquired.least_era.max(view.least_era(&one.claim));
+                let mut book = self.book();
+                book.compare(&view, one);
+                book.won.insert(one.slot(), one.clone());
+            }
+            if wanted.is_empty() {
+                break;
+            }
+            // Both may have lost.
+            sleep(Duration::from_millis(fastrand::u64(..250 << contest))).await;
+        }
+        Ok(())
+    }
+
+    /// Without claims, a pipeline has its one-to-one targets as before there were any, and gets no new shard.
+    fn do_without(&self, database: &str, wanted: &[&Wanted], e: &SinkError, acquired: &Acquired) -> Result<(), RunError> {
+        let is_new_shard = |w: &&&Wanted| !w.claim.shard.is_empty() && !matches!(w.history, History::Loaded | History::OldCopy);
+        if let Some(Wanted { sink, .. }) = wanted.iter().find(is_new_shard) {
+            return Err(StopReason::DorisRefuses
+                .refused(format!("{sink} is a merged table, whose shards must be claimed first: {}", chain(e))));
+        }
+        let refused: BTreeSet<_> = acquired.refused.iter().map(|(wanted, _)| &wanted.source).collect();
+        let mut book = self.book();
+        book.warn_once(format!(
+            "cannot claim the targets in database {database}, so nothing keeps another pipeline from writing to them: {}",
+            chain(e)
+        ));
+        book.live.retain(|(of, ..), _| of != database);
+        book.won.extend(wanted.iter().filter(|w| !refused.contains(&w.source)).map(|w| (w.slot(), (*w).clone())));
+        Ok(())
+    }
+
+    /// Checks the claims of stored targets, and finds the pipeline's other claims in `databases`. If Doris does not
+    /// answer, the targets continue, and [`refresh`](Self::refresh) tries again.
+    pub(crate) async fn resume(&self, wanted: Vec<Wanted>, databases: BTreeSet<String>) -> Result<u32, RunError> {
+        let check = async {
+            let acquired = self.acquire(&wanted).await?;
+            let read = by_database(&wanted);
+            for database in databases.iter().filter(|database| !read.contains_key(database.as_str())) {
+                if let Err(Trouble::Run(e)) = self.read(database, &[]).await {
+                    return Err(e);
+                }
+            }
+            acquired.refusal().map_or(Ok(acquired.least_era), Err)
+        };
+        let reason = match timeout(PATIENCE, check).await {
+            Ok(Err(e)) if e.kind() == RunErrorKind::Away => e.to_string(),
+            Ok(result) => return result,
+            Err(_) => "Doris does not answer".to_owned(),
+        };
+        let mut book = self.book();
+        book.warn_once(format!("cannot check this pipeline's claims; replication continues: {reason}"));
+        book.won.extend(wanted.iter().map(|wanted| (wanted.slot(), wanted.clone())));
+        book.unchecked = Some((wanted, databases));
+        Ok(0)
+    }
+
+    pub(crate) fn is_unchecked(&self) -> bool {
+        self.book().unchecked.is_some()
+    }
+
+    /// Gives up every claim that is not `needed`, and returns the writes for [`release`](Self::release). A claim that is
+    /// acquired after this call overrides them, whenever they arrive.
+    pub(crate) fn give_up(&self, needed: impl Fn(&Slot) -> bool) -> BTreeMap<String, Vec<Claim>> {
+        let mut book = self.book();
+        book.won.retain(|slot, _| needed(slot));
+        book.unchecked.iter_mut().for_each(|(wanted, _)| wanted.retain(|wanted| needed(&wanted.slot())));
+        let surplus: Vec<_> = book.live.iter().filter(|(slot, _)| !needed(slot)).map(|(s, c)| (s.0.clone(), c.clone())).collect();
+        let mut writes: BTreeMap<String, Vec<Claim>> = BTreeMap::new();
+        for (database, claim) in surplus {
+            let claim = book.stamp(&database, &claim, ClaimState::Released);
+            writes.entry(database).or_default().push(claim);
+        }
+        writes
+    }
+
+    /// Releases claims once the pipeline's loads are visible, of which it knows the `unseen` ones. After a failure, the
+    /// next [`give_up`](Self::give_up) returns them again.
+    pub(crate) async fn release(&self, writes: BTreeMap<String, Vec<Claim>>, unseen: Vec<(String, Label)>) {
+        for (database, claims) in writes {
+            let release = async {
+                let earlier = retire::committed(&self.client, &database, self.claimant.pipeline).await?;
+                let loads = unseen.iter().filter(|(of, _)| *of == database).cloned().chain(earlier);
+                wait_published(&self.client, loads).await?;
+                self.publish(&database, &claims).await
+            };
+            let reason = match timeout(PATIENCE, release).await {
+                Ok(Ok(_)) => {
+                    tracing::debug!(database, claims = claims.len(), "released the claims of targets that are gone");
+                    continue;
+                }
+                Ok(Err(Trouble::Run(e))) => e.to_string(),
+                Ok(Err(Trouble::Impossible(e))) => chain(&e),
+                Err(_) => "its last rows are not visible yet".to_owned(),
+            };
+            self.book().warn_once(format!("cannot release claims in database {database} yet: {reason}"));
+        }
+    }
+
+    /// Reads who else writes to the pipeline's databases. A database that does not answer stays as it was known.
+    pub(crate) async fn refresh(&self) -> Result<(), RunError> {
+        let unchecked = self.book().unchecked.take();
+        if let Some((wanted, databases)) = unchecked {
+            self.resume(wanted, databases).await?;
+        }
+        self.look_everywhere().await
+}
+
+/// The same without a write. Fails only if the pipeline was retired.
+pub(crate) async fn look_everywhere(&self) -> Result<(), RunError> {
+let databases: BTreeSet<String> = self.book().won.keys().map(|(database, ..)| database.clone()).collect();
+        for database in databases {
+            self.look(&database, None).await?;
+        }
+        Ok(())
+    }
+
+    async fn look(&self, database: &str, target: Option<&str>) -> Result<(), RunError> {
+        let Ok(Ok(summary)) = timeout(PATIENCE, self.client.claims(database).summary(target)).await else {
+            tracing::debug!(database, "cannot read the claims of other pipelines");
+            return Ok(());
+        };
+        self.note_retirement(&summary)?;
+        let (view, mut book) = (View::new(&summary, self.claimant.pipeline), self.book());
+        let won = core::mem::take(&mut book.won);
+        let is_read = |(of, table, _): &Slot| of == database && target.is_none_or(|target| target == table);
+        won.iter().filter(|(slot, _)| is_read(slot)).for_each(|(_, wanted)| book.compare(&view, wanted));
+        book.won = won;
+        Ok(())
+    }
+
+    /// The name of another pipeline that writes to a one-to-one target. It may have been upgraded a moment ago.
+    pub(crate) async fn sharer(&self, slot: &Slot) -> Result<Option<String>, RunError> {
+        self.look(&slot.0, Some(&slot.1)).await?;
+        Ok(self.book().shared.get(slot).cloned())
+    }
+}
+
+impl Acquired {
+    /// The error of a start that needs all of its targets.
+    pub(crate) fn refusal(&self) -> Option<RunError> {
+        let (wanted, obstacle) = self.refused.first()?;
+        let more = match self.refused.len().saturating_sub(1) {
+            0 => String::new(),
+            more => format!(" (and {more} more)"),
+        };
+        Some(StopReason::Claimed.refused(format!("{}{more}", wanted.explain(obstacle))))
+    }
+}

@@ -1,0 +1,121 @@
+//! Retires a pipeline that is gone: makes sure that it commits nothing more, and then releases its claims.
+
+use std::time::Duration;
+
+use millstream_doris_sink::client::ClaimState;
+use millstream_doris_sink::txn::TxnStatus;
+use millstream_doris_sink::{DorisClient, Label};
+use tokio::time::{sleep, timeout};
+
+use crate::error::RunError;
+use crate::sink::doris::takeover::{JUST_SENT, mark_retired};
+use crate::sink::doris::txn::unanswered;
+
+/// How long its transactions may take to end, and the releases to become visible.
+const PATIENCE: Duration = Duration::from_secs(120);
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// What was done.
+#[derive(Debug, Default)]
+pub(crate) struct Retirement {
+    pub(crate) claims: usize,
+    /// What could not be ruled out if the pipeline's process is still alive.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// A pipeline's transactions; `None` if the account or the cluster cannot list them.
+async fn transactions(
+    client: &DorisClient,
+    database: &str,
+    pipeline: u64,
+) -> Result<Option<Vec<(Label, TxnStatus)>>, RunError> {
+    match client.list_ours(database, &Label::prefix(pipeline)).await {
+        Ok(rows) => Ok(Some(rows.iter().filter_map(|row| Some((row.label.parse().ok()?, row.status))).collect())),
+        Err(e) if e.is_retryable() => Err(unanswered(e)),
+        Err(_) => Ok(None),
+    }
+}
+
+/// The loads of a pipeline that are listed as committed and not visible.
+pub(super) async fn committed(
+    client: &DorisClient,
+    database: &str,
+    pipeline: u64,
+) -> Result<Vec<(String, Label)>, RunError> {
+    let all = transactions(client, database, pipeline).await?.into_iter().flatten();
+    Ok(all.filter(|(_, status)| *status == TxnStatus::Committed).map(|(label, _)| (database.to_owned(), label)).collect())
+}
+
+/// Aborts a pipeline's open transactions, and waits for its committed ones. `false`: they cannot be listed.
+async fn end_transactions(client: &DorisClient, database: &str, pipeline: u64) -> Result<bool, RunError> {
+    loop {
+        let Some(mut left) = transactions(client, database, pipeline).await? else { return Ok(false) };
+        left.retain(|(_, status)| matches!(status, TxnStatus::Prepare | TxnStatus::PreCommitted | TxnStatus::Committed));
+        if left.is_empty() {
+            return Ok(true);
+        }
+        for (label, _) in left.into_iter().filter(|(_, status)| *status != TxnStatus::Committed) {
+            client.abort_label(database, label).await.map_err(unanswered)?;
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// Retires a pipeline in every database that has claims of it. It can be repeated after a failure.
+pub(crate) async fn retire(
+    client: &DorisClient,
+    pipeline: u64,
+    replication_num: Option<u16>,
+) -> Result<Retirement, RunError> {
+    let (mut done, mut databases, mut last_era) = (Retirement::default(), Vec::new(), 0);
+    for database in client.databases().await.map_err(unanswered)? {
+        match client.claims(&database).read(&[], pipeline).await {
+            Ok(Some(claims)) if !claims.is_empty() => databases.push(database),
+            Err(e) if e.is_retryable() => return Err(unanswered(e)),
+            _ => {}
+        }
+    }
+    for database in &databases {
+        let (era, is_marked) = mark_retired(client, database, pipeline, replication_num).await?;
+        last_era = last_era.max(era);
+        done.warnings.extend((!is_marked).then(|| {
+            format!(
+                "the Doris user cannot alter tables in database {database}, so a process of the retired pipeline could \
+                 continue for a minute. Make sure that none is running"
+            )
+        }));
+    }
+    sleep(JUST_SENT).await;
+    let release = async {
+        for database in &databases {
+            if !end_transactions(client, database, pipeline).await? {
+                done.warnings.push(format!(
+                    "the transactions of database {database} cannot be listed, so a process of the retired pipeline \
+                     could still commit its last loads. Make sure that none is running"
+                ));
+            }
+            let (table, mut is_written) = (client.claims(database), false);
+            loop {
+                let mut claims = table.read(&[], pipeline).await.map_err(unanswered)?.unwrap_or_default();
+                claims.retain(|claim| claim.state.is_live());
+                if claims.is_empty() {
+                    break;
+                }
+                for claim in &mut claims {
+                    // A claim has the era in which it was written, and the mark that of the last start.
+                    (claim.state, claim.era, claim.version) = (ClaimState::Retired, claim.era.max(last_era), i64::MAX);
+                }
+                if core::mem::replace(&mut is_written, true) {
+                    sleep(PAUSE.saturating_mul(10)).await;
+                } else {
+                    done.claims = done.claims.saturating_add(claims.len());
+                }
+                table.write(&claims).await.map_err(unanswered)?;
+            }
+        }
+        Ok::<_, RunError>(())
+    };
+    let late = |_| RunError::away("Doris has not yet published the last transactions of the pipeline that is retired");
+    timeout(PATIENCE, release).await.map_err(late)??;
+    Ok(done)
+}

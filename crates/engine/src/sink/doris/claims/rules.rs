@@ -1,0 +1,147 @@
+//! Decides from the rows of `ms_claims` what a pipeline may write to. Does no I/O.
+
+use std::collections::BTreeMap;
+
+use millstream_doris_sink::client::{Claim, ClaimState};
+
+use crate::checkpoint::MAX_ERA;
+
+/// What the pipeline's state says about the rows that it wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum History {
+    /// Nothing.
+    New,
+    /// It has loaded them, and continues from there.
+    Loaded,
+    /// The same, but another copy of the state was in use since, which may have released them.
+    OldCopy,
+    /// It has loaded them, and empties them now.
+    Emptied,
+}
+
+/// What keeps a pipeline from the rows that it wants. Each has the other pipeline's claim.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    Owner(Claim),
+    /// They were released by a newer copy of the state, and another pipeline has written them since.
+    LaterOwner(Claim),
+    Fingerprint(Claim),
+}
+
+impl Obstacle {
+    pub(crate) const fn claim(&self) -> &Claim {
+        let (Self::Owner(claim) | Self::LaterOwner(claim) | Self::Fingerprint(claim)) = self;
+        claim
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Plan {
+    Keep,
+    /// Write the claim as owned: it has outdated values, or the table was loaded before there were claims.
+    Confirm,
+    /// Write it as pending, and look for an [obstacle](View::obstacle) in a read that shows it.
+    Contest,
+    Refuse(Obstacle),
+}
+
+#[derive(Default)]
+struct OfTarget<'c> {
+    by_shard: BTreeMap<&'c str, Vec<&'c Claim>>,
+    /// One live claim of other pipelines for each fingerprint, and whether it is owned.
+    fingerprints: BTreeMap<(bool, &'c str), &'c Claim>,
+    /// The pipeline owns some of it.
+    is_owner: bool,
+}
+
+/// One read of a database's claims, as one pipeline sees it.
+pub(crate) struct View<'c> {
+    pipeline: u64,
+    targets: BTreeMap<&'c str, OfTarget<'c>>,
+}
+
+impl<'c> View<'c> {
+    pub(crate) fn new(claims: &'c [Claim], pipeline: u64) -> Self {
+        let mut targets: BTreeMap<&str, OfTarget<'_>> = BTreeMap::new();
+        for claim in claims {
+            let (target, is_owned) = (targets.entry(&claim.target).or_default(), claim.state == ClaimState::Owned);
+            target.by_shard.entry(&claim.shard).or_default().push(claim);
+            if claim.pipeline == pipeline {
+                target.is_owner |= is_owned;
+            } else if claim.state.is_live() {
+                target.fingerprints.insert((is_owned, &claim.fingerprint), claim);
+            }
+        }
+        Self { pipeline, targets }
+    }
+
+    fn own(&self, wanted: &Claim) -> Option<&'c Claim> {
+        let claims = self.targets.get(&*wanted.target)?.by_shard.get(&*wanted.shard)?;
+        claims.iter().copied().find(|claim| claim.pipeline == self.pipeline)
+    }
+
+    /// Other pipelines' claims on any of the same rows. The empty shard name stands for the whole table.
+    fn others(&self, wanted: &Claim) -> Vec<&'c Claim> {
+        let Some(OfTarget { by_shard, .. }) = self.targets.get(&*wanted.target) else { return Vec::new() };
+        let overlapping: Vec<_> = match &*wanted.shard {
+            "" => by_shard.values().collect(),
+            shard => [shard, ""].into_iter().filter_map(|shard| by_shard.get(shard)).collect(),
+        };
+        overlapping.into_iter().flatten().copied().filter(|claim| claim.pipeline != self.pipeline).collect()
+    }
+
+    /// Whether the read is at least as new as a write of the pipeline's.
+    pub(crate) fn shows(&self, written: &Claim) -> bool {
+        self.own(written).is_some_and(|own| own.version >= written.version)
+    }
+
+    /// Another pipeline that writes the same rows, because both did before there were claims.
+    pub(crate) fn sharer(&self, wanted: &Claim) -> Option<&'c Claim> {
+        self.others(wanted).into_iter().find(|other| other.state == ClaimState::Owned)
+    }
+
+    /// Another owner of a merged table whose settings differ.
+    pub(crate) fn dissenter(&self, wanted: &Claim) -> Option<&'c Claim> {
+        let all = &self.targets.get(&*wanted.target)?.fingerprints;
+        all.iter().find(|((is_owned, print), _)| *is_owned && *print != wanted.fingerprint).map(|(_, claim)| *claim)
+    }
+
+    pub(crate) fn plan(&self, wanted: &Claim, history: History) -> Plan {
+        let (own, is_loaded) = (self.own(wanted), matches!(history, History::Loaded | History::OldCopy));
+        // A release may be on its way, which only a newer write overrides.
+        let may_be_released = history == History::New || history == History::OldCopy && self.sharer(wanted).is_none();
+        match own {
+            Some(own) if own.state == ClaimState::Owned && !may_be_released => {
+                let values = |c: &Claim| [&c.name, &c.server, &c.source, &c.fingerprint].map(String::clone);
+                return if values(own) == values(wanted) { Plan::Keep } else { Plan::Confirm };
+            }
+            None if is_loaded && wanted.shard.is_empty() => return Plan::Confirm,
+            _ => {}
+        }
+        let released = own.filter(|own| is_loaded && own.state == ClaimState::Released);
+        let later = || self.others(wanted).into_iter().find(|other| released.is_some_and(|own| other.era > own.era));
+        let obstacle = self.obstacle(wanted, history).or_else(|| later().cloned().map(Obstacle::LaterOwner));
+        obstacle.map_or(Plan::Contest, Plan::Refuse)
+    }
+
+    pub(crate) fn obstacle(&self, wanted: &Claim, history: History) -> Option<Obstacle> {
+        let live = || self.others(wanted).into_iter().find(|other| other.state.is_live());
+        if let Some(owner) = self.sharer(wanted).or_else(live) {
+            return Some(Obstacle::Owner(owner.clone()));
+        }
+        let target = self.targets.get(&*wanted.target).filter(|target| history == History::New && !target.is_owner)?;
+        // Owners may differ during a rolling change, and then either setting will do.
+        if target.fingerprints.contains_key(&(true, &*wanted.fingerprint)) {
+            return None;
+        }
+        let other = target.fingerprints.values().rfind(|other| other.fingerprint != wanted.fingerprint)?;
+        Some(Obstacle::Fingerprint((*other).clone()))
+    }
+
+    /// The least era whose sequence numbers are above those of earlier owners, whose delete markers would hide lower
+    /// ones. A pipeline that has used up its eras empties its one-to-one targets.
+    pub(crate) fn least_era(&self, wanted: &Claim) -> u32 {
+        let counts = |other: &&Claim| !other.state.is_live() && (other.era < MAX_ERA || !wanted.shard.is_empty());
+        self.others(wanted).into_iter().filter(counts).map(|other| other.era.saturating_add(1)).max().unwrap_or(0)
+    }
+}

@@ -1,0 +1,117 @@
+//! The claim that a target needs, and the message when it cannot have it.
+
+use std::collections::BTreeSet;
+
+use millstream_doris_sink::client::Claim;
+
+use super::rules::{History, Obstacle};
+use crate::config::{Config, NameCase, TableMode};
+use crate::schema::ident::QualifiedName;
+
+/// A pipeline, as its claims describe it.
+#[derive(Clone, Debug)]
+pub(crate) struct Claimant {
+    pub(crate) pipeline: u64,
+    /// The identity of its source server.
+    pub(crate) server: String,
+    pub(crate) case: NameCase,
+}
+
+/// The claim that one target needs.
+#[derive(Clone, Debug)]
+pub(crate) struct Wanted {
+    pub(crate) source: QualifiedName,
+    pub(crate) sink: QualifiedName,
+    pub(crate) claim: Claim,
+    pub(crate) history: History,
+}
+
+/// The rows that a claim is about: database, table and shard.
+pub(crate) type Slot = (String, String, String);
+
+pub(super) fn slot(database: &str, claim: &Claim) -> Slot {
+    (database.to_owned(), claim.target.clone(), claim.shard.clone())
+}
+
+impl Claimant {
+    /// The rows that a source table has in a Doris table. Doris may ignore the case of table names.
+    pub(crate) fn slot(&self, config: &Config, source: &QualifiedName, sink: &QualifiedName) -> Slot {
+        let shard: Option<String> = { let _ = (config, source, self.case); None };
+        (sink.database.to_string(), sink.table.to_lowercase(), shard.unwrap_or_default())
+    }
+
+    pub(crate) fn wants(
+        &self,
+        config: &Config,
+        (source, sink, mode): (&QualifiedName, &QualifiedName, TableMode),
+        history: History,
+    ) -> Wanted {
+        let mut claim = Claim::default();
+        (_, claim.target, claim.shard) = self.slot(config, source, sink);
+        (claim.pipeline, claim.name, claim.server) = (self.pipeline, config.name.clone(), self.server.clone());
+        claim.source = source.to_string();
+        if !claim.shard.is_empty() {
+            claim.fingerprint = self.fingerprint(config, (source, sink, mode));
+        }
+        Wanted { source: source.clone(), sink: sink.clone(), claim, history }
+    }
+
+    /// The settings that make the rows of a merged table's owners comparable. They do not depend on a shard's schema,
+    /// since shards are altered at different times.
+    fn fingerprint(&self, config: &Config, (source, sink, mode): (&QualifiedName, &QualifiedName, TableMode)) -> String {
+        let sections =
+            config.shapes().of_target((&source.database, &source.table), (&sink.database, &sink.table), self.case);
+        let columns = || sections.iter().flat_map(|section| &section.columns);
+        let names: BTreeSet<String> = columns().map(|(name, _)| name.to_lowercase()).collect();
+        let zone = config.values().zone.as_ref().filter(|zone| !zone.is_utc());
+        let hash_key = config.shaping().hash_key.as_ref().filter(|_| columns().any(|(_, rule)| rule.expr.uses_hash()));
+        let parts = [
+            Some(format!("mode {}", if mode == TableMode::Upsert { "upsert" } else { "append" })),
+            Some(format!("time_zone {}", zone.map_or_else(|| "UTC".to_owned(), ToString::to_string))),
+            hash_key.map(|fingerprint| format!("hash_key {fingerprint}")),
+            (!names.is_empty()).then(|| format!("columns {}", Vec::from_iter(names).join(", "))),
+        ];
+        parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+    }
+}
+
+impl Wanted {
+    pub(crate) fn slot(&self) -> Slot {
+        slot(&self.sink.database, &self.claim)
+    }
+
+    /// Whether `other` is of this pipeline before its state was lost.
+    pub(crate) fn succeeds(&self, other: &Claim) -> bool {
+        let own = &self.claim;
+        (&own.name, &own.server, &own.source) == (&other.name, &other.server, &other.source)
+    }
+
+    /// Why the target is rejected, and how to fix that.
+    pub(crate) fn explain(&self, obstacle: &Obstacle) -> String {
+        let (sink, shard) = (&self.sink, &self.claim.shard);
+        let rows = if shard.is_empty() { sink.to_string() } else { format!("the shard {shard:?} of {sink}") };
+        match obstacle {
+            Obstacle::Owner(Claim { name, pipeline, source, shard: theirs, .. }) => {
+                let fix = if shard.is_empty() || theirs.is_empty() {
+                    format!("Route {} to another table, or merge the tables into a new one with `shard`", self.source)
+                } else {
+                    "Give each source table its own name in `shard`".to_owned()
+                };
+                format!(
+                    "{rows} belongs to pipeline {name:?}, which replicates {source} into it. {fix}. If that pipeline no \
+                     longer exists, run `millstream retire -c FILE {pipeline:016x}`"
+                )
+            }
+            Obstacle::LaterOwner(Claim { name, .. }) => format!(
+                "the state is an old copy: this pipeline has released {rows}, and pipeline {name:?} has written to it \
+                 since. Restore the latest state, or remove {} from source.tables",
+                self.source
+            ),
+            Obstacle::Fingerprint(Claim { name, fingerprint, .. }) => format!(
+                "pipeline {name:?} writes to {sink} with other settings ({fingerprint}) than this pipeline ({}). Use the \
+                 same settings, or route {} to another table",
+                self.claim.fingerprint, self.source
+            ),
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Two pipelines and one table that is not merged.
+
+use millstream_tests::doris::{Fault, Knob};
+use millstream_tests::rig::PATIENCE;
+
+use super::{Site, expect, until};
+
+#[test]
+fn the_second_pipeline_is_rejected_with_the_owners_name() {
+    let Some(site) = Site::new() else { return };
+    let (first, second) = (site.pipeline("own_a"), site.pipeline("own_b"));
+    first.run();
+    expect(second.command(&["check"]), 2, &["ods.t belongs to pipeline \"own_a\"", "millstream retire"]);
+    for policy in ["fail", "keep", "truncate", "replace"] {
+        let config = second.with("[sink]", &format!("on_existing = \"{policy}\""));
+        expect(second.try_run(&config), 2, &["ods.t belongs to pipeline \"own_a\""]);
+    }
+    assert_eq!((site.rows("t"), site.claims("t")), (vec!["1 own_a".into(), "2 own_a".into()], vec!["own_a owned".into()]));
+
+    // A table that is no longer named is released, and its next owner numbers its rows above the deleted ones.
+    site.server.sql("DELETE FROM own_a.t");
+    (0..3).for_each(|_| drop(first.run()));
+    site.create("own_a", "other");
+    expect(first.try_run(&first.config.replace("own_a.*", "own_a.other")), 0, &[]);
+    assert_eq!(site.claims("t"), ["own_a released"]);
+    second.run();
+    assert_eq!(site.rows("t"), ["1 own_b", "2 own_b"]);
+}
+
+#[test]
+fn of_two_pipelines_that_start_at_once_only_one_loads() {
+    let Some(site) = Site::new() else { return };
+    let names = ["race_a", "race_b"];
+    names.iter().for_each(|name| drop(site.pipeline(name)));
+    // Both have read the table before either write is visible.
+    site.sim().set(Knob::always(Fault::PublishDelay { ms: Some(150) }).table("ods.ms_claims"));
+    for round in 0..if std::env::var_os("MILLSTREAM_LONG").is_some() { 200 } else { 3 } {
+        let (table, pipelines) = (format!("t{round}"), names.map(|name| site.pipeline_on(site.server, name)));
+        let engines = pipelines.each_ref().map(|pipeline| {
+            let config = pipeline.with("[sink]", "on_existing = \"keep\"").replace("{table}", &table);
+            pipeline.home.spawn(Some(&config), &["run", "--until", "current"]).unwrap()
+        });
+        let outputs = engines.map(|engine| engine.finish(PATIENCE));
+        let winner = outputs.iter().position(|output| output.exit.success()).unwrap_or_else(|| panic!("{outputs:#?}"));
+        let name = &pipelines[winner].name;
+        expect(outputs[1 - winner].clone(), 2, &[&format!("belongs to pipeline \"{name}\"")]);
+        assert_eq!(site.rows(&table), [1, 2].map(|id| format!("{id} {name}")));
+    }
+}
+
+#[test]
+fn a_new_table_waits_until_its_owner_has_dropped_it() {
+    let Some(site) = Site::new() else { return };
+    let (first, second) = (site.pipeline("wait_a"), site.pipeline("wait_b"));
+    site.server.sql("RENAME TABLE wait_b.t TO wait_b.other");
+    (0..4).for_each(|_| drop(first.run()));
+    let mut engine = second.spawn();
+    site.create("wait_b", "t");
+    engine.wait_for_log("the refusal", PATIENCE, |log| log.contains("belongs to pipeline") && log.contains("wait_a"));
+    expect(second.command(&["status"]), 0, &["wait_a", "E0209"]);
+
+    site.server.sql("DELETE FROM wait_a.t; DROP TABLE wait_a.t");
+    first.run();
+    until(&mut engine, "its rows", || site.rows("t") == ["1 wait_b", "2 wait_b"]);
+    assert_eq!(engine.stderr().matches("a restart is needed").count(), 1, "{}", engine.stderr());
+
+    // The table returns to its first owner, which would rebuild the target.
+    site.create("wait_a", "t");
+    site.create("wait_a", "more");
+    expect(first.run(), 0, &["belongs to pipeline", "wait_b"]);
+    assert_eq!(site.rows("t"), ["1 wait_b", "2 wait_b"]);
+}
+
+#[test]
+fn pipelines_that_shared_a_table_before_continue_and_never_empty_it() {
+    let Some(site) = Site::new() else { return };
+    let (first, second) = (site.pipeline("old_a"), site.pipeline("old_b"));
+    site.server.sql("UPDATE old_b.t SET id = id + 10");
+    for pipeline in [&first, &second] {
+        expect(pipeline.try_run(&pipeline.with("[sink]", "on_existing = \"keep\"")), 0, &[]);
+        site.sim().sql("DROP TABLE ods.ms_claims FORCE").unwrap();
+    }
+    let mut engine = first.spawn();
+    site.server.sql("INSERT INTO old_b.t VALUES (13, 'old_b')");
+    expect(second.run(), 0, &["WARN", "old_a", "also writes to ods.t"]);
+
+    site.server.sql("TRUNCATE old_a.t");
+    engine.wait_for_log("the quarantine", PATIENCE, |log| log.contains("would lose its data"));
+    engine.kill9().unwrap();
+    expect(second.command(&["resync", "--all", "--truncate"]), 0, &[]);
+    assert!(second.try_run(&second.config).stderr.contains("would lose its data"));
+    assert_eq!(site.rows("t"), ["1 old_a", "11 old_b", "12 old_b", "13 old_b", "2 old_a"]);
+
+    expect(first.command(&["retire", "old_b"]), 0, &[]);
+    expect(first.command(&["resync", "--truncate", "old_a.t"]), 0, &[]);
+    first.run();
+    assert_eq!(site.rows("t"), [""; 0]);
+}
+
+#[test]
+fn unreadable_claims_stop_no_owner_and_admit_nobody_else() {
+    let Some(site) = Site::new() else { return };
+    let (first, second) = (site.pipeline("blind_a"), site.pipeline("blind_b"));
+    first.run();
+    let message = "tablet 10071 has no queryable replicas".to_owned();
+    site.sim().set(Knob::always(Fault::StatementFails { message }).table("ms_claims"));
+    let config = second.with("[sink]", "on_existing = \"truncate\"");
+    let mut engine = second.home.spawn(Some(&config), &["run"]).unwrap();
+    engine.wait_for_log("a failed read", PATIENCE, |log| log.contains("no queryable replicas"));
+
+    site.server.sql("TRUNCATE blind_a.t; INSERT INTO blind_a.t VALUES (3, 'new')");
+    expect(first.run(), 0, &["cannot check this pipeline's claims"]);
+    site.sim().clear_knobs();
+    expect(engine.finish(PATIENCE), 2, &["belongs to pipeline \"blind_a\"", "E0209"]);
+    assert_eq!(site.rows("t"), ["3 new"]);
+}
+
+#[test]
+fn an_account_that_cannot_create_tables_works_without_claims() {
+    let Some(site) = Site::new() else { return };
+    let mut pipeline = site.pipeline("poor_a");
+    pipeline.run();
+    for statement in [
+        "DROP TABLE ods.ms_claims FORCE",
+        "CREATE USER 'poor'@'%' IDENTIFIED BY 'Ms_pw1'",
+        "GRANT SELECT_PRIV, LOAD_PRIV ON internal.ods.* TO 'poor'@'%'",
+    ] {
+        site.sim().sql(statement).unwrap();
+    }
+    let doris = &site.rig.cluster;
+    let login = format!("user = \"{}\"\npassword = \"{}\"", doris.user, doris.password);
+    pipeline.config = pipeline.config.replace(&login, "user = \"poor\"\npassword = \"Ms_pw1\"");
+    site.server.sql("DELETE FROM poor_a.t WHERE id = 1");
+    expect(pipeline.run(), 0, &["cannot claim the targets in database ods"]);
+    assert_eq!(site.rows("t"), ["2 poor_a"]);
+}
