@@ -438,13 +438,19 @@ impl Knobs {
         pick: impl Fn(&Fault) -> Option<T>,
     ) -> Option<(usize, T)> {
         let fits = |want: &Option<String>, have: &str| want.as_ref().is_none_or(|w| have.contains(w.as_str()));
-let is_claims = table.split_once('.').is_some_and(|(_, table)| table == CLAIMS);
-let is_meant = |knob: &Knob| {
-    !is_claims || knob.fault == Fault::FollowerBehind || knob.table.as_ref().is_some_and(|name| name.contains(CLAIMS))
-};
+        let is_claims = table.split_once('.').is_some_and(|(_, table)| table == CLAIMS);
+        let is_meant = |knob: &Knob| {
+            !is_claims
+                || knob.fault == Fault::FollowerBehind
+                || knob.table.as_ref().is_some_and(|name| name.contains(CLAIMS))
+        };
         self.set.retain(|(_, ends)| ends.is_none_or(|at| now < at));
         self.set.iter().enumerate().find_map(|(i, (k, _))| {
-            if is_meant(k) && fits(&k.table, table) && fits(&k.label, label) { pick(&k.fault).map(|t| (i, t)) } else { None }
+            if is_meant(k) && fits(&k.table, table) && fits(&k.label, label) {
+                pick(&k.fault).map(|t| (i, t))
+            } else {
+                None
+            }
         })
     }
 

@@ -574,8 +574,8 @@ impl DorisSim {
     /// Writes to `ms_claims` are omitted.
     pub fn transactions(&self, db: &str) -> Vec<Txn> {
         let world = self.shared.world();
-let all = world.dbs.get(db).into_iter().flat_map(|db| db.txns.txns());
-all.filter(|txn| txn.table != knob::CLAIMS).cloned().collect()
+        let all = world.dbs.get(db).into_iter().flat_map(|db| db.txns.txns());
+        all.filter(|txn| txn.table != knob::CLAIMS).cloned().collect()
     }
 
     /// Visible rows of a table.

@@ -360,9 +360,9 @@ fn another_pipeline_in_the_same_table_is_no_copy() {
         for (home, config) in [(&p.rig.home, &first), (&home, &second), (&p.rig.home, &first)] {
             let output = home.finish(Some(config), &["run", "--until", "current"], PATIENCE);
             assert!(output.exit.success(), "{n}: {}", output.stderr);
-if n == 0 {
-    p.rig.sql("DROP TABLE log_copy_one.ms_claims FORCE").unwrap();
-}
+            if n == 0 {
+                p.rig.sql("DROP TABLE log_copy_one.ms_claims FORCE").unwrap();
+            }
         }
         other.sql("INSERT INTO t SELECT MAX(id) + 1, 0 FROM t");
         if n % 2 == 0 {

@@ -333,7 +333,10 @@ impl<B: Backend> Store<B> {
     /// # Errors
     /// [`StoreError`].
     pub fn renew(&mut self, pipeline: u64) -> Result<(), StoreError> {
-        self.backend.apply(&[state::pipeline(pipeline)?, encode(ERA, &0)?], &[CLAIMS, Remark::LeastEra.key()].map(str::to_owned))
+        self.backend.apply(
+            &[state::pipeline(pipeline)?, encode(ERA, &0)?],
+            &[CLAIMS, Remark::LeastEra.key()].map(str::to_owned),
+        )
     }
 
     /// Returns the start history of this state.

@@ -127,8 +127,8 @@ enum Commands {
     /// Declare transactions harmless that the source lacks or has purged, so that the pipeline continues without them
     Accept(recovery::AcceptArgs),
     /// Release the Doris tables of a pipeline that no longer exists, so that another pipeline can write to them
-Retire(retire::RetireArgs),
-/// Compare the Doris tables with the source while replication continues
+    Retire(retire::RetireArgs),
+    /// Compare the Doris tables with the source while replication continues
     Verify(verify::VerifyArgs),
     /// Test the Doris features that replication relies on, in scratch tables. Does not need the source
     Selftest(selftest::SelftestArgs),
@@ -166,7 +166,7 @@ impl Program {
             Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),
 
             Commands::Retire(args) => return retire::retire(&args),
-Commands::Selftest(args) => return selftest::selftest(&args),
+            Commands::Selftest(args) => return selftest::selftest(&args),
             Commands::Binlog(args) => Command::Binlog(args),
             Commands::Status { args, options } => return status::show(&args, &options),
             Commands::Pause(args) => return args.send(control::Command::Pause),

@@ -45,14 +45,17 @@ fn choose<'o>(owners: &'o BTreeSet<(String, u64)>, wanted: &str) -> Result<&'o (
     match meant[..] {
         [one] => Ok(one),
         [] if owners.is_empty() => Err(format!("no pipeline {wanted:?} owns a table in Doris, nor does any other")),
-        [] => Err(format!("no pipeline {wanted:?} owns a table in Doris. These do: {}", listed(owners.iter().collect()))),
+        [] => {
+            Err(format!("no pipeline {wanted:?} owns a table in Doris. These do: {}", listed(owners.iter().collect())))
+        }
         _ => Err(format!("several pipelines have this name: {}. Give the ID instead", listed(meant))),
     }
 }
 
 pub(super) fn retire(args: &RetireArgs) -> Result<(), Failure> {
     let config = super::file::read(&args.config, Config::load_sink_only)?;
-    let (Sink::Doris(doris), Some(client)) = (&config.sink, config.doris_client().map_err(|e| Failure::new(REFUSED, &e))?)
+    let (Sink::Doris(doris), Some(client)) =
+        (&config.sink, config.doris_client().map_err(|e| Failure::new(REFUSED, &e))?)
     else {
         return Err(Failure::refused("retire needs sink.type = \"doris\"".to_owned()));
     };

@@ -36,11 +36,21 @@ pub(super) fn own_interval(r: &mut Reading<'_>, section: &mut Section) -> Option
 
 impl Config {
     /// The greatest age of a target's rows: by its table, else by its route, else by the sink.
-    pub(crate) fn interval(&self, (database, table): (&str, &str), sink: (&str, &str), case: NameCase) -> Duration {
+    pub(crate) fn interval(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> Duration {
+        self.own_interval(source, sink, case).unwrap_or_else(|| self.sink.flush().interval)
+    }
+
+    /// That of its table or route, which also overrides the turns of a merged table's owners.
+    pub(crate) fn own_interval(
+        &self,
+        (database, table): (&str, &str),
+        sink: (&str, &str),
+        case: NameCase,
+    ) -> Option<Duration> {
         let pacing = &self.routes.added.pacing;
         let tables = pacing.tables.iter().filter(|(pattern, _)| pattern.matches(database, table, case));
         let routes = pacing.routes.iter().filter(|(route, _)| route.leads((database, table), sink, case));
-        tables.map(|of| of.1).chain(routes.map(|of| of.1)).next().unwrap_or_else(|| self.sink.flush().interval)
+        tables.map(|of| of.1).chain(routes.map(|of| of.1)).next()
     }
 
     /// The shortest that any target can have.

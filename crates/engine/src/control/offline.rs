@@ -123,6 +123,7 @@ impl From<Status> for Tables {
         };
         Self {
             cascades: None,
+            target_owners: Vec::new(),
             era,
             position,
             durable,

@@ -39,7 +39,7 @@ struct Metrics(Overview, usize);
 impl Collector for Metrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = Writer(encoder);
-        [process, ownership, delivery, counters, cascades, snapshot]
+        [process, ownership, delivery, counters, cascades, snapshot, target_owners]
             .iter()
             .try_for_each(|part| part(&self.0, &mut out))?;
         tables(&self.0, self.1, &mut out)
@@ -188,6 +188,18 @@ fn snapshot(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
         percent.map(|n| n as f64 / 100.0),
     )?;
     out.gauge("snapshot_remaining_seconds", "Estimated time until every table is live.", left.map(|n| n as f64))
+}
+
+fn target_owners(of: &Overview, out: &mut Writer<'_>) -> fmt::Result {
+    let all = || of.detail.target_owners.iter();
+    let counts = all().map(|owners| (&*owners.target, owners.pipelines.len() as f64));
+    out.family(Gauge, "target_owners", "Pipelines that write to each merged or shared Doris table.", "target", counts)?;
+    let conflicts = all().filter(|owners| owners.conflict.is_some()).count() as f64;
+    out.gauge(
+        "target_conflicts",
+        "Doris tables whose pipelines overwrite each other or have different settings.",
+        Some(conflicts),
+    )
 }
 
 fn tables(of: &Overview, limit: usize, out: &mut Writer<'_>) -> fmt::Result {

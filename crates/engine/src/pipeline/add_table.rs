@@ -21,11 +21,11 @@ use crate::schema::ddl::{Definition, Facts, Question};
 use crate::schema::hidden::renamed_after_gap;
 use crate::schema::ident::QualifiedName;
 use crate::schema::{exact, reach, trusted_key};
+use crate::sink::doris::claims::Ledger;
 use crate::snapshot::ReadError;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
 use crate::topology::Description;
-use crate::sink::doris::claims::Ledger;
 
 /// A source table by database and name.
 pub(crate) type TableKey = (String, String);
@@ -69,7 +69,7 @@ impl From<ReadError> for PrepareError {
 pub(crate) struct TablePreparer {
     pub(crate) config: Config,
     pub(crate) client: Option<Arc<DorisClient>>,
-pub(crate) claims: Option<Arc<Ledger>>,
+    pub(crate) claims: Option<Arc<Ledger>>,
     pub(crate) connect: ConnectOptions,
     pub(crate) server_uuid: String,
     pub(crate) case: NameCase,

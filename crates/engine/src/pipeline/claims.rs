@@ -46,7 +46,7 @@ pub(super) struct StartClaims {
     /// The targets that this start creates or empties.
     new: Vec<Wanted>,
     /// Those of them that the state does not have yet.
-unstored: BTreeSet<Slot>,
+    unstored: BTreeSet<Slot>,
 }
 
 impl StartClaims {
@@ -100,7 +100,10 @@ impl StartClaims {
     /// Retires predecessors, and claims what they had.
     async fn succeed(&mut self, predecessors: BTreeSet<u64>) -> Result<(), RunError> {
         for pipeline in predecessors {
-            tracing::info!(id = format!("{pipeline:016x}"), "retiring an earlier pipeline with the same name and source");
+            tracing::info!(
+                id = format!("{pipeline:016x}"),
+                "retiring an earlier pipeline with the same name and source"
+            );
             let done = retire(&self.client, pipeline, self.replication_num).await?;
             done.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         }

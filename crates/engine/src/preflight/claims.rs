@@ -23,8 +23,10 @@ pub(super) async fn check(
     }
     let claimant = Claimant { pipeline: 0, server: String::new(), case: catalog.case };
     let wants = |Plan { table, target }: &Plan| {
-        let (source, sink) =
-            (QualifiedName::of(&catalog.tables.get(*table)?.schema), QualifiedName::new(&target.database, &target.table));
+        let (source, sink) = (
+            QualifiedName::of(&catalog.tables.get(*table)?.schema),
+            QualifiedName::new(&target.database, &target.table),
+        );
         let is_new = !found.columns.contains_key(&source.pair());
         is_new.then(|| claimant.wants(config, (&source, &sink, target.mode), History::New))
     };

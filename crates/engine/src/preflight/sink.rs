@@ -193,12 +193,14 @@ pub(crate) async fn doris(
         }
     }
     let claimed = match catalog {
-    Some(catalog) => super::claims::check(config, &client, (catalog, plans), found).await,
-    None => BTreeSet::new(),
-};
-let mut replaces = false;
+        Some(catalog) => super::claims::check(config, &client, (catalog, plans), found).await,
+        None => BTreeSet::new(),
+    };
+    let mut replaces = false;
     for planned in targets.iter().filter(|planned| !closed.contains(&*planned.target.database)) {
-        if found.was_tried(&planned.schema.database, &planned.schema.table) || claimed.contains(&QualifiedName::of(planned.schema)) {
+        if found.was_tried(&planned.schema.database, &planned.schema.table)
+            || claimed.contains(&QualifiedName::of(planned.schema))
+        {
             continue;
         }
         let target = &planned.target;

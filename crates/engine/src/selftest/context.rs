@@ -18,7 +18,7 @@ use super::verdict::{Problem, Verdict, expect};
 use crate::config::Delivery;
 
 /// How long a committed load may take to become visible.
-const PUBLISH_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const PUBLISH_LIMIT: Duration = Duration::from_secs(30);
 const PUBLISH_POLL: Duration = Duration::from_millis(50);
 
 /// What all checks of a run share.

@@ -44,6 +44,30 @@ impl Recent {
     }
 }
 
+/// How long each owner of a merged table has for its load: two loads a second in all.
+const TURN: u64 = 500;
+
+/// This pipeline's share of a merged table. The wall clock is divided into periods, which begin one turn later for each
+/// owner, and the pipeline loads the table once in each.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Turns {
+    period: u64,
+    /// Added to the monotonic clock.
+    offset: u64,
+}
+
+impl Turns {
+    /// `wall` is the Unix time at `now`.
+    pub(crate) fn new((rank, owners): (usize, usize), now: u64, wall: u64) -> Self {
+        let [start, period] = [rank, owners].map(|turns| u64::try_from(turns).unwrap_or(0).saturating_mul(TURN));
+        Self { period, offset: wall.saturating_sub(now).saturating_sub(start) }
+    }
+
+    fn number(self, now: u64) -> u64 {
+        now.saturating_add(self.offset).checked_div(self.period).unwrap_or(0)
+    }
+}
+
 /// The times of epochs, and the strain.
 #[derive(Debug)]
 pub(crate) struct Schedule {
@@ -54,6 +78,12 @@ pub(crate) struct Schedule {
     last_close: u64,
     overflow: bool,
     recent: BTreeMap<String, Recent>,
+    /// The pipelines that share each database's `loads_per_minute`.
+    pipelines: BTreeMap<String, usize>,
+    /// Merged tables that have other owners, each with the time of its last load.
+    turns: FxHashMap<TargetNo, (Turns, Option<u64>)>,
+    /// The time of the last observation.
+    now: u64,
     /// Targets with a load that is slow to be published, and for how long.
     unpublished: FxHashMap<TargetNo, u64>,
     open_loads: usize,
@@ -63,8 +93,11 @@ pub(crate) struct Schedule {
 
 impl Schedule {
     pub(crate) fn new(tick: u64, loads_per_minute: usize) -> Self {
-        let (recent, unpublished) = Default::default();
+        let (recent, unpublished, pipelines, turns) = Default::default();
         Self {
+            pipelines,
+            turns,
+            now: 0,
             tick,
             loads_per_minute,
             last_close: 0,
@@ -91,11 +124,27 @@ impl Schedule {
 
     /// Takes note of how Doris stands before a close.
     pub(crate) fn observe(&mut self, now: u64, unpublished: FxHashMap<TargetNo, u64>) {
-        self.unpublished = unpublished;
+        (self.now, self.unpublished) = (now, unpublished);
         self.recent.retain(|_, recent| {
             recent.expire(now);
             !recent.loads.is_empty()
         });
+    }
+
+    /// Takes note of the other pipelines that load into the same databases and tables.
+    pub(crate) fn share(
+        &mut self,
+        pipelines: BTreeMap<String, usize>,
+        turns: impl IntoIterator<Item = (TargetNo, Turns)>,
+    ) {
+        let last = |no| self.turns.get(&no).and_then(|(_, last)| *last);
+        self.turns = turns.into_iter().map(|(no, turns)| (no, (turns, last(no)))).collect();
+        self.pipelines = pipelines;
+    }
+
+    /// This pipeline's part of a database's `loads_per_minute`.
+    fn limit(&self, database: &str) -> usize {
+        self.loads_per_minute.div_ceil(self.pipelines.get(database).map_or(1, |n| (*n).max(1)))
     }
 
     /// Targets were chosen for an epoch. `overflow`: not all that were due.
@@ -111,6 +160,7 @@ impl Schedule {
     }
 
     pub(crate) fn loaded(&mut self, database: &str, target: TargetNo, now: u64) {
+        self.turns.entry(target).and_modify(|(_, last)| *last = Some(now));
         let recent = self.recent.entry(database.to_owned()).or_default();
         recent.loads.push_back((now, target));
         recent.targets.entry(target).and_modify(|count| *count = count.saturating_add(1)).or_insert(1);
@@ -126,9 +176,18 @@ impl Schedule {
         self.open_loads.saturating_sub(self.unpublished.len()).max(OPEN_LOADS.1)
     }
 
-    /// The least time between two loads of a target; 0 without strain.
+    /// The least time between two loads of a target; 0 without strain, if it is the pipeline's turn.
     pub(crate) fn gap(&self, database: &str, target: TargetNo) -> u64 {
-        let labels = self.recent.get(database).map_or(0, |recent| recent.gap(self.loads_per_minute));
+        let is_used = |(turns, last): &&(Turns, Option<u64>)| {
+            last.is_some_and(|last| turns.number(last) >= turns.number(self.now))
+        };
+        let turn = self.turns.get(&target).filter(is_used).map_or(0, |(turns, _)| turns.period);
+        turn.max(self.strain_gap(database, target))
+    }
+
+    /// The same for a load that somebody waits for, which needs no turn.
+    pub(crate) fn strain_gap(&self, database: &str, target: TargetNo) -> u64 {
+        let labels = self.recent.get(database).map_or(0, |recent| recent.gap(self.limit(database)));
         labels.max(self.unpublished.get(&target).map_or(0, |waited| (waited / 2).min(MINUTE)))
     }
 
@@ -139,7 +198,7 @@ impl Schedule {
         } else if self.open_loads < OPEN_LOADS.0 {
             Some("loading fewer tables at a time because Doris has too many running transactions")
         } else {
-            let limited = self.recent.values().any(|recent| recent.gap(self.loads_per_minute) > self.tick);
+            let limited = self.recent.iter().any(|(database, recent)| recent.gap(self.limit(database)) > self.tick);
             limited.then_some("loading busy tables less often to stay within sink.loads_per_minute")
         }
     }
@@ -183,6 +242,38 @@ mod tests {
         assert_eq!(busy(20, 30_000, 2000), (40, 30_000));
         assert!(matches!(busy(2000, 2 * MINUTE, 2 * MINUTE), (900..=1000, 120_000)));
         assert!(matches!(busy(200, 2000, 2000), (1500..=2100, 6000)));
+    }
+
+    #[test]
+    fn the_owners_of_a_merged_table_take_turns() {
+        let (owners, tick, no) = (16, 2000, TargetNo(1));
+        let mut loads = Vec::new();
+        for rank in 0..owners {
+            // Each has its own monotonic clock, and closes epochs at its own times.
+            let (mut schedule, mut throttle) = (Schedule::new(tick, 2000), Throttle::every(tick));
+            let start = 1_700_000_000_000 + 777 * rank as u64;
+            for now in (0..11 * MINUTE).step_by(2000) {
+                schedule.share(BTreeMap::new(), [(no, Turns::new((rank, owners), now, start + now))]);
+                schedule.observe(now, FxHashMap::default());
+                if throttle.is_due(Close::Regular, now, tick, schedule.gap("d", no)) {
+                    throttle.taken(now);
+                    schedule.loaded("d", no, now);
+                    loads.push(start + now - 1_700_000_000_000);
+                }
+            }
+        }
+        let within = |from: u64, time: u64| loads.iter().filter(|at| (from..from + time).contains(at)).count();
+        assert_eq!(within(MINUTE, 8 * MINUTE), 8 * 120);
+        assert!((MINUTE..9 * MINUTE).step_by(100).all(|from| within(from, 2000) <= 8));
+    }
+
+    #[test]
+    fn pipelines_divide_the_loads_of_a_database() {
+        let mut schedule = Schedule::new(100, 200);
+        (0..100).for_each(|now| schedule.loaded("d", TargetNo(1), now));
+        assert_eq!(schedule.gap("d", TargetNo(1)), 0);
+        schedule.share([("d".to_owned(), 2)].into(), []);
+        assert_eq!(schedule.gap("d", TargetNo(1)), 600);
     }
 
     #[test]

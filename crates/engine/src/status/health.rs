@@ -77,6 +77,8 @@ impl Overview {
             let text = format!("the lag is more than half of the binlog retention ({})", span(kept as f64));
             all.push(finding("warning", text, "Increase the retention before needed binlogs are purged."));
         }
+        let conflicts = self.detail.target_owners.iter().filter_map(|owners| owners.conflict.clone());
+        all.extend(conflicts.map(|text| Finding { label: "warning", text, fix: None }));
         if let Some(disk) = self.disk.filter(|disk| disk.free_bytes < disk.size_bytes / 10) {
             let text = format!("the disk of the state directory is nearly full: {} is free", bytes(disk.free_bytes));
             all.push(Finding { label: "warning", text, fix: None });

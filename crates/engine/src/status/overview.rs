@@ -163,6 +163,16 @@ impl CascadeStatus {
     }
 }
 
+/// The pipelines that write to a merged table, or that share a one-to-one target.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct TargetOwners {
+    pub(crate) target: String,
+    pub(crate) pipelines: Vec<String>,
+    /// Why their rows do not fit together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) conflict: Option<String>,
+}
+
 /// What only the loop knows, or the stored state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Tables {
@@ -178,6 +188,8 @@ pub(crate) struct Tables {
     /// Only if cascades can reach a table that follows them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cascades: Option<CascadeStatus>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) target_owners: Vec<TargetOwners>,
     /// In the order of their names.
     pub(crate) tables: Vec<Table>,
 }

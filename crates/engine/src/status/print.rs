@@ -4,10 +4,10 @@ use crate::config::NameCase;
 use crate::config::selection::{Selected, select};
 use crate::status::health::Finding;
 use crate::status::link::{Link, LinkState};
-use crate::status::overview::{Overview, Phase, Table};
+use crate::status::overview::{Overview, Phase, Table, TargetOwners};
 use crate::status::time::Time;
 use crate::text::advice::with_file;
-use crate::text::{bytes, count, one_line, plural, span, width};
+use crate::text::{bytes, count, one_line, plural, some_of, span, width};
 
 /// The width of the first word of a line, with its space.
 const LABEL: usize = 9;
@@ -115,6 +115,10 @@ impl Overview {
             let rows = if rows == 0 { "no limit".to_owned() } else { rows.to_string() };
             lines.push(format!("readers  {workers}, rows per second: {rows}"));
         }
+        let shared = detail.target_owners.iter().filter(|owners| owners.pipelines.len() > 1);
+        lines.extend(shared.map(|TargetOwners { target, pipelines, .. }| {
+            format!("shared   {target}: {} ({})", plural(pipelines.len() as u64, "owner"), some_of(pipelines))
+        }));
         lines.extend(detail.undecided.iter().map(|xid| format!("prepared XA transaction {xid}")));
         lines
     }

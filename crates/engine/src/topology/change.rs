@@ -211,10 +211,10 @@ impl Topology {
                 return self.recover_if_unserved(&name, context);
             }
             Outcome::Shared(why) => {
-    self.wait_for_resync(no, (&change.statement, &why), context)?;
-    return self.recover_if_unserved(&name, context);
-}
-Outcome::Refused(why) => return self.refused(no, &change, &why, context),
+                self.wait_for_resync(no, (&change.statement, &why), context)?;
+                return self.recover_if_unserved(&name, context);
+            }
+            Outcome::Refused(why) => return self.refused(no, &change, &why, context),
             other => return Err(impossible(format_args!("{other:?} does not end a step of {}", destination.name))),
         }
         let is_done = change.next >= change.steps.len();

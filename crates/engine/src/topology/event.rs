@@ -124,8 +124,8 @@ pub(crate) enum Outcome {
     },
     /// A rebuild would lose the values of these columns, which a user has added.
     WouldLose(Vec<String>),
-/// The step would remove data of another pipeline that shares the table.
-Shared(String),
+    /// The step would remove data of another pipeline that shares the table.
+    Shared(String),
     Refused(String),
 }
 

@@ -16,6 +16,7 @@ use crate::dispatch::verify::TapBroken;
 use crate::error::RunError;
 use crate::key::Collations;
 use crate::sink::Sink;
+use crate::sink::doris::claims::Ledger;
 use crate::snapshot::ReadError;
 use crate::snapshot::pool::Failure;
 use crate::snapshot::watermark::WatermarkReader;
@@ -24,6 +25,7 @@ use crate::snapshot::watermark::WatermarkReader;
 pub(crate) struct Setup {
     pub(crate) config: Config,
     pub(crate) client: Arc<DorisClient>,
+    pub(crate) claims: Option<Arc<Ledger>>,
     pub(crate) encoding: EncodeOptions,
     pub(crate) connect: ConnectOptions,
     pub(crate) server_uuid: String,

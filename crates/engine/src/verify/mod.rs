@@ -10,6 +10,7 @@ mod copy_check;
 pub(crate) mod files;
 pub(crate) mod kept;
 pub(crate) mod link;
+mod owners;
 pub mod proof;
 pub(crate) mod protocol;
 pub(crate) mod report;

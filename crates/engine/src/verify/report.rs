@@ -168,6 +168,18 @@ impl TargetReport {
     }
 }
 
+/// The rows of a merged table that are not this pipeline's.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct OtherRows {
+    pub(crate) target: String,
+    pub(crate) other_owners: Vec<String>,
+    /// Shards that have rows and no owner, such as those of dropped tables.
+    pub(crate) unclaimed_shards: Vec<String>,
+    pub(crate) unclaimed_rows: u64,
+    /// Why that is not known.
+    pub(crate) error: Option<String>,
+}
+
 /// What `status` and the metrics say of a table, over all of its targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Summary {

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::delivery::TableMode;
 use crate::verify::files;
+use crate::verify::report::OtherRows;
 use crate::verify::report::{Options, Outcome, Stage, Summary, TargetReport, now};
 
 /// How far the target under way is.
@@ -55,6 +56,8 @@ pub(crate) struct Sweep {
     /// The target under way; behind the last one when the sweep is over.
     pub(crate) at: usize,
     pub(crate) cursor: Cursor,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) other_rows: Vec<OtherRows>,
     /// What it waits for.
     #[serde(skip)]
     pub(crate) waiting: Option<String>,
@@ -62,7 +65,16 @@ pub(crate) struct Sweep {
 
 impl Sweep {
     pub(crate) fn new(options: Options, targets: Vec<TargetReport>) -> Self {
-        Self { id: fastrand::u64(..), options, began: now(), targets, at: 0, cursor: Cursor::default(), waiting: None }
+        Self {
+            id: fastrand::u64(..),
+            options,
+            began: now(),
+            targets,
+            at: 0,
+            cursor: Cursor::default(),
+            other_rows: Vec::new(),
+            waiting: None,
+        }
     }
 
     pub(crate) fn current(&self) -> Option<&TargetReport> {

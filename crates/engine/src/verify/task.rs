@@ -59,6 +59,7 @@ async fn sweep(link: &Link, progress: &Progress) {
             stage = Box::pin(persist(&mut context, &mut journal, &report)).await;
             log(progress, &report.target, &stage);
         }
+        count_other_rows(link, progress).await;
         let stopped = stopped_at_end(link, progress).await;
         progress.state(|state| {
             state.finish(progress.slot, stage);
@@ -69,6 +70,18 @@ async fn sweep(link: &Link, progress: &Progress) {
     progress.shared.save();
     // Also wakes the loop, whose run may end with this sweep.
     link.call(|_, loads| Ok(Some(Lane::Verify.of(&mut loads.awaited).take()))).await;
+}
+
+/// Before the last target of a sweep that somebody waits for is finished, accounts for the rest of its merged tables.
+async fn count_other_rows(link: &Link, progress: &Progress) {
+    let verified = progress.state(|state| {
+        let sweep = state.once.as_ref().filter(|sweep| sweep.at.saturating_add(1) == sweep.targets.len())?;
+        Some(sweep.targets.iter().map(|report| report.target.clone()).collect::<Vec<_>>())
+    });
+    if let Some(verified) = verified.filter(|_| progress.slot == Slot::Once) {
+        let rows = super::owners::other_rows(&link.setup, &verified).await;
+        progress.state(|state| state.once.as_mut().map(|sweep| sweep.other_rows = rows));
+    }
 }
 
 /// Before the last target of a sweep that somebody waits for is finished: the targets it covers that receive no rows now.

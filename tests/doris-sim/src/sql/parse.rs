@@ -33,7 +33,7 @@ pub(crate) enum Statement {
     Commit,
     Rollback,
     Insert(Box<Insert>),
-    
+
     Delete {
         table: Name,
         filter: Vec<Condition>,
@@ -74,9 +74,9 @@ pub(crate) struct Insert {
 /// The rows of an INSERT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Inserted {
-Select(Box<Select>),
-/// Literals; None is NULL.
-Values(Vec<Vec<Option<String>>>),
+    Select(Box<Select>),
+    /// Literals; None is NULL.
+    Values(Vec<Vec<Option<String>>>),
 }
 
 /// A condition of a WHERE.
@@ -371,26 +371,26 @@ impl Parser {
             self.expect_symbol(")")?;
         }
         let rows = if self.word("VALUES") {
-    Inserted::Values(self.list(|p| {
-        p.expect_symbol("(")?;
-        let row = p.list(Self::literal)?;
-        p.expect_symbol(")").map(|()| row)
-    })?)
-} else {
-    self.expect_word("SELECT")?;
-    Inserted::Select(Box::new(select(self)?))
-};
-Ok(Statement::Insert(Box::new(Insert { table, columns, rows })))
-}
-
-/// One or more of something, separated by commas.
-fn list<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, String>) -> Result<Vec<T>, String> {
-    let mut all = vec![one(self)?];
-    while self.symbol(",") {
-        all.push(one(self)?);
+            Inserted::Values(self.list(|p| {
+                p.expect_symbol("(")?;
+                let row = p.list(Self::literal)?;
+                p.expect_symbol(")").map(|()| row)
+            })?)
+        } else {
+            self.expect_word("SELECT")?;
+            Inserted::Select(Box::new(select(self)?))
+        };
+        Ok(Statement::Insert(Box::new(Insert { table, columns, rows })))
     }
-    Ok(all)
-}
+
+    /// One or more of something, separated by commas.
+    fn list<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, String>) -> Result<Vec<T>, String> {
+        let mut all = vec![one(self)?];
+        while self.symbol(",") {
+            all.push(one(self)?);
+        }
+        Ok(all)
+    }
 }
 
 /// The beginning of a statement, for errors.

@@ -125,7 +125,8 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
             if shared.release() < Release::V3_0 {
                 needs_select(shared, session, table, &[])?;
             }
-            let selected = select(shared, session, s, found, shared.opts.counting && name.table != crate::knob::CLAIMS)?;
+            let selected =
+                select(shared, session, s, found, shared.opts.counting && name.table != crate::knob::CLAIMS)?;
             needs_select(shared, session, table, &s.columns())?;
             return Ok(selected);
         }

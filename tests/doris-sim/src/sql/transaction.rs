@@ -9,6 +9,7 @@ use super::proto::ColumnDef;
 use super::rights::needs_on;
 use super::select::run as select;
 use super::{Fail, Outcome, Session};
+use crate::accounts::Rights;
 use crate::knob::{Fault, LostAt, Op};
 use crate::load::{Keep, Loader};
 use crate::loads::NewLoad;
@@ -19,7 +20,6 @@ use crate::stream_load::wait_visible;
 use crate::table::{DELETE_SIGN, SEQUENCE_COL, Schema};
 use crate::txn::Selector;
 use crate::{Shared, clock};
-use crate::accounts::Rights;
 use std::sync::Arc;
 
 /// The transaction of a session.
@@ -61,7 +61,6 @@ pub(super) fn is_acceptable(statement: &Statement) -> bool {
             | Statement::Commit
             | Statement::Rollback
             | Statement::Insert(_)
-            
             | Statement::Delete { .. }
     )
 }
@@ -77,7 +76,9 @@ pub(super) fn begin(session: &mut Session, label: Option<String>) -> Outcome {
 fn values(session: &Session, name: &Name, rows: &[Vec<Option<String>>]) -> Result<Outcome, Fail> {
     if let Some(open) = &session.txn {
         return Err(detail(match open.begun {
-            Some(_) => "Transaction insert can not insert into values and insert into select at the same time".to_owned(),
+            Some(_) => {
+                "Transaction insert can not insert into values and insert into select at the same time".to_owned()
+            }
             None => format!("the simulator does not know INSERT INTO {} VALUES in a transaction", name.table),
         }));
     }
@@ -100,12 +101,12 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
     let found = shared.world().table(&db, table).map(|t| (t.id, t.schema.clone()));
     let (table_id, schema) = found.ok_or_else(|| unknown_table(&db, table))?;
     let rows = match &insert.rows {
-    Inserted::Select(query) => select(shared, session, query)?,
-    Inserted::Values(rows) => {
-        needs_on(shared, session, Rights::LOAD, "LOAD", (&db, table))?;
-        values(session, &insert.table, rows)?
-    }
-};
+        Inserted::Select(query) => select(shared, session, query)?,
+        Inserted::Values(rows) => {
+            needs_on(shared, session, Rights::LOAD, "LOAD", (&db, table))?;
+            values(session, &insert.table, rows)?
+        }
+    };
     let mut loader = loader(shared, session, &schema, insert, &rows)?;
     let label = match &session.txn {
         Some(open) => open.label.clone(),

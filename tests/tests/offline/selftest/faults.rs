@@ -69,6 +69,7 @@ fn faults() -> Vec<(&'static str, Fault, &'static str)> {
         ("layout.settings", misread(Statement, "snappy", "zlib"), "properties.compression"),
         ("layout.partitions", misread(Statement, "'week'", "'year'"), "the rebuilt table lacks"),
         ("layout.comments", ignore("MODIFY COMMENT"), "the changed comments"),
+        ("shards.claims", misread(Statement, "9223372036854775806", "9223372036854775807"), "arrived late"),
         ("atomic.transaction", ignore("COMMIT"), "the state of a committed load"),
         ("verify.formats", misread(Statement, "numbers(", "no_such_function("), "no_such_function"),
         ("verify.rows", misread(Statement, "CAST(`c_date` AS STRING)", "CAST(`c_datetime` AS STRING)"), "the text of c_date"),

@@ -15,7 +15,10 @@ fn the_second_pipeline_is_rejected_with_the_owners_name() {
         let config = second.with("[sink]", &format!("on_existing = \"{policy}\""));
         expect(second.try_run(&config), 2, &["ods.t belongs to pipeline \"own_a\""]);
     }
-    assert_eq!((site.rows("t"), site.claims("t")), (vec!["1 own_a".into(), "2 own_a".into()], vec!["own_a owned".into()]));
+    assert_eq!(
+        (site.rows("t"), site.claims("t")),
+        (vec!["1 own_a".into(), "2 own_a".into()], vec!["own_a owned".into()])
+    );
 
     // A table that is no longer named is released, and its next owner numbers its rows above the deleted ones.
     site.server.sql("DELETE FROM own_a.t");
@@ -67,7 +70,7 @@ fn a_new_table_waits_until_its_owner_has_dropped_it() {
     // The table returns to its first owner, which would rebuild the target.
     site.create("wait_a", "t");
     site.create("wait_a", "more");
-    expect(first.run(), 0, &["belongs to pipeline", "wait_b"]);
+    expect(first.try_run(&first.config), 1, &["belongs to pipeline", "wait_b", "quarantined target: ods.t"]);
     assert_eq!(site.rows("t"), ["1 wait_b", "2 wait_b"]);
 }
 

@@ -1,4 +1,5 @@
 //! Formats the results of a verification as JSON Lines: one line for each target, then one for each of its differences.
+//! A last line for each merged table accounts for the rows of other shards.
 
 use serde_json::{Value, json};
 
@@ -11,6 +12,7 @@ pub(super) fn lines(sweep: &Sweep, show_values: bool) -> Vec<String> {
         lines.push(target(sweep, report).to_string());
         lines.extend(report.outcome.findings.iter().map(|found| difference(report, found, show_values).to_string()));
     }
+    lines.extend(sweep.other_rows.iter().map(|rows| json!(rows).to_string()));
     lines
 }
 

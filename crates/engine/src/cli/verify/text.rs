@@ -4,8 +4,10 @@ use crate::cli::file;
 use crate::cli::verify::Output;
 use crate::delivery::TableMode;
 use crate::text::advice::argument;
+use crate::text::some_of;
 use crate::text::{count, one_line, plural, width};
 use crate::verify::files;
+use crate::verify::report::OtherRows;
 use crate::verify::report::{self, Finding, Kind, MOST_FINDINGS, Outcome, Stage, TargetReport};
 use crate::verify::state::Sweep;
 
@@ -27,7 +29,19 @@ pub(super) fn lines(sweep: &Sweep, output: &Output<'_>) -> Vec<String> {
             findings.chain(notes(&report.outcome)).chain(sample).chain(advice(report, sweep.options.repair, output));
         lines.extend(more.map(|line| format!("  {line}")));
     }
+    lines.extend(sweep.other_rows.iter().flat_map(other_rows));
     lines.iter().map(|line| one_line(line).into_owned()).collect()
+}
+
+fn other_rows(OtherRows { target, other_owners, unclaimed_shards, unclaimed_rows, error }: &OtherRows) -> Vec<String> {
+    let owners = (!other_owners.is_empty()).then(|| {
+        format!("{target} also has the rows of other pipelines; verify them there: {}", some_of(other_owners))
+    });
+    let unclaimed = (*unclaimed_rows > 0).then(|| {
+        format!("{target} has {} of shards that no pipeline owns: {}", rows(*unclaimed_rows), some_of(unclaimed_shards))
+    });
+    let error = error.as_ref().map(|error| format!("{target}: the rows of other shards could not be counted: {error}"));
+    [owners, unclaimed, error].into_iter().flatten().collect()
 }
 
 fn rows(n: u64) -> String {

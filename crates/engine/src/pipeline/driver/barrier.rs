@@ -111,7 +111,7 @@ impl<B: Backend> Driver<'_, B> {
         let settled = self.settled();
         self.lifecycle().finish_rebuilds(settled)?;
         self.lifecycle().copy_comments(now)?;
-self.lifecycle().keep_claims(now)?;
+        self.lifecycle().keep_claims(now)?;
         self.pausing |= !self.ending && self.dispatcher.topology().is_altering_atomic();
         Ok(())
     }

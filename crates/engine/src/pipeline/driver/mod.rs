@@ -561,7 +561,10 @@ impl<B: Backend> Driver<'_, B> {
     }
 
     fn goal_reached(&self) -> bool {
-        if self.background.comments.is_busy() || self.background.claims.is_busy() || self.dispatcher.has_altered_targets() {
+        if self.background.comments.is_busy()
+            || self.background.claims.is_busy()
+            || self.dispatcher.has_altered_targets()
+        {
             return false;
         }
         let topology = self.dispatcher.topology();

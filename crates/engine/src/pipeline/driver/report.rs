@@ -12,6 +12,7 @@ use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::add_table::TableKey;
 use crate::pipeline::driver::Driver;
+use crate::status::TargetOwners;
 use crate::status::zero_dates::ZeroDates;
 use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
@@ -265,6 +266,10 @@ impl<B: Backend> Driver<'_, B> {
         self.dispatcher.topology().quarantined().into_iter().for_each(|target| tables.quarantine(target));
         tables.verified(self.verifier.summaries());
         tables.cascades = self.cascade_status();
+        let owners = self.preparer.claims.iter().flat_map(|claims| claims.tables());
+        tables.target_owners = owners
+            .map(|of| TargetOwners { target: of.table.to_string(), pipelines: of.names, conflict: of.conflict })
+            .collect();
         board.set_tables(tables);
         Ok(())
     }

@@ -156,7 +156,8 @@ pub(crate) async fn build<'r, B: Backend>(
     };
     let preparer = TablePreparer {
         config: config.clone(),
-        client, claims,
+        client,
+        claims,
         connect: connect.clone(),
         server_uuid: facts.server_uuid.clone(),
         case: facts.case,

@@ -17,6 +17,7 @@ use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::mutants::Rules;
 use crate::pipeline::RunOptions;
+use crate::pipeline::claims::StartClaims;
 use crate::pipeline::quarantine::FailedTargets;
 use crate::pipeline::reshape::with_settings;
 use crate::pipeline::targets::name;
@@ -25,17 +26,16 @@ use crate::random::random_bits;
 use crate::reason::StopReason;
 use crate::schema::annotations;
 use crate::schema::ident::QualifiedName;
+use crate::sink::doris::claims::{Claimant, Ledger};
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
 use crate::topology::{Cause, Destination, Failure, Policy, QuarantinedTarget, Topology};
-use crate::pipeline::claims::StartClaims;
-use crate::sink::doris::claims::{Claimant, Ledger};
 
 /// What was found of them.
 pub(crate) struct Layout {
     pub(crate) era: u32,
     pub(crate) marks: Option<Marks>,
-pub(crate) claims: Option<Arc<Ledger>>,
+    pub(crate) claims: Option<Arc<Ledger>>,
     pub(crate) tables: Vec<ToCapture>,
     /// Tables that are added while the stream goes on, and quarantined ones that the source has dropped.
     pub(crate) appeared: Vec<TableKey>,
@@ -95,13 +95,13 @@ pub(crate) async fn lay_out<B: Backend>(
     topology.quarantined().iter().for_each(QuarantinedTarget::log);
     has_enough_targets(config, &topology, !appeared.is_empty() || !vanished.is_empty())?;
     let mut claims = match doris {
-    Some(client) => {
-        let claimant = Claimant { pipeline: state.pipeline, server: facts.server_uuid.clone(), case: facts.case };
-        Some(Box::pin(StartClaims::resume((config, client, claimant), store, (state, past, era), &topology)).await?)
-    }
-    None => None,
-};
-let mut failed_targets = FailedTargets::new(topology, state);
+        Some(client) => {
+            let claimant = Claimant { pipeline: state.pipeline, server: facts.server_uuid.clone(), case: facts.case };
+            Some(Box::pin(StartClaims::resume((config, client, claimant), store, (state, past, era), &topology)).await?)
+        }
+        None => None,
+    };
+    let mut failed_targets = FailedTargets::new(topology, state);
     for (source, reason) in &unfit {
         for target in targets.iter().filter(|t| t.source == *source && t.quarantine.is_none()) {
             let failure = Failure { why: StopReason::TargetChanged, text: reason.clone(), cause: Cause::Source };
@@ -167,13 +167,13 @@ let mut failed_targets = FailedTargets::new(topology, state);
                 .1;
     }
     let mut prepare = async || {
-    prepare_targets(config, doris.as_deref(), (&tables, &annotations), &due, &recovered, &mut pending).await
-};
-let (floor, unfit) = match &mut claims {
-    Some(claims) => Box::pin(claims.claim_and_prepare(config, prepare)).await?,
-    None => prepare().await?,
-};
-let floor = floor.max(store.remark(Remark::LeastEra).unwrap_or(0));
+        prepare_targets(config, doris.as_deref(), (&tables, &annotations), &due, &recovered, &mut pending).await
+    };
+    let (floor, unfit) = match &mut claims {
+        Some(claims) => Box::pin(claims.claim_and_prepare(config, prepare)).await?,
+        None => prepare().await?,
+    };
+    let floor = floor.max(store.remark(Remark::LeastEra).unwrap_or(0));
     unfit
         .iter()
         .chain(&unfit_before)
@@ -196,7 +196,7 @@ let floor = floor.max(store.remark(Remark::LeastEra).unwrap_or(0));
         }
     }
     let claims = claims.map(|claims| claims.into_ledger(era));
-recovered.retain(|no, _| !failed_targets.is_out(*no));
+    recovered.retain(|no, _| !failed_targets.is_out(*no));
     let targets = targets.into_iter().filter(|t| !failed_targets.is_out(t.target)).collect();
     failed_targets.persist(store, era)?;
     Ok(Layout { era, marks, claims, tables, appeared, vanished, forgotten, targets, gone, recovered, pending, former })

@@ -35,10 +35,10 @@ use crate::metrics::Report;
 use crate::pipeline::RunOptions;
 use crate::pipeline::driver::{Ended, StopCondition};
 use crate::pipeline::session::RunContext;
+use crate::reason::StopReason;
 use crate::sink::doris::takeover::Hold;
 use crate::sink::throttle::Throttles;
 use crate::source::failover::Hosts;
-use crate::reason::StopReason;
 
 /// What one attempt leaves to the next.
 pub(crate) struct RetryState {
@@ -96,13 +96,13 @@ pub(crate) async fn run_once<B: Backend>(
     let new = persist(&mut known, &mut layout, &offset, store, &mut carried.hold).await?;
     session.board.starting("aborting loads that earlier runs left open");
     let claims = layout.claims.clone();
-let driver = Box::pin(build(known, (layout, new), offset, (store, options, stop), session, carried)).await?;
+    let driver = Box::pin(build(known, (layout, new), offset, (store, options, stop), session, carried)).await?;
     let Ended { result, report, paces, partial_updates } = Box::pin(driver.run()).await;
     (carried.total, carried.paces, carried.partial_updates) = (report, paces, partial_updates);
-// A new owner of its tables makes the loads of a retired pipeline fail.
-let is_of_table = |e: &RunError| matches!(e.reason(), Some(StopReason::LoadRefused | StopReason::TargetChanged));
-if let Some(claims) = claims.filter(|_| result.as_ref().is_err_and(is_of_table)) {
-    Box::pin(claims.look_everywhere()).await?;
-}
-result
+    // A new owner of its tables makes the loads of a retired pipeline fail.
+    let is_of_table = |e: &RunError| matches!(e.reason(), Some(StopReason::LoadRefused | StopReason::TargetChanged));
+    if let Some(claims) = claims.filter(|_| result.as_ref().is_err_and(is_of_table)) {
+        Box::pin(claims.look_everywhere()).await?;
+    }
+    result
 }

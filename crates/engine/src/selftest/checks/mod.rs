@@ -4,6 +4,7 @@ mod alter;
 mod atomic;
 mod delivery;
 mod layout;
+mod shards;
 mod tables;
 mod types;
 mod upsert;
@@ -19,6 +20,7 @@ pub(super) const GROUPS: &[&[Check]] = &[
     alter::CHECKS,
     tables::CHECKS,
     layout::CHECKS,
+    shards::CHECKS,
     atomic::CHECKS,
     verify::CHECKS,
 ];

@@ -361,7 +361,12 @@ impl DorisSink {
     }
 
     /// Leaves the ownership mark in databases that get their first target. No epoch may be on its way.
-    pub(crate) async fn mark<B: Backend>(&mut self, store: &mut Store<B>, era: u32, databases: &BTreeSet<String>) -> Result<(), RunError> {
+    pub(crate) async fn mark<B: Backend>(
+        &mut self,
+        store: &mut Store<B>,
+        era: u32,
+        databases: &BTreeSet<String>,
+    ) -> Result<(), RunError> {
         self.marks.go_on(store, era, databases).await?;
         self.owned = Arc::new(self.marks.owned());
         Ok(())

@@ -53,7 +53,7 @@ pub(crate) struct Background {
     /// The task that watches MEMORY tables, if any may be captured.
     watching: JoinSet<Finished>,
     pub(crate) steps: Steps,
-pub(crate) claims: super::claims::ClaimKeeper,
+    pub(crate) claims: super::claims::ClaimKeeper,
     pub(crate) comments: super::comments::CommentCopier,
     /// Something may be ready to begin.
     pub(crate) is_due: bool,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -16,8 +16,10 @@ use crate::pipeline::claims::{remember, routes};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
-use crate::sink::doris::claims::{History, Ledger, Wanted, obstacles};
+use crate::sink::doris::claims::{History, Ledger, TableOwners, Wanted, obstacles};
 use crate::sink::evolve::run::Work;
+use crate::sink::open_load::OpenLoad;
+use crate::sink::schedule::{Turns, millis};
 use crate::topology::{CaptureState, Outcome, TableAction, TableEvent};
 
 /// The time between two reads of the claims. It starts shorter where pipelines may be starting together.
@@ -70,7 +72,8 @@ pub(super) async fn forbidden(
     work: &Work,
 ) -> Result<Option<Outcome>, String> {
     let only_adds = |step: &Step| matches!(step, Step::Describe | Step::Add { .. } | Step::Modify { .. } | Step::Adopt);
-    let (Some(ledger), false) = (&preparer.claims, work.change.steps.get(work.change.next).is_none_or(only_adds)) else {
+    let (Some(ledger), false) = (&preparer.claims, work.change.steps.get(work.change.next).is_none_or(only_adds))
+    else {
         return Ok(None);
     };
     let slot = ledger.claimant.slot(&preparer.config, source, &work.destination.name);
@@ -97,7 +100,8 @@ impl<B: Backend> Lifecycle<'_, B> {
             let TableAction::Create { description, .. } = action else { continue };
             let source = QualifiedName::of(&description.table.schema);
             self.background.claims.waiting.remove(&source);
-            let wants = |(sink, mode): &_| ledger.claimant.wants(&self.preparer.config, (&source, sink, *mode), History::New);
+            let wants =
+                |(sink, mode): &_| ledger.claimant.wants(&self.preparer.config, (&source, sink, *mode), History::New);
             wanted.extend(description.routes.iter().map(wants).filter(|wanted| !ledger.has_won(wanted)));
         }
         if wanted.is_empty() {
@@ -149,6 +153,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         ledger.is_active()?;
         if let Some(Ok(free)) = self.background.claims.refreshing.try_join_next() {
             self.background.claims.touch();
+            self.share_loads(&ledger, now);
             for table in free? {
                 let is_refused = self.is_refused(&table);
                 if self.background.claims.waiting.remove(&table).is_some() && is_refused {
@@ -168,6 +173,22 @@ impl<B: Backend> Lifecycle<'_, B> {
             keeper.refreshing.spawn(refresh(Arc::clone(self.preparer), ledger, waiting));
         }
         Ok(())
+    }
+
+    /// Tells the schedule how many pipelines load into each database and merged table.
+    fn share_loads(&mut self, ledger: &Ledger, now: Instant) {
+        let wall = millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+        let turns = |of: &TableOwners| Turns::new((of.rank, of.names.len()), self.commits.clock(now), wall);
+        let shared = ledger.tables().into_iter().filter(|of| of.is_merged && of.names.len() > 1);
+        let mut tables: BTreeMap<_, _> = shared.map(|of| (of.table.clone(), turns(&of))).collect();
+        let TablePreparer { config, case, .. } = &**self.preparer;
+        for (_, source, sink, _) in routes(self.dispatcher.topology()) {
+            if config.own_interval((&source.database, &source.table), (&sink.database, &sink.table), *case).is_some() {
+                tables.remove(&sink);
+            }
+        }
+        let of_target = |t: &OpenLoad| Some((t.no, *tables.get(&QualifiedName::new(&t.database, &t.visible))?));
+        self.commits.schedule.share(ledger.pipelines(), self.dispatcher.targets().filter_map(of_target));
     }
 
     fn is_refused(&self, table: &QualifiedName) -> bool {

@@ -89,9 +89,9 @@ impl<B: Backend> Lifecycle<'_, B> {
 
     fn perform(&mut self, action: TableAction) -> Result<(), RunError> {
         self.reporter.quarantines_changed = true;
-if let TableAction::Persist(TableWrite::Released { .. } | TableWrite::Gone(_)) = action {
-    self.background.claims.touch();
-}
+        if let TableAction::Persist(TableWrite::Released { .. } | TableWrite::Gone(_)) = action {
+            self.background.claims.touch();
+        }
         match action {
             TableAction::Persist(write) => self.store.write_table(self.era, &write)?,
             TableAction::Describe { table, ticket } => self.background.describe(table, ticket, Instant::now()),
@@ -137,22 +137,22 @@ if let TableAction::Persist(TableWrite::Released { .. } | TableWrite::Gone(_)) =
                 always_swept: Arc::clone(&always_swept),
             };
             let actions = self.dispatcher.transition(TableEvent::Barrier(barrier), unix_seconds())?;
-let mut unclaimed = self.claim(&actions).await?;
-for action in actions {
+            let mut unclaimed = self.claim(&actions).await?;
+            for action in actions {
                 let TableAction::Create { description, destinations } = action else {
                     self.perform(action)?;
                     continue;
                 };
                 let table = QualifiedName::of(&description.table.schema);
                 let made = match unclaimed.remove(&table) {
-    Some(why) => Err(why),
-    None => self.preparer.make_targets(*description, destinations).await,
-};
-let result = match made {
-    Ok((floor, _)) if floor > self.era => {
-        return Err(self.restart_in(floor, &format!("a target of {table} already has rows")));
-    }
-Ok((_, keeps_rows)) => Ok(keeps_rows),
+                    Some(why) => Err(why),
+                    None => self.preparer.make_targets(*description, destinations).await,
+                };
+                let result = match made {
+                    Ok((floor, _)) if floor > self.era => {
+                        return Err(self.restart_in(floor, &format!("a target of {table} already has rows")));
+                    }
+                    Ok((_, keeps_rows)) => Ok(keeps_rows),
                     Err(PrepareError::Refused(reason)) => Err(Some(reason)),
                     Err(other) => {
                         self.background.postpone(&table, &other);

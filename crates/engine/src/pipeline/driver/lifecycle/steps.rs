@@ -95,9 +95,9 @@ impl<B: Backend> Lifecycle<'_, B> {
                     stored.await.map_err(|e| e.to_string())?;
                 }
                 let Some((mut work, names)) = work else { return Ok(Outcome::Done) };
-if let Some(outcome) = super::claims::forbidden(&preparer, &source, &work).await? {
-    return Ok(outcome);
-}
+                if let Some(outcome) = super::claims::forbidden(&preparer, &source, &work).await? {
+                    return Ok(outcome);
+                }
                 // The step does not wait for the source: comments are copied later, and a size is optional.
                 if work.may_create()
                     && let Ok(Ok(all)) =

@@ -4,6 +4,7 @@
 
 #[cfg(test)]
 mod model_tests;
+mod owners;
 mod retire;
 mod rules;
 mod wanted;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use millstream_doris_sink::client::{Claim, ClaimState};
 use millstream_doris_sink::{DorisClient, Label, SinkError};
+pub(crate) use owners::TableOwners;
 pub(crate) use retire::retire;
 pub(crate) use rules::{History, Obstacle};
 use rules::{Plan, View};
@@ -23,6 +25,7 @@ pub(crate) use wanted::{Claimant, Slot, Wanted};
 
 use crate::error::{RunError, RunErrorKind, chain};
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::sink::doris::replicas::replicas;
 use crate::sink::doris::takeover::retired;
 use crate::sink::doris::txn::{unanswered, wait_published};
@@ -54,8 +57,10 @@ struct Book {
     live: BTreeMap<Slot, Claim>,
     /// Stored targets whose claims could not be checked yet, and databases that may have claims to release.
     unchecked: Option<(Vec<Wanted>, BTreeSet<String>)>,
-    /// Tables that another pipeline writes to as well, with its name.
-    shared: BTreeMap<Slot, String>,
+    /// By database and lower-case name.
+    tables: BTreeMap<(String, String), TableOwners>,
+    /// How many pipelines own something in each database.
+    pipelines: BTreeMap<String, usize>,
     warnings: BTreeSet<String>,
     is_retired: bool,
 }
@@ -77,26 +82,14 @@ impl Book {
         }
     }
 
-    /// Notes whom the pipeline shares a target with.
-    fn compare(&mut self, view: &View<'_>, wanted: &Wanted) {
-        let Wanted { sink, claim, .. } = wanted;
-        if !claim.shard.is_empty() {
-            if let Some(Claim { name, fingerprint, .. }) = view.dissenter(claim) {
-                self.warn_once(format!(
-                    "pipeline {name:?} writes to {sink} with other settings ({fingerprint}) than this pipeline ({}), so \
-                     their rows are not comparable. Give all of its pipelines the same settings",
-                    claim.fingerprint
-                ));
-            }
-        } else if let Some(Claim { name, pipeline, .. }) = view.sharer(claim) {
-            self.shared.insert(wanted.slot(), name.clone());
-            self.warn_once(format!(
-                "pipeline {name:?} also writes to {sink}, so rows with equal keys overwrite each other. The table is \
-                 never emptied or rebuilt, and its columns are never renamed or dropped. Merge the tables into a new \
-                 one with `shard`. If that pipeline no longer exists, run `millstream retire -c FILE {pipeline:016x}`"
-            ));
-        } else {
-            self.shared.remove(&wanted.slot());
+    /// Notes who else writes to these targets.
+    fn compare<'w>(&mut self, view: &View<'_>, wanted: impl IntoIterator<Item = &'w Wanted>) {
+        let by_table: BTreeMap<_, _> = wanted.into_iter().map(|w| ((&w.sink.database, &w.claim.target), w)).collect();
+        for ((database, target), wanted) in by_table {
+            let (key, owners) = ((database.to_string(), target.clone()), TableOwners::of(view, wanted));
+            self.tables.remove(&key);
+            owners.iter().filter_map(|owners| owners.conflict.clone()).for_each(|conflict| self.warn_once(conflict));
+            self.tables.extend(owners.map(|owners| (key, owners)));
         }
     }
 }
@@ -146,7 +139,8 @@ pub(crate) async fn obstacles<'w>(
 ) -> Result<Vec<(&'w Wanted, Obstacle)>, SinkError> {
     let mut found = Vec::new();
     for (database, wanted) in by_database(wanted) {
-        let (names, pipeline) = (targets(wanted.iter().map(|w| &w.claim)), wanted.first().map_or(0, |w| w.claim.pipeline));
+        let (names, pipeline) =
+            (targets(wanted.iter().map(|w| &w.claim)), wanted.first().map_or(0, |w| w.claim.pipeline));
         let mut claims = client.claims(database).read(&names, pipeline).await?.unwrap_or_default();
         claims.retain(|claim| !ignored(claim));
         let view = View::new(&claims, pipeline);
@@ -171,6 +165,11 @@ impl Ledger {
 
     pub(crate) fn has_won(&self, wanted: &Wanted) -> bool {
         self.book().won.contains_key(&wanted.slot())
+    }
+
+    /// How many shards of a merged table the pipeline has.
+    pub(crate) fn shards(&self, table: &QualifiedName) -> usize {
+        self.book().won.values().filter(|wanted| wanted.sink == *table).count()
     }
 
     pub(crate) fn has_merged_tables(&self) -> bool {
@@ -245,7 +244,12 @@ impl Ledger {
         Ok(acquired)
     }
 
-    async fn acquire_in(&self, database: &str, mut wanted: Vec<&Wanted>, acquired: &mut Acquired) -> Result<(), Trouble> {
+    async fn acquire_in(
+        &self,
+        database: &str,
+        mut wanted: Vec<&Wanted>,
+        acquired: &mut Acquired,
+    ) -> Result<(), Trouble> {
         let pipeline = self.claimant.pipeline;
         for contest in 1..=CONTESTS {
             let found = self.read(database, &targets(wanted.iter().map(|w| &w.claim))).await?;
@@ -289,11 +293,10 @@ impl Ledger {
             if !second.is_empty() {
                 self.publish(database, &second).await?;
             }
+            self.book().compare(&view, won.iter().copied());
             for one in won {
                 acquired.least_era = acquired.least_era.max(view.least_era(&one.claim));
-                let mut book = self.book();
-                book.compare(&view, one);
-                book.won.insert(one.slot(), one.clone());
+                self.book().won.insert(one.slot(), one.clone());
             }
             if wanted.is_empty() {
                 break;
@@ -305,8 +308,15 @@ impl Ledger {
     }
 
     /// Without claims, a pipeline has its one-to-one targets as before there were any, and gets no new shard.
-    fn do_without(&self, database: &str, wanted: &[&Wanted], e: &SinkError, acquired: &Acquired) -> Result<(), RunError> {
-        let is_new_shard = |w: &&&Wanted| !w.claim.shard.is_empty() && !matches!(w.history, History::Loaded | History::OldCopy);
+    fn do_without(
+        &self,
+        database: &str,
+        wanted: &[&Wanted],
+        e: &SinkError,
+        acquired: &Acquired,
+    ) -> Result<(), RunError> {
+        let is_new_shard =
+            |w: &&&Wanted| !w.claim.shard.is_empty() && !matches!(w.history, History::Loaded | History::OldCopy);
         if let Some(Wanted { sink, .. }) = wanted.iter().find(is_new_shard) {
             return Err(StopReason::DorisRefuses
                 .refused(format!("{sink} is a merged table, whose shards must be claimed first: {}", chain(e))));
@@ -356,8 +366,12 @@ impl Ledger {
     pub(crate) fn give_up(&self, needed: impl Fn(&Slot) -> bool) -> BTreeMap<String, Vec<Claim>> {
         let mut book = self.book();
         book.won.retain(|slot, _| needed(slot));
+        let tables: BTreeSet<_> =
+            book.won.keys().map(|(database, table, _)| (database.clone(), table.clone())).collect();
+        book.tables.retain(|table, _| tables.contains(table));
         book.unchecked.iter_mut().for_each(|(wanted, _)| wanted.retain(|wanted| needed(&wanted.slot())));
-        let surplus: Vec<_> = book.live.iter().filter(|(slot, _)| !needed(slot)).map(|(s, c)| (s.0.clone(), c.clone())).collect();
+        let surplus: Vec<_> =
+            book.live.iter().filter(|(slot, _)| !needed(slot)).map(|(s, c)| (s.0.clone(), c.clone())).collect();
         let mut writes: BTreeMap<String, Vec<Claim>> = BTreeMap::new();
         for (database, claim) in surplus {
             let claim = book.stamp(&database, &claim, ClaimState::Released);
@@ -396,11 +410,11 @@ impl Ledger {
             self.resume(wanted, databases).await?;
         }
         self.look_everywhere().await
-}
+    }
 
-/// The same without a write. Fails only if the pipeline was retired.
-pub(crate) async fn look_everywhere(&self) -> Result<(), RunError> {
-let databases: BTreeSet<String> = self.book().won.keys().map(|(database, ..)| database.clone()).collect();
+    /// The same without a write. Fails only if the pipeline was retired.
+    pub(crate) async fn look_everywhere(&self) -> Result<(), RunError> {
+        let databases: BTreeSet<String> = self.book().won.keys().map(|(database, ..)| database.clone()).collect();
         for database in databases {
             self.look(&database, None).await?;
         }
@@ -416,15 +430,30 @@ let databases: BTreeSet<String> = self.book().won.keys().map(|(database, ..)| da
         let (view, mut book) = (View::new(&summary, self.claimant.pipeline), self.book());
         let won = core::mem::take(&mut book.won);
         let is_read = |(of, table, _): &Slot| of == database && target.is_none_or(|target| target == table);
-        won.iter().filter(|(slot, _)| is_read(slot)).for_each(|(_, wanted)| book.compare(&view, wanted));
+        book.compare(&view, won.iter().filter(|(slot, _)| is_read(slot)).map(|(_, wanted)| wanted));
         book.won = won;
+        if target.is_none() {
+            let owners = summary.iter().filter(|claim| claim.state == ClaimState::Owned).map(|claim| claim.pipeline);
+            book.pipelines
+                .insert(database.to_owned(), owners.chain([self.claimant.pipeline]).collect::<BTreeSet<_>>().len());
+        }
         Ok(())
     }
 
     /// The name of another pipeline that writes to a one-to-one target. It may have been upgraded a moment ago.
     pub(crate) async fn sharer(&self, slot: &Slot) -> Result<Option<String>, RunError> {
         self.look(&slot.0, Some(&slot.1)).await?;
-        Ok(self.book().shared.get(slot).cloned())
+        Ok(self.book().tables.get(&(slot.0.clone(), slot.1.clone())).and_then(|owners| owners.others().pop()))
+    }
+
+    /// The merged and the shared tables, as they were read last.
+    pub(crate) fn tables(&self) -> Vec<TableOwners> {
+        self.book().tables.values().cloned().collect()
+    }
+
+    /// How many pipelines write to each database, as that was read last.
+    pub(crate) fn pipelines(&self) -> BTreeMap<String, usize> {
+        self.book().pipelines.clone()
     }
 }
 

@@ -198,7 +198,7 @@ impl World {
                 return Err("two owners have different settings".to_owned());
             }
             let is_handover = self.rivals(p).any(|q| q.loaded > 0);
-self.handovers += u32::from(is_handover);
+            self.handovers += u32::from(is_handover);
         }
         let pipeline = &mut self.pipelines[p];
         if history == History::New || contested {
@@ -259,7 +259,9 @@ self.handovers += u32::from(is_handover);
     }
 
     fn publish(&mut self, p: usize) -> Result<(), String> {
-        let Some((_, era)) = self.pipelines[p].load.take_if(|(stage, _)| *stage == Stage::Committed) else { return Ok(()) };
+        let Some((_, era)) = self.pipelines[p].load.take_if(|(stage, _)| *stage == Stage::Committed) else {
+            return Ok(());
+        };
         if self.rivals(p).any(|q| q.took > self.pipelines[p].took) {
             return Err("rows appear after another pipeline has taken them over".to_owned());
         }
@@ -272,11 +274,15 @@ self.handovers += u32::from(is_handover);
 
     fn retire(&mut self, p: usize) {
         let (claims, broken, pipeline) = (self.latest(), self.broken, &mut self.pipelines[p]);
-        let Some(claim) = claims.iter().find(|c| c.pipeline == pipeline.wanted.pipeline && c.state.is_live()) else { return };
+        let Some(claim) = claims.iter().find(|c| c.pipeline == pipeline.wanted.pipeline && c.state.is_live()) else {
+            return;
+        };
         match (pipeline.retirement, pipeline.load) {
             ((0, _), _) => pipeline.retirement = (1, pipeline.era),
             ((1, _), Some((Stage::Committed, _))) if broken != "retire_before_visible" => {}
-            ((1, _), Some((Stage::Open | Stage::Checked, _))) if broken != "retire_without_abort" => pipeline.load = None,
+            ((1, _), Some((Stage::Open | Stage::Checked, _))) if broken != "retire_without_abort" => {
+                pipeline.load = None
+            }
             ((1, _), _) => pipeline.retirement.0 = 2,
             ((_, era), _) => {
                 let era = if broken == "retire_with_claim_era" { claim.era } else { claim.era.max(era) };
@@ -297,7 +303,8 @@ fn history(broken: &'static str, seed: u64) -> Result<u32, String> {
     };
     let pipelines = (0..3).map(&mut pipeline).collect();
     let (lag, retires) = (rng.u8(5..40), rng.bool());
-    let mut world = World { broken, rng, now: 0, pipelines, versions: vec![Vec::new()], in_flight: Vec::new(), handovers: 0 };
+    let mut world =
+        World { broken, rng, now: 0, pipelines, versions: vec![Vec::new()], in_flight: Vec::new(), handovers: 0 };
     let mut p = 0;
     for now in 1..=300 {
         world.now = now;

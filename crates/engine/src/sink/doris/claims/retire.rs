@@ -43,14 +43,19 @@ pub(super) async fn committed(
     pipeline: u64,
 ) -> Result<Vec<(String, Label)>, RunError> {
     let all = transactions(client, database, pipeline).await?.into_iter().flatten();
-    Ok(all.filter(|(_, status)| *status == TxnStatus::Committed).map(|(label, _)| (database.to_owned(), label)).collect())
+    Ok(all
+        .filter(|(_, status)| *status == TxnStatus::Committed)
+        .map(|(label, _)| (database.to_owned(), label))
+        .collect())
 }
 
 /// Aborts a pipeline's open transactions, and waits for its committed ones. `false`: they cannot be listed.
 async fn end_transactions(client: &DorisClient, database: &str, pipeline: u64) -> Result<bool, RunError> {
     loop {
         let Some(mut left) = transactions(client, database, pipeline).await? else { return Ok(false) };
-        left.retain(|(_, status)| matches!(status, TxnStatus::Prepare | TxnStatus::PreCommitted | TxnStatus::Committed));
+        left.retain(|(_, status)| {
+            matches!(status, TxnStatus::Prepare | TxnStatus::PreCommitted | TxnStatus::Committed)
+        });
         if left.is_empty() {
             return Ok(true);
         }

@@ -50,8 +50,8 @@ struct OfTarget<'c> {
     by_shard: BTreeMap<&'c str, Vec<&'c Claim>>,
     /// One live claim of other pipelines for each fingerprint, and whether it is owned.
     fingerprints: BTreeMap<(bool, &'c str), &'c Claim>,
-    /// The pipeline owns some of it.
-    is_owner: bool,
+    /// The names of the pipelines that own some of it.
+    owners: BTreeMap<u64, &'c str>,
 }
 
 /// One read of a database's claims, as one pipeline sees it.
@@ -66,9 +66,8 @@ impl<'c> View<'c> {
         for claim in claims {
             let (target, is_owned) = (targets.entry(&claim.target).or_default(), claim.state == ClaimState::Owned);
             target.by_shard.entry(&claim.shard).or_default().push(claim);
-            if claim.pipeline == pipeline {
-                target.is_owner |= is_owned;
-            } else if claim.state.is_live() {
+            target.owners.extend(is_owned.then_some((claim.pipeline, &*claim.name)));
+            if claim.pipeline != pipeline && claim.state.is_live() {
                 target.fingerprints.insert((is_owned, &claim.fingerprint), claim);
             }
         }
@@ -100,6 +99,12 @@ impl<'c> View<'c> {
         self.others(wanted).into_iter().find(|other| other.state == ClaimState::Owned)
     }
 
+    /// The names of the table's owners by their IDs, including this pipeline.
+    pub(crate) fn owners(&self, wanted: &Claim) -> BTreeMap<u64, String> {
+        let all = self.targets.get(&*wanted.target).into_iter().flat_map(|target| &target.owners);
+        all.map(|(id, name)| (*id, (*name).to_owned())).chain([(self.pipeline, wanted.name.clone())]).collect()
+    }
+
     /// Another owner of a merged table whose settings differ.
     pub(crate) fn dissenter(&self, wanted: &Claim) -> Option<&'c Claim> {
         let all = &self.targets.get(&*wanted.target)?.fingerprints;
@@ -129,7 +134,8 @@ impl<'c> View<'c> {
         if let Some(owner) = self.sharer(wanted).or_else(live) {
             return Some(Obstacle::Owner(owner.clone()));
         }
-        let target = self.targets.get(&*wanted.target).filter(|target| history == History::New && !target.is_owner)?;
+        let is_first = |target: &&OfTarget<'_>| history == History::New && !target.owners.contains_key(&self.pipeline);
+        let target = self.targets.get(&*wanted.target).filter(is_first)?;
         // Owners may differ during a rolling change, and then either setting will do.
         if target.fingerprints.contains_key(&(true, &*wanted.fingerprint)) {
             return None;

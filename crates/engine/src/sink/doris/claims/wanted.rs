@@ -36,7 +36,7 @@ pub(super) fn slot(database: &str, claim: &Claim) -> Slot {
 impl Claimant {
     /// The rows that a source table has in a Doris table. Doris may ignore the case of table names.
     pub(crate) fn slot(&self, config: &Config, source: &QualifiedName, sink: &QualifiedName) -> Slot {
-        let shard: Option<String> = { let _ = (config, source, self.case); None };
+        let shard = config.routes.shard_of((&source.database, &source.table), (&sink.database, &sink.table), self.case);
         (sink.database.to_string(), sink.table.to_lowercase(), shard.unwrap_or_default())
     }
 
@@ -58,7 +58,11 @@ impl Claimant {
 
     /// The settings that make the rows of a merged table's owners comparable. They do not depend on a shard's schema,
     /// since shards are altered at different times.
-    fn fingerprint(&self, config: &Config, (source, sink, mode): (&QualifiedName, &QualifiedName, TableMode)) -> String {
+    fn fingerprint(
+        &self,
+        config: &Config,
+        (source, sink, mode): (&QualifiedName, &QualifiedName, TableMode),
+    ) -> String {
         let sections =
             config.shapes().of_target((&source.database, &source.table), (&sink.database, &sink.table), self.case);
         let columns = || sections.iter().flat_map(|section| &section.columns);

@@ -178,7 +178,8 @@ impl Marks {
     pub(crate) async fn retire<B: Backend>(mut self, store: &Store<B>) -> Result<(), RunError> {
         let mark = Mark { era: MAX_ERA.saturating_add(1), bits: random()? };
         let is_active = |mark: &Option<Mark>| mark.is_some_and(|mark| mark.era <= MAX_ERA);
-let marked: Vec<String> = self.seen.iter().filter(|(_, mark)| is_active(mark)).map(|(d, _)| d.clone()).collect();
+        let marked: Vec<String> =
+            self.seen.iter().filter(|(_, mark)| is_active(mark)).map(|(d, _)| d.clone()).collect();
         for database in marked {
             self.put(&store.claims()?, &database, mark).await?;
         }
@@ -196,9 +197,9 @@ let marked: Vec<String> = self.seen.iter().filter(|(_, mark)| is_active(mark)).m
     ) -> Result<(u32, Found), RunError> {
         let claims = store.claims()?;
         let mut behind = claims.behind;
-if self.seen.values().flatten().any(|mark| retired_in(mark).is_some()) {
-    return Err(if *hold > Hold::Nothing { retired() } else { retired().before_any_change() });
-}
+        if self.seen.values().flatten().any(|mark| retired_in(mark).is_some()) {
+            return Err(if *hold > Hold::Nothing { retired() } else { retired().before_any_change() });
+        }
         for (database, mark) in &self.seen {
             match mark.as_ref().map(|mark| claims.standing(mark)) {
                 None | Some(Standing::Current) => {}
@@ -281,15 +282,15 @@ if self.seen.values().flatten().any(|mark| retired_in(mark).is_some()) {
         databases: &BTreeSet<String>,
     ) -> Result<&BTreeSet<String>, RunError> {
         for database in databases {
-    // A database that had no target at the start may have the mark of an earlier one.
-    if !self.seen.contains_key(database)
-        && let Some(mark) = self.read(database).await?
-        && store.claims()?.standing(&mark) == Standing::Behind
-    {
-        return Err(superseded(database, Some(&mark)));
-    }
-}
-if self.own.is_none_or(|own| own.era != era) {
+            // A database that had no target at the start may have the mark of an earlier one.
+            if !self.seen.contains_key(database)
+                && let Some(mark) = self.read(database).await?
+                && store.claims()?.standing(&mark) == Standing::Behind
+            {
+                return Err(superseded(database, Some(&mark)));
+            }
+        }
+        if self.own.is_none_or(|own| own.era != era) {
             self.claim(store, era, false)?;
         }
         self.leave(store, databases).await?;

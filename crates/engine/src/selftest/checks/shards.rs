@@ -1,0 +1,57 @@
+//! Checks what several pipelines, and several shards in one table, rely on.
+
+use std::time::Duration;
+
+use millstream_doris_sink::client::{Claim, ClaimState};
+use tokio::time::{Instant, sleep};
+
+use crate::selftest::check::Check;
+use crate::selftest::context::{Context, PUBLISH_LIMIT};
+use crate::selftest::verdict::{Problem, Verdict, expect};
+
+pub(super) const CHECKS: &[Check] = &[Check::new(
+    "shards.claims",
+    "claims are written and read back, and an older version of one loses",
+    "two pipelines can write to the same rows, or merged tables cannot be used",
+    |cx| Box::pin(claims(cx)),
+)];
+
+async fn claims(cx: &Context<'_>) -> Verdict {
+    let name = cx.setup.scratch.table_name();
+    let table = cx.client.claims(cx.database).named(&name);
+    let claim = |target: &str, shard: &str, pipeline, state, version| {
+        let mut claim = Claim::default();
+        (claim.target, claim.shard, claim.pipeline) = (target.to_owned(), shard.to_owned(), pipeline);
+        (claim.state, claim.era, claim.version) = (state, 7, version);
+        claim.source = "订单's \\ ?".to_owned();
+        claim
+    };
+    // The claims on the table `t` and those of pipeline 1, once there are so many.
+    let visible = async |count: usize| -> Result<Vec<Claim>, Problem> {
+        let started = Instant::now();
+        loop {
+            let mut claims = table.read(&["t"], 1).await?.unwrap_or_default();
+            if claims.len() >= count || started.elapsed() > PUBLISH_LIMIT {
+                claims.sort_by_key(|claim| (claim.target.clone(), claim.shard.clone()));
+                return Ok(claims);
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    expect("the claims before their table exists", table.read(&[], 1).await?, None)?;
+    table.create(cx.setup.replicas).await?;
+    let mut all = vec![
+        claim("t", "A", u64::MAX, ClaimState::Owned, 1),
+        claim("t", "a", u64::MAX, ClaimState::Owned, 2),
+        claim("u", "", 1, ClaimState::Retired, i64::MAX),
+    ];
+    table.write(&all).await?;
+    expect("the claims", visible(3).await?, all.clone())?;
+    all.push(claim("v", "", 1, ClaimState::Pending, 3));
+    table
+        .write(&[claim("u", "", 1, ClaimState::Owned, i64::MAX - 1), claim("v", "", 1, ClaimState::Pending, 3)])
+        .await?;
+    expect("the claims after an older version arrived late", visible(4).await?, all)?;
+    let summary = table.summary(Some("t")).await?.into_iter().map(|claim| (claim.shard, claim.pipeline));
+    expect("the owners of a table", summary.collect::<Vec<_>>(), [("A".to_owned(), u64::MAX)])
+}

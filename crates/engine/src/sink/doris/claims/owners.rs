@@ -1,0 +1,49 @@
+//! Who else writes to a pipeline's tables.
+
+use super::rules::View;
+use super::wanted::Wanted;
+use crate::schema::ident::QualifiedName;
+
+/// A merged table, or a one-to-one target that several pipelines write to.
+#[derive(Clone, Debug)]
+pub(crate) struct TableOwners {
+    pub(crate) table: QualifiedName,
+    pub(crate) is_merged: bool,
+    /// In the order of their IDs.
+    pub(crate) names: Vec<String>,
+    /// This pipeline's place among them.
+    pub(crate) rank: usize,
+    /// Why their rows do not fit together.
+    pub(crate) conflict: Option<String>,
+}
+
+impl TableOwners {
+    /// `None` for a one-to-one target that the pipeline has to itself.
+    pub(super) fn of(view: &View<'_>, Wanted { sink, claim, .. }: &Wanted) -> Option<Self> {
+        let is_merged = !claim.shard.is_empty();
+        let conflict = if is_merged {
+            view.dissenter(claim).map(|other| {
+                format!(
+                    "pipeline {:?} writes to {sink} with other settings ({}) than this pipeline ({}), so their rows are \
+                     not comparable. Give all of its pipelines the same settings",
+                    other.name, other.fingerprint, claim.fingerprint
+                )
+            })
+        } else {
+            let other = view.sharer(claim)?;
+            Some(format!(
+                "pipeline {:?} also writes to {sink}, so rows with equal keys overwrite each other. The table is never \
+                 emptied or rebuilt, and its columns are never renamed or dropped. Merge the tables into a new one with \
+                 `shard`. If that pipeline no longer exists, run `millstream retire -c FILE {:016x}`",
+                other.name, other.pipeline
+            ))
+        };
+        let owners = view.owners(claim);
+        let rank = owners.range(..claim.pipeline).count();
+        Some(Self { table: sink.clone(), is_merged, names: owners.into_values().collect(), rank, conflict })
+    }
+
+    pub(crate) fn others(&self) -> Vec<String> {
+        self.names.iter().enumerate().filter(|(rank, _)| *rank != self.rank).map(|(_, name)| name.clone()).collect()
+    }
+}
