@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use crate::columns;
+use crate::merged::NO_ORDINAL;
 use crate::table::{Source, TargetTable, quote_name};
 use crate::types::RefusedColumn;
 
@@ -75,7 +76,9 @@ impl Cluster {
     #[must_use]
     pub fn refused_names(self, table: &TargetTable) -> Vec<RefusedColumn> {
         let beyond = needs_unicode(table);
-        let columns = table.columns.iter().filter(|column| matches!(column.source, Source::Column(_)));
+        let columns =
+            table.columns.iter().filter(|column| matches!(column.source, Source::Column(n) if n != NO_ORDINAL));
+
         let columns = columns.filter_map(|column| self.refused_column(&column.name, beyond));
         self.refused_places(&table.database, &table.table).chain(columns).collect()
     }

@@ -2,6 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::definition::{comment_clause, escaped};
+use crate::merged::SHARD;
 use crate::table::{Mode, TargetTable, quote_name};
 
 const ESTIMATE: &str = "estimate_partition_size";
@@ -198,7 +199,8 @@ impl TableLayout {
         });
         let distribution = if self.distribute.is_empty() {
             // A lookup by the rest of the key then reads one bucket of each partition.
-            quoted(keys().filter(|name| table.key_columns == 1 || !self.is_partitioned_by(name)))
+            let keys = || keys().filter(|name| *name != SHARD);
+            quoted(keys().filter(|name| keys().count() == 1 || !self.is_partitioned_by(name)))
         } else {
             quoted(&self.distribute)
         };

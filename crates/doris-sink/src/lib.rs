@@ -34,6 +34,7 @@ mod fields;
 pub mod jsonl;
 pub mod label;
 pub mod layout;
+pub mod merged;
 mod redact;
 pub mod request;
 pub mod response;

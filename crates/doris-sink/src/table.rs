@@ -302,6 +302,9 @@ impl TargetTable {
             Mode::Append => Vec::new(),
         };
         columns.extend(self.columns.iter().cloned());
+        if self.mode == Mode::Append && self.is_merged() {
+            columns.swap(0, 1);
+        }
         Self {
             database: self.database.clone(),
             table: table.to_owned(),

@@ -148,7 +148,7 @@ impl DorisClient {
         self.sql.query(&format!("emptying {database}.{table}"), &sql).await.map(drop)
     }
 
-    fn number(what: &str, result: &ResultSet) -> Result<Option<i64>, SinkError> {
+    pub(super) fn number(what: &str, result: &ResultSet) -> Result<Option<i64>, SinkError> {
         match result.scalar() {
             None => Ok(None),
             Some(text) => text.trim().parse().map(Some).map_err(|_| {

@@ -40,7 +40,7 @@ pub struct Numbers<'t> {
 
 impl Numbers<'_> {
     /// The greatest of them, as row `no` of an answer. Doris passes over whatever its zone maps rule out, mostly everything.
-    fn select(&self, no: usize) -> String {
+    fn select(&self, no: usize, shard: Option<&str>) -> String {
         let column = quote_name(if self.mode == Mode::Append { APPEND_SEQ } else { SEQUENCE_COL });
         let mut sql = format!(
             "SELECT {no} AS n, MAX({column}) AS m FROM {} WHERE {column} > {}",
@@ -50,6 +50,7 @@ impl Numbers<'_> {
         if self.up_to < i64::MAX {
             sql.push_str(&format!(" AND {column} <= {}", self.up_to));
         }
+        sql.extend(shard.map(|shard| format!(" AND {}", super::is_shard(shard))));
         sql
     }
 }
@@ -176,6 +177,18 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable.
     pub async fn greatest_numbers(&self, ranges: &[Numbers<'_>]) -> Result<Vec<Option<i64>>, SinkError> {
+        self.greatest_of_shards(&ranges.iter().map(|range| (*range, None)).collect::<Vec<_>>()).await
+    }
+
+    /// Like [`greatest_numbers`](Self::greatest_numbers). A range with a shard's name covers only that shard of its
+    /// merged table.
+    ///
+    /// # Errors
+    /// Fails if the SQL port is unreachable.
+    pub async fn greatest_of_shards(
+        &self,
+        ranges: &[(Numbers<'_>, Option<&str>)],
+    ) -> Result<Vec<Option<i64>>, SinkError> {
         let mut found = vec![None; ranges.len()];
         if ranges.is_empty() {
             return Ok(found);
@@ -184,7 +197,7 @@ impl DorisClient {
         let mut session = self.sql.session(what, PATIENCE).await?;
         // With hidden columns shown, deleted rows are rows too.
         session.execute("SET show_hidden_columns = true").await.map_err(|error| self.sql.error(what, error))?;
-        let all: Vec<String> = ranges.iter().enumerate().map(|(no, range)| range.select(no)).collect();
+        let all: Vec<String> = ranges.iter().enumerate().map(|(no, (range, shard))| range.select(no, *shard)).collect();
         let mut left: Vec<&[String]> = all.chunks(TABLES_AT_ONCE).rev().collect();
         while let Some(some) = left.pop() {
             let answer = match session.query_all(&some.join("\nUNION ALL\n")).await {
@@ -221,10 +234,10 @@ mod tests {
     #[test]
     fn numbers_are_asked_for_in_a_range() {
         let all = Numbers { database: "d", table: "t", mode: Mode::Append, above: 7, up_to: i64::MAX };
-        assert_eq!(all.select(0), "SELECT 0 AS n, MAX(`_ms_seq`) AS m FROM `d`.`t` WHERE `_ms_seq` > 7");
+        assert_eq!(all.select(0, None), "SELECT 0 AS n, MAX(`_ms_seq`) AS m FROM `d`.`t` WHERE `_ms_seq` > 7");
         let some = Numbers { mode: Mode::Upsert, up_to: 9, ..all };
         assert_eq!(
-            some.select(3),
+            some.select(3, None),
             "SELECT 3 AS n, MAX(`__DORIS_SEQUENCE_COL__`) AS m FROM `d`.`t` WHERE `__DORIS_SEQUENCE_COL__` > 7 AND \
              `__DORIS_SEQUENCE_COL__` <= 9"
         );

@@ -17,6 +17,7 @@ mod pool;
 mod probe;
 mod proof;
 mod replace;
+mod shards;
 mod spelling;
 mod sql;
 mod state;
@@ -42,6 +43,8 @@ pub use options::ClientOptions;
 pub(crate) use pool::IDLE;
 pub use probe::Probe;
 pub use proof::Right;
+pub use shards::Shard;
+pub(crate) use shards::is_shard;
 pub use sweep::StaleRows;
 pub use transaction::{Begun, POSITIONS, PositionRow, SqlCommit, SqlTransaction, StagedRows};
 

@@ -5,9 +5,9 @@
 
 use core::time::Duration;
 
-use super::DorisClient;
 use super::catalog::name;
 use super::sql::literal;
+use super::{DorisClient, Shard, is_shard};
 use crate::classify::{FatalCause, StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
 use crate::table::{DELETE_SIGN, FoundTable, SEQUENCE_COL, quote_name};
@@ -76,6 +76,14 @@ impl DorisClient {
     /// error if the table does not exist or Doris rejects a statement.
     pub async fn sweep(&self, table: (&str, &str), up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
         self.sweep_where(table, (up_to, None), stale).await
+    }
+
+    /// Like [`sweep`](Self::sweep), for one shard of a merged table.
+    ///
+    /// # Errors
+    /// As for [`sweep`](Self::sweep).
+    pub async fn sweep_shard(&self, shard: Shard<'_>, up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
+        self.sweep_where((shard.database, shard.table), (up_to, Some(&is_shard(shard.name))), stale).await
     }
 
     /// Like [`sweep`](Self::sweep), for the rows with one key.

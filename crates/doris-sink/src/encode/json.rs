@@ -14,6 +14,7 @@ use super::value::{push_null, push_text};
 use super::{
     EncodeError, EncodeOptions, Fault, Format, Op, Quoting, RowMeta, ValuePlan, ValueRules, Zone, push_json_string,
 };
+use crate::merged::SHARD;
 use crate::table::{Meta, Mode, Source, TargetTable, quote_name};
 use crate::verify::is_hashed;
 
@@ -133,6 +134,8 @@ pub(super) struct RowPlan {
     change_labels: Vec<(Meta, Label)>,
     pub(super) origin_labels: Vec<(Meta, Label)>,
     pub(super) csv: bool,
+    /// The shard's field as a row has it, with its separator. Empty unless the target is a merged table.
+    shard_field: Box<[u8]>,
     /// Set where the format is automatic.
     pub(super) to_json: Option<ToJson>,
     /// Bytes of a line beside those of its values.
@@ -368,6 +371,11 @@ impl RowPlan {
             sequence_label,
             change_labels,
             origin_labels,
+            shard_field: rules
+                .shard
+                .as_deref()
+                .map(|shard| shard_field(shard, target.mode, options.format))
+                .unwrap_or_default(),
             csv: options.format == Format::Csv,
             to_json: None,
             frame: 0,
@@ -380,7 +388,7 @@ impl RowPlan {
         let own = self.change_labels.iter().chain(&self.origin_labels).map(|(_, label)| label.len());
         let labels = self.columns.iter().map(|column| column.label.len()).chain(own);
         let labels = labels.chain([self.delete_label.len(), self.sequence_label.len()]).fold(0, usize::saturating_add);
-        let values = self.columns.len().saturating_mul(WIDER);
+        let values = self.columns.len().saturating_mul(WIDER).saturating_add(self.shard_field.len());
         values.saturating_add(if self.csv { 0 } else { labels }).saturating_add(if self.mode == Mode::Append {
             OWN_VALUES
         } else {
@@ -410,7 +418,7 @@ impl RowPlan {
     ) -> Result<(KeySpan, Extent), (usize, Fault)> {
         let delete = meta.op == Op::Delete;
         let value_of = |ordinal: usize| present.iter().find(|(i, _)| *i == ordinal).map(|(_, value)| *value);
-        out.push(b'{');
+        self.begin_upserted(meta, out);
         let start = out.len();
         for (part, &ordinal) in self.key.iter().enumerate() {
             let (Some(plan), Some(value)) = (self.columns.get(ordinal), value_of(ordinal)) else {
@@ -446,7 +454,7 @@ impl RowPlan {
         scratch: &mut Scratch,
     ) -> Result<(KeySpan, Extent), (usize, Fault)> {
         let delete = meta.op == Op::Delete;
-        out.push(if delete { b'1' } else { b'0' });
+        self.begin_upserted(meta, out);
         let (mut span, mut columns) = (KeySpan { start: 0, end: 0 }, Vec::new());
         for (ordinal, plan) in self.csv_order().filter_map(|ordinal| Some((ordinal, self.columns.get(ordinal)?))) {
             let is_key = self.key.contains(&ordinal);
@@ -553,6 +561,9 @@ impl RowPlan {
     fn begin_upserted(&self, meta: &RowMeta<'_>, out: &mut Vec<u8>) {
         let delete = if meta.op == Op::Delete { b'1' } else { b'0' };
         out.push(if self.csv { delete } else { b'{' });
+        if !self.shard_field.is_empty() {
+            out.extend_from_slice(&self.shard_field);
+        }
     }
 
     #[inline]
@@ -651,10 +662,11 @@ impl RowPlan {
             let found = target.columns.iter().filter(move |c| matches!(c.source, Source::Meta(meta) if wanted(meta)));
             found.map(|c| c.name.as_str())
         };
+        let shard = self.rules.shard.as_ref().map(|_| SHARD);
         match self.mode {
             Mode::Upsert => {
                 let [delete, sequence] = target.hidden_names();
-                [delete].into_iter().chain(columns).chain([sequence]).collect()
+                [delete].into_iter().chain(shard).chain(columns).chain([sequence]).collect()
             }
             Mode::Append => {
                 let (op, row, seq) = (
@@ -662,7 +674,7 @@ impl RowPlan {
                     of_meta(|meta| meta == Meta::Row),
                     of_meta(|meta| meta == Meta::Seq),
                 );
-                op.chain(of_meta(is_origin)).chain(row).chain(columns).chain(seq).collect()
+                op.chain(shard).chain(of_meta(is_origin)).chain(row).chain(columns).chain(seq).collect()
             }
         }
     }
@@ -672,6 +684,19 @@ impl RowPlan {
     fn key_text<'a>(&self, values: impl Iterator<Item = (usize, ColumnValue<'a>)>) -> String {
         key_text(&self.key, &self.names, |ordinal| self.columns.get(ordinal).map(|plan| &plan.value), values)
     }
+}
+
+/// It follows the first field of a row of CSV. In JSON it is the first field of an upserted row, and follows the change's
+/// own fields in an appended one.
+fn shard_field(shard: &str, mode: Mode, format: Format) -> Box<[u8]> {
+    if format == Format::Csv {
+        return [&[csv::COLUMN], shard.as_bytes()].concat().into();
+    }
+    let mut field = Vec::new();
+    Label::new(SHARD).push_behind(&mut field, mode == Mode::Append);
+    push_json_string(&mut field, shard);
+    field.extend((mode == Mode::Upsert).then_some(b','));
+    field.into()
 }
 
 /// The sequence number and the end of a row of CSV.
@@ -727,6 +752,7 @@ impl Origin {
         if !same || self.text.is_empty() {
             self.text.clear();
             self.placeholders = false;
+            self.text.extend_from_slice(&plan.shard_field);
             for (which, label) in &plan.origin_labels {
                 if plan.csv {
                     self.text.push(csv::COLUMN);

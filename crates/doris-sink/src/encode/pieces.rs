@@ -229,6 +229,7 @@ impl RowEncoder {
 /// The change's own fields before its columns, as they are hashed.
 fn hashed_head(plan: &RowPlan, meta: &RowMeta<'_>) -> Vec<u8> {
     let mut head = meta.op.letter().to_string().into_bytes();
+    head.extend(plan.rules.shard.iter().flat_map(|shard| [csv::COLUMN].into_iter().chain(shard.bytes())));
     for (which, _) in &plan.origin_labels {
         head.push(csv::COLUMN);
         // What CSV cannot carry is written all the same.

@@ -79,6 +79,9 @@ pub struct ValueRules {
     pub zero_dates: Option<Arc<AtomicU64>>,
     /// The time zone of TIMESTAMP values and of commit times.
     pub zone: Zone,
+    /// For a [merged](TargetTable::merged) table, the name of the shard, which every row gets. It must have no
+    /// [problem](crate::merged::shard_name_problem).
+    pub shard: Option<String>,
 }
 
 impl ValueRules {

@@ -9,7 +9,9 @@ use super::dialect::printed;
 use super::text::framed;
 use super::value::Printer;
 use super::{Dialect, Field, RowText, SinkKey, SinkRange};
+use crate::client::is_shard;
 use crate::encode::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, Zone};
+use crate::merged::SHARD;
 use crate::table::{ExistingTable, TargetTable, quote_name};
 use crate::types::DorisType;
 
@@ -67,6 +69,8 @@ pub struct Layout {
     scratch: Vec<u8>,
     /// Rows in which this column is not NULL are ignored.
     pub(super) marker: Option<String>,
+    /// The condition for the shard that is compared, in a merged table.
+    shard: Option<String>,
 }
 
 impl Layout {
@@ -121,12 +125,23 @@ impl Layout {
         left_out.extend(own.map(|c| LeftOut { column: c.name.clone(), reason: "it exists only in Doris".to_owned() }));
         let key = source.key.iter().filter_map(|i| columns.iter().find(|c| c.ordinal == *i)).cloned().collect();
         let table = format!("{}.{}", quote_name(&plan.database), quote_name(&plan.table));
-        Ok(Self { table, columns, key, left_out, dialect: dialect.clone(), scratch: Vec::new(), marker: None })
+        Ok(Self {
+            table,
+            columns,
+            key,
+            left_out,
+            dialect: dialect.clone(),
+            scratch: Vec::new(),
+            marker: None,
+            shard: None,
+        })
     }
 
     /// Compares values as an encoder with these rules stores them.
     #[must_use]
     pub fn with_rules(mut self, rules: &ValueRules) -> Self {
+        self.shard = rules.shard.as_deref().map(is_shard);
+        self.left_out.retain(|left| left.column != SHARD);
         let key: Vec<usize> = self.key.iter().map(|column| column.ordinal).collect();
         for Compared { name, ordinal, printer, .. } in self.columns.iter_mut().chain(&mut self.key) {
             printer.conversion = rules.conversion(name);
@@ -158,8 +173,14 @@ impl Layout {
         Self { marker: Some(quote_name(column)), ..self }
     }
 
-    fn unmarked(&self) -> impl Iterator<Item = String> {
-        self.marker.iter().map(|marker| format!("{marker} IS NULL"))
+    /// The conditions for the rows that are compared.
+    fn scope(&self) -> impl Iterator<Item = String> {
+        self.marker.iter().map(|marker| format!("{marker} IS NULL")).chain(self.shard.clone())
+    }
+
+    /// `condition`, within the shard if the table is a merged one.
+    pub(super) fn in_shard(&self, condition: String) -> String {
+        self.shard.iter().fold(condition, |condition, shard| format!("{condition} AND {shard}"))
     }
 
     /// A column of a stored row as the default type mapping prints it. `None` for NULL, and for a text that no source
@@ -258,7 +279,7 @@ impl Layout {
     pub(super) fn in_range(&self, range: &SinkRange) -> String {
         let above = range.lo.iter().map(|lo| self.beyond(lo, ">", ">"));
         let terms: Vec<String> =
-            above.chain(range.hi.iter().map(|hi| self.beyond(hi, "<", "<="))).chain(self.unmarked()).collect();
+            above.chain(range.hi.iter().map(|hi| self.beyond(hi, "<", "<="))).chain(self.scope()).collect();
         if terms.is_empty() { "1 = 1".to_owned() } else { terms.join(" AND ") }
     }
 
@@ -279,7 +300,7 @@ impl Layout {
     pub(crate) fn is_key(&self, key: &SinkKey) -> String {
         let terms =
             self.key.iter().zip(key.parts()).map(|(column, part)| column.compared("=", part.literal().as_deref()));
-        terms.chain(self.unmarked()).collect::<Vec<_>>().join(" AND ")
+        terms.chain(self.scope()).collect::<Vec<_>>().join(" AND ")
     }
 }
 

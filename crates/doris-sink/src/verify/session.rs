@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::dialect::printed;
 use super::line_hash::LoadSums;
 use super::{Dialect, Layout, RowHash, RowText, SinkKey, SinkRange, Sums};
-use crate::client::{DorisClient, IDLE};
+use crate::client::{DorisClient, IDLE, is_shard};
 use crate::error::{Kind, SinkError};
 use crate::table::{APPEND_SEQ, SEQUENCE_COL, TargetTable, quote_name};
 use crate::types::DorisType;
@@ -156,14 +156,16 @@ impl Session {
     /// Counts the rows that [`Layout::only_where_null`] ignores.
     pub async fn count_marked(&mut self, layout: &Layout) -> Result<u64, SinkError> {
         let Some(marker) = &layout.marker else { return Ok(0) };
-        let sql = format!("SELECT COUNT(*) FROM {} WHERE {marker} IS NOT NULL", layout.table);
+        let sql =
+            format!("SELECT COUNT(*) FROM {} WHERE {}", layout.table, layout.in_shard(format!("{marker} IS NOT NULL")));
         self.select(&sql, |row| number(*row.first()?)).await?.pop().ok_or_else(unreadable)
     }
 
     /// Returns ascending keys that split the table into ranges of `rows` rows on average.
     pub async fn bounds(&mut self, layout: &Layout, rows: u64) -> Result<Vec<SinkKey>, SinkError> {
         let key = layout.key_expression();
-        let sql = format!("SELECT {key} FROM {} WHERE murmur_hash3_32({key}) % {rows} = 0", layout.table);
+        let chosen = layout.in_shard(format!("murmur_hash3_32({key}) % {rows} = 0"));
+        let sql = format!("SELECT {key} FROM {} WHERE {chosen}", layout.table);
         let mut keys = self.select(&sql, |row| layout.read_key((*row.first()?)?)).await?;
         keys.sort_unstable();
         keys.dedup();
@@ -242,8 +244,19 @@ impl Session {
         &mut self,
         target: &TargetTable,
         columns: &[(String, DorisType)],
+        numbers: (i64, i64),
+    ) -> Result<LoadedRows, SinkError> {
+        self.loaded_in((target, None), columns, numbers).await
+    }
+
+    /// Like [`loaded`](Self::loaded). With a shard's name, it covers only that shard of a merged table.
+    pub async fn loaded_in(
+        &mut self,
+        (target, shard): (&TargetTable, Option<&str>),
+        columns: &[(String, DorisType)],
         (first, last): (i64, i64),
     ) -> Result<LoadedRows, SinkError> {
+        let shard = shard.map_or_else(String::new, |shard| format!(" AND {}", is_shard(shard)));
         let field = |(name, ty): &(String, DorisType)| {
             let name = quote_name(name);
             // The column may be wider than that type.
@@ -256,7 +269,7 @@ impl Session {
         let (database, table, seq) = (quote_name(&target.database), quote_name(&target.table), quote_name(APPEND_SEQ));
         let sql = format!(
             "SELECT COUNT(*), SUM(CAST({hash} AS LARGEINT)), MIN({seq}), MAX({seq}) FROM {database}.{table} \
-             WHERE {seq} >= {first} AND {seq} <= {last}"
+             WHERE {seq} >= {first} AND {seq} <= {last}{shard}"
         );
         let read = |row: &[Option<&[u8]>]| {
             let [rows, hashes, least, greatest] = *row else { return None };

@@ -131,6 +131,10 @@ impl LinePlan {
     pub(super) fn begin(&self, desk: &mut Desk, meta: &RowMeta<'_>) -> Option<usize> {
         desk.starts.resize(self.steps.len() + 3, 0);
         let (out, mut at) = (&mut desk.line, 1);
+        if let Some(shard) = &self.rows.rules.shard {
+            at = out.put(at, [COLUMN]);
+            at = out.put_slice(at, shard.as_bytes())?;
+        }
         if self.rows.mode == Mode::Upsert {
             return Some(at);
         }

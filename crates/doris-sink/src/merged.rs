@@ -1,0 +1,144 @@
+//! Merged tables: one Doris table with the rows of many source tables, its shards. Does no I/O.
+//!
+//! A merged table only grows: it gets columns and wider types. Statements of different pipelines therefore commute, and
+//! one that Doris runs late or twice does no harm.
+
+use crate::client::SchemaStep;
+use crate::table::{ExistingColumn, FoundTable, Mode, Source, TargetColumn, TargetTable};
+use crate::types::{DorisType, VARCHAR_MAX};
+
+/// The first key column of a merged table. It has the name of the row's shard.
+pub const SHARD: &str = "_ms_shard";
+
+/// The ordinal of [`SHARD`]. No column of the source has it.
+pub(crate) const NO_ORDINAL: usize = usize::MAX;
+
+/// The maximum length of a shard's name, in bytes.
+const NAME_MAX: u32 = 255;
+
+/// Bytes of the longest integer or decimal as text.
+const NUMBER_TEXT: u32 = 41;
+
+/// Why a text cannot be the name of a shard, if it cannot.
+#[must_use]
+pub fn shard_name_problem(name: &str) -> Option<&'static str> {
+    if name.is_empty() {
+        Some("is empty")
+    } else if u32::try_from(name.len()).ok().is_none_or(|bytes| bytes > NAME_MAX) {
+        Some("is longer than 255 bytes")
+    } else {
+        name.contains(|c: char| c.is_control() || c == '\\').then_some("contains a control character or a backslash")
+    }
+}
+
+const fn is_integer(ty: DorisType) -> bool {
+    use DorisType as D;
+    matches!(ty, D::TinyInt | D::SmallInt | D::Int | D::BigInt | D::LargeInt)
+}
+
+/// Doris cannot change a distribution column, so keys are wide from the start.
+const fn as_key(ty: DorisType) -> DorisType {
+    use DorisType as D;
+    match ty {
+        D::TinyInt | D::SmallInt | D::Int => D::BigInt,
+        D::Char(_) | D::VarChar(_) => D::VarChar(VARCHAR_MAX),
+        D::DateTime { .. } => D::DateTime { fsp: 6 },
+        D::Decimal { scale, .. } => D::Decimal { precision: 38, scale },
+        other => other,
+    }
+}
+
+/// The type that a column described as `there` must get to hold values of `ours` too. `None` if there is none.
+///
+/// The FE rejects a shorter VARCHAR or a smaller integer, but it accepts a narrower DATETIME or DECIMAL. Those go to the
+/// top of their family at once, so that a late statement of another pipeline cannot cut values.
+fn widened(there: &str, ours: DorisType) -> Option<DorisType> {
+    use DorisType as D;
+    match (D::parse(there).filter(|_| !D::Boolean.matches_described(there))?, ours) {
+        (there, ours) if is_integer(there) && is_integer(ours) => Some(ours),
+        (D::VarChar(_), D::VarChar(_) | D::String) | (D::Char(_), D::String) => Some(ours),
+        (D::Char(length), D::VarChar(wanted)) => Some(D::VarChar(length.max(wanted))),
+        (D::DateTime { .. }, D::DateTime { .. }) => Some(as_key(ours)),
+        (D::Decimal { scale, .. }, D::Decimal { .. }) => {
+            Some(D::Decimal { precision: 38, scale }).filter(|top| ours.fits_described(&top.to_string()))
+        }
+        _ => None,
+    }
+}
+
+impl TargetTable {
+    /// This table as one shard of a merged table needs it: [`SHARD`] is the first key column.
+    #[must_use]
+    pub fn merged(mut self) -> Self {
+        if self.mode == Mode::Upsert {
+            self.columns.iter_mut().take(self.key_columns).for_each(|key| key.doris_type = as_key(key.doris_type));
+        }
+
+        let (doris_type, source) = (DorisType::VarChar(NAME_MAX), Source::Column(NO_ORDINAL));
+        self.columns.insert(0, TargetColumn { name: SHARD.to_owned(), doris_type, nullable: false, source });
+        Self { key_columns: self.key_columns.saturating_add(1), ..self }
+    }
+
+    /// Whether it is [merged](Self::merged).
+    #[must_use]
+    pub fn is_merged(&self) -> bool {
+        self.columns.first().is_some_and(|column| column.name == SHARD)
+    }
+
+    /// The steps after which the merged table `found` can take this shard's rows.
+    ///
+    /// # Errors
+    /// No steps can make it fit. The error has one sentence for each difference.
+    pub fn growth(&self, found: &FoundTable) -> Result<Vec<SchemaStep>, Vec<String>> {
+        let (mut steps, mut grown) = (Vec::new(), found.clone());
+        let is_key = |key: &TargetColumn| found.table.keys.iter().any(|name| name.eq_ignore_ascii_case(&key.name));
+        if found.table.keys.len() == self.key_columns && self.keys().all(is_key) {
+            // The order of the key is the user's choice.
+            grown.table.keys = self.keys().map(|key| key.name.clone()).collect();
+        }
+        for TargetColumn { name, doris_type, .. } in self.columns.iter().skip(self.key_columns) {
+            let columns = &mut grown.table.columns;
+            let Some(there) = columns.iter_mut().find(|there| there.name.eq_ignore_ascii_case(name)) else {
+                steps.push(SchemaStep::Add { name: name.clone(), doris_type: *doris_type, default: None });
+                let type_text = doris_type.to_string();
+                columns.push(ExistingColumn { name: name.clone(), type_text, nullable: true, key: false });
+                continue;
+            };
+            let is_text = matches!(DorisType::parse(&there.type_text), Some(DorisType::VarChar(_) | DorisType::String));
+            let is_number = is_integer(*doris_type) || matches!(doris_type, DorisType::Decimal { .. });
+            let needed = if is_text && is_number { DorisType::VarChar(NUMBER_TEXT) } else { *doris_type };
+            if !needed.fits_described(&there.type_text) {
+                let Some(wider) = widened(&there.type_text, needed).filter(|_| !there.key) else { continue };
+                steps.push(SchemaStep::Modify { name: name.clone(), doris_type: wider, nullable: false });
+            }
+            there.type_text = doris_type.to_string();
+        }
+        let differences = self.compare_found(&grown);
+        if differences.is_empty() { Ok(steps) } else { Err(differences) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_column_is_widened_only_within_its_family() {
+        for (there, ours, wider) in [
+            ("int", "BIGINT", Some("BIGINT")),
+            ("tinyint(1)", "INT", None),
+            ("varchar(8)", "VARCHAR(40)", Some("VARCHAR(40)")),
+            ("varchar(8)", "STRING", Some("STRING")),
+            ("datetime", "DATETIME(3)", Some("DATETIME(6)")),
+            ("decimal(10,2)", "DECIMAL(12,2)", Some("DECIMAL(38,2)")),
+            ("decimal(10,2)", "DECIMAL(12,1)", Some("DECIMAL(38,2)")),
+            ("decimal(10,2)", "DECIMAL(12,4)", None),
+            ("int", "VARCHAR(40)", None),
+            ("date", "DATETIME", None),
+            ("float", "DOUBLE", None),
+        ] {
+            let found = widened(there, DorisType::parse(ours).unwrap()).map(|ty| ty.to_string());
+            assert_eq!(found.as_deref(), wider, "{ours} into {there}");
+        }
+    }
+}
