@@ -52,6 +52,14 @@ pub enum Broken {
     LateStaysRecorded,
     /// A checkpoint is marked as committed although one of its late loads is not committed.
     LateIsUnmarked,
+    /// The shared loads of a merged table are committed in the order of one shard only.
+    LaneCommitsInOrder,
+    /// Only the shards whose loads block an epoch become late.
+    LaneIsLateTogether,
+    /// A late shard returns to a checkpoint before the other shards of its table.
+    LaneReturnsTogether,
+    /// Removing a shard aborts a load that other shards have rows in.
+    LaneKeepsSharedLoads,
     /// After a DDL statement is applied, the table's position is still before the statement.
     SchemaPlace,
     /// The progress of a target's schema change is not stored.

@@ -166,6 +166,11 @@ impl PendingChanges {
         self.notes.get(&(database.to_owned(), table.to_owned())).cloned().unwrap_or_default()
     }
 
+    /// A target's shard name, if it is in a merged table.
+    pub(crate) fn shard(&self, target: &StoredTarget) -> Option<&str> {
+        self.notes.get(&target.source)?.shard((&target.sink.0, &target.sink.1))
+    }
+
     /// Whether a target's table is emptied or created before it gets its next row.
     pub(crate) fn begins_empty(&self, target: &StoredTarget) -> bool {
         let empties = |step: &Step| matches!(step, Step::Reset | Step::Clear | Step::Create);
@@ -265,15 +270,28 @@ impl<B: Backend> Store<B> {
         (database, table): (&str, &str),
         change: impl FnOnce(&mut TableNotes),
     ) -> Result<(), StoreError> {
-        let key = named(NOTES, database, table);
-        let before = self.notes((database, table))?;
-        let mut notes = before.clone();
-        change(&mut notes);
-        if notes == before {
-            return Ok(());
+        self.note_all(era, [((database, table), change)])
+    }
+
+    /// The same for many tables, in one write.
+    pub(crate) fn note_all<'n>(
+        &mut self,
+        era: u32,
+        changes: impl IntoIterator<Item = ((&'n str, &'n str), impl FnOnce(&mut TableNotes))>,
+    ) -> Result<(), StoreError> {
+        let mut batch = Vec::new();
+        for ((database, table), change) in changes {
+            let before = self.notes((database, table))?;
+            let mut notes = before.clone();
+            change(&mut notes);
+            if notes != before {
+                batch.push(encode(&named(NOTES, database, table), &notes)?);
+            }
         }
-        self.own(era)?;
-        self.apply(&[encode(&key, &notes)?], &[])
+        if !batch.is_empty() {
+            self.own(era)?;
+        }
+        self.apply(&batch, &[])
     }
 
     /// Those of a table that may not be stored yet.

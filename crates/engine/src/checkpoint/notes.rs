@@ -32,6 +32,12 @@ pub(crate) struct TableNotes {
     /// Targets that a user has created with more key columns than the source has, each with those columns.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) adopted_keys: Vec<((String, String), Vec<String>)>,
+    /// Its merged targets, each with the table's shard name there.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) shards: Vec<((String, String), String)>,
+    /// Shard names that it had before a `resync --truncate`, until their rows are removed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) former_shards: Vec<((String, String), String)>,
     /// Columns that the source has no more, and upsert targets keep.
     pub(crate) kept_columns: Vec<String>,
     /// And those that append targets keep.
@@ -140,6 +146,11 @@ impl TableNotes {
     pub(crate) fn adopted_key(&self, sink: (&str, &str)) -> &[String] {
         let found = self.adopted_keys.iter().find(|((database, table), _)| (&**database, &**table) == sink);
         found.map_or(&[], |(_, columns)| columns)
+    }
+
+    /// The table's shard name in a target, if that is a merged table.
+    pub(crate) fn shard(&self, sink: (&str, &str)) -> Option<&str> {
+        self.shards.iter().find(|((database, table), _)| (&**database, &**table) == sink).map(|(_, name)| &**name)
     }
 
     /// A target has these key columns besides those that it has by the configuration.

@@ -485,6 +485,18 @@ impl Config {
         targets
     }
 
+    /// The merged targets of a table, each with the table's shard name there.
+    pub(crate) fn shards_of(&self, source: (&str, &str), case: NameCase) -> Vec<((String, String), String)> {
+        if self.routes.added.shards.is_empty() {
+            return Vec::new();
+        }
+        let named = |Target { database, table, .. }| {
+            let shard = self.routes.shard_of(source, (&database, &table), case)?;
+            Some(((database, table), shard))
+        };
+        self.routes.targets(source.0, source.1, case).into_iter().filter_map(named).collect()
+    }
+
     /// Reads and validates `file`. Variables come from the process environment.
     ///
     /// # Errors

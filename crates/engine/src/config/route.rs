@@ -177,6 +177,50 @@ mod tests {
         Route { pattern: Pattern::parse(pattern).unwrap(), database, table, mode: Some(mode) }
     }
 
+    fn routes(sections: &str) -> Result<Routes, String> {
+        let text = format!(
+            "name = \"t\"\n[source]\nurl = \"mysql://u@h\"\ntables = [\"*.*\"]\n[sink]\ntype = \"doris\"\n\
+             fe = [\"http://fe:8030\"]\nsql = \"fe:9030\"\nuser = \"u\"\n[state]\ndir = \"state\"\n{sections}"
+        );
+        let config = crate::config::Config::parse("c.toml".as_ref(), &text, &|_| None);
+        config.map(|config| config.routes).map_err(|e| e.to_string())
+    }
+
+    #[test]
+    fn a_regex_matches_the_whole_name_and_a_last_route_hides_it_from_later_ones() {
+        let routes = routes(
+            r#"[[route]]
+            regex = 'shop_\d+\.(?<name>[a-z]+)_\d+'
+            to = "ods.{name|upper}"
+            shard = "{db}/{table}"
+            last = true
+            [[route]]
+            match = "shop_*.*"
+            to = "ods.{db}_{table|lower}""#,
+        )
+        .unwrap();
+        let routed = |table: &str| -> Vec<_> {
+            let shard = |to: &Target| routes.shard_of(("shop_1", table), ("ods", &to.table), Sensitive);
+            routes.targets("shop_1", table, Sensitive).iter().map(|to| (to.table.clone(), shard(to))).collect()
+        };
+        assert_eq!(routed("orders_07"), [("ORDERS".to_owned(), Some("shop_1/orders_07".to_owned()))]);
+        assert_eq!(routed("orders_07_Old"), [("shop_1_orders_07_old".to_owned(), None)]);
+        assert_eq!(routes.clashes([("shop_1", "orders_1"), ("shop_2", "orders_1")], Sensitive), []);
+    }
+
+    #[test]
+    fn mistakes_in_a_route_name_their_key() {
+        for (lines, says) in [
+            ("regex = 'a)(b'\nto = 'o.t'", "route[0].regex: is not a valid regular expression"),
+            ("regex = 'a'\nmatch = 'a.b'\nto = 'o.t'", "route[0].regex: cannot be used together with match"),
+            ("regex = '(?<n>a)'\nto = 'o.t'\nshard = '{name}'", "route[0].shard: only the placeholders"),
+            ("match = 'a.b'\nto = 'o.t'\nshard = ''", "route[0].shard: must not be empty"),
+        ] {
+            let error = routes(&format!("[[route]]\n{lines}")).unwrap_err();
+            assert!(error.contains(says), "{error}");
+        }
+    }
+
     #[test]
     fn every_matching_route_is_a_target() {
         let routes = Routes {

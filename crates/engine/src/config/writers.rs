@@ -34,4 +34,18 @@ impl<T> Writers<T> {
         let new = || Table { spelling: table.to_owned(), shards: BTreeMap::new() };
         self.0.entry(table.to_lowercase()).or_insert_with(new).shards.insert(shard.map(str::to_owned), writer);
     }
+
+    pub(crate) fn remove(&mut self, table: &str, shard: Option<&str>) {
+        let key = table.to_lowercase();
+        let Some(Table { shards, .. }) = self.0.get_mut(&key) else { return };
+        shards.remove(&shard.map(str::to_owned));
+        if shards.is_empty() {
+            self.0.remove(&key);
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.0.values().map(|table| table.shards.len()).sum()
+    }
 }

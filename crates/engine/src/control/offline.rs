@@ -105,6 +105,7 @@ fn status_and_topology<B: Backend>(store: &Store<B>, state: &StoredState) -> Res
 pub(crate) fn stored_tables<B: Backend>(store: &Store<B>, state: &StoredState) -> Result<Tables, StoreError> {
     let (status, topology) = status_and_topology(store, state)?;
     let mut tables = Tables::from(status);
+    tables.note_shards(&topology);
     topology.quarantined().into_iter().for_each(|target| tables.quarantine(target));
     Ok(tables)
 }

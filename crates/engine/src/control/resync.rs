@@ -27,6 +27,8 @@ pub(crate) struct Known {
     /// Its targets that get no rows, and whether only emptying them helps.
     quarantined: Vec<String>,
     must_discard: bool,
+    /// One of them is the history of a shard, which only `--sweep` or `--truncate` may replace.
+    needs_sweep: bool,
     /// It is not captured at present.
     waits: bool,
     /// The source has dropped it.
@@ -43,6 +45,7 @@ impl Known {
             whole: false,
             quarantined: Vec::new(),
             must_discard: false,
+            needs_sweep: false,
             waits: false,
             gone: false,
         }
@@ -64,6 +67,7 @@ impl Known {
             known.has_upsert |= destination.mode == TableMode::Upsert;
             if destination.is_quarantined() {
                 known.quarantined.push(destination.name.to_string());
+                known.needs_sweep |= destination.keeps_history(Request::REFILL);
             } else if destination.mode == TableMode::Append {
                 known.append.push(destination.name.to_string());
             }
@@ -190,6 +194,10 @@ impl Asking<'_> {
                 k.append.join(", ")
             )),
             _ if self.options.sweep => Ok(Request::SWEEP),
+            _ if k.needs_sweep && !truncate => Err(format!(
+                "{name} is a shard of a merged append table, which cannot keep its old history beside a new one. Copy \
+                 what you need of it, then add --sweep to replace it"
+            )),
             (false, _) => Ok(Request::recover(truncate)),
             _ if !k.append.is_empty() => Err(format!(
                 "{name}: its append target {} would contain every row twice; give --truncate to empty all \

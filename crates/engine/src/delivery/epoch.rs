@@ -1,7 +1,10 @@
 //! Orders the steps of an epoch, and lets the next epoch fill while the previous one is committed.
 
+mod lanes;
+
 use std::collections::{BTreeMap, VecDeque};
 
+use self::lanes::{Carrier, Lanes};
 use crate::delivery::{
     CommitPermit, EpochRecord, LoadEnd, LoadId, LoadRecord, TableMode, TargetChange, TargetNo, TargetOffset,
     TargetState, XaChange,
@@ -43,6 +46,8 @@ struct Load {
     committed: bool,
     /// The epoch whose record has it; `None` while it is late.
     epoch: Option<u64>,
+    /// Set if it is part of a shared load.
+    carrier: Option<Carrier>,
 }
 
 #[derive(Debug)]
@@ -146,6 +151,7 @@ pub struct Delivery {
     late: BTreeMap<TargetNo, VecDeque<Late>>,
     unmarked: Option<Unmarked>,
     superseded: Vec<String>,
+    lanes: Lanes,
     rules: Rules,
 }
 
@@ -170,6 +176,7 @@ impl Delivery {
             late: BTreeMap::new(),
             unmarked: None,
             superseded: Vec::new(),
+            lanes: Lanes::new(),
             rules: Rules::NONE_BROKEN,
         }
     }
@@ -200,13 +207,13 @@ impl Delivery {
     /// Adds a sealed load with the ID that [`Delivery::next_load`] returned.
     pub fn seal(&mut self, id: LoadId, label: String, sealed: Sealed) {
         let epoch = Some(id.epoch);
-        self.loads.insert(id, Load { sealed, label, precommitted: None, committed: false, epoch });
+        self.loads.insert(id, Load { sealed, label, precommitted: None, committed: false, epoch, carrier: None });
     }
 
     /// Whether a load is still part of an epoch.
     #[must_use]
     pub fn has(&self, id: LoadId) -> bool {
-        self.loads.contains_key(&id)
+        self.parts(id).next().is_some()
     }
 
     /// Whether a load's rows wait in a staging table.
@@ -218,7 +225,7 @@ impl Delivery {
     /// The label of a load.
     #[must_use]
     pub fn label(&self, id: LoadId) -> Option<&str> {
-        self.loads.get(&id).map(|load| load.label.as_str())
+        self.loads.get(&self.parts(id).next()?).map(|load| load.label.as_str())
     }
 
     /// Returns the labels of the loads in an epoch's checkpoint.
@@ -235,7 +242,7 @@ impl Delivery {
         self.loads.retain(|id, load| {
             let ours = id.target == target;
             if ours && !load.committed {
-                pending.extend(load.precommitted.map(|(txn, _)| txn));
+                pending.extend(load.precommitted.map(|(txn, _)| (load.carrier.map_or(*id, |carrier| carrier.id), txn)));
             }
             !ours
         });
@@ -251,6 +258,9 @@ impl Delivery {
                 !ours
             });
         }
+        let is_shared = |id: LoadId| self.has(id) && self.rules.hold(Broken::LaneKeepsSharedLoads);
+        let pending = pending.into_iter().filter(|(id, _)| !is_shared(*id)).map(|(_, txn)| txn).collect();
+        self.prune_lanes();
         (pending, before)
     }
 
@@ -270,8 +280,8 @@ impl Delivery {
 
     /// Records that a load was PRECOMMITTED as transaction `txn`. `now` comes from any monotonic clock.
     pub fn precommitted(&mut self, id: LoadId, txn: u64, now: u64) {
-        if let Some(load) = self.loads.get_mut(&id) {
-            load.precommitted = Some((txn, now));
+        for part in self.parts(id).collect::<Vec<_>>() {
+            self.loads.entry(part).and_modify(|load| load.precommitted = Some((txn, now)));
         }
     }
 
@@ -323,6 +333,11 @@ impl Delivery {
     /// While the target [is late](Self::is_late), the caller may omit it from new epochs, so that its rows wait.
     /// Alternatively, the caller may pass a change whose next state has an explicit position. That change is late too.
     pub fn put_off(&mut self, target: TargetNo) -> Option<PutOff> {
+        self.put_off_if(target, false)
+    }
+
+    /// `always`: also if the target does not block the epoch.
+    fn put_off_if(&mut self, target: TargetNo, always: bool) -> Option<PutOff> {
         let closed = self.closed.as_mut()?;
         let recorded = match closed.phase {
             Phase::Uploading => false,
@@ -331,7 +346,7 @@ impl Delivery {
         };
         let epoch = Some(closed.epoch);
         let mut loads = Vec::new();
-        let mut through = true;
+        let mut through = !always;
         for (id, load) in self.loads.iter().filter(|(id, load)| id.target == target && load.epoch == epoch) {
             if load.sealed.staged {
                 return None;
@@ -399,6 +414,7 @@ impl Delivery {
     /// Whether all loads are PRECOMMITTED.
     fn is_through(&self, late: &Late) -> bool {
         late.loads.iter().all(|id| self.loads.get(id).is_none_or(|load| load.precommitted.is_some()))
+            && !self.waits_for_lane(late.change.target)
     }
 
     /// Whether the filling epoch has loads.
@@ -554,12 +570,14 @@ impl Delivery {
         for (id, load) in loads.filter(|(_, load)| !load.committed) {
             if let Some((txn, _)) = load.precommitted {
                 let (epoch, part) = if in_order && !load.sealed.staged { (0, 0) } else { (id.epoch, id.part) };
-                next.push(((id.target, epoch, part), (*id, txn)));
+                let Carrier { id, turn } = load.carrier.unwrap_or(Carrier { id: *id, turn: 0 });
+                let lane = if self.rules.hold(Broken::LaneCommitsInOrder) { self.lane(id.target) } else { id.target };
+                next.push((((lane, epoch, part), turn), (id, txn)));
             }
         }
         // Asked after every commit, and nearly always in order already.
         next.sort_by_key(|(turn, _)| *turn);
-        next.dedup_by_key(|(turn, _)| *turn);
+        next.dedup_by_key(|((queue, _), _)| *queue);
         next.into_iter().map(|(_, load)| load).collect()
     }
 
@@ -634,6 +652,7 @@ impl Delivery {
             }
             needed
         });
+        self.prune_lanes();
         self.enter(Phase::Committing(permit));
     }
 
@@ -645,8 +664,8 @@ impl Delivery {
 
     /// Reports that a load is committed or visible.
     pub fn committed(&mut self, id: LoadId) {
-        if let Some(load) = self.loads.get_mut(&id) {
-            load.committed = true;
+        for part in self.parts(id).collect::<Vec<_>>() {
+            self.loads.entry(part).and_modify(|load| load.committed = true);
         }
     }
 
@@ -666,6 +685,7 @@ impl Delivery {
             self.closed.take().map(|closed| closed.epoch)
         };
         self.loads.retain(|_, load| load.epoch != epoch || epoch.is_none());
+        self.prune_lanes();
     }
 }
 

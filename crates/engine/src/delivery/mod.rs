@@ -10,6 +10,7 @@ mod epoch;
 mod record;
 mod recovery;
 mod resume;
+mod shared;
 
 pub use crate::offset::{BinlogOffset, PartialTxn, SourceKind, SourceOffset, TargetOffset, TxnId};
 pub use atomic::{PublishStep, Waiting, next_move};
@@ -22,6 +23,7 @@ pub use recovery::{
     Inconsistent, LoadAction, LoadFate, RecoveryPlan, TargetPlan, TxnFact, fate, is_leftover, plan, smallest,
 };
 pub use resume::resume;
+pub(crate) use shared::{in_order, plan_shared};
 
 /// Old name of [`TargetOffset`].
 #[deprecated(note = "renamed to TargetOffset")]

@@ -1,17 +1,14 @@
 //! The work between transactions: emitting snapshot chunks, turning batches into loads, and closing epochs.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_binlog::{ColumnValue, TableSchema};
 use millstream_doris_sink::{Op, RowMeta};
 
-use crate::delivery::{Extra, PartialTxn, TargetChange, TargetNo, TargetOffset, TargetState};
+use crate::delivery::{Extra, PartialTxn, TargetChange, TargetOffset, TargetState};
 use crate::dispatch::{BufferedRow, Dispatcher};
 use crate::error::RunError;
 use crate::merge::{Entry, GroupId};
-use crate::sink::schedule::Schedule;
-use crate::sink::throttle::Close;
 use crate::snapshot::values::select_values;
 
 impl Dispatcher {
@@ -108,8 +105,15 @@ impl Dispatcher {
         TargetOffset { passed: self.merge.judged().clone(), partial }
     }
 
-    /// Cuts a load from one target's batch, now.
+    /// Cuts a load from one target's batch, now. For a shard, the load also takes the rows of the other shards.
     pub(crate) fn seal_load(&mut self, target: usize) -> Result<(), RunError> {
+        if self.outputs.batch_bytes(target) == 0 {
+            return Ok(());
+        }
+        self.outputs.companions(target).into_iter().chain([target]).try_for_each(|target| self.seal_alone(target))
+    }
+
+    fn seal_alone(&mut self, target: usize) -> Result<(), RunError> {
         let Some(t) = self.outputs.target(target) else { return Ok(()) };
         if self.outputs.batch_bytes(target) == 0 {
             return Ok(());
@@ -119,63 +123,6 @@ impl Dispatcher {
         self.history.note(&here);
         let at = self.merge.place(group, here);
         self.outputs.seal_load(target, &mut self.delivery, at, self.merge.durable_ranges(group))
-    }
-
-    /// Chooses which targets the next close goes without: those whose rows are not due, and in turn those that would be too many open
-    /// transactions for one database. Whether there are any of the latter.
-    pub(crate) fn select_throttled(&mut self, schedule: &Schedule, close: Close, now: u64) -> bool {
-        let mut open: BTreeMap<String, usize> = BTreeMap::new();
-        for (_, t) in self.outputs.active().filter(|(_, t)| t.loads > 0 && t.staging.is_none()) {
-            let n = open.entry(t.database.clone()).or_default();
-            // And the one that is cut at the end.
-            *n = n.saturating_add(t.loads).saturating_add(1);
-        }
-        let (mut first_refused, close_soon) = (None, self.outputs.wants_close());
-        for i in self.outputs.turns() {
-            let waits = self.outputs.batch_bytes(i) > 0;
-            let Some(t) = self.outputs.target_mut(i) else { continue };
-            t.throttle.set_behind(self.delivery.is_late(t.no));
-            let urgent = close_soon && t.partial_updates;
-            t.held = if t.loads > 0 {
-                // A target with loads in this epoch has its place in it.
-                false
-            } else if t.gate.holds_loads() || t.throttle.is_behind() && !urgent {
-                // What it has is not taken: its rows wait, and it goes along again when that is over.
-                true
-            } else if !waits || t.staging.is_some() {
-                // An atomic database shows all of an epoch or nothing, and its loads leave no transaction open.
-                false
-            } else if urgent
-                || t.filled
-                || t.throttle.is_due(close, now, schedule.tick(), schedule.gap(&t.database, t.no))
-            {
-                let n = open.entry(t.database.clone()).or_default();
-                *n = n.saturating_add(1);
-                let refused = *n > schedule.open_loads() && !urgent;
-                first_refused = first_refused.or_else(|| refused.then_some(i));
-                refused
-            } else {
-                true
-            };
-            if !t.held && (waits || t.loads > 0) {
-                t.throttle.taken(now);
-            }
-        }
-        self.outputs.next_turn(first_refused);
-        first_refused.is_some()
-    }
-
-    /// The closed epoch goes on without a target whose loads are not taken. Gives the target's place among all; `None`: nothing of it is
-    /// in the way.
-    pub(crate) fn put_off(&mut self, target: TargetNo) -> Option<usize> {
-        let index = self.outputs.index_of(target)?;
-        let off = self.delivery.put_off(target)?;
-        self.xa.places.stands(&off.stands.passed);
-        let target = self.outputs.target_mut(index)?;
-        target.last = off.next;
-        target.dirty = true;
-        target.throttle.set_behind(true);
-        Some(index)
     }
 
     /// Completes the report with where the run stands.
@@ -214,7 +161,7 @@ impl Dispatcher {
         let active: Vec<usize> = self.outputs.active().map(|(index, _)| index).collect();
         for &target in &active {
             if self.outputs.target(target).is_some_and(|t| !t.held) {
-                self.seal_load(target)?;
+                self.seal_alone(target)?;
             }
         }
         self.outputs.check_accounts()?;
@@ -255,7 +202,9 @@ impl Dispatcher {
         let elsewhere = elsewhere.chain(self.delivery.late_places()).map(|place| &place.passed);
         let xa = self.xa.places.close(&self.xa.book, &next.passed, elsewhere);
         let extra = Extra { output_bytes, xa };
-        Ok(self.delivery.close(previous, next, changes, extra))
+        let closed = self.delivery.close(previous, next, changes, extra);
+        self.keep_lanes_late();
+        Ok(closed)
     }
 }
 

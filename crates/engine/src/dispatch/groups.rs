@@ -44,6 +44,9 @@ impl Dispatcher {
     pub(crate) fn attach(&mut self, table: usize, targets: Vec<OpenLoad>) {
         let targets = targets.into_iter().map(|target| self.outputs.add_target(OpenLoad { source: table, ..target }));
         let targets: Vec<usize> = targets.collect();
+        for target in targets.iter().filter_map(|index| self.outputs.target(*index)) {
+            target.shared_lane.into_iter().for_each(|lane| self.delivery.join_lane(target.no, lane));
+        }
         self.form_groups(table, &targets);
     }
 

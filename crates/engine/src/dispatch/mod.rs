@@ -7,6 +7,7 @@ mod epoch;
 mod full_scan;
 mod groups;
 mod history;
+mod pacing;
 mod partial_rows;
 mod rollback;
 mod rows;

@@ -106,6 +106,8 @@ pub(crate) struct ChangedTable {
     pub(crate) reason: String,
     /// The source has it no more: its targets are right as they are.
     pub(crate) gone: bool,
+    /// Its new name, if it was renamed.
+    pub(crate) renamed: Option<QualifiedName>,
     /// How its targets can follow.
     pub(crate) follow: Follow,
     /// What the statement is to the table.
@@ -206,6 +208,9 @@ impl Dispatcher {
         self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
         self.report_effect(&effect, &text);
         let mut tables = self.changed_tables(effect, &text, is_change)?;
+        for table in tables.iter_mut().filter(|table| table.gone) {
+            table.renamed = renamed(statement, &database, (&table.name, self.names.case));
+        }
         // Many need nothing of Doris, and so no pause.
         if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {
             (self.statements.proposal, self.statements.waits) = (tables.pop().map(Proposal::Made), true);
@@ -329,6 +334,7 @@ impl Dispatcher {
                 name: self.qualified(table)?,
                 reason,
                 gone: harm.gone,
+                renamed: None,
                 follow: harm.follow,
                 what: harm.what,
                 statement: text.to_owned(),
@@ -358,6 +364,7 @@ impl Dispatcher {
             name: self.qualified(table).ok()?,
             reason,
             gone: false,
+            renamed: None,
             follow: Follow::Evolve(evolution),
             what: String::new(),
             statement,
@@ -501,6 +508,20 @@ impl Dispatcher {
         self.write_events(&held.events)?;
         self.statement_done()
     }
+}
+
+/// The name that a table has after a statement which renames it.
+fn renamed(statement: &Statement, database: &str, (table, case): (&QualifiedName, NameCase)) -> Option<QualifiedName> {
+    let pairs: Vec<(&TableName, &TableName)> = match statement {
+        Statement::Rename(pairs) => pairs.iter().map(|(from, to)| (from, to)).collect(),
+        Statement::Alter(alter) => vec![(&alter.table, alter.renamed()?)],
+        _ => return None,
+    };
+    let last = pairs.into_iter().fold(table.pair(), |now, (from, to)| {
+        let from = from.in_database(database);
+        if case.same(&from.0, &now.0) && case.same(&from.1, &now.1) { to.in_database(database) } else { now }
+    });
+    Some(QualifiedName::from(&last))
 }
 
 /// How a server says that a table in memory is empty.

@@ -39,7 +39,7 @@ impl Dispatcher {
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| closed_at.clone())), ..state }
         };
         let policy = &|name: &QualifiedName| rules.schema(&name.database, &name.table, names.case);
-        topology.apply(event, &Context { now, committed, policy })
+        topology.apply(event, &Context { now, sequence: outputs.sequence().upcoming().1, committed, policy })
     }
 
     /// Finds the tables that a statement creates, changes or drops, which the configuration wants and which get no rows.

@@ -266,6 +266,7 @@ fn target(no: u32, schema: &TableSchema, mode: TableMode) -> OpenLoad {
     let live = TargetState { done: vec![KeyRange::default()], ..TargetState::default() };
     let columns = planned.columns_header();
     OpenLoad {
+        shared_lane: None,
         no: TargetNo(no),
         mode,
         database: "d".into(),

@@ -8,6 +8,7 @@ use millstream_binlog::Position;
 use millstream_wire::Row;
 
 use crate::delivery::EpochRecord;
+use crate::delivery::LoadId;
 use crate::delivery::{Delivery, SourceOffset, TargetNo, TargetOffset, TxnId};
 use crate::dispatch::HistoryTracker;
 use crate::dispatch::{Activity, BufferedRow, Captured, Dispatcher};
@@ -85,6 +86,11 @@ impl Dispatcher {
 
     pub(crate) fn numbered(&self, no: TargetNo) -> Option<&OpenLoad> {
         self.target(self.outputs.index_of(no)?)
+    }
+
+    /// A target that has rows in a load. For a shared load, it is any of its shards.
+    pub(crate) fn target_of(&self, load: LoadId) -> Option<&OpenLoad> {
+        self.delivery.parts(load).find_map(|part| self.numbered(part.target))
     }
 
     /// How far snapshots are, and how they stand to the stream.

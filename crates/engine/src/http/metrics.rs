@@ -208,7 +208,10 @@ fn tables(of: &Overview, limit: usize, out: &mut Writer<'_>) -> fmt::Result {
     out.family(Gauge, "tables", "Number of source tables in each state.", "state", states)?;
     // Tables with a problem come first, so that their alerts fire. The order of names keeps the choice stable.
     let has_series = |t: &&Table| t.changes.is_some_and(|n| n > 0) || t.verified.is_some() || !t.quarantine.is_empty();
-    let mut tables: Vec<&Table> = tables.iter().filter(has_series).collect();
+    let merged = of.detail.merged();
+    // A source table that has the name of a merged table would repeat its series.
+    let own = tables.iter().filter(|table| !table.is_only_shard() && merged.iter().all(|m| m.table != table.table));
+    let mut tables: Vec<&Table> = merged.iter().chain(own).filter(has_series).collect();
     tables.sort_by_key(|table| !table.needs_action());
     let kept = limit.max(tables.iter().take(PROBLEM_TABLES).filter(|table| table.needs_action()).count());
     let omitted = tables.len().saturating_sub(kept);

@@ -9,6 +9,7 @@ use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
+use super::shards::name_shard;
 use crate::checkpoint::{PendingChanges, Renewal, StoredTarget, TableNotes};
 use crate::config::{Config, NameCase, TablePatterns};
 use crate::delivery::{TableMode, TargetNo};
@@ -135,6 +136,12 @@ impl TablePreparer {
                 }
             });
         follow_configuration(&self.config, self.case, (database, name), &mut notes);
+        for (route, _) in &routes {
+            let (source, has_rows) =
+                ((database.clone(), name.clone()), renewal.is_some_and(|renewal| renewal.owns(route)));
+            name_shard((&self.config, self.case), (&source, &route.pair()), (has_rows, empties), &mut notes)
+                .map_err(PrepareError::Refused)?;
+        }
         let table = ToCapture::new(&self.config, self.case, table.into(), &notes)?;
         let mut notes = self.adopt_keys(&table, &routes, renewal, notes).await?;
         let table = ToCapture::new(&self.config, self.case, table.stored(), &notes)?;
@@ -169,7 +176,8 @@ impl TablePreparer {
         mut notes: TableNotes,
     ) -> Result<TableNotes, PrepareError> {
         let Some(client) = &self.client else { return Ok(notes) };
-        for (route, _) in routes.iter().filter(|(_, mode)| *mode == TableMode::Upsert) {
+        let is_merged = |route: &QualifiedName| table.shard((&route.database, &route.table)).is_some();
+        for (route, _) in routes.iter().filter(|(route, mode)| *mode == TableMode::Upsert && !is_merged(route)) {
             let (sink, is_new) =
                 ((&*route.database, &*route.table), renewal.is_none_or(|renewal| !renewal.owns(route)));
             let further = async {
@@ -269,9 +277,12 @@ impl TablePreparer {
         };
         let (client, mut pending) = (self.client.as_deref(), PendingChanges::default());
         pending.notes.entry(source.clone()).or_default().adopted_keys.clone_from(&notes.adopted_keys);
-        let (floor, _) =
+        let (floor, unfit) =
             prepare_targets(&self.config, client, (&tables, &annotations), &targets, &BTreeMap::new(), &mut pending)
                 .await?;
+        if let Some((_, problem)) = unfit.into_iter().next() {
+            return Err(PrepareError::Refused(problem));
+        }
         let found = pending.notes(&source.0, &source.1);
         if !found.replaces.is_empty() {
             return Err(PrepareError::Later(

@@ -13,6 +13,7 @@ pub(crate) mod quarantine;
 mod ready;
 mod reshape;
 mod session;
+pub(crate) mod shards;
 mod shared;
 pub(crate) mod signals;
 mod start;

@@ -20,6 +20,8 @@ pub(crate) struct FailedTargets {
     /// What Doris is known to have of each target, and where those stand that have no position of their own.
     committed: BTreeMap<TargetNo, TargetState>,
     stream: TargetOffset,
+    /// The first sequence number of this run.
+    sequence: i64,
     writes: Vec<TableWrite>,
 }
 
@@ -33,7 +35,13 @@ impl FailedTargets {
                 committed.insert(change.target, TargetState { ahead: Some(ahead), ..change.previous.clone() });
             }
         }
-        Self { topology, committed, stream: state.stream.clone(), writes: Vec::new() }
+        Self {
+            topology,
+            committed,
+            stream: state.stream.clone(),
+            sequence: crate::checkpoint::first_number(state.era),
+            writes: Vec::new(),
+        }
     }
 
     /// The last checkpoint is recovered, and targets stand here.
@@ -67,7 +75,8 @@ impl FailedTargets {
             let state = self.committed.get(&no).cloned().unwrap_or_default();
             TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.stream.clone())), ..state }
         };
-        let context = Context { now: unix_seconds(), committed, policy: &|_| SchemaPolicy::default() };
+        let context =
+            Context { now: unix_seconds(), sequence: self.sequence, committed, policy: &|_| SchemaPolicy::default() };
         // Nothing is attached yet, and the loop finds leftover tables in the state.
         for action in self.topology.apply(event, &context)? {
             if let TableAction::Persist(write) = action {

@@ -154,6 +154,9 @@ fn plan_target(
         (Ok(old), new) => reshape::plan([&old, &new], &situation).transpose(),
         (Err(e), _) => Some(Err(format!("its earlier shape is not known: {e}"))),
     };
+    if pending.shard(target).is_some() {
+        reshaped.plan = reshaped.plan.map(|plan| plan?.for_shard(&situation));
+    }
     Ok(reshaped.plan.is_some().then_some(reshaped))
 }
 

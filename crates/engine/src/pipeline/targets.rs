@@ -12,6 +12,7 @@ use millstream_doris_sink::table::FoundTable;
 use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, RowEncoder, SinkError, TargetTable, ValueRules};
 use millstream_wire::Connection;
 
+use super::shards::{self, PlannedShard};
 use crate::checkpoint::{PendingChanges, ResyncRequest, StoredState, StoredTable, StoredTarget, TableNotes};
 use crate::config::{self, Changes, Config, NameCase};
 use crate::delivery::sink_mode;
@@ -96,6 +97,8 @@ pub(crate) struct ToCapture {
     /// The shape of each target, or why its settings do not fit. Empty if the table has no shape settings.
     shapes: Vec<((String, String), Bound)>,
     values: config::TableValues,
+    /// Its merged targets, each with its shard name there.
+    shards: Vec<((String, String), String)>,
     /// Of each target. Empty if the configuration has no `partition`, and no target has further key columns.
     partitionings: Vec<((String, String), Partitioning)>,
 }
@@ -130,6 +133,7 @@ impl ToCapture {
             }
         }
         Ok(Self {
+            shards: config.shards_of(name(&schema), case),
             partitionings,
             shapes,
             schema: Arc::new(schema),
@@ -176,7 +180,12 @@ impl ToCapture {
         let mut plan = values::plan(mapping.schema(), &self.values(mapping), (database, table), sink_mode(mode))
             .map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
         partition::require_value(mapping, &mut plan);
-        Ok(plan)
+        Ok(if self.shard((database, table)).is_some() { plan.merged() } else { plan })
+    }
+
+    /// Its shard name in a target, if that is a merged table.
+    pub(crate) fn shard(&self, sink: (&str, &str)) -> Option<&str> {
+        self.shards.iter().find(|((database, table), _)| (&**database, &**table) == sink).map(|(_, name)| &**name)
     }
 
     /// How the values of its mapped rows are stored.
@@ -185,7 +194,7 @@ impl ToCapture {
     }
 
     /// The layout of a new table for the target `plan`.
-    fn layout(
+    pub(super) fn layout(
         &self,
         config: &Config,
         (mapping, plan): (&RowMapping, &TargetTable),
@@ -600,6 +609,7 @@ pub(crate) async fn prepare_targets(
     let (mut floor, mut unfit) = (0, Vec::new());
     let by_name = by_name(tables);
     let mut databases = HashSet::new();
+    let mut shards = Vec::new();
     let (logs_each, mut created) = (targets.len() <= crate::dispatch::LOGGED_TABLES, 0usize);
     for (done, target) in targets.iter().enumerate() {
         if done > 0 && done % 1000 == 0 {
@@ -615,6 +625,11 @@ pub(crate) async fn prepare_targets(
             client.ensure_database(database).await.map_err(unavailable)?;
             // Before anything is made or emptied.
             client.may_load(database, table).await.map_err(unavailable)?;
+        }
+        if let Some(name) = source.shard((database, table)) {
+            let layout = source.layout(config, (&mapping, &plan), annotations);
+            shards.push(PlannedShard { target, name, plan, layout, known, whole: source.is_whole() });
+            continue;
         }
         if !known {
             crate::verify::kept::note(config, client, target).await?;
@@ -710,12 +725,13 @@ pub(crate) async fn prepare_targets(
     if !logs_each && created > 0 {
         tracing::info!(tables = created, "created target tables");
     }
-    Ok((floor, unfit))
+    let shard_floor = shards::prepare((config, client, replicas), &shards, pending, &mut unfit).await?;
+    Ok((floor.max(shard_floor), unfit))
 }
 
 /// Whether a new target's table exists and is to be replaced.
 pub(crate) async fn is_replaced(config: &Config, client: &DorisClient, plan: &TargetTable) -> Result<bool, RunError> {
-    if !config.table_rules.capture().replaces {
+    if !config.table_rules.capture().replaces || plan.is_merged() {
         return Ok(false);
     }
     let Some(replacement) = Replacement::of(client, plan).await.map_err(crate::sink::unanswered)? else {
@@ -775,13 +791,16 @@ pub(crate) fn output(
             staging = Staging::of(doris, pipeline, no, &plan).map(Arc::new);
             plan.staged = staging.is_some();
             let (options, auto) = (encode_options(config), config.chooses_format());
-            let encoder = Box::new(RowEncoder::with_rules(schema, &plan, &options, table.values(&mapping), auto));
+            let mut values = table.values(&mapping);
+            values.shard = table.shard((&database, &visible)).map(str::to_owned);
+            let encoder = Box::new(RowEncoder::with_rules(schema, &plan, &options, values, auto));
             let columns = encoder.columns_header(&plan);
             (Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Box::new(plan) }, columns)
         }
     };
     Ok(OpenLoad {
         no,
+        shared_lane: None,
         mode,
         throttle: Throttle::every(millis(config.interval(name(&table.schema), (&database, &visible), table.case))),
         database,

@@ -19,6 +19,7 @@ mod retention;
 mod rules;
 mod settings;
 mod shapes;
+mod shards;
 mod sink;
 mod state;
 mod tables;

@@ -34,6 +34,7 @@ pub(super) fn bind(
 pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findings) {
     config.shapes().sections.iter().for_each(|section| check_section(catalog, section, found));
     let mut has_warned = false;
+    let mut described = std::collections::BTreeSet::new();
     for Plan { table, target } in plans {
         let Some(table) = catalog.tables.get(*table) else { continue };
         let (database, name) = (&table.schema.database, &table.schema.table);
@@ -63,7 +64,10 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
             has_warned = true;
             found.warnings.push(warning);
         }
-        describe(&shape, target, &mut found.lines);
+        // One shard stands for its merged table.
+        if described.insert(target) {
+            describe(&shape, target, &mut found.lines);
+        }
     }
 }
 

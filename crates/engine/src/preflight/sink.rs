@@ -89,10 +89,12 @@ pub(crate) async fn doris(
         };
         partitions::images(&mapping, found);
         let settings = config.values().of(&table.schema.database, &table.schema.table, catalog.case);
-        let rules = values::rules(&settings, &table.schema, &mapping);
+        let mut rules = values::rules(&settings, &table.schema, &mapping);
+        rules.shard = config.routes.shard_of(source, sink, catalog.case);
         match values::plan(mapping.schema(), &rules, (&target.database, &target.table), mode) {
             Ok(mut planned) => {
                 partition::require_value(&mapping, &mut planned);
+                let planned = if rules.shard.is_some() { planned.merged() } else { planned };
                 let (schema, mut layout) = (&table.schema, config.layout(source, sink, catalog.case));
                 layout.partition = mapping.partition_by();
                 let names = ColumnNames::of(schema, &mapping, &planned);
@@ -179,7 +181,8 @@ pub(crate) async fn doris(
     }
     let fresh = found.fresh;
     let mut databases: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for Planned { target, .. } in &targets {
+    let mut seen = BTreeSet::new();
+    for Planned { target, .. } in targets.iter().filter(|t| seen.insert((&t.target.database, &t.target.table))) {
         databases.entry(&target.database).or_default().push(&target.table);
     }
     let mut closed = BTreeSet::new();
@@ -197,10 +200,18 @@ pub(crate) async fn doris(
         None => BTreeSet::new(),
     };
     let mut replaces = false;
-    for planned in targets.iter().filter(|planned| !closed.contains(&*planned.target.database)) {
-        if found.was_tried(&planned.schema.database, &planned.schema.table)
-            || claimed.contains(&QualifiedName::of(planned.schema))
-        {
+    let open = targets.iter().filter(|planned| !closed.contains(&*planned.target.database));
+    let open = open.filter(|planned| !claimed.contains(&QualifiedName::of(planned.schema)));
+    let (shards, others): (Vec<_>, Vec<_>) = open.partition(|planned| planned.target.is_merged());
+    if let Err(e) = super::shards::check((doris, &client), &shards, found).await {
+        return found.failed(
+            Side::Doris,
+            e.is_retryable(),
+            format!("cannot inspect a merged table in Doris: {}", chain(&e)),
+        );
+    }
+    for planned in others {
+        if found.was_tried(&planned.schema.database, &planned.schema.table) {
             continue;
         }
         let target = &planned.target;
@@ -266,7 +277,9 @@ fn ddl(replicas: u16, cluster: Cluster, targets: &[Planned<'_>]) -> Vec<String> 
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.target.database.as_str()).collect();
     let mut statements: Vec<String> =
         databases.into_iter().map(|name| format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(name))).collect();
-    statements.extend(targets.iter().map(|t| {
+    // The shards of a merged table have one statement.
+    let mut tables = BTreeSet::new();
+    statements.extend(targets.iter().filter(|t| tables.insert((&t.target.database, &t.target.table))).map(|t| {
         let mut layout = t.layout.clone();
         layout.replicas = Some(replicas);
         layout.create_sql(&t.target, cluster)
@@ -323,14 +336,14 @@ async fn rights(
 }
 
 /// A target, and the source table that it is of.
-struct Planned<'c> {
-    schema: &'c TableSchema,
+pub(super) struct Planned<'c> {
+    pub(super) schema: &'c TableSchema,
     /// Ordinals of the columns that it does not get.
     excluded: Vec<usize>,
-    target: TargetTable,
-    layout: TableLayout,
+    pub(super) target: TargetTable,
+    pub(super) layout: TableLayout,
     mapping: RowMapping,
-    rules: ValueRules,
+    pub(super) rules: ValueRules,
 }
 
 /// What will become of a target: created, or used as it is. An existing table must be as we would create it.

@@ -1,6 +1,7 @@
 //! Encodes rows into one batch per target, and decides when a batch becomes a load.
 
 pub(crate) mod accounting;
+mod lanes;
 mod large;
 mod shaped;
 
@@ -76,6 +77,7 @@ pub(crate) struct Batcher {
     pipeline: u64,
     era: u32,
     targets: Targets,
+    lanes: lanes::Lanes,
     /// Targets that had most in memory when that was last looked for, the largest last.
     fullest: Vec<usize>,
     sequence: Sequence,
@@ -101,6 +103,8 @@ pub(crate) struct Batcher {
     loads: usize,
     /// Loads that were cut and not taken by the driver yet.
     uploads: Vec<Upload>,
+    /// The memory that they take.
+    uploads_memory: usize,
     /// jsonl: lines that were not written yet.
     lines: Vec<u8>,
     /// jsonl: lines that come before them and lie in a file: of huge rows, and of tables that were read in one piece.
@@ -136,6 +140,7 @@ impl Batcher {
             pipeline,
             era,
             targets: Targets::default(),
+            lanes: lanes::Lanes::default(),
             fullest: Vec::new(),
             sequence: Sequence::new(era),
             flush_bytes,
@@ -149,6 +154,7 @@ impl Batcher {
             room: usize::MAX,
             loads: 0,
             uploads: Vec::new(),
+            uploads_memory: 0,
             lines: Vec::new(),
             pieces: VecDeque::new(),
             lines_queued: 0,
@@ -209,14 +215,17 @@ impl Batcher {
     }
 
     pub(crate) fn add_target(&mut self, target: OpenLoad) -> usize {
-        self.targets.insert(target)
+        let shared_lane = self.lanes.join(&target);
+        self.targets.insert(OpenLoad { shared_lane, ..target })
     }
 
     /// Removes a target with its rows, and with its loads that the driver has not taken. The state must already say that it is
     /// quarantined or released.
     pub(crate) fn remove_target(&mut self, index: usize) -> Option<OpenLoad> {
         self.leave(index);
-        self.uploads.retain(|upload| upload.target != index);
+        for upload in self.uploads.extract_if(.., |upload| upload.target == index) {
+            self.uploads_memory = self.uploads_memory.saturating_sub(upload.body.memory());
+        }
         self.targets.remove(index)
     }
 
@@ -233,9 +242,11 @@ impl Batcher {
         }
     }
 
-    /// A load of a target was taken, by a table with many versions or few.
+    /// A load of a lane was taken, by a table with many versions or few.
     pub(crate) fn loaded(&mut self, no: TargetNo, too_many_versions: u32, clock: u64) {
-        if let Some(target) = self.index_of(no).and_then(|index| self.targets.get_mut(index)) {
+        if let Some(throttle) = self.lane_throttle(no) {
+            throttle.loaded(too_many_versions, clock, &mut fastrand::Rng::new());
+        } else if let Some(target) = self.index_of(no).and_then(|index| self.targets.get_mut(index)) {
             target.throttle.loaded(too_many_versions, clock, &mut fastrand::Rng::new());
         }
     }
@@ -318,6 +329,7 @@ impl Batcher {
 
     /// Loads that were cut since the last time.
     pub(crate) fn take_uploads(&mut self) -> Vec<Upload> {
+        self.uploads_memory = 0;
         core::mem::take(&mut self.uploads)
     }
 
@@ -551,7 +563,15 @@ impl Batcher {
             let (gate, waiting) = (t.gate, t.leave());
             self.batches = self.batches.saturating_sub(waiting);
             let (throttle, partial_updates) = (core::mem::take(&mut t.throttle), t.partial_updates);
-            *t = OpenLoad { gate, throttle, partial_updates, account: t.account, dirty: true, ..fresh };
+            *t = OpenLoad {
+                gate,
+                throttle,
+                partial_updates,
+                account: t.account,
+                shared_lane: t.shared_lane,
+                dirty: true,
+                ..fresh
+            };
         }
     }
 
@@ -614,8 +634,7 @@ impl Batcher {
 
     /// Memory in all batches and in what was cut and not taken.
     pub(crate) fn memory(&self) -> usize {
-        let begin = self.batches.saturating_add(self.lines.len());
-        self.uploads.iter().fold(begin, |sum, u| sum.saturating_add(u.body.memory()))
+        self.batches.saturating_add(self.lines.len()).saturating_add(self.uploads_memory)
     }
 
     /// A target whose batch has most in memory; of thousands, one of those that have.
@@ -649,7 +668,8 @@ impl Batcher {
         let may =
             |t: &&OpenLoad| (small || behind) && !t.partial_updates && !t.has_scan_rows && t.spilled.rows() < MOST_ROWS;
         // Each active target may need a load at the epoch's end.
-        let few_loads = self.loads.max(self.targets.count_active()) < SMALL_LOADS;
+        let is_shared = self.targets.get(target).is_some_and(|t| t.shared_lane.is_some());
+        let few_loads = self.loads.max(if is_shared { 0 } else { self.targets.count_active() }) < SMALL_LOADS;
         if self.targets.get(target).filter(may).is_none() || few_loads && !behind {
             return Ok(false);
         }
@@ -733,11 +753,11 @@ impl Batcher {
             };
             delivery.seal(id, label.to_string(), sealed);
             t.loads = t.loads.saturating_add(1);
-            self.loads = self.loads.saturating_add(1);
+            self.loads = self.loads.saturating_add(t.shared_lane.is_none().into());
             kept = kept.saturating_add(body.rows);
             let columns = body.columns.map(|columns| plan.some_columns_header(&columns));
             // One row may be a load for each of many targets.
-            let waiting = self.uploads.iter().fold(0usize, |sum, u| sum.saturating_add(u.body.memory()));
+            let waiting = self.uploads_memory;
             let body_of = match body.body {
                 body if waiting > 0 && waiting.saturating_add(body.memory()) > self.room || t.throttle.is_behind() => {
                     self.spill_file.spill(body).map_err(lost)?
@@ -745,7 +765,21 @@ impl Batcher {
                 body => body,
             };
             let (sums, huge) = (sums.take(), if t.throttle.is_behind() { 0 } else { body.huge });
-            self.uploads.push(Upload { id, target, label, columns, body: body_of, rows: body.rows, sums, huge });
+            self.uploads_memory = waiting.saturating_add(body_of.memory());
+            let (lane, follows, rows) = (t.shared_lane.unwrap_or(t.no), index > 0, body.rows);
+            self.uploads.push(Upload {
+                id,
+                target,
+                lane,
+                follows,
+                shared: None,
+                label,
+                columns,
+                body: body_of,
+                rows,
+                sums,
+                huge,
+            });
         }
         self.rows_sent = self.rows_sent.saturating_add(kept);
         self.rows_collapsed = self.rows_collapsed.saturating_add(replaced);

@@ -44,14 +44,18 @@ pub(crate) enum Failed {
     GaveUp(String, RunError),
     /// The load must be smaller.
     TooLarge(String),
-    /// The table, or what is in the rows: again and again.
+    /// The table: again and again.
     OfTable(String),
+    /// What is in the rows: again and again.
+    OfRows(String),
 }
 
 impl Failed {
     pub(crate) fn of(table: &str, e: SinkError) -> Self {
         if e.wants_split() {
             Self::TooLarge(format!("{table}: {e}"))
+        } else if matches!(e.fatal_cause(), Some(FatalCause::DataQuality | FatalCause::TooManyPartitions)) {
+            Self::OfRows(format!("{table}: {e}"))
         } else if e.is_of_table() {
             Self::OfTable(format!("{table}: {e}"))
         } else if e.fatal_cause() == Some(FatalCause::WrongState) {

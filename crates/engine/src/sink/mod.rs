@@ -17,6 +17,8 @@ pub(crate) mod replacement;
 pub(crate) mod schedule;
 pub(crate) mod sequence;
 pub(crate) mod shaper;
+pub(crate) mod shards;
+pub(crate) mod shared_load;
 pub(crate) mod spill;
 mod targets;
 pub(crate) mod throttle;
@@ -31,7 +33,7 @@ pub(crate) use doris::finish::finish;
 pub(crate) use doris::flight::Stuck;
 pub(crate) use doris::load::Ahead;
 pub(crate) use doris::look::{Changed, Matter, Watched};
-pub(crate) use doris::txn::{Labels, fact, sweep, unanswered};
+pub(crate) use doris::txn::{Labels, fact, sweep, unanswered, wait_published};
 pub(crate) use doris::{CommitStrategy, DorisSink};
 pub(crate) use event::{Failed, SinkEvent};
 pub(crate) use jsonl::JsonlSink;
@@ -184,15 +186,27 @@ impl Sink {
     }
 
     /// See [`DorisSink::detach`].
-    pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>) {
+    pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         if let Self::Doris(doris) = self {
-            doris.detach(target, open);
+            doris.detach(target, open, is_wanted);
         }
     }
 
     /// See [`DorisSink::is_sending`].
-    pub(crate) fn is_sending(&self, target: TargetNo) -> bool {
+    pub(crate) fn is_sending(&self, target: &OpenLoad) -> bool {
         matches!(self, Self::Doris(doris) if doris.is_sending(target))
+    }
+
+    /// See [`DorisSink::take_rejected`].
+    pub(crate) const fn take_rejected(&mut self) -> Option<Upload> {
+        if let Self::Doris(doris) = self { doris.take_rejected() } else { None }
+    }
+
+    /// See [`DorisSink::forget_names`].
+    pub(crate) fn forget_names(&mut self, lane: TargetNo) {
+        if let Self::Doris(doris) = self {
+            doris.forget_names(lane);
+        }
     }
 
     /// See [`DorisSink::cancel`].

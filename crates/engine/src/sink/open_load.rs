@@ -15,6 +15,7 @@ use crate::sink::account::{RowAccount, count};
 use crate::sink::deferred::Deferred;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::mapping::RowMapping;
+use crate::sink::shared_load::Shared;
 use crate::sink::spill::{Pieces, Spilled, Sums, lost};
 use crate::sink::throttle::Throttle;
 use crate::topology::Gate;
@@ -25,6 +26,12 @@ pub(crate) struct Upload {
     pub(crate) id: LoadId,
     /// Index of the target.
     pub(crate) target: usize,
+    /// See [`OpenLoad::lane`].
+    pub(crate) lane: TargetNo,
+    /// It was cut from the same batch as the load before it.
+    pub(crate) follows: bool,
+    /// Set if it has the rows of shards of a merged table.
+    pub(crate) shared: Option<Arc<Shared>>,
     pub(crate) label: Label,
     /// The `columns` header, if it is not the target's own: the load has these columns alone.
     pub(crate) columns: Option<String>,
@@ -48,6 +55,11 @@ impl Upload {
     }
 }
 
+/// See [`OpenLoad::rows_name`].
+pub(crate) fn rows_name((database, table): (&str, &str), shard: Option<&str>) -> String {
+    shard.map_or_else(|| format!("{database}.{table}"), |shard| format!("{database}.{table} {shard}"))
+}
+
 /// A target's own part.
 pub(crate) enum Writer {
     /// Rows for Stream Load.
@@ -69,6 +81,8 @@ impl Writer {
 /// One target table.
 pub(crate) struct OpenLoad {
     pub(crate) no: TargetNo,
+    /// Set if it shares its loads with the other shards of a merged table.
+    pub(crate) shared_lane: Option<TargetNo>,
     pub(crate) mode: TableMode,
     pub(crate) database: String,
     /// The table that loads go into, and the one that readers see. They differ during a rebuild.
@@ -121,6 +135,21 @@ impl OpenLoad {
     /// `database.table`, as readers know it.
     pub(crate) fn name(&self) -> String {
         format!("{}.{}", self.database, self.visible)
+    }
+
+    /// Its name in a merged table.
+    pub(crate) fn shard(&self) -> Option<&str> {
+        self.writer.values().shard.as_deref()
+    }
+
+    /// A name for its rows. Unlike [`name`](Self::name), it differs between the shards of a merged table.
+    pub(crate) fn rows_name(&self) -> String {
+        rows_name((&self.database, &self.visible), self.shard())
+    }
+
+    /// The number that stands for all targets which share its loads: its own, or that of the first shard of its table.
+    pub(crate) fn lane(&self) -> TargetNo {
+        self.shared_lane.unwrap_or(self.no)
     }
 
     /// Nothing is written to it from now on, and what waits of it is forgotten. Gives the memory that this took.

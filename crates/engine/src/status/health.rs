@@ -6,6 +6,9 @@ use crate::status::time::Time;
 use crate::text::advice::argument;
 use crate::text::{bytes, plural, span};
 
+/// The quarantined shards that are described one by one.
+const NAMED_SHARDS: usize = 10;
+
 /// The result of `millstream status --exit-code`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Health {
@@ -68,7 +71,17 @@ impl Overview {
             let older = self.detail.left_out.iter();
             all.extend(older.map(|text| Finding { label: "problem", text: format!("quarantined {text}"), fix: None }));
         }
-        all.extend(tables.iter().flat_map(quarantines));
+        let mut shards = tables.iter().filter(|table| table.is_only_shard()).flat_map(quarantines);
+        all.extend(tables.iter().filter(|table| !table.is_only_shard()).flat_map(quarantines));
+        all.extend(shards.by_ref().take(NAMED_SHARDS));
+        if let more @ 1.. = shards.count() {
+            let text = format!("{} quarantined", plural(more as u64, "more shard"));
+            all.push(finding(
+                "problem",
+                text,
+                "Run `millstream status -c FILE --json` to list them. `resync` takes patterns.",
+            ));
+        }
         all.extend(tables.iter().filter_map(difference));
         all.extend(tables.iter().filter_map(refusal));
         if let Some((_, kept)) =

@@ -5,6 +5,7 @@ mod board;
 mod freshness;
 mod health;
 mod link;
+mod merged;
 mod overview;
 mod ownership;
 mod print;

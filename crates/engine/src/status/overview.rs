@@ -93,6 +93,9 @@ pub(crate) struct Table {
     /// One of [`Table::STATES`].
     pub(crate) state: String,
     pub(crate) targets: Vec<String>,
+    /// Its shard name in each merged table among these.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub(crate) shards: std::collections::BTreeMap<String, String>,
     /// Key ranges that are done, being read, and not read yet.
     pub(crate) ranges: [usize; 3],
     #[serde(default, skip_serializing_if = "Option::is_none")]

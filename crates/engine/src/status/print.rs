@@ -14,6 +14,9 @@ const LABEL: usize = 9;
 /// The lines that the description of one problem may take on a screen.
 const REASON_LINES: usize = 3;
 
+/// The shards that are listed by name because they are not live.
+const BUSY_SHARDS: usize = 20;
+
 /// The space for a status that is redrawn.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Screen {
@@ -63,7 +66,8 @@ impl Overview {
         let left = |lines: &[String]| rows.saturating_sub(lines.len());
         lines.extend(problems(&findings, view, left(&lines)));
         // On a small screen, the tables matter more than the details.
-        let (details, tables) = (self.details(now), self.listed(view.tables));
+        let merged = self.detail.merged();
+        let (details, tables) = (self.details(now), self.listed(view.tables, &merged));
         if left(&lines) >= details.len().saturating_add(tables.len().min(8)).saturating_add(2) {
             lines.extend(details);
         }
@@ -123,14 +127,25 @@ impl Overview {
         lines
     }
 
-    /// The tables to list: first those that need action, then those that are busy or behind.
-    fn listed(&self, wanted: &[String]) -> Vec<&Table> {
-        let all = &self.detail.tables;
+    /// The tables to list: first those that need action, then those that are busy or behind. A shard that is well is
+    /// left to the line of its `merged` table, unless it is asked for.
+    fn listed<'t>(&'t self, wanted: &[String], merged: &'t [Table]) -> Vec<&'t Table> {
+        let mut busy_shards = 0..BUSY_SHARDS;
+        let is_listed = |t: &&Table| {
+            !t.is_only_shard()
+                || !wanted.is_empty()
+                || (t.state != "live" || t.needs_action()) && busy_shards.next().is_some()
+        };
+        let mut all: Vec<&Table> = self.detail.tables.iter().collect();
+        all.sort_by_key(|t| !t.needs_action());
+        let all: Vec<&Table> = merged.iter().chain(all.into_iter().filter(is_listed)).collect();
         let names: Vec<[&str; 1]> = all.iter().map(|table| [table.table.as_str()]).collect();
         let (selected, _) = select(wanted, &names, NameCase::Insensitive);
         let selected = all.iter().zip(selected).filter(|(_, how)| wanted.is_empty() || *how != Selected::No);
-        let mut tables: Vec<&Table> = selected.map(|(table, _)| table).collect();
-        tables.sort_by_key(|t| (!t.needs_action(), t.state == "live" && t.lag_seconds.is_none(), t.reason.is_none()));
+        let mut tables: Vec<&Table> = selected.map(|(table, _)| *table).collect();
+        tables.sort_by_key(|t| {
+            (t.state != "merged", !t.needs_action(), t.state == "live" && t.lag_seconds.is_none(), t.reason.is_none())
+        });
         tables
     }
 }

@@ -166,9 +166,16 @@ impl Topology {
 
     fn conflict(&self, description: &Description) -> Option<String> {
         let mut own = std::collections::BTreeSet::new();
-        let is_taken = |route: &&QualifiedName| self.taken.contains(&route.folded()) || !own.insert(route.folded());
-        let route = description.routes.iter().map(|(route, _)| route).find(is_taken)?;
-        Some(format!("its target {route} belongs to another table"))
+        description.routes.iter().find_map(|(route, _)| {
+            let shard = description.notes.shard((&route.database, &route.table));
+            match (self.taken.clash(&route.to_string(), shard), shard) {
+                (Some(other), Some(shard)) => {
+                    Some(format!("its shard name {shard:?} in {route} clashes with the table {other}"))
+                }
+                (None, _) if own.insert(route.folded()) => None,
+                _ => Some(format!("its target {route} belongs to another table")),
+            }
+        })
     }
 
     pub(super) fn created(
@@ -220,11 +227,15 @@ impl Topology {
             let old = renewal.as_deref().filter(|renewal| renewal.owns(&route));
             let detached = old.and_then(|renewal| renewal.detached(&route));
             let no = detached.map_or_else(|| TargetNo(self.last_target.saturating_add(1)), |target| target.no);
-            let mut destination = Destination::new(route, mode);
+            let mut destination = Destination::new(route, mode, &notes);
             if let Some(renewal) = old {
                 let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
                 match Resumption::of(renewal, (&destination.name, mode), request) {
                     Resumption::Reset => destination.alter(vec![Step::Reset], "resync --truncate"),
+                    Resumption::Rebuild { .. } if destination.shard.is_some() => {
+                        destination.refill_shard((table.whole, barrier.sequence.1), &renewal.statement);
+                        lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
+                    }
                     Resumption::Rebuild { requested } => {
                         self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
                     }

@@ -68,6 +68,11 @@ impl Topology {
         (requested, statement): (bool, &str),
         context: &Context<'_>,
     ) -> Result<Option<QualifiedName>, RunError> {
+        if self.destination(no)?.shard.is_some() {
+            let whole = matches!(self.source(self.source_of(no)?)?.state, CaptureState::Captured { whole: true, .. });
+            self.destination_mut(no)?.refill_shard((whole, context.sequence), statement);
+            return Ok(None);
+        }
         let mut destination = self.destination(no)?.clone();
         let since = visible_up_to(no, &destination, context);
         let leftover = self.begin_rebuild(&mut destination, since, requested, statement);
@@ -194,8 +199,17 @@ impl Topology {
         };
         let is_swap = change.steps.get(change.next) == Some(&Step::Replace);
         match outcome {
-            Outcome::Done if change.steps.get(change.next) == Some(&Step::Sweep) => return self.end_sweep(no),
-            Outcome::Done if !is_swap => change.next = change.next.saturating_add(1),
+            Outcome::Done if change.steps.get(change.next) == Some(&Step::Sweep) => {
+                return self.end_sweep(no, context.now);
+            }
+            Outcome::NeedsRefill => return self.needs_refill(no, &change.statement, context),
+            Outcome::Done if !is_swap => {
+                if change.steps.get(change.next) == Some(&Step::Reset) {
+                    let sink = destination.name.pair();
+                    self.source_mut(&name)?.notes.former_shards.retain(|(target, _)| *target != sink);
+                }
+                change.next = change.next.saturating_add(1);
+            }
             Outcome::Fitted { steps, kept } if !is_swap => {
                 let mode = destination.mode;
                 *self.source_mut(&name)?.notes.kept_mut(mode) = kept;
@@ -274,7 +288,13 @@ impl Topology {
             return self.recover_if_unserved(&name, context);
         }
         tracing::warn!(%table, reason = why, "Doris rejected a schema change; rebuilding the target in a new table");
-        let leftovers = Vec::from_iter(self.rebuild(no, (false, &change.statement), context)?);
+        self.rebuild_now(no, &change.statement, context)
+    }
+
+    /// Begins to rebuild a target whose loads are held.
+    pub(super) fn rebuild_now(&mut self, no: TargetNo, statement: &str, context: &Context<'_>) -> Result<(), RunError> {
+        let name = self.source_of(no)?.clone();
+        let leftovers = Vec::from_iter(self.rebuild(no, (false, statement), context)?);
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
         let update = self.update(&name, [(no, Some(state.clone()))])?;
         self.commit(TableUpdate { leftovers, ..update });

@@ -16,6 +16,8 @@ use crate::schema::ident::QualifiedName;
 pub(crate) struct Context<'c> {
     /// Seconds of Unix time.
     pub(crate) now: u64,
+    /// The next sequence number of a change.
+    pub(crate) sequence: i64,
     /// What Doris is known to have of a target. `ahead` is always set.
     pub(crate) committed: &'c dyn Fn(TargetNo) -> TargetState,
     /// A table's `[schema]` settings.
@@ -126,6 +128,11 @@ pub(crate) enum Outcome {
     WouldLose(Vec<String>),
     /// The step would remove data of another pipeline that shares the table.
     Shared(String),
+    /// A merged table has the new column already, with another default.
+    NeedsRefill,
+    /// A shard is to be emptied for a full table scan, and its rows have higher numbers than that scan would use. The run
+    /// must restart first, which gives it higher ones.
+    NeedsRestart,
     Refused(String),
 }
 

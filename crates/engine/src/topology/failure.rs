@@ -245,6 +245,7 @@ impl Topology {
             let (at, quarantine) = (visible_up_to(no, &destination, context), destination.quarantine().cloned());
             detach.extend((quarantine.is_none() && was_attached).then_some(TableAction::Detach(no)));
             let is_recovered = destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested);
+            let is_recovered = is_recovered || destination.mode == TableMode::Append && destination.sweep.is_some();
             let unfinished = if destination.is_reset() {
                 Some(Unfinished::Reset)
             } else {

@@ -46,6 +46,7 @@ mod resync;
 mod retry;
 #[cfg(test)]
 mod retry_tests;
+mod shard;
 mod state;
 mod sweep;
 #[cfg(test)]
@@ -63,6 +64,7 @@ pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, Source
 use state::{DestinationId, Target};
 
 use crate::checkpoint::{Request, TableUpdate, TableWrite, TargetUpdate};
+use crate::config::Writers;
 use crate::config::{Config, NameCase, OnPoison, Sink, SnapshotMode, TableRules};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -124,10 +126,10 @@ pub(crate) struct Topology {
     last_target: u32,
     last_ticket: u64,
     /// Indexes, so that no turn of the loop visits every table: sources with work to do, targets that are altered or rebuilt, and
-    /// the destinations' names in lower case.
+    /// who writes to each Doris table.
     pending: BTreeSet<QualifiedName>,
     changing: BTreeSet<TargetNo>,
-    taken: BTreeSet<String>,
+    taken: Writers<QualifiedName>,
     /// When quarantined targets are retried, in Unix seconds. It has none whose retry only waits for a barrier.
     retry_times: BTreeMap<TargetNo, u64>,
     /// Captured tables that must be compared with the source, and those of them that were found to differ, with why.
@@ -299,7 +301,7 @@ impl Topology {
 
     fn add_target(&mut self, source: &QualifiedName, no: TargetNo, destination: Destination) {
         let id = DestinationId::of(no);
-        self.taken.insert(destination.name.folded());
+        self.taken.add(&destination.name.to_string(), destination.shard.as_deref(), source.clone());
         self.destinations.insert(id, destination);
         self.targets.insert(no, Target { source: source.clone(), destination: id });
         self.last_target = self.last_target.max(no.0);
@@ -312,7 +314,7 @@ impl Topology {
     fn remove_target(&mut self, no: TargetNo) -> Result<Destination, RunError> {
         let destination = self.targets.remove(&no).and_then(|target| self.destinations.remove(&target.destination));
         let destination = destination.ok_or_else(|| impossible(format_args!("there is no target {}", no.0)))?;
-        self.taken.remove(&destination.name.folded());
+        self.taken.remove(&destination.name.to_string(), destination.shard.as_deref());
         self.changing.remove(&no);
         self.retry_times.remove(&no);
         Ok(destination)

@@ -113,7 +113,7 @@ impl World {
             ..self.run.attached.get(&no).cloned().unwrap_or_default()
         };
         let case = format!("{event:?}");
-        let context = Context { now: 0, committed, policy: &|_| SchemaPolicy::default() };
+        let context = Context { now: 0, sequence: 1, committed, policy: &|_| SchemaPolicy::default() };
         for action in self.run.topology.apply(event, &context).unwrap_or_else(|e| panic!("{e}: {case}")) {
             self.perform(action)?;
             self.survive()?;

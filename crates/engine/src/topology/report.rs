@@ -83,7 +83,7 @@ impl Topology {
     }
 
     pub(super) fn way_out(&self, no: TargetNo, (name, source): (&QualifiedName, &SourceTable), reason: &str) -> String {
-        let manual = self.manual_fix(name, source, reason);
+        let manual = self.manual_fix((no, name, source), reason);
         let Some((due, attempts)) = self.next_retry(no) else { return manual };
         format!(
             "millstream rebuilds this target automatically at {} (attempt {}). To recover sooner: {manual}",
@@ -92,7 +92,7 @@ impl Topology {
         )
     }
 
-    fn manual_fix(&self, name: &QualifiedName, source: &SourceTable, reason: &str) -> String {
+    fn manual_fix(&self, (no, name, source): (TargetNo, &QualifiedName, &SourceTable), reason: &str) -> String {
         let first = match StopReason::of_marked(reason) {
             Some(StopReason::ValueRefused) => {
                 "Fix or delete the row in the source, set sink.on_invalid_date or sink.string_limit, or exclude the column. Then run"
@@ -102,6 +102,16 @@ impl Topology {
             _ => "Fix the cause. Then run",
         };
         if !self.must_discard(source) && !source.notes.rebuild_refused && !reason.contains(super::change::MUST_EMPTY) {
+            if let Some(shard) = self.destination(no).ok().filter(|destination| destination.shard.is_some()) {
+                let old = if shard.mode == crate::delivery::TableMode::Append {
+                    "its earlier history, so first copy what you need of that"
+                } else {
+                    "the rows that it no longer has"
+                };
+                return format!(
+                    "{first} `millstream resync -c FILE --sweep {name}`. This reads the shard again, and then removes {old}."
+                );
+            }
             return format!(
                 "{first} `millstream resync -c FILE {name}`. This rebuilds the quarantined target from the source. If \
                  the old table has values that the new one lacks, it is kept under a dated name."

@@ -66,7 +66,7 @@ impl Topology {
         };
         let visible = pending.beside.get(&no);
         let mut destination =
-            Destination::new(QualifiedName::new(&target.sink.0, visible.unwrap_or(&target.sink.1)), target.mode);
+            Destination::new(QualifiedName::new(&target.sink.0, visible.unwrap_or(&target.sink.1)), target.mode, notes);
         let stored = || pending.rebuilds.get(&no).cloned().unwrap_or_default();
         destination.rebuild = visible.map(|_| Rebuild { table: target.sink.1.clone(), ..stored() });
         // Earlier releases stored an interrupted scan as a request to empty the table, but kept this note.

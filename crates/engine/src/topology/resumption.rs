@@ -24,7 +24,10 @@ impl<'r> Resumption<'r> {
     pub(super) fn of(renewal: &'r Renewal, (route, mode): (&QualifiedName, TableMode), request: Request) -> Self {
         let (quarantine, unfinished) =
             renewal.detached(route).map_or((None, None), |target| (target.quarantine.as_ref(), target.unfinished));
-        let requested = request.is_any() || unfinished.is_some();
+        // Only `--sweep` gives up the history of a shard.
+        let is_shared_history =
+            mode == TableMode::Append && renewal.notes.shard((&route.database, &route.table)).is_some();
+        let requested = if is_shared_history { request.sweep } else { request.is_any() } || unfinished.is_some();
         match (mode, quarantine) {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
             (_, Some(_)) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,

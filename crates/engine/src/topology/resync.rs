@@ -136,7 +136,10 @@ impl Topology {
             if destination.is_quarantined() {
                 if request.discard && before.is_discarded(mode) {
                     destination.alter(vec![Step::Reset], "resync --truncate");
-                } else if request.is_any() && !(before.rebuild_loses_rows() && mode == TableMode::Upsert) {
+                } else if request.is_any()
+                    && !destination.keeps_history(request)
+                    && !(before.rebuild_loses_rows() && mode == TableMode::Upsert)
+                {
                     self.rebuild(no, (true, "resync"), context)?;
                 } else if retried.contains(&no) {
                     self.rebuild(no, (false, "an automatic retry"), context)?;
@@ -175,7 +178,11 @@ impl Topology {
         }
         tracing::info!(table = %name, "resync started");
         let all = rescanned.iter().chain(&refilled).chain(&recovered);
-        let update = self.update(name, all.map(|(no, state)| (*no, Some(state.clone()))))?;
+        let mut update = self.update(name, all.map(|(no, state)| (*no, Some(state.clone()))))?;
+        for target in update.targets.iter_mut().filter(|t| self.destination(t.no).is_ok_and(Destination::is_replaced)) {
+            // A shared load may have brought a quarantined shard rows that no checkpoint lists.
+            target.last = target.rebuild.is_none().then(|| barrier.sequence.1.saturating_sub(1));
+        }
         self.commit(TableUpdate { leftovers, ..update });
         self.reconfigure(rescanned, true);
         self.reconfigure(refilled, true);

@@ -54,7 +54,7 @@ pub(crate) enum CaptureState {
     Captured { schema: Arc<TableSchema>, whole: bool },
 }
 
-/// A destination has one target for now, and is numbered like it.
+/// A destination has one target, and is numbered like it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct DestinationId(u32);
 
@@ -71,11 +71,13 @@ pub(super) struct Target {
     pub(super) destination: DestinationId,
 }
 
-/// A table in Doris.
+/// A table in Doris, or one shard of a merged table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Destination {
     /// The table that readers see.
     pub(crate) name: QualifiedName,
+    /// Its name in that table, if that is a merged one.
+    pub(crate) shard: Option<Arc<str>>,
     pub(crate) mode: TableMode,
     pub(crate) state: DestinationState,
     /// Set while loads go into a new table that will replace it.
@@ -101,8 +103,10 @@ pub(crate) enum DestinationState {
 }
 
 impl Destination {
-    pub(super) const fn new(name: QualifiedName, mode: TableMode) -> Self {
+    /// `notes` are those of its source table.
+    pub(super) fn new(name: QualifiedName, mode: TableMode, notes: &TableNotes) -> Self {
         Self {
+            shard: notes.shard((&name.database, &name.table)).map(Arc::from),
             name,
             mode,
             state: DestinationState::Open,

@@ -73,7 +73,7 @@ impl Topology {
     /// The refill is committed.
     pub(super) fn begin_sweep(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        if !self.source(&name)?.notes.keeps_rows {
+        if !self.source(&name)?.notes.keeps_rows || self.destination(no)?.mode == crate::delivery::TableMode::Append {
             self.destination_mut(no)?.alter(vec![Step::Sweep], STATEMENT);
             return self.advance(no, true);
         }
@@ -84,10 +84,11 @@ impl Topology {
             return self.recover_if_unserved(&name, context);
         }
         tracing::warn!(table = %destination.name, "stale rows stay in this target, because {why}");
-        self.end_sweep(no)
+        self.end_sweep(no, context.now)
     }
 
-    pub(super) fn end_sweep(&mut self, no: TargetNo) -> Result<(), RunError> {
+    pub(super) fn end_sweep(&mut self, no: TargetNo, now: u64) -> Result<(), RunError> {
+        self.end_retry(no, now)?;
         let destination = self.destination_mut(no)?;
         (destination.state, destination.sweep) = (DestinationState::Open, None);
         self.advance(no, true)

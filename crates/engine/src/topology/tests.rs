@@ -76,7 +76,7 @@ pub(super) fn apply_at(topology: &mut Topology, event: TableEvent, at: usize) ->
 
 fn apply_when(topology: &mut Topology, event: TableEvent, at: usize, now: u64) -> Result<Vec<TableAction>, RunError> {
     let committed = &|_| TargetState { ahead: Some(offset(at)), ..TargetState::default() };
-    topology.apply(event, &Context { now, committed, policy: &|_| SchemaPolicy::default() })
+    topology.apply(event, &Context { now, sequence: 1, committed, policy: &|_| SchemaPolicy::default() })
 }
 
 /// A topology with the state that it writes. `d.other` has the targets 1 and 2.

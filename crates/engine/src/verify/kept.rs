@@ -29,12 +29,12 @@ pub(crate) async fn note(config: &Config, client: &DorisClient, target: &StoredT
         let found = client.max_sequence(database, table, sink_mode(target.mode)).await;
         greatest = Some(found.map_or(i64::MAX, Option::unwrap_or_default));
     }
-    write(config, (database, table), greatest)
+    write(config, &format!("{database}.{table}"), greatest)
 }
 
 /// Notes the greatest sequence number that a kept row of a target can have.
-pub(super) fn write(config: &Config, (database, table): (&str, &str), greatest: Option<i64>) -> Result<(), RunError> {
-    let line = format!("{}\n", serde_json::json!([format!("{database}.{table}"), greatest]));
+pub(crate) fn write(config: &Config, name: &str, greatest: Option<i64>) -> Result<(), RunError> {
+    let line = format!("{}\n", serde_json::json!([name, greatest]));
     files::append(&config.state_dir, files::KEPT, &line).map_err(|e| StopReason::StateDirectory.stopped(e.to_string()))
 }
 

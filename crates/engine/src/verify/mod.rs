@@ -72,7 +72,7 @@ pub(crate) struct Verifier {
     /// The position before the pending statement, once that statement is noted.
     noted: Option<SourceOffset>,
     /// The targets that were quarantined at the last turn.
-    quarantined: Vec<String>,
+    quarantined: Vec<(String, String)>,
     /// The state may have the sweep of an unchecked table.
     is_checking: bool,
     rounds: rounds::Rounds,
@@ -160,10 +160,14 @@ impl Verifier {
 
     fn note_quarantines(&mut self, dispatcher: &Dispatcher) {
         let now = &dispatcher.report().quarantined;
-        if now.iter().map(|q| &q.target).eq(&self.quarantined) {
+        if now
+            .iter()
+            .map(|q| (&q.source, &q.target))
+            .eq(self.quarantined.iter().map(|(source, target)| (source, target)))
+        {
             return;
         }
-        self.quarantined = now.iter().map(|q| q.target.clone()).collect();
+        self.quarantined = now.iter().map(|q| (q.source.clone(), q.target.clone())).collect();
         let mut state = self.shared.lock();
         let cleared = now.iter().filter(|q| state.quarantine(&q.source, &q.target)).count();
         drop(state);
@@ -205,12 +209,13 @@ impl Verifier {
     }
 
     /// A load is committed; staged rows are under no label of their own.
-    pub(crate) fn committed(&mut self, id: LoadId, label: Option<&str>) {
+    pub(crate) fn committed(&mut self, id: LoadId, delivery: &crate::delivery::Delivery) {
+        let label = delivery.label(id).filter(|_| !delivery.is_staged(id));
         if self.loads.committed.len() >= RECENT_LOADS {
             self.loads.committed.pop_front();
         }
-        self.loads.committed.extend(label.and_then(|label| Some((id.target, label.parse().ok()?))));
-        self.journal(|journal| journal.committed(id));
+        self.loads.committed.extend(label.and_then(|label| Some((delivery.lane(id.target), label.parse().ok()?))));
+        self.journal(|journal| journal.committed(delivery.parts(id)));
     }
 
     fn journal(&mut self, write: impl FnOnce(&mut JournalWriter) -> io::Result<()>) {

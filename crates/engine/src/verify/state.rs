@@ -85,7 +85,10 @@ impl Sweep {
     /// longer equal.
     pub(crate) fn note_stopped(&mut self, stopped: Vec<TargetReport>) {
         for report in stopped {
-            match (self.targets.iter_mut().find(|known| known.target == report.target), &report.outcome.stage) {
+            match (
+                self.targets.iter_mut().find(|known| (&known.table, &known.target) == (&report.table, &report.target)),
+                &report.outcome.stage,
+            ) {
                 (Some(known), Stage::Refused(reason)) if known.outcome.stage == Stage::Done => {
                     known.outcome.stage = Stage::Unfinished(reason.clone());
                 }

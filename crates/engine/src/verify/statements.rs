@@ -47,7 +47,7 @@ impl Verifier {
                         self.journal(|journal| journal.altered(target))
                     }
                     TableMode::Upsert if keeps && drops_rows(&left.follow) => {
-                        kept::write(&setup.config, (&target.database, &target.visible), Some(seq))?;
+                        kept::write(&setup.config, &target.rows_name(), Some(seq))?;
                     }
                     _ => {}
                 }

@@ -83,6 +83,9 @@ pub(crate) struct Subject {
     pub(crate) name: String,
     pub(crate) index: usize,
     pub(crate) no: TargetNo,
+    /// See [`OpenLoad::lane`] and [`OpenLoad::rows_name`].
+    pub(crate) lane: TargetNo,
+    pub(crate) rows_name: String,
     pub(crate) group: GroupId,
     pub(crate) table: TableVersion,
     pub(crate) plan: TargetTable,
@@ -95,7 +98,13 @@ impl Subject {
     /// The target `wanted` of the source table `source`.
     pub(crate) fn find(stream: &Stream<'_>, setup: &Setup, source: &str, wanted: &str) -> Result<Self, Halt> {
         let dispatcher = &*stream.dispatcher;
-        let found = dispatcher.targets().find(|t| wanted.ends_with(&t.visible) && t.name() == wanted);
+        let is_of_source = |t: &OpenLoad| {
+            let schema = dispatcher.table(t.source).map(|table| &table.schema);
+            t.shard().is_none()
+                || schema.is_some_and(|s| source.ends_with(&s.table) && dispatcher.table_name(t.source) == source)
+        };
+        let found =
+            dispatcher.targets().find(|t| wanted.ends_with(&t.visible) && is_of_source(t) && t.name() == wanted);
         let Some((index, target)) = found.and_then(|target| Some((dispatcher.find_target(target.no)?, target))) else {
             let known = dispatcher.topology().sources().find(|(name, _)| setup.case.same(&name.to_string(), source));
             return Err(match known.map(|(_, source)| &source.state) {
@@ -113,6 +122,8 @@ impl Subject {
                 name: wanted.to_owned(),
                 index,
                 no: target.no,
+                lane: target.lane(),
+                rows_name: target.rows_name(),
                 group: target.group,
                 table: table.version.clone(),
                 plan: (**plan).clone(),

@@ -66,8 +66,8 @@ impl Boundary {
         let waiting = u64::from(dispatcher.outputs().batch_bytes(subject.index) > 0);
         let first_uncommitted = dispatcher.delivery().first_uncommitted().remove(&subject.no);
         let Some(counter) = lane.of(&mut dispatcher.outputs_mut().counters) else { return Ok(None) };
-        let own = loads.committed.iter().filter(|(no, _)| *no == subject.no).map(|(_, label)| *label);
-        let labels = own.chain(stream.sink.last_label(subject.no)).collect();
+        let own = loads.committed.iter().filter(|(no, _)| *no == subject.lane).map(|(_, label)| *label);
+        let labels = own.chain(stream.sink.last_label(subject.lane)).collect();
         let mark = Mark { cut: counter.cut, complete: counter.cut.saturating_add(waiting) };
         Ok(Some(Self { mark, judged, committed: counter.committed(first_uncommitted), labels }))
     }

@@ -1,5 +1,7 @@
 //! Formats the results of a verification as plain text.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::cli::file;
 use crate::cli::verify::Output;
 use crate::delivery::TableMode;
@@ -17,8 +19,9 @@ const LISTED: usize = 100;
 pub(super) fn lines(sweep: &Sweep, output: &Output<'_>) -> Vec<String> {
     let name = |report: &TargetReport| one_line(&report.name()).into_owned();
     let columns = sweep.targets.iter().map(|report| width::of(&name(report))).max().unwrap_or(0);
-    let mut lines = Vec::new();
-    for report in &sweep.targets {
+    let (mut lines, summed) = equal_shards(sweep, columns);
+    for report in sweep.targets.iter().filter(|report| !(summed.contains(&*report.target) && is_plainly_equal(report)))
+    {
         lines.push(format!("{}   {}", width::padded(&name(report), columns), verdict(report)));
         let findings =
             report.outcome.findings.iter().take(LISTED).map(|found| difference(report.mode, found, output.show_values));
@@ -42,6 +45,33 @@ fn other_rows(OtherRows { target, other_owners, unclaimed_shards, unclaimed_rows
     });
     let error = error.as_ref().map(|error| format!("{target}: the rows of other shards could not be counted: {error}"));
     [owners, unclaimed, error].into_iter().flatten().collect()
+}
+
+/// Whether there is nothing to say of a target, apart from columns that are not compared.
+fn is_plainly_equal(TargetReport { outcome, .. }: &TargetReport) -> bool {
+    outcome.stage == Stage::Done
+        && outcome.findings.is_empty()
+        && notes(outcome).count() == outcome.columns_left_out.len()
+}
+
+/// Sums up the equal shards of each merged table that has several. Also returns the names of those tables.
+fn equal_shards(sweep: &Sweep, columns: usize) -> (Vec<String>, BTreeSet<&str>) {
+    let mut tables: BTreeMap<&str, Vec<&Outcome>> = BTreeMap::new();
+    for report in sweep.targets.iter().filter(|report| is_plainly_equal(report) && sweep.options.sample.is_none()) {
+        tables.entry(&report.target).or_default().push(&report.outcome);
+    }
+    tables.retain(|_, shards| shards.len() > 1);
+    let mut lines = Vec::new();
+    for (table, shards) in &tables {
+        let all = rows(shards.iter().fold(0, |sum, outcome| sum.saturating_add(outcome.rows())));
+        let from = shards.first().and_then(|outcome| outcome.from.as_ref());
+        let from = from.map(|from| format!(", each verified at or after {}", from.position)).unwrap_or_default();
+        let shard_count = plural(report::count(shards.len()), "shard");
+        lines.push(format!("{}   equal in {shard_count}: {all}{from}", width::padded(&one_line(table), columns)));
+        let left_out: BTreeSet<String> = shards.iter().flat_map(|outcome| notes(outcome)).collect();
+        lines.extend(left_out.iter().map(|line| format!("  {line}")));
+    }
+    (lines, tables.into_keys().collect())
 }
 
 fn rows(n: u64) -> String {

@@ -2,6 +2,7 @@
 //! limited.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -14,6 +15,7 @@ use crate::pipeline::driver::deliver::CommitState;
 use crate::reason::StopReason;
 use crate::schema::ddl::Follow;
 use crate::sink::open_load::OpenLoad;
+use crate::sink::shared_load;
 use crate::sink::spill::lost;
 use crate::sink::{Failed, Stuck};
 use crate::topology::{Cause, Failure, TableEvent};
@@ -44,7 +46,10 @@ impl<B: Backend> Driver<'_, B> {
             self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(self.sink.cancel(orphan.load));
         }
         let before = core::mem::take(&mut self.commits.stuck);
-        self.commits.stuck = stuck.iter().map(|stuck| (stuck.load.target, stuck.reason.clone())).collect();
+        let delivery = self.dispatcher.delivery();
+        let parts =
+            stuck.iter().flat_map(|stuck| delivery.parts(stuck.load).map(|part| (part.target, stuck.reason.clone())));
+        self.commits.stuck = parts.collect();
         self.report_stuck(&before, &stuck);
         if stuck.is_empty() {
             self.commits.held_since = None;
@@ -57,11 +62,12 @@ impl<B: Backend> Driver<'_, B> {
         let targets: Vec<TargetNo> = self.commits.stuck.keys().copied().collect();
         let others = self.dispatcher.targets().any(|t| !self.commits.stuck.contains_key(&t.no));
         // Where none is taken, nothing is gained by going on.
+        let mut lanes = BTreeSet::new();
         for no in targets {
             if self.dispatcher.numbered(no).is_some() {
                 self.lifecycle().apply(TableEvent::Blocked(no))?;
             }
-            if others {
+            if others && self.dispatcher.numbered(no).is_some_and(|t| lanes.insert(t.lane())) {
                 self.go_on_without(no)?;
             }
         }
@@ -71,17 +77,18 @@ impl<B: Backend> Driver<'_, B> {
     /// Tells of a table's refusals when they begin, at growing intervals, and when they end.
     fn report_stuck(&self, before: &BTreeMap<TargetNo, Option<String>>, stuck: &[Stuck]) {
         let name = |no| self.dispatcher.numbered(no).map(OpenLoad::name);
-        for stuck in stuck.iter().take(NAMED).filter(|s| s.told.is_some() || !before.contains_key(&s.load.target)) {
+        let target = |stuck: &Stuck| self.dispatcher.target_of(stuck.load);
+        let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !before.contains_key(&t.no));
+        for stuck in stuck.iter().take(NAMED).filter(|s| s.told.is_some() || is_new(s)) {
             tracing::warn!(
-                table = name(stuck.load.target),
+                table = target(stuck).map(OpenLoad::name),
                 seconds = stuck.told,
                 reason = stuck.reason.as_deref().unwrap_or(SILENT),
                 "Doris does not take loads of this table; retrying"
             );
         }
-        for table in
-            before.keys().take(NAMED).filter(|no| !self.commits.stuck.contains_key(no)).filter_map(|no| name(*no))
-        {
+        let recovered = before.keys().take(NAMED).filter(|no| !self.commits.stuck.contains_key(no));
+        for table in recovered.filter_map(|no| name(*no)).collect::<BTreeSet<_>>() {
             tracing::info!(table, "Doris accepts loads of this table again");
         }
     }
@@ -98,24 +105,44 @@ impl<B: Backend> Driver<'_, B> {
         if now.saturating_duration_since(since) < STATEMENT_PATIENCE {
             return Ok(());
         }
-        let is_alone =
-            |s: &&Stuck| self.dispatcher.delivery().is_late(s.load.target) && self.sink.has_committed_since(s.since);
-        let Some(target) = stuck.iter().filter(is_alone).find_map(|s| self.dispatcher.numbered(s.load.target)) else {
+        let late = self.dispatcher.delivery().late_lanes();
+        let is_alone = |s: &&Stuck| {
+            late.contains(&self.dispatcher.delivery().lane(s.load.target)) && self.sink.has_committed_since(s.since)
+        };
+        let Some((load, target)) =
+            stuck.iter().filter(is_alone).find_map(|s| Some((s.load, self.dispatcher.target_of(s.load)?)))
+        else {
             return Ok(());
         };
         let reason = self.commits.why_stuck(target).unwrap_or_else(|| SILENT.to_owned());
         let text = format!("{reason}. A statement in the binlog cannot be processed until these loads are committed");
-        self.fail(target.no, StopReason::LoadRefused, text)
+        self.fail_load(load, &text)
     }
 
     /// What a load or a commit that failed means for the run.
     pub(crate) fn sink_failed(&mut self, id: LoadId, failed: Failed, bytes: usize) -> Result<(), RunError> {
+        let rejected = self.sink.take_rejected().filter(|upload| upload.id == id);
+        let parts: Vec<LoadId> = self.dispatcher.delivery().parts(id).collect();
         // Of a target that is detached already.
-        let Some(index) = self.dispatcher.find_target(id.target).filter(|_| self.dispatcher.delivery().has(id)) else {
+        let Some((no, index)) =
+            parts.iter().find_map(|part| Some((part.target, self.dispatcher.find_target(part.target)?)))
+        else {
             return Ok(());
         };
+        if let (Some(load), Failed::OfRows(reason) | Failed::TooLarge(reason)) = (&rejected, &failed) {
+            let halves = shared_load::halves(load, &parts, self.dispatcher.outputs_mut().spill_file())?;
+            if !halves.is_empty() {
+                tracing::info!(
+                    reason,
+                    shards = parts.len(),
+                    "Doris rejected a load of several shards; sending it in halves"
+                );
+                self.commits.send(halves, &mut self.dispatcher, &mut self.sink);
+                return Ok(());
+            }
+        }
         let text = match failed {
-            Failed::GaveUp(text, _) if self.holds_up_others(id.target) => text,
+            Failed::GaveUp(text, _) if self.holds_up_others(no) => text,
             Failed::Run(e) | Failed::GaveUp(_, e) => return Err(e),
             Failed::TooLarge(text) => match self.dispatcher.target_mut(index).and_then(|t| t.throttle.too_large(bytes))
             {
@@ -124,9 +151,18 @@ impl<B: Backend> Driver<'_, B> {
                 }
                 None => text,
             },
-            Failed::OfTable(text) => text,
+            Failed::OfTable(text) | Failed::OfRows(text) => text,
         };
-        self.fail(id.target, StopReason::LoadRefused, text)
+        self.fail_load(id, &text)
+    }
+
+    /// Fails every target that has rows in a load.
+    fn fail_load(&mut self, id: LoadId, text: &str) -> Result<(), RunError> {
+        let parts: Vec<LoadId> = self.dispatcher.delivery().parts(id).collect();
+        parts.into_iter().try_for_each(|part| match self.dispatcher.numbered(part.target) {
+            Some(_) => self.fail(part.target, StopReason::LoadRefused, text.to_owned()),
+            None => Ok(()),
+        })
     }
 
     /// A target's table in Doris does not take its rows: it is quarantined, or the run stops.
@@ -149,16 +185,18 @@ impl<B: Backend> Driver<'_, B> {
     /// Whether the stream waits at a statement for this target alone. Other tables then get no rows, so they cannot show that Doris
     /// works. The target is given up only if it recovers automatically.
     fn holds_up_others(&self, no: TargetNo) -> bool {
+        let lane = |no| self.dispatcher.delivery().lane(no);
         self.dispatcher.is_held()
             && self.dispatcher.delivery().is_late(no)
-            && self.commits.stuck.keys().all(|stuck| *stuck == no)
+            && self.commits.stuck.keys().all(|stuck| lane(*stuck) == lane(no))
             && self.dispatcher.topology().may_retry(no)
     }
 
     /// Whether all that is left to do is late.
     pub(crate) fn is_only_late(&self) -> bool {
         let dispatcher = &self.dispatcher;
-        let late = |no| dispatcher.delivery().is_late(no);
+        let lanes = dispatcher.delivery().late_lanes();
+        let late = |no| lanes.contains(&dispatcher.delivery().lane(no));
         dispatcher.delivery().may_close()
             && !dispatcher.is_inside()
             && !dispatcher.outputs().has_emitted()

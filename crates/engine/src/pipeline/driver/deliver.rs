@@ -9,6 +9,7 @@ use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
 use crate::checkpoint::{Backend, Recording, StoreError};
+use crate::delivery::Delivery;
 use crate::delivery::{CommitPermit, LoadId, Step, TargetNo};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
@@ -17,6 +18,7 @@ use crate::pipeline::driver::Driver;
 use crate::sink::doris::atomic::{Group, Moved};
 use crate::sink::open_load::Upload;
 use crate::sink::schedule::{Schedule, millis};
+use crate::sink::shared_load::Sharing;
 use crate::sink::throttle::Close;
 use crate::sink::{Sink, SinkEvent};
 use crate::status::Phase;
@@ -75,32 +77,59 @@ impl CommitState {
     }
 
     /// Hands the loads that were cut to the sink.
-    pub(super) fn send_uploads(&mut self, dispatcher: &mut Dispatcher, sink: &mut Sink, verifier: &mut Verifier) {
-        let new = dispatcher.outputs_mut().take_uploads();
+    pub(super) fn send_uploads(
+        &mut self,
+        dispatcher: &mut Dispatcher,
+        sink: &mut Sink,
+        verifier: &mut Verifier,
+    ) -> Result<(), RunError> {
+        let (mut new, mut sharing) = (Vec::new(), Sharing::default());
+        for upload in dispatcher.outputs_mut().take_uploads() {
+            let Some(target) = dispatcher.target(upload.target) else { continue };
+            verifier.sealed(target, &upload);
+            if target.shared_lane.is_some() {
+                let limit = dispatcher.outputs().load_limit(upload.target);
+                sharing.add(upload, &target.columns, limit)?;
+            } else {
+                new.push(upload);
+            }
+        }
+        new.extend(sharing.finish(dispatcher.outputs_mut().spill_file())?);
+        self.send(new, dispatcher, sink);
+        Ok(())
+    }
+
+    /// Sends loads, and those that have waited, as far as they may go.
+    pub(super) fn send(&mut self, new: Vec<Upload>, dispatcher: &mut Dispatcher, sink: &mut Sink) {
         for upload in &new {
             self.uploading_bytes = self.uploading_bytes.saturating_add(upload.weight());
+            if let Some(shared) = &upload.shared {
+                dispatcher
+                    .delivery_mut()
+                    .share(shared.parts.iter().map(|part| part.id).collect(), &upload.label.to_string());
+            }
         }
-        let waiting = core::mem::take(&mut self.waiting_uploads);
+        let (waiting, delivery) = (core::mem::take(&mut self.waiting_uploads), dispatcher.delivery());
         // Rows that are changed in part must find the rows that earlier epochs brought.
         let parts = waiting.iter().chain(&new).any(|upload| upload.columns.is_some());
-        let before = if parts { dispatcher.delivery().first_uncommitted() } else { BTreeMap::new() };
+        let before = if parts { delivery.first_uncommitted() } else { BTreeMap::new() };
+        let must_wait = |id: LoadId| before.get(&id.target).is_some_and(|epoch| *epoch < id.epoch);
         for upload in waiting.into_iter().chain(new) {
-            if upload.columns.is_some() && before.get(&upload.id.target).is_some_and(|epoch| *epoch < upload.id.epoch) {
+            if upload.columns.is_some() && delivery.parts(upload.id).any(must_wait) {
                 self.waiting_uploads.push(upload);
                 continue;
             }
-            let Some(target) = dispatcher.target(upload.target) else { continue };
-            self.schedule.loaded(&target.database, target.no, self.clock(Instant::now()));
-            verifier.sealed(target, &upload);
+            let Some(target) = dispatcher.target_of(upload.id) else { continue };
+            self.schedule.loaded(&target.database, upload.lane, self.clock(Instant::now()));
             sink.upload(target, upload);
         }
     }
 
-    /// A target gets no more rows.
-    pub(super) fn forget(&mut self, target: TargetNo) {
-        self.committing.retain(|id| id.target != target);
+    /// A target gets no more rows, and `delivery` has dropped its loads.
+    pub(super) fn forget(&mut self, target: TargetNo, delivery: &Delivery) {
+        self.committing.retain(|id| delivery.has(*id));
         self.stuck.remove(&target);
-        for upload in self.waiting_uploads.extract_if(.., |upload| upload.id.target == target) {
+        for upload in self.waiting_uploads.extract_if(.., |upload| !delivery.has(upload.id)) {
             self.uploading_bytes = self.uploading_bytes.saturating_sub(upload.weight());
         }
     }
@@ -121,7 +150,7 @@ impl<B: Backend> Driver<'_, B> {
             if self.sink.shows_at_once() {
                 self.save_suspects(true)?;
             }
-            self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier);
+            self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
         }
         if self.dispatcher.outputs().has_full_lines() {
             self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
@@ -180,7 +209,8 @@ impl<B: Backend> Driver<'_, B> {
                 };
                 let clock = self.commits.clock(Instant::now());
                 if self.dispatcher.delivery().has(id) {
-                    self.dispatcher.outputs_mut().loaded(id.target, uploaded.too_many_versions, clock);
+                    let lane = self.dispatcher.delivery().lane(id.target);
+                    self.dispatcher.outputs_mut().loaded(lane, uploaded.too_many_versions, clock);
                     self.dispatcher.delivery_mut().precommitted(id, uploaded.txn, clock);
                 }
             }
@@ -189,12 +219,12 @@ impl<B: Backend> Driver<'_, B> {
                 if let Err(failed) = result {
                     return self.sink_failed(id, failed, 0);
                 }
-                let target = self.dispatcher.numbered(id.target);
+                let target = self.dispatcher.target_of(id).or_else(|| self.dispatcher.numbered(id.target));
                 if let Some(target) = target {
                     self.sink.remember(target, id);
                 }
                 self.session.board.committed();
-                self.verifier.committed(id, self.dispatcher.delivery().label(id));
+                self.verifier.committed(id, self.dispatcher.delivery());
                 self.commits.committing.remove(&id);
                 self.dispatcher.delivery_mut().committed(id);
                 self.dispatcher.count(|report| &mut report.loads);
@@ -207,7 +237,7 @@ impl<B: Backend> Driver<'_, B> {
                     commits.committing.retain(|id| {
                         let moved = id.epoch == group.epoch && dispatcher.delivery().is_staged(*id);
                         if moved {
-                            verifier.committed(*id, None);
+                            verifier.committed(*id, dispatcher.delivery());
                             dispatcher.delivery_mut().committed(*id);
                             dispatcher.count(|report| &mut report.loads);
                         }
@@ -266,7 +296,7 @@ impl<B: Backend> Driver<'_, B> {
                                 started = true;
                             }
                         } else {
-                            let target = self.dispatcher.numbered(id.target);
+                            let target = self.dispatcher.target_of(id);
                             let load = self.dispatcher.delivery().label(id);
                             if let (Some(target), Some(permit), Some(load)) =
                                 (target, self.dispatcher.delivery().permit(), load)

@@ -11,14 +11,19 @@ use crate::pipeline::driver::Driver;
 use crate::reason::StopReason;
 use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::{Changed, Matter, Watched};
+use std::collections::BTreeSet;
 
 impl<B: Backend> Driver<'_, B> {
     /// Begins to look at the tables of these targets. The epoch's record waits for the answer.
     pub(crate) fn look(&mut self, targets: &[TargetNo]) {
-        let watched = targets.iter().filter_map(|no| self.dispatcher.numbered(*no)).filter_map(|t| {
+        let mut lanes = BTreeSet::new();
+        let tables = targets.iter().filter_map(|no| self.dispatcher.numbered(*no)).filter(|t| lanes.insert(t.lane()));
+        let watched = tables.filter_map(|t| {
             let Writer::Doris { plan, .. } = &t.writer else { return None };
-            let matter = Matter::Target(t.no);
-            let made_with = || NameSum::of(plan.columns.iter().map(|column| column.name.as_str()));
+            let matter = Matter::Target(t.lane());
+            // No shard knows all columns of its table, so that is described the first time.
+            let columns = if t.shared_lane.is_some() { &[] } else { plan.columns.as_slice() };
+            let made_with = || NameSum::of(columns.iter().map(|column| column.name.as_str()));
             let names = self.sink.expected(matter).unwrap_or_else(made_with);
             Some(Watched { matter, database: t.database.clone(), table: t.table.clone(), names })
         });
@@ -32,21 +37,33 @@ impl<B: Backend> Driver<'_, B> {
         for changed in changed {
             match changed.matter {
                 Matter::Mark => self.sink.is_owned(&changed)?,
-                Matter::Target(no) => {
-                    let Some(target) = self.dispatcher.numbered(no) else { continue };
-                    if let (Some(client), Some(now)) = (&self.preparer.client, &changed.now)
-                        && client.has_misspelled(&target.database, &target.table, now)
-                    {
-                        return Err(RunError::away(format!("{}: a column name was changed in Doris", target.name())));
-                    }
-                    match wrong(target, changed.now.as_ref(), self.sink.shows_at_once()) {
-                        Some(reason) => self.fail(no, StopReason::TargetChanged, reason)?,
-                        None => self.sink.expect(&changed),
-                    }
-                }
+                Matter::Target(lane) => self.looked_at(lane, &changed)?,
             }
         }
         Ok(())
+    }
+
+    fn looked_at(&mut self, lane: TargetNo, changed: &Changed) -> Result<(), RunError> {
+        let own = self.dispatcher.numbered(lane).filter(|t| t.shared_lane.is_none());
+        // A shard whose loads are held may still wait for its columns.
+        let is_loaded = |t: &&OpenLoad| {
+            t.shared_lane == Some(lane) && (!t.gate.holds_loads() || self.dispatcher.delivery().has_uncommitted(t.no))
+        };
+        let targets: Vec<&OpenLoad> =
+            own.map_or_else(|| self.dispatcher.targets().filter(is_loaded).collect(), |t| vec![t]);
+        if let (Some(client), Some(now), Some(target)) = (&self.preparer.client, &changed.now, targets.first())
+            && client.has_misspelled(&target.database, &target.table, now)
+        {
+            return Err(RunError::away(format!("{}: a column name was changed in Doris", target.name())));
+        }
+        let failed = |t: &&OpenLoad| {
+            Some((t.no, wrong(t, changed.now.as_ref(), self.sink.shows_at_once() || t.shared_lane.is_some())?))
+        };
+        let failed: Vec<_> = targets.iter().filter_map(failed).collect();
+        if failed.len() < targets.len() {
+            self.sink.expect(changed);
+        }
+        failed.into_iter().try_for_each(|(no, reason)| self.fail(no, StopReason::TargetChanged, reason))
     }
 }
 

@@ -283,7 +283,7 @@ impl<B: Backend> Driver<'_, B> {
             if self.sink.shows_at_once() && self.dispatcher.outputs().has_uploads() {
                 self.save_suspects(true)?;
             }
-            self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier);
+            self.commits.send_uploads(&mut self.dispatcher, &mut self.sink, &mut self.verifier)?;
             self.deliver().await?;
             self.report_commits();
             self.make_changes().await?;

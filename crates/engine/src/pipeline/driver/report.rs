@@ -249,6 +249,7 @@ impl<B: Backend> Driver<'_, B> {
         self.report_snapshots(now, true)?;
         let (reporter, board) = (&self.reporter, &self.session.board);
         let mut tables = Tables::from(self.status());
+        tables.note_shards(self.dispatcher.topology());
         for (index, captured) in self.dispatcher.tables() {
             let Some(table) = tables.find(&self.dispatcher.table_name(index)) else { continue };
             let activity = self.dispatcher.activity().of(index);

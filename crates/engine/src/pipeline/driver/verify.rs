@@ -62,7 +62,9 @@ impl<B: Backend> Driver<'_, B> {
     fn hurry(&mut self, index: usize, clock: u64) -> bool {
         let has_rows = self.dispatcher.outputs().batch_bytes(index) > 0;
         let target = self.dispatcher.target_mut(index).filter(|t| (has_rows || t.loads > 0) && !t.gate.holds_loads());
-        target.is_some_and(|t| t.throttle.hurry(clock, self.commits.schedule.strain_gap(&t.database, t.no).max(EARLY)))
+        target.is_some_and(|t| {
+            t.throttle.hurry(clock, self.commits.schedule.strain_gap(&t.database, t.lane()).max(EARLY))
+        })
     }
 
     /// A run has reached its goal: whether it has no sweep to wait for.

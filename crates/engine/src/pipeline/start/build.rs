@@ -146,6 +146,15 @@ pub(crate) async fn build<'r, B: Backend>(
     dispatcher.remember(&pending.migrations);
     *dispatcher.cascades_mut() = cascades;
     let client = doris.clone();
+    if let Some(client) = &client {
+        // Whatever removes the rows of a shard waits for the last load of its table, and knows only those of this run.
+        let shards: BTreeMap<_, _> =
+            stored.targets.iter().filter(|t| pending.shard(t).is_some()).map(|t| (t.target, &t.sink.0)).collect();
+        let loads = state.record.iter().flat_map(|record| &record.loads);
+        let loads: BTreeSet<_> = loads.filter_map(|load| Some((*shards.get(&load.id.target)?, &load.label))).collect();
+        let labels = loads.into_iter().filter_map(|(database, label)| Some((database.clone(), label.parse().ok()?)));
+        sink::wait_published(client, labels.collect::<Vec<_>>().into_iter()).await?;
+    }
     let sink =
         sink(config, CommitStrategy::of(config, store.lease()), &options.hooks, marks, &state, &targets, era).await?;
     let plan = StreamPlan {
@@ -298,7 +307,9 @@ async fn sink(
             let labels = sink::Labels::of(state, targets, era);
             sink::sweep(marks.client(), &labels, &[]).await?;
             let mut last = BTreeMap::new();
-            for load in state.record.iter().flat_map(|r| &r.loads).filter(|l| !l.staged) {
+            // A shared load is listed once for each shard.
+            let mut seen = BTreeSet::new();
+            for load in state.record.iter().flat_map(|r| &r.loads).filter(|l| !l.staged && seen.insert(&l.label)) {
                 let target = targets.iter().find(|t| t.target == load.id.target);
                 if let (Some(target), Ok(label)) = (target, load.label.parse()) {
                     last.insert(target.target, (target.sink.0.clone(), label));

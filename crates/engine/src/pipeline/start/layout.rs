@@ -20,6 +20,7 @@ use crate::pipeline::RunOptions;
 use crate::pipeline::claims::StartClaims;
 use crate::pipeline::quarantine::FailedTargets;
 use crate::pipeline::reshape::with_settings;
+use crate::pipeline::shards::name_shard;
 use crate::pipeline::targets::name;
 use crate::pipeline::targets::{StartMode, Tables, ToCapture, prepare_targets, tables, targets};
 use crate::random::random_bits;
@@ -66,6 +67,7 @@ pub(crate) async fn lay_out<B: Backend>(
         tables(config, control, facts, state, &pending, past).await?;
     pending.notes.extend(notes);
     let targets = targets(config, &tables, facts, state, &pending, past)?;
+    name_shards((config, facts.case), (state, past), &targets, &mut pending)?;
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.sink.0.as_str()).collect();
     if doris.is_some() && databases.len() > 1 {
         tracing::info!(
@@ -114,7 +116,15 @@ pub(crate) async fn lay_out<B: Backend>(
         Some(client) => {
             let load_log = LoadLog::new(&config.state_dir).shared(store.lease());
             let owned = marks.as_ref().map(Marks::owned).unwrap_or_default();
-            recover(state, client, &load_log, &options.hooks, (replication_num, &owned), &mut failed_targets).await?
+            recover(
+                (state, &pending),
+                client,
+                &load_log,
+                &options.hooks,
+                (replication_num, &owned),
+                &mut failed_targets,
+            )
+            .await?
         }
         None => state.targets.iter().map(|t| (t.target, t.state.clone())).collect(),
     };
@@ -135,7 +145,7 @@ pub(crate) async fn lay_out<B: Backend>(
         }
     }
     if let (true, Some(client)) = (store.was_emptied()?, &*doris) {
-        nothing_is_lost(client, &targets, &config.state_dir).await?;
+        nothing_is_lost(client, (&targets, &pending), &config.state_dir).await?;
     }
     failed_targets.recovered(&recovered);
     let unchanged = Unchanged::find(doris.as_deref(), store.remark(Remark::CheckedTargets), &tables, &targets).await;
@@ -200,6 +210,29 @@ pub(crate) async fn lay_out<B: Backend>(
     let targets = targets.into_iter().filter(|t| !failed_targets.is_out(t.target)).collect();
     failed_targets.persist(store, era)?;
     Ok(Layout { era, marks, claims, tables, appeared, vanished, forgotten, targets, gone, recovered, pending, former })
+}
+
+/// Notes the shard name of each target of a merged table. One that has changed is refused.
+fn name_shards(
+    config: (&Config, NameCase),
+    (state, past): (&StoredState, StartMode),
+    targets: &[StoredTarget],
+    pending: &mut PendingChanges,
+) -> Result<(), RunError> {
+    let stored: BTreeSet<TargetNo> = state.targets.iter().map(|target| target.target).collect();
+    for StoredTarget { target, source, sink, .. } in targets {
+        let sink = &(sink.0.clone(), pending.beside.get(target).unwrap_or(&sink.1).clone());
+        let request = pending.requests.get(&QualifiedName::from(source));
+        let empties = past == StartMode::Dropped || request.is_some_and(|request| request.truncate);
+        let mut notes = pending.notes(&source.0, &source.1);
+        let before = notes.shards.clone();
+        name_shard(config, (source, sink), (stored.contains(target), empties), &mut notes)
+            .map_err(|why| StopReason::TargetChanged.refused(why))?;
+        if notes.shards != before {
+            pending.notes.insert(source.clone(), notes);
+        }
+    }
+    Ok(())
 }
 
 /// The topology as it will be once the start has stored its tables and targets.

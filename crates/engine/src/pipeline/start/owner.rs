@@ -41,6 +41,7 @@ pub(crate) async fn own<B: Backend>(
     }
     let search = Search {
         targets: if past == StartMode::Kept { kept((state, pending), targets, tables) } else { Vec::new() },
+        pending,
         live_too: parts_are_logged,
         early: doris.delivery == Delivery::AtLeastOnce,
         ahead: doris.delivery == Delivery::Label,

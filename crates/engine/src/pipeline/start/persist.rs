@@ -63,17 +63,18 @@ pub(crate) async fn persist<B: Backend>(
     if config.snapshot.mode == SnapshotMode::Never && (past == StartMode::New || !new_targets.is_empty()) {
         check_xa(control).await?;
     }
-    for ((database, table), found) in &pending.notes {
+    let notes = pending.notes.iter().map(|((database, table), found)| {
         // The stream's position and a quarantine of this start are newer than `found`.
-        store.note(era, (database, table), |notes| {
+        ((&**database, &**table), |notes: &mut TableNotes| {
             let frozen_columns =
                 if past == StartMode::Dropped { Vec::new() } else { core::mem::take(&mut notes.frozen_columns) };
             let retries = core::mem::take(&mut notes.retries);
             // The old shape settings need their columns' history until they are replaced.
             let shaped = if former.is_some() { notes.shaped.clone() } else { found.shaped.clone() };
             *notes = TableNotes { since: notes.since.take(), frozen_columns, retries, shaped, ..found.clone() };
-        })?;
-    }
+        })
+    });
+    store.note_all(era, notes)?;
     if let Some(former) = former {
         let new: Vec<_> = new_targets.iter().filter_map(|target| recovered.remove_entry(&target.target)).collect();
         reshape::apply([former, config], facts.case, (store, era), &stream, recovered)?;

@@ -6,11 +6,14 @@ use std::time::Duration;
 use millstream_doris_sink::Label;
 use millstream_doris_sink::classify::AbortOutcome;
 use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::txn::TxnStatus;
 use tokio::time::timeout;
 
+use crate::checkpoint::PendingChanges;
 use crate::checkpoint::{StoredState, StoredTarget};
-use crate::delivery::{EpochRecord, LoadAction, LoadFate, LoadRecord, TableMode, TargetNo, TargetState, fate, plan};
+use crate::delivery::{EpochRecord, LoadAction, LoadFate, LoadRecord, TableMode, TargetNo, TargetState, fate};
+use crate::delivery::{in_order, plan_shared};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::failpoint::Hooks;
 use crate::pipeline::quarantine::FailedTargets;
@@ -26,7 +29,7 @@ const ABANDONED: u64 = u64::MAX;
 
 /// Finds out what became of the last record's loads, finishes what can be finished, and says where every target stands.
 pub(crate) async fn recover(
-    state: &StoredState,
+    (state, pending): (&StoredState, &PendingChanges),
     client: &DorisClient,
     load_log: &LoadLog,
     hooks: &Hooks,
@@ -38,11 +41,17 @@ pub(crate) async fn recover(
     let Some(record) = state.record.as_ref().filter(|r| !r.committed) else { return Ok(targets) };
     let record = &without(record, failed_targets);
     // A table that is gone can tell nothing of its loads, and is quarantined.
+    let mut exists = BTreeMap::new();
     for change in &record.targets {
         let Some(target) = state.targets.iter().find(|t| t.target == change.target) else { continue };
         let (database, table) = &target.sink;
-        let described = client.describe_table(database, table).await.map_err(sink::unanswered)?;
-        if !failed_targets.is_out(target.target) && described.is_none() {
+        if !exists.contains_key(&target.sink) {
+            exists.insert(
+                &target.sink,
+                client.describe_table(database, table).await.map_err(sink::unanswered)?.is_some(),
+            );
+        }
+        if !failed_targets.is_out(target.target) && exists.get(&target.sink) == Some(&false) {
             failed_targets.add(
                 target.target,
                 StopReason::TargetChanged,
@@ -52,7 +61,7 @@ pub(crate) async fn recover(
     }
     let record = &without(record, failed_targets);
     tracing::info!(epoch = record.epoch, loads = record.loads.len(), "finishing the last epoch");
-    let record = &resend(record, state, (client, load_log), failed_targets).await?;
+    let record = &resend(record, (state, pending), (client, load_log), failed_targets).await?;
     let record = &without(record, failed_targets);
     let sink = |no| state.targets.iter().find(|t| t.target == no).map(|t| t.sink.clone());
     let staged = match Group::of(record, state.pipeline, sink)? {
@@ -66,8 +75,8 @@ pub(crate) async fn recover(
     };
     // A commit can fail between the look and the act; then everything is looked at again.
     for _ in 0..5 {
-        let fates = fates(record, state, client, staged).await?;
-        let plan = plan(record, &fates).map_err(|e| {
+        let fates = fates(record, (state, pending), client, staged).await?;
+        let plan = plan_shared(record, &fates).map_err(|e| {
             StopReason::TransactionsChanged.stopped(format!(
                 "load {} is visible in Doris, but the earlier load {} of the same table is not: Doris transactions \
                  were changed manually. To recover, {RESYNC_HINT}",
@@ -75,25 +84,20 @@ pub(crate) async fn recover(
             ))
         })?;
         let mut again = false;
-        for target in &plan.targets {
-            let Some(stored) = state.targets.iter().find(|t| t.target == target.target) else { continue };
-            for (txn, action) in &target.actions {
-                match action {
-                    LoadAction::Keep => {}
-                    LoadAction::Commit => {
-                        if let Err(e) = sink::finish(client, &stored.sink.0, &stored.sink.1, *txn).await {
-                            tracing::warn!(reason = %e, "commit failed; reading transaction states again");
-                            again = true;
-                        }
-                    }
-                    LoadAction::Abort => {
-                        let outcome = client.abort(&stored.sink.0, *txn).await.map_err(sink::unanswered)?;
-                        again |= outcome == AbortOutcome::AlreadyCommitted;
-                    }
-                }
+        for (no, txn, action) in in_order(&plan) {
+            let Some(stored) = state.targets.iter().find(|t| t.target == no) else { continue };
+            if action == LoadAction::Abort {
+                let outcome = client.abort(&stored.sink.0, txn).await.map_err(sink::unanswered)?;
+                again |= outcome == AbortOutcome::AlreadyCommitted;
+            } else if let Err(e) = sink::finish(client, &stored.sink.0, &stored.sink.1, txn).await {
+                tracing::warn!(reason = %e, "commit failed; reading transaction states again");
+                again = true;
+                // Later loads of its table must not overtake it.
+                break;
             }
-            targets.insert(target.target, target.resume.clone());
         }
+        let stored: BTreeSet<TargetNo> = state.targets.iter().map(|t| t.target).collect();
+        targets.extend(plan.targets.into_iter().filter(|t| stored.contains(&t.target)).map(|t| (t.target, t.resume)));
         if !again {
             return Ok(targets);
         }
@@ -104,7 +108,7 @@ pub(crate) async fn recover(
 /// Sends the loads that were written ahead again. Returns the record with those marked that are [`ABANDONED`].
 async fn resend(
     record: &EpochRecord,
-    state: &StoredState,
+    (state, pending): (&StoredState, &PendingChanges),
     (client, load_log): (&DorisClient, &LoadLog),
     failed_targets: &mut FailedTargets,
 ) -> Result<EpochRecord, RunError> {
@@ -114,6 +118,8 @@ async fn resend(
     // Targets that an earlier epoch went on without come last: the others show whether Doris works.
     let late: BTreeSet<TargetNo> = loads.iter().filter(|l| l.id.epoch < record.epoch).map(|l| l.id.target).collect();
     loads.sort_by_key(|load| late.contains(&load.id.target));
+    // The shards of a merged table share loads. Each is sent once.
+    let mut done: BTreeMap<String, Option<Label>> = BTreeMap::new();
     for load in loads {
         let no = load.id.target;
         let Some(target) = state.targets.iter().find(|t| t.target == no && !failed_targets.is_out(no)) else {
@@ -123,16 +129,23 @@ async fn resend(
         let patience = if load.mode == TableMode::Upsert { PATIENCE } else { Duration::MAX };
         let sent = if abandoned.contains(&no) {
             None
+        } else if let Some(outcome) = done.get(&load.label) {
+            outcome.map(Ok)
         } else {
-            timeout(patience, Box::pin(finish_ahead(load, target, client, load_log, last.get(&no)))).await.ok()
+            timeout(patience, Box::pin(finish_ahead(load, (target, pending), client, load_log, last.get(&no))))
+                .await
+                .ok()
         };
         match sent {
-            Some(Ok(label)) => drop(last.insert(no, (target.sink.0.clone(), label))),
+            Some(Ok(label)) => {
+                done.insert(load.label.clone(), Some(label));
+                last.insert(no, (target.sink.0.clone(), label));
+            }
             Some(Err(Failed::GaveUp(reason, _))) if late.contains(&no) && last.keys().any(|other| *other != no) => {
                 failed_targets.add(no, StopReason::LoadRefused, &reason)?;
             }
             Some(Err(Failed::Run(e) | Failed::GaveUp(_, e))) => return Err(e),
-            Some(Err(Failed::TooLarge(reason) | Failed::OfTable(reason))) => {
+            Some(Err(Failed::TooLarge(reason) | Failed::OfTable(reason) | Failed::OfRows(reason))) => {
                 failed_targets.add(no, StopReason::LoadRefused, &reason)?;
             }
             None => {
@@ -141,6 +154,7 @@ async fn resend(
                     "Doris does not accept a saved load; its rows are read from the source again"
                 );
                 abandoned.insert(no);
+                done.insert(load.label.clone(), None);
                 load.txn = ABANDONED;
             }
         }
@@ -167,7 +181,7 @@ fn without(record: &EpochRecord, failed_targets: &FailedTargets) -> EpochRecord 
 /// A load that was written ahead: unless it is in the table, its bytes are sent again under its label.
 async fn finish_ahead(
     load: &LoadRecord,
-    target: &StoredTarget,
+    (target, pending): (&StoredTarget, &PendingChanges),
     client: &DorisClient,
     load_log: &LoadLog,
     before: Option<&(String, Label)>,
@@ -176,9 +190,9 @@ async fn finish_ahead(
     let label =
         load.label.parse::<Label>().map_err(|e| StopReason::StateDamaged.stopped(format!("{}: {e:?}", load.label)))?;
     let status = client.label_status(database, label).await.map_err(sink::unanswered)?;
-    let range = client.any_row_in_seq_range(database, table, load.seq.0, load.seq.1);
-    let seen = matches!(status, TxnStatus::Visible | TxnStatus::Committed)
-        || load.mode == TableMode::Append && range.await.map_err(sink::unanswered)?;
+    let range = has_rows(client, (target, pending), load);
+    let seen =
+        matches!(status, TxnStatus::Visible | TxnStatus::Committed) || load.mode == TableMode::Append && range.await?;
     tracing::debug!(label = load.label, ?status, seen, "load of the last epoch, written ahead");
     if !seen {
         let ahead = Ahead { database: database.clone(), table: table.clone(), label: load.label.clone() };
@@ -187,9 +201,25 @@ async fn finish_ahead(
     Ok(label)
 }
 
-pub(crate) async fn fates(
+/// Whether an append target shows the rows of a load. Other pipelines may use the same numbers in a merged table.
+async fn has_rows(
+    client: &DorisClient,
+    (target, pending): (&StoredTarget, &PendingChanges),
+    load: &LoadRecord,
+) -> Result<bool, RunError> {
+    let (database, table) = &target.sink;
+    let found = match pending.shard(target) {
+        Some(name) => {
+            client.count_shard_history(Shard::new((database, table), name), load.seq).await.map(|rows| rows > 0)
+        }
+        None => client.any_row_in_seq_range(database, table, load.seq.0, load.seq.1).await,
+    };
+    found.map_err(sink::unanswered)
+}
+
+async fn fates(
     record: &EpochRecord,
-    state: &StoredState,
+    (state, pending): (&StoredState, &PendingChanges),
     client: &DorisClient,
     staged: LoadFate,
 ) -> Result<BTreeMap<u64, LoadFate>, RunError> {
@@ -209,12 +239,15 @@ pub(crate) async fn fates(
             fates.insert(load.txn, LoadFate::Done);
             continue;
         }
-        let (database, table) = &target.sink;
+        // Another shard has rows in the same load.
+        if fates.contains_key(&load.txn) {
+            continue;
+        }
+        let database = &target.sink.0;
         let fact = sink::fact(client, database, &load.label, load.txn).await?;
         let mut found = fate(load.mode, fact, None);
         if found == LoadFate::AskData {
-            let seen =
-                client.any_row_in_seq_range(database, table, load.seq.0, load.seq.1).await.map_err(sink::unanswered)?;
+            let seen = has_rows(client, (target, pending), load).await?;
             found = fate(load.mode, fact, Some(seen));
         }
         tracing::debug!(label = load.label, txn = load.txn, ?fact, fate = ?found, "load of the last epoch");

@@ -1,14 +1,15 @@
 //! Stops the pending loads of a target that no longer receives rows. None of them may reach Doris after the table is
 //! reloaded.
 
-use crate::delivery::{LoadId, TargetNo};
+use crate::delivery::LoadId;
 use crate::sink::doris::{CommitStrategy, DorisSink, Matter};
 use crate::sink::event::SinkEvent;
 use crate::sink::open_load::OpenLoad;
 
 impl DorisSink {
-    /// Aborts a target's `open` transactions, and those of its uploads when they return.
-    pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>) {
+    /// Aborts a target's `open` transactions, and those of its uploads when they return. A shared load goes on while it
+    /// `is_wanted` by another shard.
+    pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         self.staged.remove(&target.no);
         self.names.remove(&Matter::Target(target.no));
         if !self.publishing.is_unseen(target.no) {
@@ -16,16 +17,17 @@ impl DorisSink {
         }
         // Staged rows are invisible until they are moved.
         if target.staging.is_none() {
-            self.orphans.extend(
-                self.uploads.keys().filter(|id| id.target == target.no).map(|id| (*id, target.database.clone())),
-            );
+            let ours = self.uploads.iter().filter(|(id, (_, upload))| upload.lane == target.lane() && !is_wanted(**id));
+            self.orphans.extend(ours.map(|(id, _)| (*id, target.database.clone())));
             open.into_iter().for_each(|txn| self.abort(target.database.clone(), txn));
         }
     }
 
-    /// Whether a load or a commit of a target is on its way.
-    pub(crate) fn is_sending(&self, target: TargetNo) -> bool {
-        self.uploads.keys().chain(self.commits.keys()).any(|id| id.target == target)
+    /// Whether a load or a commit of a target is on its way. For a shard, any abandoned load of its table counts.
+    pub(crate) fn is_sending(&self, target: &OpenLoad) -> bool {
+        let is_of_lane = |id| self.uploads.get(id).is_some_and(|(_, upload)| upload.lane == target.lane());
+        self.uploads.keys().chain(self.commits.keys()).any(|id| id.target == target.no)
+            || self.orphans.keys().any(is_of_lane)
     }
 
     /// Stops sending a load that nobody waits for. Returns the memory that it took.

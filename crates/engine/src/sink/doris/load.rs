@@ -36,12 +36,13 @@ impl DorisSink {
         let hooks = self.hooks.clone();
         let (database, table) = (target.database.clone(), target.table.clone());
         let partial = upload.columns.is_some();
-        let columns = upload.columns.take().unwrap_or_else(|| target.columns.clone());
+        let own = || upload.shared.as_ref().map_or(&target.columns, |shared| &shared.columns).clone();
+        let columns = upload.columns.take().unwrap_or_else(own);
         if let Some(staging) = &target.staging {
             return self.stage(Arc::clone(staging), target, upload, columns);
         }
         // What the rows of such a load lack is read from the table, which must show everything that came before.
-        let before = self.last.get(&target.no).filter(|_| partial).cloned();
+        let before = self.last.get(&target.lane()).filter(|_| partial).cloned();
         let strategy = self.strategy.clone();
         let format = upload.format();
         let flights = self.flights.clone();
@@ -106,7 +107,8 @@ impl DorisSink {
         target: &OpenLoad,
         mut park: impl FnMut(LoadBody) -> Result<LoadBody, RunError>,
     ) -> Result<usize, RunError> {
-        let ours = self.uploads.iter().filter(|(id, (_, upload))| id.target == target.no && upload.weight() > PARKED);
+        let ours =
+            self.uploads.iter().filter(|(_, (_, upload))| upload.lane == target.lane() && upload.weight() > PARKED);
         let ours: Vec<LoadId> = ours.map(|(id, _)| *id).collect();
         let mut freed = 0_usize;
         for id in ours {
@@ -159,7 +161,7 @@ impl DorisSink {
     /// Sends a load whose label and bytes are durable.
     pub(crate) fn load_ahead(&mut self, load_log: LoadLog, target: &OpenLoad, id: LoadId, label: String) {
         let (client, hooks, slots) = (Arc::clone(&self.client), self.hooks.clone(), Arc::clone(&self.slots));
-        let (before, owned) = (self.last.get(&target.no).cloned(), Arc::clone(&self.owned));
+        let (before, owned) = (self.last.get(&target.lane()).cloned(), Arc::clone(&self.owned));
         let ahead = Ahead { database: target.database.clone(), table: target.table.clone(), label };
         let flights = self.flights.clone();
         let task = self.tasks.spawn(async move {

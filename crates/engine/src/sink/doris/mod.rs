@@ -91,6 +91,8 @@ pub(crate) struct DorisSink {
     statement: Option<Instant>,
     /// Loads that are not PRECOMMITTED, each with its task.
     uploads: BTreeMap<LoadId, (AbortHandle, Upload)>,
+    /// The upload whose failure was reported last.
+    rejected: Option<Upload>,
     /// Commits on their way.
     commits: BTreeMap<LoadId, AbortHandle>,
     /// Uploads of targets that were detached, each with its database. Their transactions are aborted when they return.
@@ -131,6 +133,7 @@ impl DorisSink {
             commit_slots: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
             flights: Flights::default(),
             uploads: BTreeMap::new(),
+            rejected: None,
             commits: BTreeMap::new(),
             orphans: BTreeMap::new(),
             last,
@@ -256,14 +259,24 @@ impl DorisSink {
     /// The last load of a target, which the end of the run waits for.
     pub(crate) fn remember(&mut self, target: &OpenLoad, id: LoadId) {
         if let Some(label) = self.labels.label(id) {
-            self.publishing.committed(target.no, &target.database, label);
-            self.last.insert(target.no, (target.database.clone(), label));
+            self.publishing.committed(target.lane(), &target.database, label);
+            self.last.insert(target.lane(), (target.database.clone(), label));
         }
     }
 
     /// The label of a target's last committed load.
     pub(crate) fn last_label(&self, target: TargetNo) -> Option<Label> {
         self.last.get(&target).map(|(_, label)| *label)
+    }
+
+    /// The load of the [`SinkEvent::Uploaded`] that has just reported a failure.
+    pub(crate) const fn take_rejected(&mut self) -> Option<Upload> {
+        self.rejected.take()
+    }
+
+    /// A table's columns may have changed, so the next look describes it.
+    pub(crate) fn forget_names(&mut self, lane: TargetNo) {
+        self.names.remove(&Matter::Target(lane));
     }
 
     /// Whether transactions are being aborted.
@@ -279,7 +292,8 @@ impl DorisSink {
                     match &event {
                         SinkEvent::Aborted => self.aborts = self.aborts.saturating_sub(1),
                         SinkEvent::Uploaded { id, result, .. } => {
-                            self.uploads.remove(id);
+                            self.rejected =
+                                self.uploads.remove(id).filter(|_| result.is_err()).map(|(_, upload)| upload);
                             if let (Some(database), Ok(uploaded)) = (self.orphans.remove(id), result) {
                                 self.abort(database, uploaded.txn);
                             }

@@ -11,6 +11,7 @@ use super::shaped;
 use crate::checkpoint::Step;
 use crate::config::Drops;
 use crate::schema::ddl::Evolution;
+use crate::schema::hidden::is_among;
 use crate::sink::mapping::RowMapping;
 use crate::sink::values::is_timestamp;
 
@@ -113,7 +114,12 @@ pub(crate) fn changes(
             last.push(Step::Modify { name, ty, nullable: now.nullable });
         }
     }
-    for gone in old.table.columns.iter().filter(|c| matches!(c.source, Source::Column(_)) && !carried.contains(c)) {
+    for gone in old
+        .table
+        .columns
+        .iter()
+        .filter(|c| matches!(c.source, Source::Column(at) if at != usize::MAX) && !carried.contains(c))
+    {
         all.lose(gone, upsert && drops == Drops::Follow);
     }
     // A partition column may have joined or left the key.
@@ -134,6 +140,27 @@ impl ColumnChanges {
         if !column.nullable {
             self.steps.push(Step::Modify { name, ty: column.doris_type.to_string(), nullable: true });
         }
+    }
+
+    /// Adapts the changes to a merged table, which only grows. `new` is what the shard needs of it, and `had` are the columns
+    /// that the shard has dropped before.
+    pub(super) fn for_shard(mut self, new: &TargetTable, had: &[String]) -> Self {
+        let upsert = new.mode == Mode::Upsert;
+        for step in &self.steps {
+            match step {
+                Step::Rename { name, .. } => {
+                    self.needs_refill = true;
+                    self.kept.extend((!name.starts_with(SWAPPED)).then(|| name.clone()));
+                }
+                Step::Add { name, .. } => self.needs_refill |= is_among(name, had) || is_among(name, &self.kept),
+                _ => {}
+            }
+        }
+        self.kept.retain(|name| !new.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
+        let grows = !self.steps.is_empty();
+        self.steps.retain(|step| upsert && matches!(step, Step::Add { .. }));
+        self.steps.extend(grows.then_some(Step::Adopt));
+        self
     }
 }
 

@@ -253,8 +253,10 @@ impl World {
         let (state, is_progress) = (run.state(run.at), matches!(event, TableEvent::StepEnded(_, Outcome::Done)));
         let is_statement = matches!(event, TableEvent::Changed { .. });
         let policy = &|_: &QualifiedName| SchemaPolicy { drops: self.drops, ..SchemaPolicy::default() };
-        for action in
-            run.topology.apply(event, &topology::Context { now: 0, committed: &|_| state.clone(), policy }).unwrap()
+        for action in run
+            .topology
+            .apply(event, &topology::Context { now: 0, sequence: 1, committed: &|_| state.clone(), policy })
+            .unwrap()
         {
             match action {
                 TableAction::Persist(TableWrite::Update(mut update)) => {

@@ -89,14 +89,21 @@ fn may_read(read: Read, policy: SchemaPolicy, notes: &TableNotes) -> Result<(), 
 impl Change<'_> {
     /// How a target follows, with what is to be remembered of that in `notes`; or why it waits for somebody.
     pub(crate) fn plan(&self, target: &Standing<'_>, notes: &mut TableNotes) -> Result<Plan, String> {
-        let of_shapes = |shapes| changes(shapes, self.evolution, self.policy.drops, &self.options);
+        let merged = target.shapes.map(|[_, new]| new.table).filter(|table| table.is_merged());
+        let drops = if merged.is_some() { Drops::Keep } else { self.policy.drops };
+        let of_shapes = |shapes| changes(shapes, self.evolution, drops, &self.options);
         let mut columns = target.shapes.map(of_shapes).unwrap_or_default();
+        if let Some(table) = merged {
+            let kept = notes.kept_mut(target.mode);
+            columns = columns.for_shard(table, kept);
+            kept.retain(|name| !table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)));
+        }
         let upsert = target.mode == TableMode::Upsert;
         let read = if upsert { self.read_of_upsert(target, &columns) } else { self.read_of_append(target) };
         if upsert && self.evolution.rows == Rows::Emptied {
             notes.keeps_rows = false;
             columns.steps.push(Step::Empty);
-        } else if !columns.steps.is_empty() {
+        } else if !columns.steps.is_empty() && merged.is_none() {
             columns.steps.insert(0, Step::Describe);
         }
         self.note(target, &columns, read, notes);
@@ -105,7 +112,13 @@ impl Change<'_> {
             notes.request_check();
         }
         match read {
+            Read::Rebuild if merged.is_some() => {
+                Ok(Plan { done: "gets the rows of this shard again", ..Plan::rebuild() })
+            }
             Read::Rebuild => Ok(Plan::rebuild()),
+            _ if merged.is_some() && self.evolution.rows == Rows::Emptied && upsert => {
+                Ok(Plan { done: "loses the rows of this shard at this binlog position", steps: columns.steps, read })
+            }
             _ => Ok(Plan { done: self.words(upsert, read, &columns, notes), steps: columns.steps, read }),
         }
     }

@@ -106,6 +106,27 @@ pub(crate) struct Reshape {
     pub(crate) done: String,
 }
 
+impl Reshape {
+    /// The same in a merged table, whose columns are never renamed or dropped.
+    pub(crate) fn for_shard(self, target: &Situation<'_>) -> Result<Self, String> {
+        if self.steps.is_empty() {
+            return Ok(self);
+        }
+        if target.mode == TableMode::Append {
+            return Ok(Self { steps: vec![Step::Adopt], ..self });
+        }
+        if target.policy.reread == Reread::Ask {
+            return Err(MUST_ASK.to_owned());
+        }
+        if target.keeps_rows {
+            return Err(KEEPS_ROWS.to_owned());
+        }
+        let changed = self.done.split_once(" (").map_or("", |(_, changed)| changed);
+        let done = format!("gets the rows of this shard again ({changed}");
+        Ok(Self { steps: vec![Step::Create], read: Read::Rebuild, sweep: false, kept: self.kept, done })
+    }
+}
+
 /// The differences between two forms.
 #[derive(Default)]
 struct Differences {

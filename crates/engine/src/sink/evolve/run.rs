@@ -1,5 +1,7 @@
 //! Executes one step of a destination's schema change in Doris. Every step is safe to repeat.
 
+mod shard;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +44,8 @@ pub(crate) struct Work {
     pub(crate) last: Option<Label>,
     /// For a history that continues that of an earlier table: the sequence numbers of the present table's rows.
     pub(crate) present_rows: Option<Vec<(i64, i64)>>,
+    /// If its source is read by a full table scan: the sequence number of the next such row.
+    pub(crate) next_scan_row: Option<i64>,
     /// For a new table, and with the comments of new columns.
     pub(crate) layout: TableLayout,
 }
@@ -72,7 +76,7 @@ impl Work {
             self.change.steps.get(self.change.next),
             Some(Step::Create | Step::Reset | Step::Clear | Step::Empty)
         );
-        if !copies || error.is_auth() {
+        if !copies || error.is_auth() || self.destination.shard.is_some() {
             return String::new();
         }
         format!(
@@ -86,6 +90,9 @@ impl Work {
     async fn run(&self) -> Result<Option<Outcome>, SinkError> {
         let (client, database, table) = (&self.client, self.plan.database.as_str(), self.plan.table.as_str());
         let Some(step) = self.change.steps.get(self.change.next) else { return Ok(Some(Outcome::Done)) };
+        if let Some(shard) = &self.destination.shard {
+            return self.run_for_shard(shard, step).await;
+        }
         let reads_rows = matches!(step, Step::Replace | Step::Reset | Step::Clear | Step::Sweep)
             || *step == Step::Empty && self.mark.is_some();
         if let Some(label) = self.last.filter(|_| reads_rows)

@@ -59,7 +59,7 @@ struct AppendSweep<'s> {
 /// Goes on with a target until all of it is settled.
 pub(crate) async fn sweep(context: &mut Context, described: Described, reader: &mut JournalReader) -> Result<(), Halt> {
     let watch = context.watch(&described.subject, None).await?;
-    let kept_up_to = kept::up_to(&context.link.setup.config, &described.subject.name, false);
+    let kept_up_to = kept::up_to(&context.link.setup.config, &described.subject.rows_name, false);
     let mut sweep = AppendSweep { context, described, reader, watch, kept_up_to, found: Outcome::default() };
     sweep.watch.wait_for_loads(|mark| mark.complete).await?;
     let loads = sweep.loads().await?;
@@ -91,7 +91,7 @@ impl AppendSweep<'_> {
     fn history(&mut self) -> Result<History, Halt> {
         let read = self.reader.catch_up(&self.context.progress.shared.dir);
         read.map_err(|e| Halt::Final(format!("cannot read the load checksums: {e}")))?;
-        Ok(self.reader.journal.targets.get(&self.described.subject.name).cloned().unwrap_or_default())
+        Ok(self.reader.journal.targets.get(&self.described.subject.rows_name).cloned().unwrap_or_default())
     }
 
     /// The loads that the target should show, by their numbers.
@@ -118,7 +118,8 @@ impl AppendSweep<'_> {
     }
 
     async fn ask(&mut self, columns: &[(String, DorisType)], seq: (i64, i64)) -> Result<LoadedRows, Halt> {
-        Ok(self.context.doris.loaded(&self.described.subject.plan, columns, seq).await?)
+        let subject = &self.described.subject;
+        Ok(self.context.doris.loaded_in((&subject.plan, subject.values.shard.as_deref()), columns, seq).await?)
     }
 
     /// The columns of a load's hashes, if Doris can compute them.

@@ -70,11 +70,11 @@ impl JournalWriter {
     pub(crate) fn sealed(&mut self, target: &OpenLoad, upload: &Upload) {
         let (TableMode::Append, Writer::Doris { plan, encoder, .. }) = (target.mode, &target.writer) else { return };
         let columns = columns(plan, encoder);
-        let id = files::fingerprint(&(target.name(), &columns));
+        let id = files::fingerprint(&(target.rows_name(), &columns));
         if self.shapes.insert(id) {
             let hashed = columns.iter().filter(|(_, ty)| is_hashed(*ty));
             let columns = hashed.map(|(name, ty)| (name.clone(), ty.to_string())).collect();
-            self.push(&Line::Shape(id, Shape { target: target.name(), columns }));
+            self.push(&Line::Shape(id, Shape { target: target.rows_name(), columns }));
         }
         let unknown = || Sums { known: LoadSums::default(), rest: Some(upload.body.clone()) };
         let Sums { known, rest } = upload.sums.clone().unwrap_or_else(unknown);
@@ -85,7 +85,7 @@ impl JournalWriter {
 
     fn begin_fill(&mut self, target: &OpenLoad) {
         if target.mode == TableMode::Append && self.filling.insert(target.no) {
-            self.push(&Line::Fill(target.name()));
+            self.push(&Line::Fill(target.rows_name()));
         }
     }
 
@@ -130,22 +130,26 @@ impl JournalWriter {
             self.push(&Line::Altered(target));
         }
         // Of targets that were left out.
-        self.summing.retain(|id, _| dispatcher.delivery().has(*id));
-        self.recorded.retain(|id, _| dispatcher.delivery().has(*id));
+        self.summing.retain(|id, _| dispatcher.delivery().has_part(*id));
+        self.recorded.retain(|id, _| dispatcher.delivery().has_part(*id));
         self.write(true)
     }
 
-    pub(crate) fn committed(&mut self, id: LoadId) -> io::Result<()> {
-        let Some((shape, first)) = self.recorded.remove(&id) else { return Ok(()) };
-        self.push(&Line::Committed(shape, first));
+    /// A load with these parts is committed.
+    pub(crate) fn committed(&mut self, parts: impl Iterator<Item = LoadId>) -> io::Result<()> {
+        for id in parts {
+            if let Some((shape, first)) = self.recorded.remove(&id) {
+                self.push(&Line::Committed(shape, first));
+            }
+        }
         self.write(false)
     }
 
     /// A pending statement moves the columns of a target. This covers its loads so far, and those until
     /// [`statement_passed`](Self::statement_passed).
     pub(crate) fn altered(&mut self, target: &OpenLoad) -> io::Result<()> {
-        self.altering.insert(target.name());
-        self.push(&Line::Altered(target.name()));
+        self.altering.insert(target.rows_name());
+        self.push(&Line::Altered(target.rows_name()));
         self.write(true)
     }
 

@@ -74,7 +74,7 @@ impl<'c> Live<'c> {
         let setup = Arc::clone(&context.link.setup);
         let watch = context.watch(&subject, Some(setup.room())).await?;
         let order = (!ordered && !rows.table.is_whole()).then(|| SourceOrder::new(&setup, subject.collations.clone()));
-        let kept_up_to = kept::up_to(&setup.config, &subject.name, watch.keeps_dropped_rows);
+        let kept_up_to = kept::up_to(&setup.config, &subject.rows_name, watch.keeps_dropped_rows);
         Ok(Self {
             context,
             subject,

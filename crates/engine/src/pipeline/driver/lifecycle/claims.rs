@@ -187,7 +187,7 @@ impl<B: Backend> Lifecycle<'_, B> {
                 tables.remove(&sink);
             }
         }
-        let of_target = |t: &OpenLoad| Some((t.no, *tables.get(&QualifiedName::new(&t.database, &t.visible))?));
+        let of_target = |t: &OpenLoad| Some((t.lane(), *tables.get(&QualifiedName::new(&t.database, &t.visible))?));
         self.commits.schedule.share(ledger.pipelines(), self.dispatcher.targets().filter_map(of_target));
     }
 

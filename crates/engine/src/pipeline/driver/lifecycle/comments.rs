@@ -146,9 +146,11 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
-    /// `None` for a target that is being altered: it is due again when that has ended.
+    /// `None` for a target that is being altered: it is due again when that has ended. A merged table keeps the
+    /// comments that it was created with, since its shards may disagree.
     fn comment_job(&self, no: TargetNo) -> Option<Job> {
-        let destination = self.dispatcher.topology().destination(no).ok().filter(|d| !d.is_held())?;
+        let destination =
+            self.dispatcher.topology().destination(no).ok().filter(|d| !d.is_held() && d.shard.is_none())?;
         let target = self.dispatcher.numbered(no)?;
         let (Writer::Doris { plan, .. }, schema) = (&target.writer, &self.dispatcher.table(target.source)?.schema)
         else {

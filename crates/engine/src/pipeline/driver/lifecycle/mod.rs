@@ -4,6 +4,7 @@
 mod background;
 mod claims;
 mod comments;
+mod shards;
 mod statements;
 mod steps;
 
@@ -227,8 +228,9 @@ impl<B: Backend> Lifecycle<'_, B> {
             self.dispatcher.detach(no).ok_or_else(|| impossible(format_args!("target {} is detached twice", no.0)))?;
         let Detached { target, open, group, table } = detached;
         self.background.steps.remove(no);
-        self.sink.detach(&target, open);
-        self.commits.forget(no);
+        let delivery = self.dispatcher.delivery();
+        self.sink.detach(&target, open, |id| delivery.has(id));
+        self.commits.forget(no, delivery);
         self.reporter.forget(no);
         if let Some(table) = table {
             self.reporter.forget_table(table, self.board);
@@ -253,7 +255,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             if reread {
                 self.verifier.read_again(&self.dispatcher.table_name(source), &fresh);
             }
-            let is_rebuilt = reread && self.dispatcher.topology().destination(no)?.rebuild.is_some();
+            let is_rebuilt = reread && self.dispatcher.topology().destination(no)?.is_replaced();
             let outputs = self.dispatcher.outputs_mut();
             outputs.forget_late(index);
             outputs.set_form(index, fresh);

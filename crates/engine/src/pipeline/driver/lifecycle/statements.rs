@@ -72,6 +72,7 @@ impl<B: Backend> Lifecycle<'_, B> {
     async fn replace(&mut self, changed: &ChangedTable, proof: AllCommitted) -> Result<(), RunError> {
         let ChangedTable { name, gone, statement, follow, .. } = changed.clone();
         let emptied = gone && follow == Follow::Drop && self.policy(&name).drops == Drops::Follow;
+        self.empty_shards(&name, emptied, changed.renamed.as_ref()).await?;
         let done = if !gone {
             "another table now has this name: upsert targets are rebuilt, and append targets continue with its rows"
         } else if emptied {
@@ -91,7 +92,9 @@ impl<B: Backend> Lifecycle<'_, B> {
     async fn empty_dropped(&self, name: &QualifiedName) -> Result<(), RunError> {
         let topology = self.dispatcher.topology();
         let (Some(client), Ok(source)) = (self.preparer.client.clone(), topology.source(name)) else { return Ok(()) };
-        let upserts = topology.targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined());
+        let upserts = topology
+            .targets_of(source)
+            .filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined() && d.shard.is_none());
         for table in upserts.map(|(_, destination)| destination.name.clone()).collect::<Vec<_>>() {
             match empty(&client, &table.database, &table.table).await {
                 Ok(()) => {}
@@ -201,7 +204,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         for index in self.dispatcher.of_table(table) {
             self.dispatcher.seal_load(index)?;
         }
-        self.commits.send_uploads(self.dispatcher, self.sink, self.verifier);
+        self.commits.send_uploads(self.dispatcher, self.sink, self.verifier)?;
         Ok(true)
     }
 

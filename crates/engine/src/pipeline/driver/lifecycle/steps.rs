@@ -41,6 +41,9 @@ impl<B: Backend> Lifecycle<'_, B> {
         if let Some(client) = &self.preparer.client {
             client.forget_columns(&destination.name.database, &table);
         }
+        if let Some(lane) = self.target(no)?.shared_lane {
+            self.sink.forget_names(lane);
+        }
         self.dispatcher.outputs_mut().set_gate(index, gate, &table);
         Ok(())
     }
@@ -50,7 +53,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let delivery = self.dispatcher.delivery();
         self.dispatcher.numbered(no).is_some_and(|target| match target.staging {
             Some(_) => settled.is_some(),
-            None => target.loads == 0 && !delivery.has_uncommitted(no) && !self.sink.is_sending(no),
+            None => target.loads == 0 && !delivery.has_uncommitted(no) && !self.sink.is_sending(target),
         })
     }
 
@@ -139,7 +142,8 @@ impl<B: Backend> Lifecycle<'_, B> {
                 present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
                 notes,
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::shaper::now())),
-                last: self.sink.last_label(no),
+                last: self.sink.last_label(target.lane()),
+                next_scan_row: table.is_whole().then(|| outputs.sequence().upcoming().0),
                 layout,
             },
             ColumnNames::of(&table.schema, &target.mapping, plan),
@@ -151,6 +155,13 @@ impl<B: Backend> Lifecycle<'_, B> {
         let is_in_epoch = self.dispatcher.delivery().committed_state(no).is_some();
         let result = match result {
             Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why),
+            Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned()),
+            Ok(Outcome::NeedsRestart) => {
+                let table = self.dispatcher.topology().source_of(no)?;
+                return Err(RunError::away(format!(
+                    "the full table scan of {table} needs higher sequence numbers than its rows in the merged table have"
+                )));
+            }
             other => other,
         };
         match result {

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use millstream_doris_sink::client::{DorisClient, Numbers};
 
+use crate::checkpoint::PendingChanges;
 use crate::checkpoint::{Reach, StoredTarget};
 use crate::delivery::sink_mode;
 use crate::delivery::{TableMode, TargetNo};
@@ -17,6 +18,8 @@ use crate::sink::doris::txn::unanswered;
 pub(crate) struct Search<'t> {
     /// Targets whose rows are to be what this state says.
     pub(crate) targets: Vec<&'t StoredTarget>,
+    /// It has the shard names of the targets.
+    pub(crate) pending: &'t PendingChanges,
     /// Upsert targets are looked at though all of them is read.
     pub(crate) live_too: bool,
     /// Loads are visible before their record: append targets may hold rows that nobody knows of.
@@ -74,11 +77,12 @@ fn is_live(target: &StoredTarget) -> bool {
 /// pipeline.
 pub(crate) async fn nothing_is_lost(
     client: &DorisClient,
-    targets: &[StoredTarget],
+    (targets, pending): (&[StoredTarget], &PendingChanges),
     state_dir: &Path,
 ) -> Result<(), RunError> {
-    let ranges: Vec<Numbers<'_>> = targets.iter().map(|target| numbers(target, i64::MIN, i64::MAX)).collect();
-    let found = client.greatest_numbers(&ranges).await.map_err(unanswered)?;
+    let ranges: Vec<_> =
+        targets.iter().map(|target| (numbers(target, i64::MIN, i64::MAX), pending.shard(target))).collect();
+    let found = client.greatest_of_shards(&ranges).await.map_err(unanswered)?;
     let Some((target, _)) = targets.iter().zip(found).find(|(_, found)| found.is_some()) else { return Ok(()) };
     Err(StopReason::OldState.refused(format!(
         "the state was lost: the state file in {} was empty, but {}.{} already contains replicated rows. Restore the \
@@ -106,15 +110,17 @@ impl Marks {
             target.mode == TableMode::Append || search.live_too || !is_live(target) || self.mark_of(target).is_none()
         };
         let targets: Vec<&StoredTarget> = search.targets.iter().filter(asked).copied().collect();
-        let found = self.greatest(targets.iter().map(|target| (*target, known(target), i64::MAX))).await?;
+        let found = self.greatest(search, targets.iter().map(|target| (*target, known(target), i64::MAX))).await?;
         let mut look = Look { greatest: found.iter().copied().flatten().max(), ..Look::default() };
         let beyond = targets.into_iter().zip(found).filter_map(|(target, found)| Some((target, found?)));
         let (mut unknown, strange): (Vec<_>, Vec<_>) = beyond.partition(|(_, found)| *found <= last);
-        let below = self.greatest(strange.iter().map(|(target, _)| (*target, known(target), last))).await?;
+        let below = self.greatest(search, strange.iter().map(|(target, _)| (*target, known(target), last))).await?;
         unknown.extend(strange.into_iter().zip(below).filter_map(|((target, _), below)| Some((target, below?))));
         for (target, _) in unknown {
             match target.mode {
-                TableMode::Append if self.is_strange(&numbers(target, known(target), last), search).await? => {}
+                TableMode::Append
+                    if search.pending.shard(target).is_none()
+                        && self.is_strange(&numbers(target, known(target), last), search).await? => {}
                 TableMode::Append => look.unknown.push(target),
                 TableMode::Upsert => drop(look.found.more.insert(target.target)),
             }
@@ -127,7 +133,7 @@ impl Marks {
             TableMode::Upsert => !target.state.done.is_empty(),
         };
         let targets: Vec<&StoredTarget> = search.targets.iter().filter(had_rows).copied().collect();
-        let left = self.greatest(targets.iter().map(|target| (*target, i64::MIN, known(target)))).await?;
+        let left = self.greatest(search, targets.iter().map(|target| (*target, i64::MIN, known(target)))).await?;
         for (target, _) in targets.into_iter().zip(left).filter(|(_, left)| left.is_none()) {
             match target.mode {
                 TableMode::Append if look.unknown.iter().any(|known| known.target == target.target) => {}
@@ -150,9 +156,12 @@ impl Marks {
     /// The greatest sequence number that each target holds, above the first and up to the second one.
     async fn greatest<'t>(
         &self,
+        search: &Search<'_>,
         targets: impl Iterator<Item = (&'t StoredTarget, i64, i64)>,
     ) -> Result<Vec<Option<i64>>, RunError> {
-        let ranges: Vec<Numbers<'_>> = targets.map(|(target, above, up_to)| numbers(target, above, up_to)).collect();
-        self.client.greatest_numbers(&ranges).await.map_err(unanswered)
+        let ranges: Vec<_> = targets
+            .map(|(target, above, up_to)| (numbers(target, above, up_to), search.pending.shard(target)))
+            .collect();
+        self.client.greatest_of_shards(&ranges).await.map_err(unanswered)
     }
 }

@@ -1,0 +1,129 @@
+//! Lets the shards of a merged table share loads.
+//!
+//! Each shard stays a target with its own position and its own loads. These are *parts* of the load that Doris gets:
+//! they have its label and its transaction, and so its fate. All targets of one Doris table form a *lane*. Any other
+//! target is a lane of its own.
+//!
+//! | Rule | Without it |
+//! |---|---|
+//! | The loads of a lane are committed one at a time, in the order in which they were cut | a shard's later part is visible, and an earlier one is lost |
+//! | The targets of a lane are late together, and return to a checkpoint together | a commit shows rows of a shard that the checkpoint lacks |
+//! | A load is aborted only when none of its parts is left | one shard's quarantine loses the rows of the others |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Delivery, Phase, PutOff};
+use crate::delivery::record::{LoadId, TargetNo};
+use crate::mutants::Broken;
+
+/// The load that has a part, and its turn among the commits of its lane.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Carrier {
+    pub(super) id: LoadId,
+    pub(super) turn: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Lanes {
+    /// The lane of each shard.
+    of: BTreeMap<TargetNo, TargetNo>,
+    /// The parts of each shared load. It has the ID of its first part.
+    parts: BTreeMap<LoadId, Vec<LoadId>>,
+    last_turn: u64,
+}
+
+impl Lanes {
+    pub(super) const fn new() -> Self {
+        Self { of: BTreeMap::new(), parts: BTreeMap::new(), last_turn: 0 }
+    }
+}
+
+impl Delivery {
+    /// Makes a target a shard of the merged table whose lane has this number.
+    pub(crate) fn join_lane(&mut self, target: TargetNo, lane: TargetNo) {
+        self.lanes.of.insert(target, lane);
+    }
+
+    pub(crate) fn lane(&self, target: TargetNo) -> TargetNo {
+        self.lanes.of.get(&target).copied().unwrap_or(target)
+    }
+
+    /// Makes one load of these sealed loads of a lane. It has the ID of the first one, and `label`.
+    pub(crate) fn share(&mut self, parts: Vec<LoadId>, label: &str) {
+        let Some(&id) = parts.first() else { return };
+        let last_turn = &mut self.lanes.last_turn;
+        // The pieces of a load that is split keep its turn.
+        let earlier = self.loads.get(&id).and_then(|load| load.carrier);
+        let turn = earlier.map_or_else(
+            || {
+                *last_turn = last_turn.saturating_add(1);
+                *last_turn
+            },
+            |carrier| carrier.turn,
+        );
+        if let Some(rest) = earlier.and_then(|carrier| self.lanes.parts.get_mut(&carrier.id)) {
+            let moved: BTreeSet<&LoadId> = parts.iter().collect();
+            rest.retain(|part| !moved.contains(part));
+        }
+        for part in &parts {
+            if let Some(load) = self.loads.get_mut(part) {
+                load.carrier = Some(Carrier { id, turn });
+                label.clone_into(&mut load.label);
+            }
+        }
+        self.lanes.parts.insert(id, parts);
+    }
+
+    /// The parts of a load whose targets still get rows. A load that is not shared is its own only part.
+    pub(crate) fn parts(&self, id: LoadId) -> impl Iterator<Item = LoadId> {
+        let shared = self.lanes.parts.get(&id);
+        let all = shared.into_iter().flatten().copied().chain(shared.is_none().then_some(id));
+        all.filter(|part| self.loads.contains_key(part))
+    }
+
+    /// Whether one target's load is still part of an epoch, whichever load of Doris has its rows.
+    pub(crate) fn has_part(&self, id: LoadId) -> bool {
+        self.loads.contains_key(&id)
+    }
+
+    /// Forgets the shared loads that have no part left.
+    pub(super) fn prune_lanes(&mut self) {
+        self.lanes.parts.retain(|_, parts| parts.iter().any(|part| self.loads.contains_key(part)));
+    }
+
+    /// The lanes that have a late target.
+    pub(crate) fn late_lanes(&self) -> BTreeSet<TargetNo> {
+        self.late.keys().map(|target| self.lane(*target)).collect()
+    }
+
+    /// Whether a target must stay late because of another shard's late load.
+    pub(super) fn waits_for_lane(&self, target: TargetNo) -> bool {
+        let Some(lane) = self.lanes.of.get(&target).filter(|_| self.rules.hold(Broken::LaneReturnsTogether)) else {
+            return false;
+        };
+        let mut open = self.loads.iter().filter(|(_, load)| load.epoch.is_none() && load.precommitted.is_none());
+        open.any(|(id, _)| self.lane(id.target) == *lane)
+    }
+
+    /// Like [`put_off`](Self::put_off), for all targets of `target`'s lane. They are put off if any of them blocks the
+    /// closed epoch or is late already. After each [`close`](Self::close), this must be called for every late shard's lane.
+    pub(crate) fn put_off_lane(&mut self, target: TargetNo) -> Vec<(TargetNo, PutOff)> {
+        let (Some(&lane), Some(closed)) = (self.lanes.of.get(&target), &self.closed) else {
+            return Vec::from_iter(self.put_off(target).map(|off| (target, off)));
+        };
+        let is_recorded = matches!(closed.phase, Phase::Committing(_));
+        let (mut loaded, mut blocks) = (BTreeSet::new(), self.late_lanes().contains(&lane));
+        for (id, load) in self.of_closed(closed.epoch).filter(|(id, _)| self.lane(id.target) == lane) {
+            loaded.insert(id.target);
+            blocks |= if is_recorded { !load.committed } else { load.precommitted.is_none() };
+        }
+        // One that is late and has no load here was put off before.
+        let is_due = |no: &TargetNo| blocks && self.lane(*no) == lane && (loaded.contains(no) || !self.is_late(*no));
+        let due: Vec<TargetNo> = closed.targets.iter().map(|change| change.target).filter(is_due).collect();
+        let together = self.rules.hold(Broken::LaneIsLateTogether);
+        due.into_iter().filter_map(|no| Some((no, self.put_off_if(no, together)?))).collect()
+    }
+}
+
+#[cfg(test)]
+mod model_tests;

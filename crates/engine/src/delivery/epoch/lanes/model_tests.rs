@@ -1,0 +1,234 @@
+//! A model of one merged append table: random schedules of loads, commits, delays and quarantines, with a crash after
+//! every step. After recovery, each shard must have exactly the rows up to its position, each once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_binlog::Position;
+
+use crate::delivery::{
+    CommitPermit, Delivery, EpochRecord, Extra, LoadAction, LoadEnd, LoadId, Sealed, Step, TableMode, TargetChange,
+    TargetNo, TargetOffset, TargetState, TxnFact, fate, in_order, plan_shared,
+};
+
+const SHARDS: [TargetNo; 3] = [TargetNo(1), TargetNo(2), TargetNo(3)];
+const SEEDS: u64 = 1500;
+
+/// A row is its shard and its binlog position.
+type Row = (TargetNo, u64);
+
+fn at(position: u64) -> TargetOffset {
+    TargetOffset::boundary(Position::new("binlog.000001", position))
+}
+
+fn state(position: u64) -> TargetState {
+    TargetState { ahead: Some(at(position)), ..TargetState::default() }
+}
+
+#[derive(Clone)]
+struct Txn {
+    load: LoadId,
+    rows: Vec<Row>,
+    fact: TxnFact,
+}
+
+struct World {
+    random: fastrand::Rng,
+    delivery: Delivery,
+    /// Every row of the source.
+    source: Vec<Row>,
+    batches: BTreeMap<TargetNo, Vec<Row>>,
+    /// The shards that are not quarantined, each with the state on which its next change is based.
+    last: BTreeMap<TargetNo, TargetState>,
+    loaded: BTreeSet<TargetNo>,
+    /// A transaction's ID is its index.
+    doris: Vec<Txn>,
+    record: Option<EpochRecord>,
+    /// The states from the checkpoints before `record`.
+    stored: BTreeMap<TargetNo, TargetState>,
+}
+
+impl World {
+    fn position(&self) -> u64 {
+        self.source.len() as u64
+    }
+
+    fn any_shard(&mut self) -> TargetNo {
+        self.random.choice(self.last.keys().copied()).unwrap()
+    }
+
+    /// Cuts the batches of these shards into up to two loads, as if the shards had two sets of columns.
+    fn cut(&mut self, shards: Vec<TargetNo>) {
+        let mut loads = [(Vec::new(), Vec::new()), (Vec::new(), Vec::new())];
+        for no in shards {
+            let Some(rows) = self.batches.remove(&no) else { continue };
+            let id = self.delivery.next_load(no).unwrap();
+            let end = LoadEnd { coordinate: at(self.position()), done: Vec::new() };
+            let sealed = Sealed { mode: TableMode::Append, seq: (0, 0), rows: 1, end, more: false, staged: false };
+            self.delivery.seal(id, String::new(), sealed);
+            self.loaded.insert(no);
+            let (parts, all) = &mut loads[usize::from(self.random.u8(..4) == 0)];
+            parts.push(id);
+            all.extend(rows);
+        }
+        for (parts, rows) in loads {
+            let Some(&load) = parts.first() else { continue };
+            self.delivery.share(parts, &format!("load {}", self.doris.len()));
+            self.doris.push(Txn { load, rows, fact: TxnFact::Prepare });
+        }
+    }
+
+    fn close(&mut self) {
+        if !self.delivery.may_close() {
+            return;
+        }
+        // A shard's rows may wait for a later epoch, unless it has a load in this one.
+        let all = self.last.keys().copied();
+        let taken: Vec<_> = all.filter(|no| self.loaded.contains(no) || self.random.bool()).collect();
+        self.cut(taken.clone());
+        self.loaded.clear();
+        let next = state(self.position());
+        let change = |target| {
+            let previous = self.last.insert(target, next.clone()).unwrap();
+            TargetChange { target, previous, next: next.clone() }
+        };
+        let changes = taken.into_iter().map(change).collect();
+        assert!(self.delivery.close(at(0), at(self.position()), changes, Extra::default()));
+        if let Some(late) = self.last.keys().find(|no| self.delivery.is_late(**no)) {
+            self.put_off(*late);
+        }
+    }
+
+    fn put_off(&mut self, shard: TargetNo) {
+        self.last.extend(self.delivery.put_off_lane(shard).into_iter().map(|(no, off)| (no, off.next)));
+    }
+
+    fn precommit(&mut self) {
+        let open = self.doris.iter().enumerate().filter(|(_, txn)| txn.fact == TxnFact::Prepare);
+        let Some(id) = self.random.choice(open.map(|(id, _)| id).collect::<Vec<_>>()) else { return };
+        self.doris[id].fact = TxnFact::PreCommitted;
+        self.delivery.precommitted(self.doris[id].load, id as u64, 0);
+    }
+
+    fn step(&mut self) -> Result<(), String> {
+        match self.delivery.step() {
+            Step::Write(record) => {
+                self.delivery.recorded(CommitPermit::issue(record.epoch));
+                let before = self.record.replace(*record).into_iter().flat_map(|record| record.targets);
+                self.stored.extend(before.map(|change| (change.target, change.next)));
+            }
+            Step::Commit(loads) => {
+                let (load, id) = self.random.choice(loads).unwrap();
+                let txn = &mut self.doris[usize::try_from(id).unwrap()];
+                if txn.fact == TxnFact::Aborted {
+                    return Err(format!("load {id} was aborted, but a shard still needs it"));
+                }
+                txn.fact = TxnFact::Visible;
+                self.delivery.committed(load);
+            }
+            Step::Mark(_) => self.delivery.marked(),
+            Step::Idle | Step::Wait => {}
+        }
+        Ok(())
+    }
+
+    fn quarantine(&mut self, shard: TargetNo) {
+        self.last.remove(&shard);
+        self.batches.remove(&shard);
+        for id in self.delivery.drop_target(shard).0 {
+            self.doris[usize::try_from(id).unwrap()].fact = TxnFact::Aborted;
+        }
+    }
+
+    fn act(&mut self) -> Result<(), String> {
+        let shard = self.any_shard();
+        match self.random.u8(..100) {
+            0..25 => {
+                let row = (shard, self.position().saturating_add(1));
+                self.source.push(row);
+                self.batches.entry(shard).or_default().push(row);
+            }
+            25..37 => {
+                let some = self.last.keys().copied().filter(|_| self.random.u8(..3) > 0).collect();
+                self.cut(some);
+            }
+            37..45 => self.close(),
+            45..65 => self.precommit(),
+            65..70 => self.put_off(shard),
+            70 if self.last.len() > 2 => self.quarantine(shard),
+            _ => self.step()?,
+        }
+        Ok(())
+    }
+
+    /// Recovers a copy of this world. Doris may have aborted any open transaction meanwhile.
+    fn crash(&mut self) -> Result<(), String> {
+        let (mut doris, mut resume) = (self.doris.clone(), self.stored.clone());
+        for txn in doris.iter_mut().filter(|txn| txn.fact == TxnFact::PreCommitted && self.random.u8(..6) == 0) {
+            txn.fact = TxnFact::Aborted;
+        }
+        if let Some(mut record) = self.record.clone() {
+            record.targets.retain(|change| self.last.contains_key(&change.target));
+            let fates = (0..).zip(&doris).map(|(id, txn)| (id, fate(TableMode::Append, txn.fact, Some(false))));
+            let plan = plan_shared(&record, &fates.collect()).map_err(|e| format!("{e:?}"))?;
+            for (_, id, action) in in_order(&plan) {
+                let fact = if action == LoadAction::Commit { TxnFact::Visible } else { TxnFact::Aborted };
+                doris[usize::try_from(id).unwrap()].fact = fact;
+            }
+            resume.extend(plan.targets.into_iter().map(|target| (target.target, target.resume)));
+        }
+        for shard in self.last.keys() {
+            let from = resume[shard].ahead.as_ref().unwrap();
+            let is_before = |row: &&Row| row.0 == *shard && from.passed.is_superset(&at(row.1).passed);
+            let wanted: Vec<&Row> = self.source.iter().filter(is_before).collect();
+            let visible = doris.iter().filter(|txn| txn.fact == TxnFact::Visible).flat_map(|txn| &txn.rows);
+            let mut found: Vec<&Row> = visible.filter(|row| row.0 == *shard).collect();
+            found.sort_unstable();
+            if found != wanted {
+                return Err(format!("{shard:?} has {found:?}, and resumes after {wanted:?}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the number of loads that were committed.
+fn run(seed: u64, mut delivery: Delivery) -> Result<usize, String> {
+    SHARDS.iter().for_each(|no| delivery.join_lane(*no, SHARDS[0]));
+    let start = BTreeMap::from(SHARDS.map(|no| (no, state(0))));
+    let mut world = World {
+        random: fastrand::Rng::with_seed(seed),
+        delivery,
+        source: Vec::new(),
+        batches: BTreeMap::new(),
+        last: start.clone(),
+        loaded: BTreeSet::new(),
+        doris: Vec::new(),
+        record: None,
+        stored: start,
+    };
+    for step in 0..120 {
+        world.act().and_then(|()| world.crash()).map_err(|e| format!("seed {seed}, step {step}: {e}"))?;
+    }
+    Ok(world.doris.iter().filter(|txn| txn.fact == TxnFact::Visible).count())
+}
+
+#[test]
+fn every_shard_has_its_rows_once_after_a_crash_at_any_step() {
+    let committed: usize = (0..SEEDS).map(|seed| run(seed, Delivery::new(1, 1)).unwrap()).sum();
+    assert!(committed as u64 > 3 * SEEDS, "only {committed} loads were committed");
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn the_model_notices_each_broken_rule() {
+    use crate::mutants::{Broken, Rules};
+    for rule in [
+        Broken::LaneCommitsInOrder,
+        Broken::LaneIsLateTogether,
+        Broken::LaneReturnsTogether,
+        Broken::LaneKeepsSharedLoads,
+    ] {
+        let fails = |seed| run(seed, Delivery::new(1, 1).with_rules(Rules::without(rule))).is_err();
+        assert!((0..SEEDS).any(fails), "{rule:?}");
+    }
+}

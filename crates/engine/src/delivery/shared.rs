@@ -1,0 +1,48 @@
+//! Plans the recovery of loads that the shards of a merged table share. This module does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::record::{EpochRecord, TargetNo};
+use super::recovery::{Inconsistent, LoadAction, LoadFate, RecoveryPlan, plan};
+
+/// Like [`plan`], where loads of several targets may have one transaction. If one target must abort it, all lose it.
+///
+/// # Errors
+/// As for [`plan`].
+pub(crate) fn plan_shared(record: &EpochRecord, fates: &BTreeMap<u64, LoadFate>) -> Result<RecoveryPlan, Inconsistent> {
+    let (mut fates, mut aborted) = (fates.clone(), BTreeSet::new());
+    loop {
+        let mut found = plan(record, &fates)?;
+        let with = |wanted: LoadAction| -> BTreeSet<u64> {
+            let all = found.targets.iter().flat_map(|target| &target.actions);
+            all.filter(|(_, action)| *action == wanted).map(|(txn, _)| *txn).collect()
+        };
+        let disputed = &with(LoadAction::Abort) & &with(LoadAction::Commit);
+        if disputed.is_empty() {
+            let all = found.targets.iter_mut().flat_map(|target| &mut target.actions);
+            all.filter(|(txn, _)| aborted.contains(txn)).for_each(|(_, action)| *action = LoadAction::Abort);
+            return Ok(found);
+        }
+        fates.extend(disputed.iter().map(|txn| (*txn, LoadFate::Lost { maybe: false })));
+        aborted.extend(disputed);
+    }
+}
+
+/// The commits and aborts of a plan, each once and with one of its targets, in an order that suits all targets.
+pub(crate) fn in_order(plan: &RecoveryPlan) -> Vec<(TargetNo, u64, LoadAction)> {
+    let due = |actions: &[(u64, LoadAction)]| actions.iter().copied().filter(|(_, a)| *a != LoadAction::Keep).collect();
+    let mut queues: Vec<(TargetNo, VecDeque<_>)> = plan.targets.iter().map(|t| (t.target, due(&t.actions))).collect();
+    let (mut ordered, mut done) = (Vec::new(), BTreeSet::new());
+    loop {
+        let waiting: BTreeSet<u64> =
+            queues.iter().flat_map(|(_, queue)| queue.iter().skip(1)).map(|(txn, _)| *txn).collect();
+        let firsts = || queues.iter().filter_map(|(no, queue)| queue.front().map(|(txn, action)| (*no, *txn, *action)));
+        // Partial updates that were cut together have no order, so two targets may list them differently.
+        let Some(next) = firsts().find(|(_, txn, _)| !waiting.contains(txn)).or_else(|| firsts().next()) else {
+            return ordered;
+        };
+        let ready = firsts().filter(|(_, txn, _)| !waiting.contains(txn) || *txn == next.1);
+        ordered.extend(ready.filter(|(_, txn, _)| done.insert(*txn)));
+        queues.iter_mut().for_each(|(_, queue)| queue.retain(|(txn, _)| !done.contains(txn)));
+    }
+}

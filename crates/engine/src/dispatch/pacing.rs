@@ -1,0 +1,136 @@
+//! Chooses the targets that an epoch takes, and lets it go on without those whose loads Doris does not accept.
+
+use std::collections::BTreeMap;
+
+use super::Dispatcher;
+use crate::delivery::TargetNo;
+use crate::sink::schedule::Schedule;
+use crate::sink::throttle::Close;
+
+/// What the shards of one merged table need of the epoch that closes.
+#[derive(Default)]
+struct Lane {
+    database: String,
+    /// Loads that it has in the epoch already.
+    loads: usize,
+    has_rows: bool,
+    is_urgent: bool,
+    /// A shard does not wait for the table's interval.
+    is_hurried: bool,
+    /// The shards that are not held by a schema change.
+    shards: Vec<usize>,
+}
+
+impl Dispatcher {
+    /// Chooses which targets the next close goes without: those whose rows are not due, and in turn those that would be
+    /// too many open transactions for one database. Returns whether there are any of the latter.
+    pub(crate) fn select_throttled(&mut self, schedule: &Schedule, close: Close, now: u64) -> bool {
+        let mut open: BTreeMap<String, usize> = BTreeMap::new();
+        for (_, t) in
+            self.outputs.active().filter(|(_, t)| t.loads > 0 && t.staging.is_none() && t.shared_lane.is_none())
+        {
+            let n = open.entry(t.database.clone()).or_default();
+            // And the one that is cut at the end.
+            *n = n.saturating_add(t.loads).saturating_add(1);
+        }
+        let (mut first_refused, close_soon) = (None, self.outputs.wants_close());
+        let (late, mut lanes) = (self.delivery.late_lanes(), BTreeMap::<TargetNo, Lane>::new());
+        for i in self.outputs.turns() {
+            let waits = self.outputs.batch_bytes(i) > 0;
+            let Some(t) = self.outputs.target_mut(i) else { continue };
+            t.throttle.set_behind(late.contains(&t.lane()));
+            let urgent = close_soon && t.partial_updates;
+            t.held = if t.loads > 0 {
+                // A target with loads in this epoch has its place in it.
+                false
+            } else if t.gate.holds_loads() || t.throttle.is_behind() && !urgent {
+                // Its rows wait until that is over.
+                true
+            } else if !waits || t.staging.is_some() || t.shared_lane.is_some() {
+                // An atomic database shows all of an epoch or nothing, and its loads leave no transaction open.
+                false
+            } else if urgent
+                || t.filled
+                || t.throttle.is_due(close, now, schedule.tick(), schedule.gap(&t.database, t.no))
+            {
+                let n = open.entry(t.database.clone()).or_default();
+                *n = n.saturating_add(1);
+                let refused = *n > schedule.open_loads() && !urgent;
+                first_refused = first_refused.or_else(|| refused.then_some(i));
+                refused
+            } else {
+                true
+            };
+            if t.held || !waits && t.loads == 0 {
+                continue;
+            }
+            if let Some(no) = t.shared_lane {
+                let lane = lanes.entry(no).or_insert_with(|| Lane { database: t.database.clone(), ..Lane::default() });
+                lane.loads = lane.loads.max(t.loads);
+                lane.has_rows |= waits;
+                lane.is_urgent |= urgent;
+                lane.is_hurried |= t.filled || t.throttle.is_due(Close::Overflow, now, 0, 0);
+                lane.shards.push(i);
+            } else {
+                t.throttle.taken(now);
+            }
+        }
+        for (no, lane) in lanes {
+            let Some(throttle) = self.outputs.lane_throttle(no) else { continue };
+            let must_go = lane.loads > 0 || lane.is_urgent;
+            let mut goes = must_go
+                || lane.is_hurried
+                || throttle.is_due(close, now, schedule.tick(), schedule.gap(&lane.database, no));
+            if goes {
+                let n = open.entry(lane.database).or_default();
+                *n = n.saturating_add(lane.loads).saturating_add(lane.has_rows.into());
+                // Merged tables come last, so the turn of other tables must not keep them out for ever.
+                goes = must_go || first_refused.is_some() || *n <= schedule.open_loads();
+                first_refused = first_refused.or_else(|| lane.shards.first().copied().filter(|_| !goes));
+            }
+            if goes {
+                throttle.taken(now);
+            }
+            for i in lane.shards {
+                let Some(t) = self.outputs.target_mut(i) else { continue };
+                t.held = !goes;
+                if goes {
+                    t.throttle.taken(now);
+                }
+            }
+        }
+        self.outputs.next_turn(first_refused);
+        first_refused.is_some()
+    }
+
+    /// The closed epoch goes on without a target whose loads are not accepted, and without the other shards of its table.
+    /// Returns the target's index; `None` if it is not in the way.
+    pub(crate) fn put_off(&mut self, target: TargetNo) -> Option<usize> {
+        let index = self.outputs.index_of(target)?;
+        let all = self.delivery.put_off_lane(target);
+        let is_any = !all.is_empty();
+        for (no, off) in all {
+            self.xa.places.stands(&off.stands.passed);
+            let Some(target) = self.outputs.index_of(no).and_then(|index| self.outputs.target_mut(index)) else {
+                continue;
+            };
+            target.last = off.next;
+            target.dirty = true;
+            target.throttle.set_behind(true);
+        }
+        is_any.then_some(index)
+    }
+
+    /// After a close: if a merged table has late shards, its other shards are late too.
+    pub(super) fn keep_lanes_late(&mut self) {
+        if !self.delivery.has_late() {
+            return;
+        }
+        let late = self.outputs.active().filter(|(_, t)| self.delivery.is_late(t.no));
+        let one_of_each: BTreeMap<TargetNo, TargetNo> =
+            late.filter_map(|(_, t)| Some((t.shared_lane?, t.no))).collect();
+        for no in one_of_each.into_values() {
+            self.put_off(no);
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Groups the shards of each merged table into a lane, which is loaded and paced as one table.
+
+use std::collections::BTreeMap;
+
+use super::Batcher;
+use crate::delivery::TargetNo;
+use crate::sink::open_load::OpenLoad;
+use crate::sink::spill::SpillFile;
+use crate::sink::throttle::Throttle;
+
+#[derive(Default)]
+pub(super) struct Lanes {
+    /// By the name of the merged table. A lane keeps the number of its first shard, even after that is detached.
+    numbers: BTreeMap<String, TargetNo>,
+    throttles: BTreeMap<TargetNo, Throttle>,
+}
+
+impl Lanes {
+    /// The lane of a target that is being added, if it is a shard. Staged rows go into a table of their own.
+    pub(super) fn join(&mut self, target: &OpenLoad) -> Option<TargetNo> {
+        target.shard().filter(|_| target.staging.is_none())?;
+        let lane = *self.numbers.entry(target.name()).or_insert(target.no);
+        self.throttles.entry(lane).or_insert_with(|| target.throttle.clone());
+        Some(lane)
+    }
+}
+
+impl Batcher {
+    /// How often a merged table is loaded. The size of its loads is up to each shard's own throttle.
+    pub(crate) fn lane_throttle(&mut self, lane: TargetNo) -> Option<&mut Throttle> {
+        self.lanes.throttles.get_mut(&lane)
+    }
+
+    /// The other shards whose rows go along when a load is cut from `target`'s batch before the end of an epoch.
+    pub(crate) fn companions(&mut self, target: usize) -> Vec<usize> {
+        let Some(lane) = self.target(target).and_then(|t| t.shared_lane) else { return Vec::new() };
+        self.loads = self.loads.saturating_add(1);
+        let may_be_cut = |t: &OpenLoad| !(t.gate.holds_loads() || t.gathered || t.partial_updates);
+        let others =
+            self.active().filter(|(index, t)| *index != target && t.shared_lane == Some(lane) && may_be_cut(t));
+        others.map(|(index, _)| index).collect()
+    }
+
+    pub(crate) const fn spill_file(&mut self) -> &mut SpillFile {
+        &mut self.spill_file
+    }
+}

@@ -1,0 +1,174 @@
+//! Joins the loads of the shards of a merged table into one load for Doris, and splits it again if Doris rejects its
+//! rows. See [`delivery`](crate::delivery::Delivery::share) for what the shards then have in common.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use millstream_doris_sink::client::{LoadBody, Stored};
+use millstream_doris_sink::{Format, Label};
+
+use super::open_load::Upload;
+use super::spill::{SpillFile, lost};
+use crate::delivery::{LoadId, TargetNo};
+use crate::error::RunError;
+
+/// What a shared load knows beyond an ordinary one.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    /// Its `columns` header. The first shard may have another one by now.
+    pub(crate) columns: String,
+    pub(crate) parts: Vec<Part>,
+}
+
+/// The rows of one shard in a shared load.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Part {
+    pub(crate) id: LoadId,
+    /// The label that the load has if this part is its first one.
+    label: Label,
+    bytes: u64,
+    rows: u64,
+}
+
+/// Ranges of stored bodies, one after the other.
+#[derive(Debug, Default)]
+struct Joined {
+    /// Each with its start in the whole, and its start in its body.
+    pieces: Vec<(u64, Arc<dyn Stored>, u64)>,
+    size: u64,
+}
+
+impl Joined {
+    fn push(&mut self, body: &Arc<dyn Stored>, at: u64, bytes: u64) {
+        self.pieces.push((self.size, Arc::clone(body), at));
+        self.size = self.size.saturating_add(bytes);
+    }
+}
+
+impl Stored for Joined {
+    fn size(&self) -> u64 {
+        self.size
+    }
+
+    fn read_at(&self, mut at: u64, mut out: &mut [u8]) -> io::Result<()> {
+        while !out.is_empty() {
+            let next = self.pieces.partition_point(|(start, ..)| *start <= at);
+            let end = self.pieces.get(next).map_or(self.size, |(start, ..)| *start);
+            let piece = next.checked_sub(1).and_then(|i| self.pieces.get(i)).filter(|_| at < end);
+            let (start, body, from) = piece.ok_or(io::ErrorKind::UnexpectedEof)?;
+            let here = usize::try_from(end.saturating_sub(at)).unwrap_or(usize::MAX).min(out.len());
+            let (now, later) = out.split_at_mut_checked(here).unwrap_or_default();
+            body.read_at(from.saturating_add(at.saturating_sub(*start)), now)?;
+            (at, out) = (end, later);
+        }
+        Ok(())
+    }
+}
+
+fn stored(body: LoadBody, file: &mut SpillFile) -> Result<Arc<dyn Stored>, RunError> {
+    match file.spill(body).map_err(lost)? {
+        LoadBody::Stored(stored) => Ok(stored),
+        LoadBody::Memory(_) => Err(lost(io::Error::other("the rows were not written"))),
+    }
+}
+
+/// The parts of one shared load so far.
+struct Open {
+    lane: TargetNo,
+    epoch: u64,
+    columns: String,
+    format: Format,
+    bytes: u64,
+    parts: Vec<Upload>,
+    /// Further parts may join.
+    is_open: bool,
+}
+
+/// Collects the loads that were cut since the last time.
+#[derive(Default)]
+pub(crate) struct Sharing {
+    loads: Vec<Open>,
+    /// The shards that have whole rows in a load that is open, each with its lane.
+    present: BTreeSet<(TargetNo, TargetNo)>,
+}
+
+impl Sharing {
+    /// Adds a shard's load with these `columns`. Shards with other columns, or another format, get another load, and so
+    /// do those beyond `limit` bytes.
+    pub(crate) fn add(&mut self, part: Upload, columns: &str, limit: usize) -> Result<(), RunError> {
+        let (lane, format, bytes) = (part.lane, part.format()?, part.body.size());
+        // A load has each key once, and a shard's loads keep their order.
+        if !part.follows && !self.present.insert((lane, part.id.target)) {
+            self.loads.iter_mut().filter(|load| load.lane == lane).for_each(|load| load.is_open = false);
+            self.present.retain(|(of, shard)| *of != lane || *shard == part.id.target);
+        }
+        let columns = part.columns.as_deref().unwrap_or(columns);
+        let has_room = |load: &Open| usize::try_from(load.bytes.saturating_add(bytes)).is_ok_and(|sum| sum <= limit);
+        let fits = |load: &&mut Open| {
+            load.is_open
+                && (load.lane, load.epoch, load.format, &*load.columns) == (lane, part.id.epoch, format, columns)
+                && load.parts.first().is_some_and(|first| first.columns.is_some() == part.columns.is_some())
+                && has_room(load)
+        };
+        if let Some(load) = self.loads.iter_mut().rev().find(fits) {
+            load.bytes = load.bytes.saturating_add(bytes);
+            load.parts.push(part);
+        } else {
+            let (epoch, columns) = (part.id.epoch, columns.to_owned());
+            self.loads.push(Open { lane, epoch, columns, format, bytes, parts: vec![part], is_open: true });
+        }
+        Ok(())
+    }
+
+    /// The shared loads, in the order in which they must be committed.
+    pub(crate) fn finish(self, file: &mut SpillFile) -> Result<Vec<Upload>, RunError> {
+        self.loads.into_iter().filter_map(|load| joined(load, file).transpose()).collect()
+    }
+}
+
+fn joined(Open { columns, parts: uploads, .. }: Open, file: &mut SpillFile) -> Result<Option<Upload>, RunError> {
+    let Some(first) = uploads.first().cloned() else { return Ok(None) };
+    let part =
+        |upload: &Upload| Part { id: upload.id, label: upload.label, bytes: upload.body.size(), rows: upload.rows };
+    let parts: Vec<Part> = uploads.iter().map(part).collect();
+    let huge = uploads.iter().fold(0_usize, |sum, upload| sum.saturating_add(upload.huge));
+    let in_memory =
+        |upload: &Upload| if let LoadBody::Memory(bytes) = &upload.body { Some(bytes.to_vec()) } else { None };
+    let body = if let Some(all) = uploads.iter().map(in_memory).collect::<Option<Vec<_>>>() {
+        all.concat().into()
+    } else {
+        let mut joined = Joined::default();
+        for Upload { body, .. } in uploads {
+            let body = stored(body, file)?;
+            joined.push(&body, 0, body.size());
+        }
+        LoadBody::Stored(Arc::new(joined))
+    };
+    Ok(Some(Upload { huge, ..with_parts(&first, body, Shared { columns, parts }) }))
+}
+
+/// A load like `like`, of these parts.
+fn with_parts(like: &Upload, body: LoadBody, shared: Shared) -> Upload {
+    let (id, label) = shared.parts.first().map_or((like.id, like.label), |first| (first.id, first.label));
+    let rows = shared.parts.iter().fold(0_u64, |sum, part| sum.saturating_add(part.rows));
+    Upload { id, label, body, rows, sums: None, huge: 0, shared: Some(Arc::new(shared)), ..like.clone() }
+}
+
+/// The parts of a shared load that are still `wanted`, as up to two loads. None if it has only one part.
+pub(crate) fn halves(load: &Upload, wanted: &[LoadId], file: &mut SpillFile) -> Result<Vec<Upload>, RunError> {
+    let Some(shared) = load.shared.as_deref().filter(|shared| shared.parts.len() > 1) else { return Ok(Vec::new()) };
+    let (body, wanted) = (stored(load.body.clone(), file)?, BTreeSet::from_iter(wanted));
+    let (mut placed, mut at) = (Vec::new(), 0_u64);
+    for part in &shared.parts {
+        placed.extend(wanted.contains(&part.id).then_some((*part, at)));
+        at = at.saturating_add(part.bytes);
+    }
+    let half = |placed: &[(Part, u64)]| {
+        let mut joined = Joined::default();
+        placed.iter().for_each(|(part, at)| joined.push(&body, *at, part.bytes));
+        let parts = placed.iter().map(|(part, _)| *part).collect();
+        with_parts(load, LoadBody::Stored(Arc::new(joined)), Shared { columns: shared.columns.clone(), parts })
+    };
+    Ok(placed.chunks(placed.len().div_ceil(2).max(1)).map(half).collect())
+}
