@@ -41,6 +41,7 @@ mod selftest;
 mod server;
 mod servers_e2e;
 mod shaping;
+mod shards;
 mod sink_conformance;
 mod sink_faults;
 mod snapshot_sql;

@@ -8,7 +8,7 @@ use millstream_tests::paths::repo_root;
 
 use crate::operations::{Shop, logged};
 
-fn request(at: SocketAddr, line: &str) -> (u16, String) {
+pub(crate) fn request(at: SocketAddr, line: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(at).unwrap();
     write!(stream, "{line} HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
     let mut text = String::new();

@@ -1,6 +1,6 @@
 //! What somebody on call sees and does: status, the log, metrics, pauses and stops.
 
-mod http;
+pub(crate) mod http;
 mod outages;
 mod scale;
 mod stops;

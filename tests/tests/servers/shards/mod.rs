@@ -1,0 +1,6 @@
+//! Merged tables: many source tables in one Doris table.
+
+mod bed;
+mod delivery;
+mod lifecycle;
+mod schema;

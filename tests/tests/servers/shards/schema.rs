@@ -1,0 +1,93 @@
+//! Schema changes that reach the shards at different times.
+
+use super::bed::{Shards, kill};
+use crate::schema_changes::bed::{assert_says, is_long, wait_until};
+
+#[test]
+fn a_column_with_the_same_default_is_added_once_and_reads_no_shard_again() {
+    let shards = if is_long() { 100 } else { 6 };
+    let Some(bed) = Shards::new("added", shards) else { return };
+    bed.run();
+    bed.forbid_shrinking();
+    let before: Vec<_> = (0..shards).map(|n| bed.numbers(&format!("t_{n}"))).collect();
+    let mut order: Vec<usize> = (0..shards).collect();
+    fastrand::Rng::with_seed(1).shuffle(&mut order);
+    let odd = order[shards - 1];
+    bed.each(shards, |n| {
+        format!("ALTER TABLE t_{} ADD c INT DEFAULT {}", order[n], if order[n] == odd { 7 } else { 5 })
+    });
+    bed.ends_exact();
+    let read_again: Vec<usize> = (0..shards).filter(|n| bed.numbers(&format!("t_{n}")) != before[*n]).collect();
+    assert_eq!(read_again, [odd]);
+}
+
+#[test]
+fn types_are_widened_to_the_top_of_their_family_and_another_type_quarantines_its_shard() {
+    let Some(bed) = Shards::new("widened", 3) else { return };
+    bed.each(3, |n| format!("ALTER TABLE t_{n} ADD at DATETIME, ADD price DECIMAL(6,2)"));
+    bed.run();
+    bed.sql(
+        "ALTER TABLE t_0 MODIFY at DATETIME(3), MODIFY price DECIMAL(9,2), MODIFY id BIGINT, MODIFY w TEXT; \
+         UPDATE t_0 SET at = '2026-01-01 10:00:00.123', price = 1234567.89, id = id + 5000000000; \
+         ALTER TABLE t_1 MODIFY at DATETIME(6); UPDATE t_1 SET at = '2026-01-01 10:00:00.123456'; \
+         UPDATE t_2 SET w = '1'; ALTER TABLE t_2 MODIFY w INT; UPDATE t_2 SET w = 22",
+    );
+    bed.ends_exact();
+    let types: Vec<String> =
+        bed.rig.sim().sql("DESC up_widened.t").unwrap().into_iter().map(|row| row[1].clone().unwrap()).collect();
+
+    assert_says(&types.join(" ").replace(", ", ","), &["datetime(6)", "decimal(38,2)"]);
+
+    bed.sql("ALTER TABLE t_1 MODIFY v VARCHAR(9); UPDATE t_1 SET v = 'text'; UPDATE t_2 SET v = 9");
+    bed.finish(&["run", "--until", "current"]);
+    assert_eq!(bed.quarantined(), ["t_1"]);
+    assert_says(&bed.finish(&["status"]).stdout, &["column `v` is int, but must be VARCHAR(36)", "cast or rename it"]);
+    assert_eq!(bed.differences().len(), 1);
+}
+
+#[test]
+fn random_alters_in_any_order_with_kills_only_ever_grow_the_table() {
+    let (shards, alters) = if is_long() { (8, 200) } else { (3, 24) };
+    let Some(bed) = Shards::new("altered", shards) else { return };
+    bed.run();
+    bed.forbid_shrinking();
+    let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
+    let (mut rng, mut columns) = (fastrand::Rng::with_seed(seed), vec![Vec::new(); shards]);
+    let mut engine = bed.start();
+    for round in 1..=alters {
+        let (n, name) = (rng.usize(..shards), rng.char('a'..='d'));
+        let free = ('a'..='e').find(|other| !columns[n].contains(other));
+        let alter = match (columns[n].contains(&name), rng.u8(..3), free) {
+            (false, default, _) => {
+                columns[n].push(name);
+                format!("ADD {name} SMALLINT DEFAULT {}", ["NULL", "5", "7"][usize::from(default)])
+            }
+            (true, 0, _) => format!("MODIFY {name} BIGINT"),
+            (true, 1, Some(free)) => {
+                columns[n].retain(|other| *other != name);
+                columns[n].push(free);
+                format!("RENAME COLUMN {name} TO {free}")
+            }
+            (true, ..) => {
+                columns[n].retain(|other| *other != name);
+                format!("DROP {name}")
+            }
+        };
+        println!("t_{n}: {alter}");
+        let values: String = columns[n].iter().map(|column| format!(", {column} = {}", rng.u8(10..))).collect();
+        bed.sql(&format!(
+            "ALTER TABLE t_{n} {alter}; UPDATE t_{n} SET v = {round}{values} WHERE id = {}",
+            rng.u8(1..3)
+        ));
+        if round % 8 == 0 {
+            let before = bed.loads(&bed.log);
+            bed.sql(&format!("UPDATE t_{n} SET v = v + 1"));
+            wait_until(&mut engine, "load", || bed.loads(&bed.log) > before);
+            kill(engine);
+            engine = bed.start();
+        }
+    }
+    kill(engine);
+    bed.ends_exact();
+    assert_eq!(bed.rig.sim().knobs_fired(), 0);
+}
