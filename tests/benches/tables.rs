@@ -1,4 +1,5 @@
 //! What a table costs among few and among many, and what a sweep of `verify` costs: `cargo bench -p millstream-tests --bench tables -- 200 10000`.
+//! `-- shards` measures the same changes in one table and in 1,000 shards of a merged table.
 //! The engine is the `millstream` binary with its default settings; times of the processor are its own.
 
 use std::time::{Duration, Instant};
@@ -21,6 +22,10 @@ fn cpu(engine: &Engine) -> f64 {
 /// Starts an engine with one upsert target for each table, and waits for its loop.
 fn start(rig: &Rig) -> Engine {
     let config = rig.config().replace("[[route]]\nmatch = \"*.*\"\nto = \"log_{db}.{table}\"\nmode = \"append\"\n", "");
+    let is_merged = rig.tables == ["merged.*"];
+    let config =
+        if is_merged { config.replace("up_{db}.{table}\"", "up_{db}.t0\"\nshard = \"{table}\"") } else { config };
+
     let mut engine = rig.home.spawn(Some(&config), &["run"]).unwrap();
     engine.wait_for_log("the loop", LIMIT, |log| log.contains(" running "));
     engine
@@ -119,11 +124,68 @@ fn sweep(server: &Server) {
     }
 }
 
+/// The engine's CPU milliseconds for 1,000,000 inserts of ten columns into `count` tables, in transactions of ten: when it
+/// catches up, and when it follows the source. Also returns its peak memory.
+fn inserts(server: &Server, database: &str, count: u32) -> ([f64; 2], String) {
+    let run = |statements: Vec<String>| {
+        statements.chunks(500).for_each(|some| drop(server.sql(&format!("USE {database}; {}", some.concat()))));
+    };
+    let columns = "(id INT PRIMARY KEY, a BIGINT, b INT, c DECIMAL(12,2), d DOUBLE, e DATETIME(6), f DATE, g VARCHAR(40), \
+                   h VARCHAR(80), i TINYINT)";
+    server.sql(&format!("CREATE DATABASE {database}"));
+    run((0..count).map(|n| format!("CREATE TABLE t{n} {columns};")).collect());
+    let write = |round: u32| {
+        let insert = |n: u32| {
+            format!(
+                "INSERT INTO t{} SELECT {n} * 10 + i, RAND() * 1e15, i, RAND() * 1e6, RAND(), NOW(6), CURDATE(), UUID(), \
+                 SHA2(RAND(), 256), 1 FROM ten.t;",
+                n * 7 % count
+            )
+        };
+        run((round * 100_000..(round + 1) * 100_000).map(insert).collect());
+    };
+    let rig = Rig::new(server, &[&format!("{database}.*")]);
+    let rig = Rig { snapshot: String::new(), flush: "{}".to_owned(), ..rig };
+    let mut engine = start(&rig);
+    engine.wait_for_log("live tables", LIMIT, |log| log.contains("every table is live"));
+    let spent_until = |engine: &Engine, rows| {
+        let began = Instant::now();
+        while rig.sim().row_count(&format!("up_{database}"), "t0") != rows {
+            assert!(began.elapsed() < LIMIT, "{}", engine.stderr());
+            std::thread::sleep(Duration::from_millis(500));
+        }
+        cpu(engine)
+    };
+    let before = cpu(&engine);
+    engine.signal("STOP").unwrap();
+    write(0);
+    engine.signal("CONT").unwrap();
+    let caught_up = spent_until(&engine, 1_000_000);
+    write(1);
+    let followed = spent_until(&engine, 2_000_000);
+    let status = std::fs::read_to_string(format!("/proc/{}/status", engine.pid())).unwrap();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap().trim().to_owned();
+    stop(engine);
+    ([caught_up - before, followed - caught_up], peak)
+}
+
+fn shards(server: &Server) {
+    server.sql("CREATE DATABASE ten; CREATE TABLE ten.t (i INT); INSERT INTO ten.t VALUES (0), (1), (2), (3), (4), (5), (6), (7), (8), (9)");
+    let [(one, one_peak), (many, many_peak)] = [inserts(server, "single", 1), inserts(server, "merged", 1000)];
+    for (i, name) in ["catching up", "following"].into_iter().enumerate() {
+        println!("{name}: one table {:.0} ms, 1,000 shards {:.0} ms, ratio {:.2}", one[i], many[i], many[i] / one[i]);
+    }
+    println!("peak memory: one table {one_peak}, 1,000 shards {many_peak}");
+}
+
 fn main() {
     let counts: Vec<u32> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
     let flags = ["--innodb-file-per-table=OFF", "--table-definition-cache=20000", "--innodb-buffer-pool-size=512M"];
     let server =
         Server::start(flags.into_iter().fold(ServerOptions::new().durable(false), ServerOptions::flag)).unwrap();
+    if std::env::args().any(|argument| argument == "shards") {
+        return shards(&server);
+    }
     for count in if counts.is_empty() { vec![200, 10_000] } else { counts } {
         tables(&server, count);
     }
