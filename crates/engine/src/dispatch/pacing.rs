@@ -1,4 +1,4 @@
-//! Chooses the targets that an epoch takes, and lets it go on without those whose loads Doris does not accept.
+//! Chooses the targets that an epoch takes, and lets it continue without those whose loads Doris does not accept.
 
 use std::collections::BTreeMap;
 
