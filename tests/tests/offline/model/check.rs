@@ -3,7 +3,7 @@
 use millstream_engine::delivery::{TableMode, TargetNo};
 use millstream_engine::merge::RangeState;
 
-use crate::model::doris::{OutRow, State, fold, spelled};
+use crate::model::doris::{OutRow, State, fold};
 use crate::model::driver::{Engine, Run};
 use crate::model::server::{KEYS, Val, What};
 use crate::model::world::World;
@@ -48,7 +48,7 @@ impl World {
                 let Some(ranges) = run.merge.ranges(group.table) else { continue };
                 for key in 1..=KEYS {
                     let done = matches!(ranges.state(&[key as u8]), RangeState::Done(_));
-                    let want = spelled(truth[group.source][key]);
+                    let want = self.expected(*target, truth[group.source][key]);
                     if done && table[key] != want {
                         return Err(format!(
                             "at a transaction boundary key {key} of target {} ({mode:?}) is {:?}, not {want:?}",
@@ -78,7 +78,7 @@ impl World {
             let truth = &self.server.visible[cfg.source];
             let table = fold(cfg.mode, self.rows(target, run));
             for key in 1..=KEYS {
-                let want = spelled(truth[key]);
+                let want = self.expected(target, truth[key]);
                 if table[key] != want {
                     return Err(format!(
                         "at the end key {key} of target {i} ({:?}) is {:?}, not {want:?}",
@@ -104,8 +104,8 @@ impl World {
         for event in &self.server.binlog {
             let What::Txn(t) = event.what else { continue };
             for (n, c) in self.server.txns[t].changes.iter().enumerate().filter(|(_, c)| c.table == table) {
-                let of = |side: Option<(u8, Val)>| side.filter(|(k, _)| *k == key);
-                if of(c.before).is_some() && !c.keeps_key() {
+                let of = |side: Option<(u8, Val)>| side.filter(|(k, val)| *k == key && self.is_inside(table, *val));
+                if of(c.before).is_some() && !(c.keeps_key() && of(c.after).is_some()) {
                     history.push(((t, n), None));
                 }
                 history.extend(of(c.after).map(|(_, v)| ((t, n), Some(v))));
@@ -127,7 +127,8 @@ impl World {
         if before.last().is_some_and(|(last, _)| after.first().is_some_and(|(first, _)| first == last)) {
             return Err("half a change was emitted".to_owned());
         }
-        let start = before.last().map_or(self.server.base[table][key as usize], |(_, val)| *val);
+        let base = self.server.base[table][key as usize].filter(|val| self.is_inside(table, *val));
+        let start = before.last().map_or(base, |(_, val)| *val);
         if snapshot != start {
             return Err(format!("the snapshot is {snapshot:?} where the key was {start:?}"));
         }

@@ -14,6 +14,7 @@ pub(crate) struct OutRow {
     pub key: u8,
     /// The after image; the before image of a delete.
     pub val: Val,
+    pub partition: u8,
     /// The transaction and the number of the change in it; none for a snapshot row.
     pub source: Option<(usize, usize)>,
 }
@@ -154,22 +155,30 @@ impl Doris {
     }
 }
 
+/// The rows that a target has for one source key, by [`slot`].
+pub(crate) type Slots = [Option<Val>; 4];
+
+/// Tells apart the rows of one source key that differ in their spelling or partition.
+pub(crate) const fn slot(val: Val, partition: u8) -> usize {
+    spelling(val) + 2 * partition as usize
+}
+
 impl OutRow {
     /// The key's bytes: what the sink knows a row by.
     pub(crate) const fn identity(&self) -> (u8, usize) {
-        (self.key, spelling(self.val))
+        (self.key, slot(self.val, self.partition))
     }
 }
 
-/// The table that `rows` make in the order in which they come, by key and spelling.
-pub(crate) fn fold<'a>(mode: TableMode, rows: impl Iterator<Item = &'a OutRow>) -> [[Option<Val>; 2]; KEYS + 1] {
+/// The table that `rows` make in the order in which they come, by source key.
+pub(crate) fn fold<'a>(mode: TableMode, rows: impl Iterator<Item = &'a OutRow>) -> [Slots; KEYS + 1] {
     // Both modes: the greatest sequence number of a key says what it is. In an upsert table a change replaces what has
     // a sequence number not above its own, and a deleted row may be forgotten with its number; in an append table the history is
     // read in the order of the numbers.
-    let mut last = [[(i64::MIN, None); 2]; KEYS + 1];
+    let mut last = [[(i64::MIN, None); 4]; KEYS + 1];
     for row in rows {
-        let (key, spelling) = row.identity();
-        let at = &mut last[key as usize][spelling];
+        let (key, slot) = row.identity();
+        let at = &mut last[key as usize][slot];
         if row.seq >= at.0 {
             *at = match (mode, row.op) {
                 (TableMode::Upsert, b'd') => (i64::MIN, None),
@@ -178,14 +187,5 @@ pub(crate) fn fold<'a>(mode: TableMode, rows: impl Iterator<Item = &'a OutRow>) 
             };
         }
     }
-    last.map(|spellings| spellings.map(|(_, val)| val))
-}
-
-/// What [`fold`] gives for a key that the source has as `row`.
-pub(crate) fn spelled(row: Option<Val>) -> [Option<Val>; 2] {
-    let mut spellings = [None; 2];
-    if let Some(val) = row {
-        spellings[spelling(val)] = row;
-    }
-    spellings
+    last.map(|slots| slots.map(|(_, val)| val))
 }

@@ -15,7 +15,7 @@ use crate::model::chunks::Worker;
 use crate::model::doris::OutRow;
 use crate::model::flaws::Flaw;
 use crate::model::server::Val;
-use crate::model::stream::{Dump, Half, Unit};
+use crate::model::stream::{Dump, Half};
 use crate::model::tables::Changing;
 use crate::model::whole::Reading;
 use crate::model::world::{World, say};
@@ -219,12 +219,6 @@ impl Run {
         (i64::from(self.era) << 44) + self.below - (1 << 43)
     }
 
-    pub(crate) fn emit(&mut self, target: TargetNo, unit: Unit, source: Option<(usize, usize)>) {
-        let seq = self.sequence();
-        let row = OutRow { seq, op: unit.op, key: unit.key, val: unit.val, source };
-        self.buffers.entry(target).or_default().push(row);
-    }
-
     fn is_live(&self, group: &Group) -> bool {
         let unread = self.merge.unread(group.table);
         let Some(ranges) = self.merge.ranges(group.table) else { return true };
@@ -321,8 +315,8 @@ impl Run {
             let targets = self.groups[group].targets.clone();
             for (key, val) in entry.rows {
                 for target in &targets {
-                    let unit = Unit { table: 0, key: key[0], val, op: b'r', number: 0 };
-                    self.emit(*target, unit, None);
+                    let row = world.read(*target, val).map(|row| row.row(self.sequence(), key[0], None));
+                    self.buffers.entry(*target).or_default().extend(row);
                 }
                 if world.rng.percent(world.cfg.cut_load) {
                     // A load may end inside a chunk: what is Done then ends at the last row.

@@ -114,4 +114,8 @@ pub(crate) enum Flaw {
     AheadIsForgotten,
     /// A load that is cut inside a transaction ends before it.
     PartialIsForgotten,
+    /// An update is filtered and partitioned by its after image alone.
+    BeforeIsIgnored,
+    /// A load is cut between the delete and the insert that an update has become.
+    CutBetweenHalves,
 }

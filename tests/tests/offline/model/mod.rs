@@ -10,6 +10,7 @@
 //! steps, requests of a dead engine that arrive late. **Doris**: loads in two phases; a crash may cost loads that were not committed,
 //! and the memory of those that were.
 //!
+//! The targets of some tables have a filter and a partition column: `shape`.
 //! Two engines on one object store, with requests that arrive late or never: `standby`.
 //! Schema changes have a model of their own, beside their private code: `crates/engine/src/sink/evolve/model_tests.rs`.
 //! Not in either: weights of key text, rows that are not logged whole, quarantined targets.
@@ -35,6 +36,7 @@ mod flaws;
 mod mutants;
 mod rng;
 mod server;
+mod shape;
 mod standby;
 mod stream;
 mod tables;
@@ -127,6 +129,19 @@ fn a_low_watermark_smaller_than_the_truth_is_safe() {
         c.serve(WatermarkReader::Executed);
         c.smaller_lw = true;
     });
+}
+
+#[test]
+fn filtered_and_partitioned_targets_are_exact_when_loads_are_lost() {
+    let histories = if number("MILLSTREAM_LONG").is_some() { 100_000 } else { 500 };
+    for at_once in [false, true] {
+        assert_none(1..1 + histories, |c| {
+            c.at_once = at_once;
+            c.serve(c.server.fence);
+            mutants::stormy(c);
+            c.shaped = [true; server::TABLES];
+        });
+    }
 }
 
 /// Copies of the state directory that are put back, or used beside each other.

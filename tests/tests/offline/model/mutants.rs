@@ -102,7 +102,7 @@ pub(crate) fn copied(c: &mut Config) {
 }
 
 /// Crashes that lose and forget loads.
-fn stormy(c: &mut Config) {
+pub(crate) fn stormy(c: &mut Config) {
     c.crashes = 3;
     c.lose = 60;
     c.forget = 60;
@@ -413,6 +413,17 @@ pub(crate) const MUTANTS: &[Mutant] = &[
         stormy(c);
         c.cut_load = 20;
         flaw(c, Flaw::PartialIsForgotten)
+    }),
+    mutant("before_image_is_ignored", 2_000, |c| {
+        calm(c);
+        c.shaped = [true; 2];
+        flaw(c, Flaw::BeforeIsIgnored)
+    }),
+    mutant("cut_between_halves", 10_000, |c| {
+        stormy(c);
+        all(c, Upsert);
+        c.shaped = [true; 2];
+        flaw(c, Flaw::CutBetweenHalves)
     }),
     mutant("between_transactions", 5_000, |c| {
         calm(c);

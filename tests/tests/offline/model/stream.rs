@@ -4,7 +4,6 @@ use millstream_binlog::Position;
 use millstream_engine::delivery::{PartialTxn, TxnId};
 use millstream_engine::merge::{ChangeKind, GroupId, Verdict, XaCommit};
 
-use crate::model::doris::OutRow;
 use crate::model::driver::{Alive, Group, Run};
 use crate::model::flaws::Flaw;
 use crate::model::server::{Change, Kind, Server, TABLES, Val, What, spelling};
@@ -16,6 +15,8 @@ pub(crate) struct Unit {
     pub table: usize,
     pub key: u8,
     pub val: Val,
+    /// The before image of an update.
+    pub before: Option<Val>,
     pub op: u8,
     /// The change's number within its transaction.
     pub number: usize,
@@ -48,10 +49,10 @@ impl Dump {
 pub(crate) fn units(changes: &[Change], flaw: Flaw) -> Vec<Unit> {
     let mut units = Vec::new();
     for (number, c) in changes.iter().enumerate() {
-        let unit = |(key, val), op| Unit { table: c.table, key, val, op, number };
+        let unit = |(key, val), op| Unit { table: c.table, key, val, before: None, op, number };
         match (c.before, c.after) {
-            (Some((k, _)), Some((l, v))) if c.keeps_key() || (k == l && flaw == Flaw::SpellingIsNoChange) => {
-                units.push(unit((k, v), b'u'));
+            (Some((k, old)), Some((l, v))) if c.keeps_key() || (k == l && flaw == Flaw::SpellingIsNoChange) => {
+                units.push(Unit { before: Some(old), ..unit((k, v), b'u') });
             }
             (before, after) => {
                 units.extend(before.map(|b| unit(b, b'd')));
@@ -272,21 +273,19 @@ impl Run {
             );
             if verdict == Verdict::Emit {
                 for target in group.targets {
-                    if whole.is_none() {
-                        self.emit(target, unit, Some((t, unit.number)));
-                        continue;
-                    }
-                    let row = OutRow {
-                        seq: self.sequence(),
-                        op: unit.op,
-                        key: unit.key,
-                        val: unit.val,
-                        source: Some((t, unit.number)),
-                    };
-                    if self.merge.is_behind_rows(world.waits(target), unit.op == b'd') {
-                        self.late.entry(target).or_default().push(row);
-                    } else {
-                        self.push(world, group.table, target, row);
+                    for (half, shaped) in world.shaped(target, unit).enumerate() {
+                        if half == 1 && flaw == Flaw::CutBetweenHalves {
+                            let txn = world.server.txns[t].id.clone().unwrap();
+                            self.seal_group(world, g, Some(PartialTxn { txn, rows: ordinal + 1 }));
+                        }
+                        let row = shaped.row(self.sequence(), unit.key, Some((t, unit.number)));
+                        if whole.is_none() {
+                            self.buffers.entry(target).or_default().push(row);
+                        } else if self.merge.is_behind_rows(world.waits(target), row.op == b'd') {
+                            self.late.entry(target).or_default().push(row);
+                        } else {
+                            self.push(world, group.table, target, row);
+                        }
                     }
                 }
             }

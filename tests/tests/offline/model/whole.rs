@@ -153,8 +153,9 @@ impl Run {
                 Flaw::WholeRowsAbove => self.sequence(),
                 _ => self.sequence_below(),
             };
-            let row = OutRow { seq, op: b'r', key, val, source: None };
-            self.push(world, reading.table, target, row);
+            if let Some(row) = world.read(target, val) {
+                self.push(world, reading.table, target, row.row(seq, key, None));
+            }
         }
         Some(reading)
     }

@@ -30,6 +30,8 @@ pub(crate) struct Config {
     pub whole: [bool; TABLES],
     /// Of those, every change waits for the rows, not deletes alone.
     pub all_wait: bool,
+    /// Tables whose targets have a filter, and a partition column in upsert mode.
+    pub shaped: [bool; TABLES],
     /// Bytes of held changes beyond which the youngest chunk that holds any is given up.
     pub held_limit: usize,
     /// How often someone has a table read again, and how often one is taken out of the configuration.
@@ -131,6 +133,7 @@ impl Config {
             cut_load: [0, 5, 20][rng.below(3)],
             cut_connection: [0, 0, 4][rng.below(3)],
             put_off: [0, 10, 30][other.below(3)],
+            shaped: std::array::from_fn(|_| other.percent(25)),
             speed: [4 + rng.below(8), 1 + rng.below(6), 2 + rng.below(6), 1 + rng.below(6)],
             rules: Rules::default(),
             flaw: Flaw::None,
@@ -150,6 +153,7 @@ impl Config {
         self.copies = 0;
         self.whole = [false; TABLES];
         self.all_wait = false;
+        self.shaped = [false; TABLES];
     }
 
     /// Makes the server one whose visible transactions are told by `fence`.
