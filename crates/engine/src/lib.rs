@@ -10,6 +10,9 @@ pub mod cli;
 pub mod config;
 pub(crate) mod connect;
 pub mod control;
+#[cfg(feature = "cost")]
+#[doc(hidden)]
+pub mod cost;
 pub mod delivery;
 pub(crate) mod dispatch;
 pub(crate) mod error;
@@ -39,6 +42,9 @@ pub(crate) mod topology;
 #[doc(hidden)]
 pub mod verify;
 
+#[cfg(feature = "cost")]
+#[doc(hidden)]
+pub use cost::main;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub use expr::fuzz::expression as fuzz_expression;

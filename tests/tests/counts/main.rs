@@ -5,6 +5,7 @@ mod filter;
 mod log;
 
 use allocation_counter::measure;
+use millstream_engine::cost::Jobs;
 
 /// Work that is counted: how much of it to do. Gives the number of its rows or events.
 type Work = fn(passes: u64) -> u64;
@@ -25,5 +26,25 @@ fn rows_take_no_allocation() {
     for (name, work) in WORKS {
         let (few, many) = (measure(|| assert!(work(1) > 0)), measure(|| assert!(work(3) > 0)));
         assert_eq!(many.count_total - few.count_total, 0, "{name}: allocations of two more passes");
+    }
+}
+
+#[test]
+fn filtered_and_masked_rows_take_no_allocation() {
+    let settings = "[[table]]\nmatch = '*.*'\nfilter = \"s <> 1 AND v1 <> 'draft'\"\ncolumns.v1 = 'mask(v1, 3, 4)'";
+    for updates in [false, true] {
+        let mut jobs = Jobs::new(include_bytes!("wide.bin"), settings, updates).unwrap();
+        // All passes fit into one job, which allocates its buffers once.
+        let mut job = |passes| {
+            let mut bytes = 0;
+            let allocations = measure(|| {
+                (0..passes).for_each(|_| assert!(jobs.pass(true).unwrap() > 10));
+                bytes = jobs.finish().unwrap()[0].bytes();
+            });
+            (allocations.count_total, bytes)
+        };
+        let [_, _, (few, bytes), (many, more_bytes)] = [5, 5, 1, 5].map(&mut job);
+        assert!(more_bytes > 4 * bytes && bytes > 5000);
+        assert_eq!(many, few, "allocations of five passes and of one");
     }
 }

@@ -10,6 +10,7 @@ use millstream_tests::paths::repo_root;
 /// From the command line down to what imports nothing.
 const ROOMS: &[&str] = &[
     "cli",
+    "cost",
     "selftest",
     "pipeline",
     "verify",

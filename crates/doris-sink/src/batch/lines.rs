@@ -67,6 +67,25 @@ impl Lines {
             self.lines.push(line(buf, meta, start, key));
         })
     }
+
+    /// Encodes one full row image for a target that also has computed columns: those to which the encoder maps no column of
+    /// the image. `computed` has their values in the target's order; its ordinals are ignored.
+    ///
+    /// # Errors
+    /// Same as [`RowEncoder::encode`]. Nothing is added after an error.
+    pub fn push_computed(
+        &mut self,
+        encoder: &mut ImageEncoder,
+        image: &[u8],
+        computed: &[(usize, ColumnValue<'_>)],
+        meta: &RowMeta<'_>,
+    ) -> Result<(), EncodeError> {
+        let start = self.encoded.text.len();
+        let key = encoder.encode_computed(image, computed, meta, &mut self.encoded)?;
+        self.creates |= matches!(meta.op, Op::Create | Op::Read);
+        self.lines.push(line(&self.encoded.text, meta, start, key));
+        Ok(())
+    }
 }
 
 /// The last line of `buf`.

@@ -32,6 +32,7 @@ const MAX_INFLATED: usize = 1 << 30;
 
 /// What a column's values are, resolved once per table.
 #[derive(Clone, Debug)]
+#[repr(u8)]
 pub(super) enum Kind {
     Int {
         quoted: bool,

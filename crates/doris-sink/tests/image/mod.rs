@@ -114,6 +114,24 @@ impl Table {
         )
     }
 
+    /// Compares a row of which some columns are passed as computed values.
+    fn compare_computed(&self, row @ (op, image): &(Op, Vec<u8>), first: &RowMeta<'_>) {
+        let is_computed = |at: &usize| (at + image.len()).is_multiple_of(3);
+        let copied: Vec<_> = self.ordinals.iter().map(|at| at.filter(|at| !is_computed(at))).collect();
+        let computed: Vec<_> = self.values(image).filter(|(at, _)| is_computed(at)).collect();
+        let (mut lines, mut encoder) =
+            (Lines::default(), ImageEncoder::new(&self.encoder, &self.logged, Some(&copied)));
+        let result = lines.push_computed(&mut encoder, image, &computed, &RowMeta { op: *op, ..*first });
+        let (short, (general, refusal)) =
+            (self.batch(lines), self.general(&self.encoder, std::slice::from_ref(row), first));
+        assert_eq!(result.is_err(), refusal.is_some(), "{result:?} {refusal:?}");
+        assert_eq!(short.live().unwrap().next(), general.live().unwrap().next());
+        assert_eq!(short.needs_json().is_some(), general.needs_json().is_some());
+        if let Some(sums) = short.sums().filter(|sums| sums.rows > 0) {
+            assert_eq!(sums.hashes, self.hashes(std::slice::from_ref(row), first));
+        }
+    }
+
     /// Compares a row that is written in pieces, and converted in pieces.
     fn compare_pieces(&self, row @ (op, image): &(Op, Vec<u8>), first: &RowMeta<'_>) {
         let (values, mut line, meta) =
@@ -219,6 +237,7 @@ impl Table {
         for (a, b) in short.live().unwrap().zip(general.live().unwrap()) {
             assert!(a == b, "{:?}\n{}\n{}", self.logged, a.line.escape_ascii(), b.line.escape_ascii());
         }
+        self.compare_computed(&images[0], first);
         self.compare_pieces(&images[0], first);
         self.compare_event(&images[0], first);
         let Some(sums) = short.sums().filter(|sums| sums.rows > 0) else { return 0 };
@@ -302,6 +321,14 @@ fn a_layout_finds_the_ends_of_images_and_takes_no_other_key_for_the_same() {
         let (one, next) = (random::image(&mut rng, &schema), random::image(&mut rng, &schema));
         assert_eq!(layout.split(&[&*one, &*next].concat()), Some((&*one, &*next)));
         assert_eq!(layout.split(&one[..rng.usize(..one.len())]), None);
+        for (at, value) in Row::of_image(&one, &schema).values() {
+            match (value, layout.value_bytes(&one, at)) {
+                (ColumnValue::Text { bytes, .. } | ColumnValue::Decimal { bytes, .. }, found) => {
+                    assert_eq!(found, Some(bytes))
+                }
+                (value, found) => assert_eq!(found.is_none(), value == ColumnValue::Null),
+            }
+        }
         let mut other = one.clone();
         random::damage(&mut rng, &mut other);
         if layout.begin_alike(&one, &other) {

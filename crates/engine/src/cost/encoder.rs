@@ -1,25 +1,21 @@
-//! Encodes the rows of a binlog file repeatedly, so that `.ci/instructions` can measure the cost: `encode_cost FILE
-//! find|json|csv|auto|values|zone append|upsert PASSES`. Prints the row count and byte count of one pass.
+//! Runs only the row encoders, in the format `find`, `json`, `csv`, `auto` or `values`.
 //!
 //! `find` is the baseline: it locates the same rows but writes nothing. The extra cost of a format covers decoding and
 //! encoding the values, hashing appended rows, and batching. `values` is `auto` with the general encoder, which is the
-//! path that snapshot rows use. `zone` is `auto` with a time zone that has daylight saving time.
-
-#![allow(clippy::print_stdout, reason = "its result")]
+//! path that snapshot rows use.
 
 use std::collections::BTreeMap;
-use std::error::Error;
+
 use std::sync::Arc;
 
+use bytes::Bytes;
 use millstream_binlog::event::{EventBody, RowsEvent};
-use millstream_binlog::{BinlogFile, DecoderOptions, EventDecoder, Row, RowChange, TableSchema};
+use millstream_binlog::{DecoderOptions, EventDecoder, Row, RowChange, TableSchema};
 use millstream_doris_sink::{
-    Batch, EncodeOptions, Format, ImageEncoder, Lines, Mode, Op, RowEncoder, RowMeta, TargetTable, ValueRules,
+    Batch, EncodeOptions, Format, ImageEncoder, Lines, Mode, Op, RowEncoder, RowMeta, TargetTable,
 };
 
-type Failure = Box<dyn Error>;
-
-const USAGE: &str = "usage: encode_cost FILE find|json|csv|auto|values|zone append|upsert PASSES";
+use super::{Failure, USAGE};
 
 struct Table {
     schema: Arc<TableSchema>,
@@ -38,11 +34,6 @@ impl Table {
             "json" => Some(RowEncoder::new(&schema, &target, &options)),
             "csv" => Some(RowEncoder::new(&schema, &target, &EncodeOptions { format: Format::Csv, ..options })),
             "auto" | "values" => Some(RowEncoder::auto(&schema, &target, &options)),
-            "zone" => {
-                let mut rules = ValueRules::default();
-                rules.zone = "America/New_York".parse()?;
-                Some(RowEncoder::with_rules(&schema, &target, &options, rules, true))
-            }
             _ => return Err(USAGE.into()),
         };
         let schema = Arc::new(schema);
@@ -72,26 +63,15 @@ impl Table {
     }
 }
 
-fn main() -> Result<(), Failure> {
-    let args: Vec<String> = std::env::args().skip(1).collect();
-    let [path, format, mode, passes] = args.as_slice() else { return Err(USAGE.into()) };
-    let mode = match mode.as_str() {
-        "append" => Mode::Append,
-        "upsert" => Mode::Upsert,
-        _ => return Err(USAGE.into()),
-    };
-    let (log, passes) = (std::fs::read(path)?, passes.parse::<usize>()?);
+/// Returns the number of rows of one pass over `events`, and the bytes of all lines.
+pub(super) fn run(events: &[Bytes], format: &str, mode: Mode, passes: usize) -> Result<(u32, usize), Failure> {
     let mut tables = BTreeMap::new();
     let (gtid, ts_micros) = (Some("8f4d2c61-0d2b-4bb5-8c34-1c7c1b6f7a12:123456"), Some(1_790_000_000_123_456));
     let mut meta = RowMeta { seq: 1 << 44, op: Op::Create, gtid, file: "binlog.000002", pos: 0, row: 0, ts_micros };
-    let (mut file, mut events) = (BinlogFile::new(log.as_slice(), 1 << 30)?, Vec::new());
-    while let Some(raw) = file.next()? {
-        events.push(raw.bytes.to_vec());
-    }
     let mut decoder = EventDecoder::new(DecoderOptions::default());
     for _ in 0..passes {
         meta.row = 0;
-        for raw in &events {
+        for raw in events {
             meta.pos = meta.pos.saturating_add(raw.len().try_into()?);
             match decoder.decode(raw)?.body {
                 EventBody::TableMap(map) if !tables.contains_key(&map.table_id) => {
@@ -105,7 +85,5 @@ fn main() -> Result<(), Failure> {
         }
     }
     tables.values_mut().for_each(|table| table.batch.append(std::mem::take(&mut table.lines)));
-    let bytes: usize = tables.values().map(|table| table.batch.bytes()).sum();
-    println!("{} {}", meta.row, bytes.checked_div(passes).ok_or(USAGE)?);
-    Ok(())
+    Ok((meta.row, tables.values().map(|table| table.batch.bytes()).sum()))
 }

@@ -78,6 +78,16 @@ impl Shape {
         Self { schema, origins, filter: None, keep_deleted: None, extra_key: Vec::new(), settings: Settings::default() }
     }
 
+    /// The same shape with only these columns, in this order. They must include the key.
+    pub(crate) fn with_columns(&self, ordinals: &[usize]) -> Self {
+        let moved = |all: &[usize]| all.iter().filter_map(|at| ordinals.iter().position(|kept| kept == at)).collect();
+        let mut shape = self.clone();
+        shape.schema.columns = ordinals.iter().filter_map(|at| self.schema.columns.get(*at).cloned()).collect();
+        shape.origins = ordinals.iter().filter_map(|at| self.origins.get(*at).cloned()).collect();
+        (shape.schema.key, shape.extra_key) = (moved(&self.schema.key), moved(&self.extra_key));
+        shape
+    }
+
     pub(crate) fn formulas(&self) -> impl Iterator<Item = &Formula> {
         let computed = self.origins.iter().filter_map(|origin| match origin {
             Origin::Computed { formula, .. } => Some(&**formula),

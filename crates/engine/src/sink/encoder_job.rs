@@ -13,7 +13,7 @@ use millstream_binlog::event::{RowsEvent, RowsKind};
 use millstream_binlog::{Position, Row, RowChange, RowLayout, TableSchema};
 use millstream_doris_sink::{EncodeError, ImageEncoder, Lines, Op, RowMeta};
 
-pub(crate) use self::shaped::Shaping;
+pub(crate) use self::shaped::{ShapePlan, Shaping};
 use crate::delivery::TxnId;
 use crate::schema::versioned;
 use crate::sink::shaper::Shaper;

@@ -12,7 +12,7 @@ use millstream_binlog::{RowLayout, TableSchema};
 use millstream_doris_sink::{ImageEncoder, RowEncoder};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::sink::encoder_job::{Change, Job, Shaping, Written};
+use crate::sink::encoder_job::{Change, Job, ShapePlan, Shaping, Written};
 use crate::sink::mapping::RowMapping;
 
 /// Bytes of row images that are worth another thread.
@@ -91,6 +91,7 @@ fn cached<T>(list: &mut Vec<Option<T>>, at: usize, fits: impl FnOnce(&T) -> bool
 #[derive(Debug)]
 struct LastJob {
     encoder: ImageEncoder,
+    shape: Option<Arc<ShapePlan>>,
     /// In the job's list of targets.
     place: usize,
     growth: Option<usize>,
@@ -165,16 +166,17 @@ impl Encoding {
         targets.for_each(|(target, rows, mapping)| {
             let make = || LastJob {
                 encoder: ImageEncoder::new(rows, change.schema, mapping.ordinals()),
+                shape: mapping.for_shaper().map(|shape| ShapePlan::new(shape, change.schema)),
                 place: usize::MAX,
                 growth: None,
             };
-            let LastJob { encoder, place, growth } =
+            let LastJob { encoder, shape, place, growth } =
                 cached(&mut self.targets, target, |last| last.encoder.is_of(rows, change.schema), make);
             let written = &mut self.filling.written;
             if written.get(*place).is_none_or(|to| to.target != target) {
                 *place = written.len();
-                let shaping = mapping.for_shaper().map(|shape| Shaping::new(shape, change.schema, rows));
-                written.push(Written::new(target, encoder.clone(), *growth, shaping));
+
+                written.push(Written::new(target, encoder.clone(), *growth, shape.as_ref().map(Shaping::new)));
             }
             self.filling.assign(&task, *place);
         });

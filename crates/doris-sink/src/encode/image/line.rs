@@ -4,7 +4,7 @@ use core::ops::Range;
 use std::sync::Arc;
 
 use fearless_simd::Simd;
-use millstream_binlog::TableSchema;
+use millstream_binlog::{ColumnValue, TableSchema};
 
 use super::field::{Field, MAX_IMAGE};
 use super::window::{SIZE, Window};
@@ -20,7 +20,7 @@ pub(super) struct Desk {
     image: Window,
     line: Window,
     /// Where each *part* of the line begins, and where the last one ends. Part 0 is what stands before the columns; each of the
-    /// source's columns is one, with the separator before it; the last is the sequence number.
+    /// source's columns is one, with the separator before it; then come the sequence number and the computed columns.
     starts: Vec<usize>,
     /// For the general writer.
     value: Vec<u8>,
@@ -82,6 +82,8 @@ pub(super) struct LinePlan {
     before_key: Vec<Range<usize>>,
     key: Vec<Range<usize>>,
     hashed: Vec<Range<usize>>,
+    /// The ordinals of the target's columns that are not in the image, ascending.
+    pub(super) computed: Vec<usize>,
 }
 
 /// Parts that follow each other, as ranges.
@@ -90,23 +92,28 @@ fn runs(parts: &[usize]) -> Vec<Range<usize>> {
 }
 
 impl LinePlan {
-    /// `shown` gives the target's ordinal of a column of `schema`. `None` unless these are all of the target's, in order.
+    /// `shown` gives the target's ordinal of a column of `schema`. `None` unless these are in order.
     pub(super) fn new(
         schema: &Arc<TableSchema>,
         rows: &Arc<RowPlan>,
         shown: impl Fn(usize) -> Option<usize>,
     ) -> Option<Self> {
-        let (mut steps, mut part_of) = (Vec::new(), Vec::new());
+        let (mut steps, mut part_of, mut last) = (Vec::new(), vec![0; rows.columns.len()], None);
         for (ordinal, column) in (0..u16::try_from(schema.columns.len()).ok()?).zip(&schema.columns) {
             let (null_byte, null_bit) = (ordinal / 8, 1 << (ordinal % 8));
             let mut step = Step { field: Field::Other, null_byte, null_bit, takes_null: false, ordinal, shown: None };
             if let Some(shown) = shown(ordinal.into()) {
-                let plan = &rows.columns.get(shown).filter(|_| shown == part_of.len())?.value;
+                let plan = &rows.columns.get(shown).filter(|_| last.replace(shown) < Some(shown))?.value;
                 step.field = Field::new(column, plan).unwrap_or(Field::Other);
                 (step.takes_null, step.shown) = (plan.nullable, Some(shown as u16));
-                part_of.push(usize::from(ordinal) + 1);
+                *part_of.get_mut(shown)? = usize::from(ordinal) + 1;
             }
             steps.push(step);
+        }
+        let mut computed = Vec::new();
+        for (shown, part) in part_of.iter_mut().enumerate().filter(|(_, part)| **part == 0) {
+            *part = steps.len() + 2 + computed.len();
+            computed.push(shown);
         }
         let parts = |columns: &mut dyn Iterator<Item = usize>| {
             columns.map(|n| part_of.get(n).copied()).collect::<Option<Vec<_>>>()
@@ -124,7 +131,7 @@ impl LinePlan {
         };
         let columns = rows.csv_order().zip(sent.iter().copied().skip(1)).collect();
         let (schema, rows) = (Arc::clone(schema), Arc::clone(rows));
-        Some(Self { schema, rows, steps, columns, sent: runs(&sent), before_key, key, hashed: runs(&hashed) })
+        Some(Self { schema, rows, steps, columns, sent: runs(&sent), before_key, key, hashed: runs(&hashed), computed })
     }
 
     /// Writes what all lines of an event begin with, behind the byte that tells the operation. Gives its end.
@@ -203,6 +210,19 @@ impl LinePlan {
         (is_text && from == bytes.len() && *end < SIZE / 2).then_some(())
     }
 
+    /// Adds the computed columns to the parts that [`write`](Self::write) wrote.
+    pub(super) fn complete(&self, desk: &mut Desk, values: &[(usize, ColumnValue<'_>)]) -> Option<()> {
+        let Desk { line: out, starts, value: text, scratch, .. } = desk;
+        let mut at = starts.last().copied().filter(|_| values.len() == self.computed.len())?;
+        for (shown, (_, value)) in self.computed.iter().zip(values) {
+            self.write_value(*shown, *value, text, scratch)?;
+            at = out.put(at, [COLUMN]);
+            at = out.put_slice(at, text).filter(|end| *end < SIZE)?;
+            starts.push(at);
+        }
+        Some(())
+    }
+
     /// Has the general writer put a value into `text`. Gives the place behind it in the image.
     #[cold]
     fn general(
@@ -214,17 +234,29 @@ impl LinePlan {
         scratch: &mut Vec<u8>,
     ) -> Option<usize> {
         let (value, rest) = self.schema.columns.get(usize::from(step.ordinal))?.read(image.get(from..)?)?;
-        text.clear();
-        if let Some(shown) = step.shown {
-            let written = self.rows.columns.get(usize::from(shown))?.value.write_csv(text, scratch, value);
-            // A compressed value may have any size.
-            if text.capacity().max(scratch.capacity()) > SIZE {
-                (*text, *scratch) = Default::default();
-                return None;
-            }
-            written.ok()?;
+        match step.shown {
+            Some(shown) => self.write_value(shown.into(), value, text, scratch)?,
+            None => text.clear(),
         }
         Some(image.len() - rest.len())
+    }
+
+    /// Replaces `text` by the field of the target's column `shown`.
+    fn write_value(
+        &self,
+        shown: usize,
+        value: ColumnValue<'_>,
+        text: &mut Vec<u8>,
+        scratch: &mut Vec<u8>,
+    ) -> Option<()> {
+        text.clear();
+        let written = self.rows.columns.get(shown)?.value.write_csv(text, scratch, value);
+        // A compressed or computed value may have any size.
+        if text.capacity().max(scratch.capacity()) > SIZE {
+            (*text, *scratch) = Default::default();
+            return None;
+        }
+        written.ok()
     }
 
     /// Appends the line that was written.

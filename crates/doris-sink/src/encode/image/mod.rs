@@ -22,7 +22,7 @@ use core::cell::Cell;
 use std::sync::Arc;
 
 use fearless_simd::{Level, dispatch};
-use millstream_binlog::{Row, TableSchema};
+use millstream_binlog::{ColumnValue, Row, TableSchema};
 
 use super::{EncodeError, Fault, KeySpan, Op, RowEncoder, RowMeta, ToJson};
 use crate::table::Mode;
@@ -96,15 +96,35 @@ impl ImageEncoder {
             let start = out.text.len();
             let key = match self.short(&mut desk, &mut begun, image, &meta, out) {
                 Some(key) => key,
-                None => {
-                    self.rows.waiting(&mut out.to_json, |rows| self.table.general(rows, image, &meta, &mut out.text))?
-                }
+                None => self
+                    .rows
+                    .waiting(&mut out.to_json, |rows| self.table.general(rows, image, &[], &meta, &mut out.text))?,
             };
             took(&out.text, &meta, start, key);
             (meta.seq, meta.row) = (meta.seq.saturating_add(1), meta.row.saturating_add(1));
         }
         DESK.set(Some(desk));
         Ok(())
+    }
+
+    /// Appends the line of one image and of the values that were computed for it.
+    pub(crate) fn encode_computed(
+        &mut self,
+        image: &[u8],
+        computed: &[(usize, ColumnValue<'_>)],
+        meta: &RowMeta<'_>,
+        out: &mut Encoded,
+    ) -> Result<KeySpan, EncodeError> {
+        let mut desk = DESK.take().unwrap_or_else(Desk::new);
+        let key = self.table.line.as_ref().and_then(|line| {
+            let at = line.begin(&mut desk, meta)?;
+            write(line, &mut desk, at, image, meta)?;
+            line.complete(&mut desk, computed)?;
+            Some(send(line, &mut self.rows, &desk, meta, out))
+        });
+        DESK.set(Some(desk));
+        let general = |rows: &mut RowEncoder| self.table.general(rows, image, computed, meta, &mut out.text);
+        key.map_or_else(|| self.rows.waiting(&mut out.to_json, general), Ok)
     }
 
     /// `begun`: how much of the desk's line is that of every row of this event.
@@ -117,17 +137,28 @@ impl ImageEncoder {
         out: &mut Encoded,
     ) -> Option<KeySpan> {
         let line = self.table.line.as_ref()?;
-        let at = begun.take().or_else(|| line.begin(desk, meta))?;
-        dispatch!(Level::new(), simd => line.write(simd, desk, at, image, meta))?;
+        let at = begun.take().or_else(|| line.computed.is_empty().then(|| line.begin(desk, meta))?)?;
+        write(line, desk, at, image, meta)?;
         *begun = Some(at);
-        if self.rows.plan.mode == Mode::Append {
-            line.hash(desk, &mut out.sums);
-        }
-        Some(if self.rows.plan.csv {
-            line.send(desk, &mut out.text)
-        } else {
-            self.rows.encode_fields(line.fields(desk), meta, &mut out.text)
-        })
+        Some(send(line, &mut self.rows, desk, meta, out))
+    }
+}
+
+#[inline(always)]
+fn write(line: &LinePlan, desk: &mut Desk, at: usize, image: &[u8], meta: &RowMeta<'_>) -> Option<()> {
+    dispatch!(Level::new(), simd => line.write(simd, desk, at, image, meta))
+}
+
+/// Appends the line that is on the desk.
+#[inline(always)]
+fn send(line: &LinePlan, rows: &mut RowEncoder, desk: &Desk, meta: &RowMeta<'_>, out: &mut Encoded) -> KeySpan {
+    if rows.plan.mode == Mode::Append {
+        line.hash(desk, &mut out.sums);
+    }
+    if rows.plan.csv {
+        line.send(desk, &mut out.text)
+    } else {
+        rows.encode_fields(line.fields(desk), meta, &mut out.text)
     }
 }
 
@@ -137,12 +168,21 @@ impl Table {
         &self,
         rows: &mut RowEncoder,
         image: &[u8],
+        computed: &[(usize, ColumnValue<'_>)],
         meta: &RowMeta<'_>,
         out: &mut Vec<u8>,
     ) -> Result<KeySpan, EncodeError> {
         let values = Row::of_image(image, &self.schema).values();
         let shown = values.filter_map(|(ordinal, value)| Some(((*self.shown.get(ordinal)?)?, value)));
+        let encoded = if computed.is_empty() {
+            rows.encode(shown, meta, out)
+        } else {
+            let (mut shown, mut computed) = (shown, computed.iter().map(|(_, value)| *value));
+            let next =
+                move |at| if self.shown.contains(&Some(at)) { shown.next() } else { Some((at, computed.next()?)) };
+            rows.encode((0..).map_while(next), meta, out)
+        };
         // An image has all of its columns: its values end early at one that cannot be read.
-        rows.encode(shown, meta, out).map_err(|e| e.replacing(Fault::Absent, Fault::Malformed))
+        encoded.map_err(|e| e.replacing(Fault::Absent, Fault::Malformed))
     }
 }

@@ -1,24 +1,63 @@
 //! Encodes the rows of a job for a target with a shape.
+//!
+//! The shaper sees only the columns that expressions read, and returns only the computed ones. The fast encoder takes the
+//! others straight from the row image.
 
 use std::sync::Arc;
 
-use millstream_binlog::{Row, TableSchema};
-use millstream_doris_sink::{Op, RowEncoder, RowMeta};
+use millstream_binlog::{Row, RowLayout, TableSchema};
+use millstream_doris_sink::{Op, RowMeta};
 
 use super::{Image, Written};
 use crate::delivery::TxnId;
-use crate::schema::shape::Shape;
-use crate::sink::mapping::SHAPED;
+use crate::schema::shape::{Origin, Shape};
 use crate::sink::shaper::{ShapeError, Shaper, SourceChange};
+
+/// How the images of one version of a table are shaped for one target.
+#[derive(Debug)]
+pub(crate) struct ShapePlan {
+    /// The target's shape without its copied columns. Those of the key remain, after the computed ones.
+    shape: Shape,
+    computed: usize,
+    source: Arc<TableSchema>,
+    /// How many leading columns of the source include all that `shape` reads.
+    read: usize,
+    /// Set if the shape only has further key columns: what finds them in an image, and their source ordinals.
+    copied_key: Option<(RowLayout, Vec<usize>)>,
+}
+
+impl ShapePlan {
+    pub(crate) fn new(whole: &Shape, source: &Arc<TableSchema>) -> Arc<Self> {
+        let is_copy = |at: &usize| matches!(whole.origins.get(*at), Some(Origin::Source(..)));
+        let mut kept: Vec<usize> = (0..whole.origins.len()).filter(|at| !is_copy(at)).collect();
+        let computed = kept.len();
+        kept.extend(whole.schema.key.iter().copied().filter(is_copy));
+        let shape = whole.with_columns(&kept);
+        let inputs = shape.formulas().flat_map(|formula| formula.program.inputs());
+        let last = inputs.chain(shape.origins.iter().flat_map(Origin::inputs)).max();
+        let read = last.map_or(0, |last| last.saturating_add(1));
+        let only_copies = computed == 0 && shape.filter.is_none();
+        let copied_key =
+            only_copies.then(|| Some((RowLayout::new(source)?, shape.placing_inputs().collect()))).flatten();
+        Arc::new(Self { shape, computed, source: Arc::clone(source), read, copied_key })
+    }
+
+    /// Whether the shape certainly leaves these changes as they are.
+    fn passes(&self, images: &[Image], data: &[u8]) -> bool {
+        let Some((layout, key)) = &self.copied_key else { return false };
+        images.iter().all(|image| match image.both(data) {
+            [Some(before), Some(after)] => {
+                key.iter().all(|at| layout.value_bytes(before, *at) == layout.value_bytes(after, *at))
+            }
+            _ => true,
+        })
+    }
+}
 
 /// What a job needs for a shaped target, and what it counts.
 #[derive(Debug)]
 pub(crate) struct Shaping {
-    shape: Arc<Shape>,
-    source: Arc<TableSchema>,
-    encoder: RowEncoder,
-    /// Set if the shape only has further key columns: their source ordinals. Rows then take the fast encoder.
-    copied_key: Option<Vec<usize>>,
+    plan: Arc<ShapePlan>,
     /// Changes that the filter rejected, and changes that became two.
     pub(crate) filtered: u64,
     pub(crate) added: u64,
@@ -27,10 +66,8 @@ pub(crate) struct Shaping {
 }
 
 impl Shaping {
-    pub(crate) fn new(shape: &Arc<Shape>, source: &Arc<TableSchema>, encoder: &RowEncoder) -> Box<Self> {
-        let copied_key = shape.formulas().next().is_none().then(|| shape.placing_inputs().collect());
-        let (shape, source, encoder) = (Arc::clone(shape), Arc::clone(source), encoder.clone());
-        Box::new(Self { shape, source, encoder, copied_key, filtered: 0, added: 0, failed: None })
+    pub(crate) fn new(plan: &Arc<ShapePlan>) -> Box<Self> {
+        Box::new(Self { plan: Arc::clone(plan), filtered: 0, added: 0, failed: None })
     }
 }
 
@@ -42,49 +79,44 @@ impl Written {
         (images, data): (&[Image], &[u8]),
         (first, txn): (&RowMeta<'_>, &TxnId),
     ) {
-        let Self { lines, encoder: fast, failed, shaping: Some(shaping), .. } = self else { return };
-        let Shaping { shape, source, encoder, copied_key, filtered, added, failed: unshaped } = &mut **shaping;
-        let (change, mut seq) = (SourceChange::of(first), first.seq);
-        if copied_key.is_some() && failed.is_none() && images.iter().all(|image| image.op != Op::Update) {
-            let pushed = lines.push_images(fast, images.iter().map(|image| image.of(data)), first);
+        let Self { lines, encoder, failed, shaping: Some(shaping), .. } = self else { return };
+        let Shaping { plan, filtered, added, failed: unshaped } = &mut **shaping;
+        if failed.is_some() || unshaped.is_some() {
+            return;
+        }
+        if plan.passes(images, data) {
+            let pushed = lines.push_images(encoder, images.iter().map(|image| image.of(data)), first);
             *failed = pushed.err().map(|e| (txn.clone(), e));
             return;
         }
+        let (change, mut meta) = (SourceChange::of(first), *first);
         for (row, image) in (first.row..).zip(images) {
-            if failed.is_some() || unshaped.is_some() {
+            let [before, after] = image.both(data);
+            let values = |image| Row::of_image(image, &plan.source).values().take(plan.read);
+            let change = SourceChange { op: image.op, moved: image.moved, ..change };
+            let mut count = 0_u64;
+            let shaped =
+                shaper.change(&plan.shape, change, [before.map(values), after.map(values)], &mut |op, old, new| {
+                    // A row that `keep_deleted` marks is an update, made from the before image.
+                    let image = if op == Op::Delete { before } else { after.or(before) };
+                    let computed = new.or(old).and_then(|row| row.get(..plan.computed)).unwrap_or_default();
+                    (meta.op, meta.row) = (op, row);
+                    if failed.is_none()
+                        && let Err(e) = lines.push_computed(encoder, image.unwrap_or_default(), computed, &meta)
+                    {
+                        *failed = Some((txn.clone(), e));
+                    }
+                    (meta.seq, count) = (meta.seq.saturating_add(1), count.saturating_add(1));
+                });
+            if let Err(e) = shaped {
+                *unshaped = Some((txn.clone(), e));
                 return;
             }
-            let rows = image.both(data).map(|bytes| Some(Row::of_image(bytes?, source)));
-            let (mut count, mut error) = (0_u64, None);
-            let mut next = |op| {
-                let meta = RowMeta { seq, op, row, ..*first };
-                (seq, count) = (seq.saturating_add(1), count.saturating_add(1));
-                meta
-            };
-            if let Some(key) = copied_key {
-                let mut push = |op, bytes| {
-                    error = error.take().or_else(|| lines.push_images(fast, [(op, bytes)], &next(op)).err())
-                };
-                match &rows {
-                    [Some(before), Some(after)] if key.iter().any(|at| before.value(*at) != after.value(*at)) => {
-                        push(Op::Delete, before.as_bytes());
-                        push(Op::Create, after.as_bytes());
-                    }
-                    _ => push(image.op, image.of(data).1),
-                }
-            } else {
-                let change = SourceChange { op: image.op, moved: image.moved, ..change };
-                let values = rows.each_ref().map(|row| row.as_ref().map(Row::values));
-                let shaped = shaper.change(shape, change, values, &mut |op, before, after| {
-                    let values = after.or(before).unwrap_or_default().iter();
-                    let values = values.map(|(ordinal, value)| (ordinal.wrapping_sub(SHAPED), *value));
-                    error = error.take().or_else(|| lines.push(encoder, values, &next(op)).err());
-                });
-                *unshaped = shaped.err().map(|e| (txn.clone(), e));
-            }
-            *failed = error.map(|e| (txn.clone(), e));
-            *filtered = filtered.saturating_add((count == 0 && unshaped.is_none()).into());
+            *filtered = filtered.saturating_add((count == 0).into());
             *added = added.saturating_add(count.saturating_sub(1));
+            if failed.is_some() {
+                return;
+            }
         }
     }
 }
