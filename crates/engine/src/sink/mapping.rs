@@ -8,7 +8,7 @@ use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::layout::Period;
 use millstream_doris_sink::table::FoundTable;
 
-use crate::schema::shape::{Formula, Origin, Shape};
+use crate::schema::shape::{Origin, Shape};
 
 /// Added to the ordinals of a row that a [`Shaper`](super::shaper::Shaper) has produced. A source row that bypasses the
 /// shaper therefore lacks the computed columns, and never shows a replaced one.
@@ -73,7 +73,7 @@ impl RowMapping {
     /// are skipped.
     ///
     /// # Errors
-    /// A column does not exist or has no stable value, or the target keeps deleted rows.
+    /// A column does not exist or has no stable value.
     pub(crate) fn with_extra_key(self, names: &[String]) -> Result<Self, String> {
         if names.is_empty() {
             return Ok(self);
@@ -87,12 +87,6 @@ impl RowMapping {
             }
             if shape.origins.get(at).is_some_and(Origin::is_volatile) {
                 return Err(format!("column \"{name}\" depends on the time of the change, so it cannot be in the key"));
-            }
-            if let Some(Formula { key, .. }) = &shape.keep_deleted {
-                return Err(format!(
-                    "{key} cannot be combined with the key column \"{name}\", which is not in the source's key: a new \
-                     row could not replace the kept one. Remove one of the two"
-                ));
             }
             shape.schema.key.push(at);
             shape.extra_key.push(at);

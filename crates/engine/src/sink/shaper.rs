@@ -341,7 +341,6 @@ mod tests {
         ] {
             assert_eq!(shaped(&shape, before, after, moved).as_deref(), Ok(expected));
         }
-        assert!(RowMapping::shaped(shape).with_extra_key(&["age".to_owned()]).unwrap_err().contains("keep_deleted"));
     }
 
     #[test]

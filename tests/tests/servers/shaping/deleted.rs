@@ -60,3 +60,32 @@ fn old_rows_are_marked_and_young_ones_deleted() {
         assert_eq!(keys(&bed), "6*");
     }
 }
+
+#[test]
+fn a_partitioned_target_has_one_live_row_for_a_key_beside_its_marked_ones() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, created DATE NOT NULL);
+        INSERT INTO t VALUES (1, '2020-01-01'), (2, '2020-01-01'), (3, '2020-01-01')";
+    let sections =
+        "[[table]]\nmatch = \"DB.t\"\nkeep_deleted = \"true\"\npartition = { by = \"created\", every = \"year\" }";
+    for bed in shaped("sh_keep_parts", tables, sections) {
+        bed.rig.run_well();
+        bed.sql(
+            "DELETE FROM t WHERE id < 3; INSERT INTO t VALUES (1, '2020-01-01'), (2, '2021-01-01');
+             UPDATE t SET created = '2022-01-01' WHERE id = 3",
+        );
+        assert_says(&run_and_verify(&bed), &["1 row kept"]);
+        assert_eq!(keys(&bed), "1 2* 2 3");
+
+        // A repair marks a row that the source lacks, and deletes a second live row of a key.
+        let mut engine = bed.start();
+        for damage in [Damage::add("id", "4"), Damage::add("created", "2019-01-01")] {
+            bed.rig.sim().damage(&bed.up, "t", "id = 1", &damage).unwrap();
+        }
+        attempt(&bed, &["verify", "--repair"]);
+        wait_until(&mut engine, "the repair", || keys(&bed) == "1 2* 2 3 4*");
+        bed.sql("TRUNCATE t; INSERT INTO t VALUES (3, '2022-01-01')");
+        wait_until(&mut engine, "the TRUNCATE", || keys(&bed) == "1* 2* 2* 3 4*");
+        engine.kill9().unwrap();
+        run_and_verify(&bed);
+    }
+}

@@ -112,7 +112,7 @@ impl ShapedRows {
             };
             shape.extra_key.iter().map(value).collect()
         };
-        let stale: Vec<Vec<KeyValue>> = if shape.extra_key.is_empty() {
+        let stale: Vec<Vec<KeyValue>> = if is_kept || shape.extra_key.is_empty() {
             (!is_kept && !is_inside).then(Vec::new).into_iter().collect()
         } else {
             stored.iter().filter_map(extra_key).collect()
