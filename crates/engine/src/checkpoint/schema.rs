@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::StoreError;
 use crate::schema::catalog::CatalogTable;
 use crate::schema::ddl::Evolution;
-use crate::schema::default::{ColumnDefault, set_table_collation};
+use crate::schema::default::{ColumnDefault, booleans, set_booleans, set_table_collation};
 
 /// The stored definition of a captured table. Rows are decoded with it, never with a definition that the server reports
 /// later.
@@ -42,6 +42,9 @@ impl StoredTable {
                 (self.index.clone(), self.whole)
             }
         };
+        if let Some(ordinals) = &evolution.booleans {
+            set_booleans(&mut defaults, ordinals.clone());
+        }
         if let Some(id) = evolution.collation {
             set_table_collation(&mut defaults, id);
         }
@@ -73,6 +76,9 @@ pub(crate) struct StoredSchema {
     /// The table's default collation. It is not among `defaults`, so that earlier releases can still read those.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     collation: Option<u16>,
+    /// The ordinals of the `TINYINT(1)` columns, apart for the same reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    booleans: Vec<usize>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -168,7 +174,8 @@ pub(crate) fn to_stored(StoredTable { schema, index, defaults, whole }: &StoredT
         columns: schema.columns.iter().map(column).collect(),
         key: schema.key.clone(),
         index: index.clone(),
-        defaults: defaults.to_vec(),
+        defaults: defaults.iter().filter(|default| !matches!(default, ColumnDefault::Booleans(_))).cloned().collect(),
+        booleans: booleans(defaults).to_vec(),
         whole: *whole,
         collation,
     }
@@ -189,6 +196,8 @@ pub(crate) fn from_stored(stored: StoredSchema, key: &str) -> Result<StoredTable
         key: stored.key,
     };
     let whole = stored.whole || schema.key.is_empty();
-    let defaults = stored.defaults.into_iter().chain(stored.collation.map(ColumnDefault::TableCollation)).collect();
+    let mut defaults = stored.defaults;
+    set_booleans(&mut defaults, stored.booleans);
+    defaults.extend(stored.collation.map(ColumnDefault::TableCollation));
     Ok(StoredTable { schema, index: stored.index, defaults, whole })
 }

@@ -63,7 +63,7 @@ pub use source_url::SourceUrl;
 pub use table::{TableRule, TableRules};
 pub(crate) use table::{column_names, is_key};
 pub use template::Template;
-pub(crate) use values::{TableValues, ValueSettings};
+pub(crate) use values::{TableValues, Types, ValueSettings};
 pub(crate) use writers::Writers;
 
 /// A validated configuration, with all defaults applied.

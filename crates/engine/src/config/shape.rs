@@ -5,6 +5,7 @@ use millstream_doris_sink::InvalidDate;
 use zeroize::Zeroizing;
 
 use super::section::{Reading, Section};
+use super::values::{self, Types};
 use super::{Config, NameCase, OnInvalidDate, Pattern, Route, Sink, TableMode, Target, text_file};
 use crate::expr::{self, Expr, HashKey, Settings};
 
@@ -30,6 +31,8 @@ pub(crate) struct ShapeSection {
     /// Source names with their target names.
     pub(crate) rename: Vec<(String, String)>,
     pub(crate) columns: Vec<(String, Rule)>,
+    /// The `types` of a route. Those of a `[[table]]` section are among its value settings.
+    pub(crate) types: Types,
 }
 
 impl ShapeSection {
@@ -129,15 +132,22 @@ impl ShapeRules {
                 r.problems.push(s.key(&format!("{key}.{entry}")), message);
             }
         }
+        // `route` is also `None` for an invalid route.
+        let is_route = s.key("").starts_with("route");
+        if self.is_jsonl && is_route {
+            s.elsewhere(r, &["types"], "is only valid with sink.type = \"doris\"");
+        }
+        let types = if is_route { values::types(r, s) } else { Types::new() };
         let Some(pattern) = pattern.cloned() else { return };
         let path = s.key("").trim_end_matches('.').to_owned();
-        let section = ShapeSection { path, pattern, route: route.cloned(), filter, keep_deleted, rename, columns };
+        let section =
+            ShapeSection { path, pattern, route: route.cloned(), filter, keep_deleted, rename, columns, types };
         if self.hash_key.is_none() && !r.problems.mentions("sink.hash_key") {
             for rule in section.rules().filter(|rule| rule.expr.uses_hash()) {
                 r.problems.push(&rule.key, "hash() needs a secret key: set sink.hash_key_file or sink.hash_key");
             }
         }
-        if section.rules().next().is_some() || !section.rename.is_empty() {
+        if section.rules().next().is_some() || !section.rename.is_empty() || !section.types.is_empty() {
             let first_route = self.sections.partition_point(|other| other.route.is_none());
             self.sections.insert(if route.is_some() { self.sections.len() } else { first_route }, section);
         }

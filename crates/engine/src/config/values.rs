@@ -15,19 +15,20 @@ const BINARY: [(&str, Conversion); 3] = [
 /// A source type that `types` can map, and what it may become. `None` is the default mapping.
 type Mapped = (&'static str, &'static [(&'static str, Option<Conversion>)]);
 
-const TYPES: [Mapped; 3] = [
+const TYPES: [Mapped; 4] = [
     ("json", &[("json", Some(Conversion::Json)), ("variant", Some(Conversion::Variant)), ("string", None)]),
     (
         "bigint unsigned",
         &[("bigint", Some(Conversion::BigInt)), ("decimal(20,0)", Some(Conversion::Decimal)), ("largeint", None)],
     ),
+    ("tinyint(1)", &[("boolean", Some(Conversion::Boolean)), ("tinyint", None)]),
     ("binary(16)", &[("uuid", Some(Conversion::Uuid)), ("string", None)]),
 ];
 
 /// The entries of a section's `types`.
-type Types = Vec<(String, Option<Conversion>)>;
+pub(crate) type Types = Vec<(String, Option<Conversion>)>;
 
-fn types(r: &mut Reading<'_>, s: &mut Section) -> Types {
+pub(super) fn types(r: &mut Reading<'_>, s: &mut Section) -> Types {
     s.choices(r, "types", |name| {
         TYPES.iter().find(|(source, _)| name.eq_ignore_ascii_case(source)).map(|(_, choices)| *choices).ok_or_else(
             || {
@@ -106,7 +107,8 @@ impl ValueSettings {
             zero_dates: self.zero_dates == Some(true),
             zone: self.zone.clone().unwrap_or_default(),
             binary: sections.clone().flat_map(|(_, section)| section.binary.clone()).collect(),
-            types: sections.flat_map(|(_, section)| &section.types).chain(&self.types).cloned().collect(),
+            types: sections.flat_map(|(_, section)| section.types.clone()).collect(),
+            sink_types: self.types.clone(),
         }
     }
 }
@@ -118,18 +120,26 @@ pub(crate) struct TableValues {
     pub(crate) zone: Zone,
     binary: Vec<(String, Conversion)>,
     types: Types,
+    sink_types: Types,
 }
 
 impl TableValues {
-    /// The conversion of a column whose name is `name` in the source.
-    pub(crate) fn conversion(&self, name: &str, column: &Column) -> Option<Conversion> {
+    /// The conversion of a column whose name is `name` in the source. `is_boolean`: it is declared as `TINYINT(1)`. `route` is the
+    /// `types` of the target's route.
+    pub(crate) fn conversion(
+        &self,
+        (name, is_boolean): (&str, bool),
+        column: &Column,
+        route: &[(String, Option<Conversion>)],
+    ) -> Option<Conversion> {
         let entry = |name: &str| {
             let entry = self.binary.iter().find(|(entry, _)| entry.to_lowercase() == name.to_lowercase());
             entry.map(|(_, conversion)| *conversion).filter(|conversion| conversion.applies_to(column))
         };
         let of_type = |(source, _): &Mapped| {
-            let (_, conversion) = self.types.iter().find(|(entry, _)| entry.eq_ignore_ascii_case(source))?;
-            conversion.filter(|conversion| conversion.applies_to(column))
+            let mut types = self.types.iter().chain(route).chain(&self.sink_types);
+            let (_, conversion) = types.find(|(entry, _)| entry.eq_ignore_ascii_case(source))?;
+            conversion.filter(|to| to.applies_to(column) && (is_boolean || *to != Conversion::Boolean))
         };
         entry(name).or_else(|| TYPES.iter().find_map(of_type)).or_else(|| entry(OTHERS))
     }

@@ -190,7 +190,7 @@ impl ToCapture {
 
     /// How the values of its mapped rows are stored.
     pub(crate) fn values(&self, mapping: &RowMapping) -> ValueRules {
-        values::rules(&self.values, &self.schema, mapping)
+        values::rules(&self.values, (&self.schema, &self.defaults), mapping)
     }
 
     /// The layout of a new table for the target `plan`.

@@ -1,6 +1,6 @@
 //! Completes a table that an earlier release stored.
 //!
-//! Such a table lacks its default collation. Its labels and defaults came from `information_schema`, so they have `?`
+//! Such a table lacks its default collation, and which columns are `TINYINT(1)`. Its labels and defaults came from `information_schema`, so they have `?`
 //! in place of 4-byte characters.
 
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use millstream_binlog::ColumnType;
 use crate::checkpoint::StoredTable;
 use crate::schema::catalog::CatalogTable;
 use crate::schema::charset::as_shown;
-use crate::schema::default::{ColumnDefault, set_table_collation, table_collation};
+use crate::schema::default::{ColumnDefault, booleans, set_booleans, set_table_collation, table_collation};
 use crate::schema::exact::labels;
 
 /// Whether an earlier release stored the table.
@@ -45,6 +45,10 @@ pub(crate) fn complete(table: &mut StoredTable, catalog: &CatalogTable) -> bool 
         }
         corrected |= is_wrong;
     }
+    let declared = || booleans(&catalog.defaults).iter().filter_map(|at| catalog.schema.columns.get(*at));
+    let columns = table.schema.columns.iter().enumerate();
+    let ordinals = columns.filter(|(_, column)| declared().any(|now| now == *column)).map(|(at, _)| at).collect();
+    set_booleans(&mut table.defaults, ordinals);
     set_table_collation(&mut table.defaults, table_collation(&catalog.defaults).unwrap_or(0));
     corrected
 }

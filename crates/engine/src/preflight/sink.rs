@@ -89,7 +89,7 @@ pub(crate) async fn doris(
         };
         partitions::images(&mapping, found);
         let settings = config.values().of(&table.schema.database, &table.schema.table, catalog.case);
-        let mut rules = values::rules(&settings, &table.schema, &mapping);
+        let mut rules = values::rules(&settings, (&table.schema, &table.defaults), &mapping);
         rules.shard = config.routes.shard_of(source, sink, catalog.case);
         match values::plan(mapping.schema(), &rules, (&target.database, &target.table), mode) {
             Ok(mut planned) => {

@@ -10,7 +10,7 @@ use crate::config::Config;
 use crate::config::{NameCase, Pattern, TablePatterns, TableRules, column_names, is_key};
 use crate::key::{Collations, KeyCodec, UnsupportedKey, can_be_key};
 use crate::schema::column_type::{ColumnRow, column};
-use crate::schema::default::{ColumnDefault, DefaultRow, set_table_collation};
+use crate::schema::default::{ColumnDefault, DefaultRow, set_booleans, set_table_collation};
 use crate::schema::described::{AT_ONCE, Described, among, describe};
 use crate::schema::exact;
 use crate::schema::hidden::Denied;
@@ -569,6 +569,7 @@ async fn table(
     let mut schema =
         TableSchema { database: database.clone(), table: table.clone(), columns: Vec::new(), key: Vec::new() };
     let mut defaults = Vec::new();
+    let mut booleans = Vec::new();
     let mariadb = connection.version().is_mariadb();
     let mut denied = Denied::read(connection, (database, table), &columns, excluded).await?;
     for row in 0..columns.len() {
@@ -579,6 +580,8 @@ async fn table(
             Ok(column) => {
                 let (text, extra) = (columns.text(row, "dflt"), columns.text(row, "extra").unwrap_or_default());
                 defaults.push(ColumnDefault::new(&column, DefaultRow { text, extra, mariadb }));
+                booleans
+                    .extend((columns.text(row, "column_type") == Some("tinyint(1)")).then_some(schema.columns.len()));
                 schema.columns.push(column);
             }
             Err(problem) => problems.push(format!(
@@ -608,6 +611,7 @@ async fn table(
     if (0..indexes.len()).any(is_hash) && defaults.len() == schema.columns.len() {
         defaults.push(ColumnDefault::Hashes);
     }
+    set_booleans(&mut defaults, booleans);
     set_table_collation(&mut defaults, collations.get(&listed.collation).copied().unwrap_or(0));
     let parts: Vec<IndexPart<'_>> = (0..indexes.len())
         .filter(|row| !period.as_ref().is_some_and(|period| period.ends_with(indexes.text(*row, "name"))))

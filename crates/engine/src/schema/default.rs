@@ -42,6 +42,9 @@ pub enum ColumnDefault {
     /// An entry after the last column. It represents the hidden hash columns that MariaDB uses for unique keys on long
     /// values.
     Hashes,
+    /// After the last column, and before [`TableCollation`](Self::TableCollation): the ordinals of the columns that are declared as
+    /// `TINYINT(1)`, if there are any. The binlog does not have the display width.
+    Booleans(Vec<usize>),
     /// After the last column: the id of the table's default collation, which a new text column gets unless it names
     /// another. 0 if it is not known.
     TableCollation(u16),
@@ -100,12 +103,27 @@ impl ColumnDefault {
             | Self::RowEnd { .. }
             | Self::Unseen
             | Self::Hashes
+            | Self::Booleans(_)
             | Self::TableCollation(_) => None,
             Self::Null | Self::Excluded => Some(ColumnValue::Null),
             Self::Text(text) => constant(column, text),
             Self::Zero => zero(&column.ty),
         }
     }
+}
+
+/// The ordinals of the `TINYINT(1)` columns.
+pub(crate) fn booleans(defaults: &[ColumnDefault]) -> &[usize] {
+    match defaults {
+        [.., ColumnDefault::Booleans(all)] | [.., ColumnDefault::Booleans(all), _] => all,
+        _ => &[],
+    }
+}
+
+pub(crate) fn set_booleans(defaults: &mut Vec<ColumnDefault>, ordinals: Vec<usize>) {
+    let collation = defaults.pop_if(|last| matches!(last, ColumnDefault::TableCollation(_)));
+    defaults.pop_if(|last| matches!(last, ColumnDefault::Booleans(_)));
+    defaults.extend((!ordinals.is_empty()).then_some(ColumnDefault::Booleans(ordinals)).into_iter().chain(collation));
 }
 
 /// The table's default collation, if `defaults` has it.

@@ -10,6 +10,7 @@ pub(crate) use bind::{SourceTable, bind};
 pub(crate) use history::ColumnHistory;
 use millstream_binlog::TableSchema;
 
+use crate::config::Types;
 use crate::expr::{Program, Settings};
 
 /// The column in which `keep_deleted` stores when the source deleted a row.
@@ -68,6 +69,8 @@ pub(crate) struct Shape {
     /// Ordinals in `schema` of key columns that are not in the source's key, such as a partition column.
     pub(crate) extra_key: Vec<usize>,
     pub(crate) settings: Settings,
+    /// The `types` of the target's route.
+    pub(crate) types: Types,
 }
 
 impl Shape {
@@ -75,7 +78,15 @@ impl Shape {
     pub(crate) fn copying(schema: TableSchema, ordinals: impl Iterator<Item = usize>) -> Self {
         let origins =
             ordinals.zip(&schema.columns).map(|(at, column)| Origin::Source(at, column.name.clone())).collect();
-        Self { schema, origins, filter: None, keep_deleted: None, extra_key: Vec::new(), settings: Settings::default() }
+        Self {
+            schema,
+            origins,
+            filter: None,
+            keep_deleted: None,
+            extra_key: Vec::new(),
+            settings: Settings::default(),
+            types: Types::new(),
+        }
     }
 
     /// The same shape with only these columns, in this order. They must include the key.

@@ -7,16 +7,23 @@ use millstream_doris_sink::types::RefusedColumn;
 use millstream_doris_sink::{Mode, Refused, TargetTable, ValueRules, Zone};
 
 use crate::config::TableValues;
+use crate::schema::default::{ColumnDefault, booleans};
 use crate::sink::mapping::RowMapping;
 
 /// The rules for the rows that `mapping` makes of the table `source`.
-pub(crate) fn rules(settings: &TableValues, source: &TableSchema, mapping: &RowMapping) -> ValueRules {
+pub(crate) fn rules(
+    settings: &TableValues,
+    (source, defaults): (&TableSchema, &[ColumnDefault]),
+    mapping: &RowMapping,
+) -> ValueRules {
+    let (booleans, route) = (booleans(defaults), mapping.shape().map_or(&[][..], |shape| &shape.types));
     let mut rules = ValueRules::default();
     rules.zero_dates = settings.zero_dates.then(Arc::default);
     rules.zone = settings.zone.clone();
     for (ordinal, original) in source.columns.iter().enumerate() {
         let Some(column) = mapping.ordinal(ordinal).and_then(|at| mapping.schema().columns.get(at)) else { continue };
-        rules.conversions.extend(settings.conversion(&original.name, column).map(|to| (column.name.clone(), to)));
+        let conversion = settings.conversion((&original.name, booleans.contains(&ordinal)), column, route);
+        rules.conversions.extend(conversion.map(|to| (column.name.clone(), to)));
     }
     rules
 }

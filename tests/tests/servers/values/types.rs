@@ -3,7 +3,7 @@
 use millstream_tests::server;
 
 use super::{lose_and_repair, rows, verify};
-use crate::schema_changes::bed::{Bed, assert_says, plain, report};
+use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report};
 
 #[test]
 fn each_mapped_type_at_its_limits() {
@@ -38,4 +38,42 @@ fn each_mapped_type_at_its_limits() {
     let output = bed.rig.run();
     assert_says(&output.stderr, &["column `n`: the value is outside 0 to 9223372036854775807", "more than 255 bytes"]);
     assert_eq!(report(&output)["quarantined"].as_array().unwrap().len(), 4);
+}
+
+#[test]
+fn a_route_maps_tinyint_1_to_boolean_and_a_2_is_refused() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, n TINYINT, a TINYINT(1), u TINYINT(1) UNSIGNED, b BOOL NOT NULL);
+        INSERT INTO t VALUES (1, 7, 1, 200, 0)";
+    for mut bed in beds("val_bool", tables) {
+        bed.rig.appends = false;
+        bed.rig.top =
+            "[[route]]\nmatch = \"val_bool.t\"\nto = \"up_val_bool.flags\"\ntypes.\"tinyint(1)\" = \"boolean\""
+                .to_owned();
+        let booleans = |table| {
+            let schema = bed.rig.sim().schema(&bed.up, table).unwrap();
+            let all = schema.visible().filter(|column| format!("{:?}", column.ty) == "Boolean");
+            all.map(|column| column.name.clone()).collect::<Vec<_>>().join(" ")
+        };
+        bed.rig.run_well();
+        assert_eq!([booleans("flags"), booleans("t")], ["a b", ""]);
+        bed.sql(
+            "ALTER TABLE t DROP n, CHANGE a active TINYINT(1), ADD c BOOLEAN DEFAULT TRUE, ADD d TINYINT(2);
+             INSERT INTO t VALUES (2, NULL, 3, 1, 0, 9)",
+        );
+        verify(&bed);
+        assert_eq!(booleans("flags"), "active b c");
+        assert_eq!(rows(&bed, "flags"), ["1|7|1|200|0|1|NULL", "2|NULL|NULL|3|1|0|9"]);
+
+        // Only the display width changes.
+        bed.sql("ALTER TABLE t MODIFY b TINYINT NOT NULL; UPDATE t SET b = 5");
+        verify(&bed);
+        assert_eq!(booleans("flags"), "active c");
+        lose_and_repair(&bed, "flags", "id = 1");
+
+        bed.sql("UPDATE t SET c = 2 WHERE id = 2");
+        let output = bed.rig.run();
+        assert_says(&output.stderr, &["column `c`: the value is outside 0 to 1"]);
+        assert_eq!(report(&output)["quarantined"].as_array().unwrap().len(), 1);
+        assert_eq!(bed.differences("t"), [""; 0]);
+    }
 }

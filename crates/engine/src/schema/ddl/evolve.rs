@@ -10,7 +10,7 @@ use crate::schema::ddl::facts::{Definition as Seen, Known};
 use crate::schema::ddl::literal::Literal;
 use crate::schema::ddl::resolve::Resolver;
 use crate::schema::ddl::values::{Conversion, preserves_values, reads_the_same};
-use crate::schema::default::ColumnDefault;
+use crate::schema::default::{ColumnDefault, booleans};
 use crate::schema::exact::labels;
 
 /// A captured table as a statement leaves it.
@@ -28,6 +28,8 @@ pub(crate) struct Evolution {
     pub(crate) catalog: Option<FromCatalog>,
     /// The table's default collation, if the statement changes it; 0 if the new one is not known.
     pub(crate) collation: Option<u16>,
+    /// The ordinals of the `TINYINT(1)` columns, where the statement predicts the columns.
+    pub(crate) booleans: Option<Vec<usize>>,
     /// A copy has replaced the table. The binlog does not prove that it has the same rows.
     pub(crate) copied: bool,
 }
@@ -73,6 +75,7 @@ impl Evolution {
             reordered: false,
             catalog: None,
             collation: None,
+            booleans: None,
             copied: false,
         }
     }
@@ -176,6 +179,7 @@ struct Item {
     column: Column,
     was: Option<usize>,
     default: Option<ColumnDefault>,
+    is_boolean: bool,
 }
 
 /// A table while the clauses are applied to it.
@@ -226,7 +230,8 @@ impl Table<'_> {
     /// Keeps a column that is not dropped, unless it moves to another position.
     fn carry_over(&mut self, ordinal: usize, before: &Column, alter: &AlterTable) -> Option<()> {
         let is = |name: &String| same(name, &before.name);
-        let mut item = Item { column: before.clone(), was: Some(ordinal), default: None };
+        let is_boolean = booleans(self.known.defaults).contains(&ordinal);
+        let mut item = Item { column: before.clone(), was: Some(ordinal), default: None, is_boolean };
         let how = self.resolver.conversion;
         for clause in &alter.clauses {
             match clause {
@@ -234,7 +239,12 @@ impl Table<'_> {
                 Clause::Defines { column, definition, .. } if is(column) => {
                     let (now, default) = self.resolver.column(definition)?;
                     self.redefined((ordinal, before), &now, keeps_values(self.known, ordinal, (definition, &now), how));
-                    let item = Item { column: now, was: Some(ordinal), default: Some(default) };
+                    let item = Item {
+                        column: now,
+                        was: Some(ordinal),
+                        default: Some(default),
+                        is_boolean: definition.is_boolean(),
+                    };
                     self.items.extend(definition.place.is_none().then_some(item));
                     return Some(());
                 }
@@ -272,7 +282,10 @@ impl Table<'_> {
             Clause::Defines { column, definition, .. } if definition.place.is_some() => {
                 let was = before(column);
                 let (column, default) = self.resolver.column(definition)?;
-                self.insert(Item { column, was, default: Some(default) }, definition.place.as_ref())
+                self.insert(
+                    Item { column, was, default: Some(default), is_boolean: definition.is_boolean() },
+                    definition.place.as_ref(),
+                )
             }
             Clause::Adds { columns, if_missing } => columns.iter().try_for_each(|column| self.add(column, *if_missing)),
             Clause::Default { column, default } => self.set_default(column, default),
@@ -289,7 +302,10 @@ impl Table<'_> {
         if default.value(&column).is_none() {
             self.values_change(None);
         }
-        self.insert(Item { column, was: None, default: Some(default) }, definition.place.as_ref())
+        self.insert(
+            Item { column, was: None, default: Some(default), is_boolean: definition.is_boolean() },
+            definition.place.as_ref(),
+        )
     }
 
     fn set_default(&mut self, name: &str, default: &Literal) -> Option<()> {
@@ -355,7 +371,9 @@ impl Table<'_> {
         }
         let Self { items, rows, resolver, .. } = self;
         let mut evolution = Evolution::of_rows(&TableSchema { columns: Vec::new(), key, ..known.schema.clone() }, rows);
-        for Item { column, was, default } in items {
+        evolution.booleans =
+            Some(items.iter().enumerate().filter(|(_, item)| item.is_boolean).map(|(at, _)| at).collect());
+        for Item { column, was, default, .. } in items {
             evolution.schema.columns.push(column);
             evolution.was.push(was);
             evolution.defaults.push(default);

@@ -13,7 +13,7 @@ use crate::schema::ddl::resolve::Resolver;
 use crate::schema::ddl::session::Session;
 use crate::schema::ddl::token::{Token, Tokens};
 use crate::schema::ddl::{SkipRule, TableName, bodies};
-use crate::schema::default::ColumnDefault;
+use crate::schema::default::{ColumnDefault, booleans};
 use crate::schema::migration::{Migrations, Role, belongs_to};
 
 /// What is captured now.
@@ -492,7 +492,8 @@ fn same_column(
     resolver: &Resolver<'_>,
 ) -> Option<ColumnDefault> {
     let (columns, (mut now, default)) = (&known.schema.columns, resolver.column(definition)?);
-    let was = columns.get(ordinal)?;
+    let was =
+        columns.get(ordinal).filter(|_| booleans(known.defaults).contains(&ordinal) == definition.is_boolean())?;
     now.nullable &= !(known.index.is_none() && known.schema.key.contains(&ordinal));
     let stays = match &definition.place {
         None => true,

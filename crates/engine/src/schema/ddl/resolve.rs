@@ -199,6 +199,15 @@ fn has_fraction(number: &str) -> bool {
 }
 
 impl Definition {
+    /// Whether the catalog shows it as `tinyint(1)`.
+    pub(crate) fn is_boolean(&self) -> bool {
+        match self.ty.as_str() {
+            "bool" | "boolean" => true,
+            "tinyint" | "int1" => !self.unsigned && self.args == ["1"],
+            _ => false,
+        }
+    }
+
     /// Whether it is a FLOAT or DOUBLE with a number of digits, to which values are rounded.
     pub(crate) fn rounds(&self) -> bool {
         self.args.len() == 2 && (self.ty.starts_with("float") || ["double", "real"].contains(&self.ty.as_str()))

@@ -168,5 +168,6 @@ pub(crate) fn bind(
     })?;
     let schema = TableSchema { database: source.database.clone(), table: source.table.clone(), columns, key };
     let settings = config.expression_settings((&source.database, &source.table), case);
-    Ok(Some(Shape { schema, origins, filter, keep_deleted, extra_key: Vec::new(), settings }))
+    let types = sections.iter().flat_map(|section| section.types.clone()).collect();
+    Ok(Some(Shape { schema, origins, filter, keep_deleted, extra_key: Vec::new(), settings, types }))
 }
