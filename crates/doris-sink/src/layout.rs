@@ -153,6 +153,9 @@ impl TableLayout {
                 Some(_) => {}
             }
         }
+        if self.partition.is_none() && self.properties.iter().any(|(key, _)| key == "partition.retention_count") {
+            problems.push("properties: partition.retention_count needs the setting \"partition\"".to_owned());
+        }
         let indexed = self.indexes.iter().filter_map(|index| index_parts(index)).flat_map(|(_, columns)| columns);
         problems.extend(indexed.filter(|name| position(name).is_none()).map(|name| missing("indexes", &name)));
         problems

@@ -187,9 +187,15 @@ impl Layout {
     /// value can give.
     #[must_use]
     pub fn source_text(&self, row: &RowText, column: &str) -> Option<String> {
-        let (column, field) = self.columns.iter().zip(row.fields()).find(|(compared, _)| compared.name == column)?;
-        let Field::Text(text) = field else { return None };
-        column.printer.unconverted(str::from_utf8(text).ok()?)
+        let compared = self.columns.iter().find(|compared| compared.name == column)?;
+        compared.printer.unconverted(self.stored_text(row, column)?)
+    }
+
+    /// A column of a row as Doris prints it. `None` for NULL.
+    #[must_use]
+    pub fn stored_text<'r>(&self, row: &'r RowText, column: &str) -> Option<&'r str> {
+        let (_, field) = self.columns.iter().zip(row.fields()).find(|(compared, _)| compared.name == column)?;
+        if let Field::Text(text) = field { str::from_utf8(text).ok() } else { None }
     }
 
     /// Columns that are not compared.

@@ -49,6 +49,11 @@ pub(super) fn civil(moment: i64) -> Option<DateTime> {
     Some(at)
 }
 
+/// The days since 1970 of a date in the form `YYYY-MM-DD`.
+pub(crate) fn days(text: &[u8]) -> Option<i64> {
+    parse(text).map(|(moment, _)| moment.div_euclid(DAY))
+}
+
 /// Parses `YYYY-MM-DD`, optionally followed by `hh:mm:ss` and a fraction. Also returns the number of digits of the
 /// fraction, or `None` if there is no time.
 pub(super) fn parse(text: &[u8]) -> Option<(i64, Option<u8>)> {

@@ -19,6 +19,7 @@ mod tests;
 mod token;
 mod types;
 
+pub(crate) use calendar::days;
 pub(crate) use check::{Scope, check_alone};
 pub(crate) use eval::{Context, Fault, HashKey, Settings};
 pub(crate) use parse::parse;

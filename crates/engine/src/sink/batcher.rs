@@ -25,6 +25,7 @@ use crate::sink::deferred::MEMORY_LIMIT;
 use crate::sink::encoder_job::{Change, Written};
 use crate::sink::encoder_pool::Encoding;
 use crate::sink::open_load::{OpenLoad, Upload, Writer};
+use crate::sink::periods::WideLoads;
 use crate::sink::sequence::Sequence;
 use crate::sink::shaper::Shaper;
 use crate::sink::spill::{MOST_ROWS, SpillFile, Sums, grows_when_sealed, lost, replaced_in};
@@ -119,6 +120,7 @@ pub(crate) struct Batcher {
     rows_collapsed: u64,
     rows_filtered: u64,
     shaper: Shaper,
+    wide_loads: WideLoads,
     /// While a target is verified.
     pub(crate) counters: [Option<LoadCounter>; 3],
 }
@@ -164,6 +166,7 @@ impl Batcher {
             rows_collapsed: 0,
             rows_filtered: 0,
             shaper: Shaper::default(),
+            wide_loads: WideLoads::default(),
             counters: Default::default(),
         }
     }
@@ -703,6 +706,7 @@ impl Batcher {
         let Writer::Doris { batch, plan, encoder } = &mut t.writer else { return Ok(()) };
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
         self.batches = self.batches.saturating_sub(full.memory());
+        self.wide_loads.note(t.no, &t.mapping, (encoder, plan), &full);
         let mut replaced = replaced_in(&full);
         t.created |= full.creates();
         if core::mem::take(&mut t.has_scan_rows) {

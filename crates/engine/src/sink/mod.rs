@@ -13,6 +13,7 @@ pub(crate) mod layout;
 pub(crate) mod mapping;
 pub(crate) mod open_load;
 pub(crate) mod partition;
+pub(crate) mod periods;
 pub(crate) mod replacement;
 pub(crate) mod schedule;
 pub(crate) mod sequence;

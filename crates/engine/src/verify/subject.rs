@@ -14,6 +14,7 @@ use crate::merge::GroupId;
 use crate::schema::ident::QualifiedName;
 use crate::sink::mapping::RowMapping;
 use crate::sink::open_load::{OpenLoad, Writer};
+use crate::sink::periods::retention_count;
 use crate::topology::CaptureState;
 use crate::topology::Destination;
 use crate::verify::link::{Halt, Setup, Stream};
@@ -28,6 +29,11 @@ pub(super) fn is_being_read(dispatcher: &Dispatcher, target: &OpenLoad) -> bool 
         || dispatcher.topology().destination(target.no).is_ok_and(Destination::has_last_step)
 }
 
+fn drops_partitions(setup: &Setup, target: &OpenLoad) -> bool {
+    let source = (&*target.mapping.schema().database, &*target.mapping.schema().table);
+    retention_count(&setup.config.layout(source, (&target.database, &target.visible), setup.case)).is_some()
+}
+
 /// Why a target cannot be verified now.
 pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &OpenLoad) -> Option<&'static str> {
     match &setup.config.sink {
@@ -37,6 +43,9 @@ pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &OpenLoad)
         Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && target.mode == TableMode::Append => Some(
             "with delivery = \"at-least-once\", an append target can contain duplicates; verify only the upsert \
              targets",
+        ),
+        _ if target.mode == TableMode::Append && drops_partitions(setup, target) => Some(
+            "with partition.retention_count, Doris drops old rows of an append target; verify only the upsert targets",
         ),
         _ => is_being_read(dispatcher, target).then_some(BEING_READ),
     }

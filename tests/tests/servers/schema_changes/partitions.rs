@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use millstream_tests::rig::PATIENCE;
 
-use super::bed::{Bed, assert_says, beds, wait_until};
+use super::bed::{Bed, assert_says, beds, report, wait_until};
 use super::layout::{comments, shown};
 
 const TABLE: &str =
@@ -147,13 +147,75 @@ fn null_a_zero_date_and_too_many_partitions_are_reported_and_other_tables_contin
              UPDATE n SET paid = '2024-03-03' WHERE id = 1; INSERT INTO plain VALUES (1)",
         );
         let output = bed.rig.run();
-        assert_says(
-            &(bed.status() + &output.stderr),
-            &["the date is zero or invalid", "max_auto_partition_num", "longer period"],
-        );
+        let quarantined = report(&output)["quarantined"].as_array().unwrap().clone();
+        let reason = |table: &str| {
+            quarantined.iter().find(|q| q["source"] == format!("part_limits.{table}")).unwrap()["reason"].to_string()
+        };
+        assert_says(&reason("z"), &["the date is zero or invalid"]);
+        assert_says(&reason("many"), &["max_auto_partition_num", "longer period"]);
+        assert_eq!(quarantined.len(), 2);
+        bed.sql("INSERT INTO many VALUES (-1, '2000-01-01'); INSERT INTO plain VALUES (2)");
+        let output = bed.rig.run();
         assert_eq!(bed.differences("n").len() + bed.differences("plain").len(), 0, "{}", output.stderr);
         assert_eq!((bed.rig.row_count(&bed.up, "n"), bed.columns("n")), (2, "id day paid v".to_owned()));
         let checked = bed.rig.home.finish(Some(&bed.rig.config()), &["check"], PATIENCE);
         assert_says(&(checked.stdout + &checked.stderr), &["part_limits.many.day span about 2115 days"]);
+    }
+}
+
+#[test]
+fn another_partition_setting_rebuilds_an_upsert_target_and_survives_a_kill() {
+    for mut bed in beds("part_change", TABLE) {
+        bed.rig.run_well();
+        let history = shown(&bed, &bed.log, "t");
+        for (settings, key, by) in [
+            (MONTHLY, "`id`, `created`", Some("month")),
+            (&MONTHLY.replace("month", "year"), "`id`, `created`", Some("year")),
+            ("", "`id`", None),
+        ] {
+            partition(&mut bed, "t", settings);
+            assert_says(
+                &bed.command(&["check"]),
+                &["up_part_change.t is read again into a new table", "the partitions"],
+            );
+            let mut engine = bed.start();
+            bed.sql("UPDATE t SET created = created + INTERVAL 7 MONTH WHERE id % 2 = 0");
+            engine.kill9().unwrap();
+            assert_eq!(bed.rig.row_count(&bed.up, "t"), 60);
+            bed.ends_equal(&["t"]);
+            assert_each_once(&bed);
+            let table = shown(&bed, &bed.up, "t");
+            assert_says(&table, &[&format!("UNIQUE KEY({key})")]);
+            assert_eq!(table.split_once("date_trunc(`created`, '").and_then(|(_, rest)| rest.split('\'').next()), by);
+        }
+        assert_eq!(shown(&bed, &bed.log, "t"), history);
+        assert_eq!(bed.rig.append_faults(&bed.server.endpoint(), "part_change", "t"), [""; 0]);
+    }
+}
+
+#[test]
+fn rows_of_expired_partitions_are_omitted_and_a_load_into_many_partitions_is_logged() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, day DATE NOT NULL);
+        INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 119)
+        SELECT i, UTC_DATE() - INTERVAL i DAY FROM n";
+    for mut bed in beds("part_expired", tables) {
+        bed.rig.appends = false;
+        let retention = "properties.partition.retention_count = 30";
+        let command = |bed: &Bed<'_>, args: &[&str]| bed.rig.home.finish(Some(&bed.rig.config()), args, PATIENCE);
+        partition(&mut bed, "t", retention);
+        assert_says(&command(&bed, &["check"]).stderr, &["partition.retention_count needs the setting"]);
+        partition(&mut bed, "t", &format!("partition = {{ by = \"day\", every = \"day\" }}\n{retention}"));
+        bed.rig.run_well();
+        bed.sql("UPDATE t SET id = id + 1000");
+        assert_says(&bed.rig.run_well().stderr, &["a load touches more than 100 partitions", "at_least=120"]);
+
+        let lose = |condition: &str| bed.rig.sql(&format!("DELETE FROM {}.t WHERE {condition}", bed.up)).unwrap();
+        lose("id > 1040");
+        let engine = bed.start();
+        assert_says(&bed.command(&["verify", "--json"]), &["\"omitted\":79"]);
+        lose("id = 1020");
+        assert_eq!(command(&bed, &["verify", "--repair"]).exit.code, 3);
+        bed.stop_when_equal(engine, &[]);
+        assert_eq!(bed.rig.row_count(&bed.up, "t"), 41);
     }
 }

@@ -19,6 +19,7 @@ use self::shaped::ShapedRows;
 use crate::cascades::Work;
 use crate::config::SnapshotMode;
 use crate::dispatch::verify::Lane;
+use crate::sink::periods::Retention;
 use crate::snapshot::pool::TableReader;
 use crate::verify::context::{Context, Described};
 use crate::verify::link::{Halt, Setup};
@@ -110,7 +111,9 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
     let names = converted.iter().filter_map(|ordinal| Some(schema.columns.get(*ordinal)?.name.as_str()));
     let (trailing, sql) = (usize::from(sql.is_filtered()), sql.for_verification(names));
     let table = Arc::new(TableReader { schema: Arc::clone(schema), codec: codec.clone(), sql });
-    Ok(Rows { shaped, table, defaults, layout, omitted, converted, trailing })
+    let (source, sink) = ((&*schema.database, &*schema.table), (&*subject.plan.database, &*subject.plan.table));
+    let retention = Retention::of(&setup.config.layout(source, sink, setup.case), &subject.mapping);
+    Ok(Rows { shaped, table, defaults, layout, omitted, retention, converted, trailing })
 }
 
 /// Where cells end. Any keys would do: these make them about equally large.

@@ -10,6 +10,8 @@ use super::shaped::ShapedRows;
 use crate::dispatch::verify::{Tapped, TappedRow};
 use crate::schema::default::ColumnDefault;
 use crate::schema::exact::labels;
+use crate::sink::periods::Retention;
+use crate::sink::shaper::now;
 use crate::snapshot::pool::TableReader;
 use crate::snapshot::values::select_values;
 use crate::verify::proof::{LoadNo, SourceRow};
@@ -38,6 +40,7 @@ pub(super) struct Rows {
     pub(super) layout: Layout,
     pub(super) shaped: Option<ShapedRows>,
     pub(super) omitted: Omitted,
+    pub(super) retention: Option<Retention>,
     /// Ordinals of the columns whose text the server converts. It follows the other values of a row.
     pub(super) converted: Vec<usize>,
     /// The number of values after those texts.
@@ -95,7 +98,7 @@ impl Rows {
 
     /// The rows inside the target's filter, each with what `keep` makes of its text.
     pub(super) fn selected<V>(&mut self, rows: &[Row], keep: fn(&RowText) -> V) -> Vec<SourceRow<V>> {
-        let mut text = RowText::default();
+        let (mut text, now) = (RowText::default(), now());
         let one = |row: &Row| {
             let values = values(&self.table.schema, row, &self.converted, self.trailing);
             write(&mut self.layout, &mut self.shaped, values.iter().copied().enumerate(), &mut text).then_some(())?;
@@ -104,6 +107,12 @@ impl Rows {
                 Omitted::Marked => !matches!(row.values().last(), Some(Ok(Value::Int(1) | Value::UInt(1)))),
                 Omitted::All => true,
             };
+            let is_expired = |retention: &Retention| {
+                self.layout
+                    .stored_text(&text, &retention.column)
+                    .is_some_and(|value| retention.may_have_dropped(value, now))
+            };
+            let optional = optional || self.retention.as_ref().is_some_and(is_expired);
             Some(SourceRow {
                 key: self.layout.key(|ordinal| values.get(ordinal).copied()),
                 value: keep(&text),

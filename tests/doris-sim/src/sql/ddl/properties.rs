@@ -26,7 +26,9 @@ const FLAGS: [Flag; 4] = [
 ];
 
 /// Numbers with their least and largest value.
-const NUMBERS: [(&str, Release, i64, i64); 5] = [
+const NUMBERS: [(&str, Release, i64, i64); 6] = [
+    // The simulator never drops a partition.
+    ("partition.retention_count", Release::V4_0, 1, i32::MAX as i64),
     ("row_store_page_size", Release::V3_0, 1, i64::MAX),
     ("storage_page_size", Release::V4_0, 4096, 10_485_760),
     ("storage_dict_page_size", Release::V4_0, 0, 104_857_600),
