@@ -40,7 +40,7 @@ pub(super) async fn count(
             if periods > MOST_PARTITIONS {
                 found.warnings.push(format!(
                     "{key}: the values of {database}.{table}.{by} span about {periods} {}s, and Doris allows \
-                     {MOST_PARTITIONS} automatic partitions by default. If more have rows, Doris rejects a load. Choose \
+                     {MOST_PARTITIONS} automatic partitions by default. If more have rows, the target is quarantined. Choose \
                      a longer period, or raise max_auto_partition_num on the FEs",
                     every.name()
                 ));

@@ -272,6 +272,7 @@ async fn patient_load(
     }
 }
 
+/// The FE creates partitions before it counts them, so a second try would get past its limit.
 fn may_mend(e: &SinkError) -> bool {
-    e.is_of_table() && e.fatal_cause() != Some(FatalCause::UnknownTable)
+    e.is_of_table() && !matches!(e.fatal_cause(), Some(FatalCause::UnknownTable | FatalCause::TooManyPartitions))
 }
