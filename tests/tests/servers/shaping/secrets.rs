@@ -25,6 +25,8 @@ fn assert_never_clear(bed: &Bed<'_>) {
     for (name, bytes) in files(bed.rig.home.path()) {
         assert!(!String::from_utf8_lossy(&bytes).contains(SECRET), "{name}");
     }
+    let requests = format!("{:?} {:?}", bed.rig.sim().requests(), bed.rig.sim().journal());
+    assert!(!requests.contains(SECRET) && requests.contains("CREATE TABLE") && requests.contains("body: "));
     for database in [&bed.up, &bed.log] {
         for table in bed.rig.sim().tables(database) {
             assert!(!format!("{:?}", bed.rig.sim().rows(database, &table)).contains(SECRET), "{database}.{table}");
@@ -44,6 +46,7 @@ fn a_replaced_value_takes_no_path_out_of_the_process() {
         match = "DB.*"
         columns.secret = "sha256(secret)""#;
     for mut bed in shaped("sh_secret", tables, sections) {
+        bed.rig.sim().start_journal();
         bed.rig.top = "log_values = true\nmemory = \"16MiB\"".to_owned();
         let expected = "SELECT id, SHA2(secret, 256), n FROM t";
         let mut engine = bed.start();
@@ -77,6 +80,7 @@ fn a_replaced_column_is_never_clear_under_another_name() {
     let tables = ["altered", "migrated", "restored"].map(create).concat()
         + "CREATE TABLE later (id INT PRIMARY KEY); INSERT INTO later VALUES (1)";
     for bed in shaped("sh_names", &tables, "[[table]]\nmatch = \"DB.*\"\ncolumns.phone = \"mask(phone, 1, 0)\"") {
+        bed.rig.sim().start_journal();
         bed.rig.run_well();
         bed.sql(
             "ALTER TABLE altered CHANGE phone tel VARCHAR(20); INSERT INTO altered VALUES (2, 'S3CRET');

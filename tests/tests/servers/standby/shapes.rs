@@ -25,3 +25,29 @@ fn a_standby_with_outdated_shape_settings_exits() {
     site.flows();
     new.stop();
 }
+
+#[test]
+fn a_replaced_value_does_not_reach_the_object_store() {
+    let Some(mut site) = Site::open("sb_secret") else { return };
+    site.sql("ALTER TABLE t ADD phone VARCHAR(20); UPDATE t SET phone = 'S3CRET'");
+    site.rig.top =
+        "log_values = true\n[[table]]\nmatch = \"sb_secret.t\"\ncolumns.phone = \"mask(phone, 1, 0)\"".to_owned();
+    // This delivery keeps each load in the store until Doris has it.
+    site.rig.sink = "delivery = \"label\"".to_owned();
+    let mut machine = site.machine();
+    machine.says(&["run", "--until", "current"], 0, "");
+    site.sql("UPDATE t SET phone = 'S3CRET 2' WHERE id = 1; DELETE FROM t WHERE id = 2");
+    machine.start();
+    super::until("the changes", || site.rig.row_count("log_sb_secret", "t") == 4);
+    machine.stop();
+    // A state object is one line followed by compressed frames.
+    let opened = |body: &Vec<u8>| {
+        let (frames, mut text) = (body.splitn(2, |byte| *byte == b'\n').last().unwrap(), vec![0; 1 << 20]);
+        let length = zstd::bulk::decompress_to_buffer(frames, &mut text).unwrap_or(0);
+        text[..length].to_vec()
+    };
+    let written: Vec<u8> =
+        site.store.inside().written.iter().flat_map(|body| [body.clone(), opened(body)].concat()).collect();
+    let has = |text: &str| written.windows(text.len()).any(|bytes| bytes == text.as_bytes());
+    assert!(has("S*******") && has("mask(") && !has("S3CRET"));
+}

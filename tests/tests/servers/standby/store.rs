@@ -25,6 +25,8 @@ pub(crate) struct Inside {
     pub fault_rate: u8,
     pub faults: u64,
     pub unconditional_writes: u64,
+    /// The body of every write.
+    pub written: Vec<Vec<u8>>,
     versions: u64,
 }
 
@@ -58,6 +60,7 @@ impl Inside {
     /// Stores a new version of an object.
     pub(crate) fn put(&mut self, path: String, body: Vec<u8>) {
         self.versions += 1;
+        self.written.push(body.clone());
         self.objects.insert(path, (self.versions, body));
     }
 
