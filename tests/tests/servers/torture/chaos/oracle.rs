@@ -70,7 +70,8 @@ fn read_target(doris: &DorisSim, table: &Table, target: &Target) -> Result<Vec<R
         columns.extend(["_ms_seq", "_ms_op"].map(|name| Column { name: name.to_owned(), ty: "", since: 0 }));
     }
     let list: Vec<String> = columns.iter().map(|column| format!("`{}`", column.name)).collect();
-    let rows = doris.sql(&format!("SELECT {} FROM {}", list.join(", "), target.name))?;
+    let live = if target.keeps_deleted { " WHERE _ms_deleted_at IS NULL" } else { "" };
+    let rows = doris.sql(&format!("SELECT {} FROM {}{live}", list.join(", "), target.name))?;
     // As the `mysql` program prints it. No generated value is this text.
     let text = |value: Option<String>| value.unwrap_or_else(|| "NULL".to_owned());
     Ok(rows.into_iter().map(|values| named(&columns, values.into_iter().map(text))).collect())
@@ -82,13 +83,31 @@ pub(super) fn differences(server: &Server, doris: &DorisSim, table: &Table) -> V
         let source = read_source(server, table, target);
         let wrong = match read_target(doris, table, target) {
             Ok(rows) if target.is_history => replay(table, target, &source, rows),
-            Ok(rows) => compare(&source, rows, |_, _| true),
+            Ok(rows) => [compare(&source, rows, |_, _| true), marks(doris, table, target)].concat(),
             Err(error) => vec![error],
         };
         let first = wrong.iter().take(4).cloned().collect::<Vec<_>>().join("; ");
         (!wrong.is_empty()).then(|| format!("{} has {} difference(s): {first}", target.name, wrong.len()))
     };
     table.targets.iter().filter_map(of_target).collect()
+}
+
+/// With `keep_deleted`, a delete must have left a marked row if and only if its condition holds, unless the key was used again.
+fn marks(doris: &DorisSim, table: &Table, target: &Target) -> Vec<String> {
+    if !target.keeps_deleted {
+        return Vec::new();
+    }
+    let marked = match doris.sql(&format!("SELECT uid, ver FROM {} WHERE _ms_deleted_at IS NOT NULL", target.name)) {
+        Ok(rows) => rows,
+        Err(error) => return vec![error],
+    };
+    let is_last =
+        |change: &&Change| change.is_delete && table.vacated.values().any(|row| *row == (change.uid, table.generation));
+    let wrong = |Change { uid, ver, .. }: &Change| {
+        let is_marked = marked.contains(&[uid, ver].map(|number| Some(number.to_string())).to_vec());
+        (is_marked != (*ver != 1)).then(|| format!("deleted uid {uid} of version {ver} is marked: {is_marked}"))
+    };
+    table.expected.iter().filter(is_last).filter_map(wrong).collect()
 }
 
 /// `counts`: whether a column of a source row is compared.

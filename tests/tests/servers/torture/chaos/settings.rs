@@ -8,7 +8,7 @@ use millstream_tests::doris::{DorisTarget, Profile};
 use millstream_tests::server::{Flavor, ServerOptions};
 
 use super::list;
-use super::table::{DATABASE, Key, SHAPE, Table};
+use super::table::{DATABASE, KEEP_DELETED, Key, SHAPE, Table};
 
 /// Each setting with its values. A value that is listed twice is twice as likely.
 pub(super) const CHOICES: &[(&str, &[&str])] = &[
@@ -128,6 +128,9 @@ dir = "state"
                     .unwrap();
                 if target.is_shaped {
                     config.push_str(SHAPE);
+                }
+                if target.keeps_deleted {
+                    config.push_str(KEEP_DELETED);
                 }
                 if target.is_partitioned {
                     config.push_str(

@@ -37,11 +37,16 @@ pub(super) struct Target {
     pub(super) is_slow: bool,
     /// It has the settings [`SHAPE`].
     pub(super) is_shaped: bool,
+    /// It has the setting [`KEEP_DELETED`].
+    pub(super) keeps_deleted: bool,
 }
 
 /// Every third version of a row is outside the filter, so rows leave and enter it all the time.
 pub(super) const SHAPE: &str = "filter = \"ver MOD 3 <> 1\"\nrename = { big1 = \"second\" }\n\
     columns = { big0 = \"left(big0, 20)\", tag = \"concat('u', CAST(uid + ver AS STRING))\" }\n";
+
+/// Keeps a deleted row unless it was updated exactly once.
+pub(super) const KEEP_DELETED: &str = "keep_deleted = \"ver <> 1\"\n";
 
 impl Target {
     /// Whether it has this version of a row.
@@ -97,6 +102,9 @@ pub(super) struct Table {
     pub(super) rows: BTreeMap<u64, Row>,
     /// The `uid` of the row that has huge values, until its next write.
     pub(super) huge: Option<u64>,
+    /// The slots that no row has taken since a delete, each with the `uid` and the generation of the deleted row. A rollback
+    /// is not undone here.
+    pub(super) vacated: BTreeMap<u16, (u64, u64)>,
     pub(super) generation: u64,
     clock: u64,
     pub(super) round: Round,
@@ -111,8 +119,11 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
         name: format!("{database}_{DATABASE}.{table}"),
         is_history: database == "log",
         // Partial row images cannot move a row.
-        is_partitioned: settings.get("image") == "FULL" && ["by_pair", "by_text"].contains(&table) && database == "up",
+        is_partitioned: settings.get("image") == "FULL"
+            && ["by_pair", "by_text", "parts_kept"].contains(&table)
+            && database == "up",
         is_shaped: table.ends_with("_shaped"),
+        keeps_deleted: table.ends_with("_kept"),
         is_slow,
     };
     let mut tables = vec![
@@ -129,6 +140,7 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
     if settings.get("image") == "FULL" {
         tables[1].targets.push(target("up", "pair_shaped", false));
         tables[2].targets.push(target("log", "text_shaped", false));
+        tables[3].targets.extend([target("up", "slow_kept", true), target("up", "parts_kept", true)]);
         tables[4].targets.push(target("log", "keyless_shaped", false));
     }
     if settings.get("image") == "MINIMAL" {
@@ -161,6 +173,7 @@ impl Table {
             columns: ["v1", "v2", "v3"].map(|name| column(name, any_type(rng))).to_vec(),
             rows: BTreeMap::new(),
             huge: None,
+            vacated: BTreeMap::new(),
             generation: 0,
             clock: 0,
             round: Round::default(),

@@ -82,6 +82,7 @@ impl<'t> Transaction<'t> {
                 // In the same slot, only the case of a text key can change.
                 let slot = if dice < 46 { self.table.rows[&uid].slot } else { self.table.free_slot(rng) };
                 self.table.rows.get_mut(&uid).unwrap().slot = slot;
+                self.table.vacated.remove(&slot);
                 self.update(&[uid], self.table.key_values(slot, rng));
             }
             55..60 => self.update(&rng.choose_multiple(self.table.rows.keys().copied(), 25), value),
@@ -102,6 +103,7 @@ impl<'t> Transaction<'t> {
         }
         self.statements.push(format!("INSERT INTO {} SET {}", self.table, assignments(&values)));
         self.table.rows.insert(uid, Row { ver: 0, slot });
+        self.table.vacated.remove(&slot);
         self.changes.push(Change { uid, ver: 0, is_delete: false });
     }
 
@@ -128,7 +130,9 @@ impl<'t> Transaction<'t> {
     fn delete(&mut self, uid: u64) {
         self.statements.push(format!("DELETE FROM {} WHERE uid = {uid}", self.table));
         self.table.huge.take_if(|huge| *huge == uid);
-        let ver = self.table.rows.remove(&uid).unwrap().ver;
+        let Row { ver, slot } = self.table.rows.remove(&uid).unwrap();
+        self.table.vacated.retain(|_, (other, _)| *other != uid);
+        self.table.vacated.insert(slot, (uid, self.table.generation));
         self.changes.push(Change { uid, ver, is_delete: true });
     }
 }
