@@ -28,6 +28,6 @@ pub use file::BinlogFile;
 pub use gtid::{Gtid, GtidSet, GtidTextError, Intervals, MariaGtid, MariaGtidList, MariaGtidPos, Tag, Tsid, Uuid};
 pub use header::{EventHeader, EventType};
 pub use position::{Position, PositionTracker};
-pub use row::{CompleteError, Gap, Row, RowChange, RowLayout, Rows, SharedRow, Step};
+pub use row::{ColumnPicker, CompleteError, Gap, Row, RowChange, RowLayout, Rows, SharedRow, Step};
 pub use table::{Charset, CharsetError, Column, ColumnHint, ColumnType, SchemaMismatch, TableSchema};
 pub use value::{ColumnValue, Date, DateTime, Decimal, JsonBinary, JsonDiffs, Time, Timestamp};

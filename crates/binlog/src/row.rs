@@ -13,10 +13,12 @@ use crate::value::{ColumnValue, JsonDiffs, read_json, read_value};
 mod complete;
 mod gap;
 mod layout;
+mod picker;
 
 pub use complete::CompleteError;
 pub use gap::{Gap, Step};
 pub use layout::RowLayout;
+pub use picker::ColumnPicker;
 
 /// Which columns an image carries.
 #[derive(Clone, Copy, Debug)]

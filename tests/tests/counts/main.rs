@@ -31,7 +31,7 @@ fn rows_take_no_allocation() {
 
 #[test]
 fn filtered_and_masked_rows_take_no_allocation() {
-    let settings = "[[table]]\nmatch = '*.*'\nfilter = \"s <> 1 AND v1 <> 'draft'\"\ncolumns.v1 = 'mask(v1, 3, 4)'";
+    let settings = &["filter=s <> 1 AND v1 <> 'draft'", "v1=mask(v1, 3, 4)"];
     for updates in [false, true] {
         let mut jobs = Jobs::new(include_bytes!("wide.bin"), settings, updates).unwrap();
         // All passes fit into one job, which allocates its buffers once.

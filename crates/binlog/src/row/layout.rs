@@ -48,16 +48,6 @@ impl RowLayout {
         data.split_at_checked(data.len().wrapping_sub(rest.len()))
     }
 
-    /// The bytes of one column's value in `image`, without its length. Returns `None` for NULL, or if the image is too short.
-    #[inline]
-    #[must_use]
-    pub fn value_bytes<'a>(&self, image: &'a [u8], ordinal: usize) -> Option<&'a [u8]> {
-        let (nulls, values) = self.nulls(image).filter(|(nulls, _)| !nulls.is_set(ordinal))?;
-        let (step, earlier) = self.columns.get(..=ordinal)?.split_last()?;
-        let mut present = earlier.iter().zip(nulls.bits()).filter(|(_, is_null)| !is_null);
-        Some(step.split(present.try_fold(values, |rest, (step, _)| Some(step.split(rest)?.1))?)?.0)
-    }
-
     /// Whether the table has a key and the two images have identical bytes up to the end of the last key column. If
     /// this is false, the keys may still be equal.
     #[inline]

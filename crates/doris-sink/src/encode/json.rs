@@ -173,6 +173,12 @@ impl RowEncoder {
         Self::of(RowPlan { to_json: Some(ToJson::new(plan.csv_fields(target))), ..plan })
     }
 
+    /// The mode of its target.
+    #[must_use]
+    pub fn mode(&self) -> Mode {
+        self.plan.mode
+    }
+
     /// The rules by which it writes values.
     #[must_use]
     pub fn rules(&self) -> &ValueRules {

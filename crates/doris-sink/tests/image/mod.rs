@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use fastrand::Rng;
-use millstream_binlog::{Column, ColumnType, ColumnValue, Row, RowLayout, TableSchema};
+use millstream_binlog::{Column, ColumnPicker, ColumnType, ColumnValue, Row, RowLayout, TableSchema};
 use millstream_doris_sink::client::Stored;
 use millstream_doris_sink::verify::{is_hashed, line_hash};
 use millstream_doris_sink::{
@@ -321,14 +321,16 @@ fn a_layout_finds_the_ends_of_images_and_takes_no_other_key_for_the_same() {
         let (one, next) = (random::image(&mut rng, &schema), random::image(&mut rng, &schema));
         assert_eq!(layout.split(&[&*one, &*next].concat()), Some((&*one, &*next)));
         assert_eq!(layout.split(&one[..rng.usize(..one.len())]), None);
-        for (at, value) in Row::of_image(&one, &schema).values() {
-            match (value, layout.value_bytes(&one, at)) {
-                (ColumnValue::Text { bytes, .. } | ColumnValue::Decimal { bytes, .. }, found) => {
-                    assert_eq!(found, Some(bytes))
-                }
-                (value, found) => assert_eq!(found.is_none(), value == ColumnValue::Null),
-            }
-        }
+        let picked: Vec<usize> = (0..schema.columns.len()).filter(|at| (at + one.len()).is_multiple_of(3)).collect();
+        let read = |(at, rest): (usize, Option<_>)| {
+            (at, rest.map_or(ColumnValue::Null, |rest| schema.columns[at].read(rest).unwrap().0))
+        };
+        // The values of a row end at an invalid one.
+        let expected: Vec<_> = Row::of_image(&one, &schema).values().filter(|(at, _)| picked.contains(at)).collect();
+        let picker = ColumnPicker::new(&schema, &picked).unwrap();
+        let found: Vec<_> = picker.find(&one).take(expected.len()).map(read).collect();
+        // A NaN is not equal to itself.
+        assert_eq!(format!("{found:?}"), format!("{expected:?}"));
         let mut other = one.clone();
         random::damage(&mut rng, &mut other);
         if layout.begin_alike(&one, &other) {

@@ -1,18 +1,17 @@
-//! Runs rows through the encoder jobs of a live upsert target, with the shape that a configuration gives it.
+//! Runs rows through the encoder jobs of a live upsert target, with or without a shape.
 
-use std::path::Path;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use millstream_binlog::event::{EventBody, RowsKind};
 use millstream_binlog::{DecoderOptions, EventDecoder, Position, RowChange, TableSchema};
-use millstream_doris_sink::{Lines, RowEncoder};
+use millstream_doris_sink::{EncodeOptions, Lines, Mode, RowEncoder, TargetTable, ValueRules};
 
-use super::{Failure, events};
-use crate::checkpoint::{StoredTable, TableNotes};
-use crate::config::{Config, NameCase, TableMode};
+use super::{Failure, USAGE, events};
 use crate::delivery::TxnId;
-use crate::pipeline::targets::{ToCapture, encode_options};
+use crate::expr::{self, Program, Scope};
+use crate::schema::shape::{self, Formula, Shape};
 use crate::sink::encoder_job::{Change, Origin};
 use crate::sink::encoder_pool::Encoding;
 use crate::sink::mapping::RowMapping;
@@ -20,8 +19,9 @@ use crate::sink::mapping::RowMapping;
 /// The rows of a binlog file with one table, and their target.
 pub struct Jobs {
     decoder: EventDecoder,
-    /// Each row event, with the images that take the place of its own.
-    events: Vec<(Bytes, Bytes)>,
+    /// Each row event, with the part of `images` that takes the place of its own.
+    events: Vec<(Bytes, Range<usize>)>,
+    images: Bytes,
     kind: RowsKind,
     schema: Arc<TableSchema>,
     mapping: RowMapping,
@@ -32,48 +32,75 @@ pub struct Jobs {
     seq: i64,
 }
 
+/// The target's mapping and value rules. Reading them from a configuration would triple the code that is compiled.
+fn target(schema: &TableSchema, settings: &[&str]) -> Result<(RowMapping, ValueRules), Failure> {
+    let find =
+        |name: &str| schema.columns.iter().position(|c| c.name == name).ok_or_else(|| format!("no column {name}"));
+    let formula = |text: &str, is_condition| -> Result<Formula, String> {
+        let program =
+            expr::parse(text).and_then(|e| Program::compile(&e, Scope { table: schema, find: &find }, is_condition));
+        Ok(Formula { key: String::new(), program: program.map_err(|e| e.explain(text))?, canonical: String::new() })
+    };
+    let (mut shape, mut rules, mut keys) = (Shape::copying(schema.clone(), 0..), ValueRules::default(), Vec::new());
+    for setting in settings {
+        let (key, value) = setting.split_once('=').ok_or(USAGE)?;
+        let mut columns = shape.schema.columns.iter_mut().zip(&mut shape.origins);
+        match key {
+            "time_zone" => rules.zone = value.parse()?,
+            "filter" => shape.filter = Some(formula(value, true)?),
+            "rename" => columns.nth(find(value)?).ok_or(USAGE)?.0.name.push('_'),
+            "partition" => {
+                columns.nth(find(value)?).ok_or(USAGE)?.0.nullable = false;
+                keys.push(value.to_owned());
+            }
+            name => {
+                let ((column, origin), formula) = (columns.nth(find(name)?).ok_or(USAGE)?, formula(value, false)?);
+                *column = formula.program.column(name.to_owned());
+                *origin = shape::Origin::Computed {
+                    formula: Box::new(formula),
+                    replaces: Some((find(name)?, name.to_owned())),
+                };
+            }
+        }
+    }
+    let mapping = if settings.is_empty() { RowMapping::new(schema, &[]) } else { RowMapping::shaped(shape) };
+    Ok((mapping.with_extra_key(&keys)?, rules))
+}
+
 impl Jobs {
-    /// `settings` continue the `[sink]` section of the configuration. With `updates`, each inserted row of the file
-    /// becomes an update to the same values.
+    /// Each setting is `time_zone=ZONE`, `filter=CONDITION`, `rename=COLUMN`, `partition=COLUMN` or `COLUMN=EXPRESSION`. With
+    /// `updates`, each inserted row of the file becomes an update to the same values.
     ///
     /// # Errors
     /// The file or the settings are invalid.
-    pub fn new(log: &[u8], settings: &str, updates: bool) -> Result<Self, Failure> {
+    pub fn new(log: &[u8], settings: &[&str], updates: bool) -> Result<Self, Failure> {
         let (mut decoder, mut schema, mut all) = (EventDecoder::new(DecoderOptions::default()), None, Vec::new());
+        let mut images = Vec::new();
         for raw in events(log)? {
             match (decoder.decode(&raw)?.body, &schema) {
                 (EventBody::TableMap(map), None) => schema = Some(map.schema()?),
                 (EventBody::Rows(rows), Some(schema)) => {
-                    let mut images = Vec::new();
+                    let start = images.len();
                     for change in rows.rows(schema) {
                         let RowChange::Insert(row) = change? else { continue };
                         images.extend(row.as_bytes().repeat(if updates { 2 } else { 1 }));
                     }
-                    all.push((raw.clone(), images.into()));
+                    all.push((raw.clone(), start..images.len()));
                 }
                 _ => {}
             }
         }
-        let mut schema = schema.ok_or("the file has no table")?;
-        // Doris needs this of a partition column.
-        schema.columns.iter_mut().filter(|column| column.name == "dtm").for_each(|column| column.nullable = false);
-        let text = format!(
-            "name = 'cost'\nsource = {{ url = 'mysql://u@h', tables = ['*.*'] }}\nstate.dir = 's'\n\
-             [sink]\ntype = 'doris'\nfe = ['http://h']\nsql = 'h:9030'\nuser = 'u'\n{settings}"
-        );
-        let config = Config::parse(Path::new("cost.toml"), &text, &|_| None)?;
-        let table = StoredTable { schema, index: None, defaults: Vec::new(), whole: false };
-        let table = ToCapture::new(&config, NameCase::Sensitive, table, &TableNotes::default())?;
-        let sink = (&*table.schema.database, &*table.schema.table);
-        let mapping = table.mapping(sink)?;
-        let (plan, values) = (table.plan(&mapping, sink, TableMode::Upsert)?, table.values(&mapping));
+        let schema = Arc::new(schema.ok_or("the file has no table")?);
+        let (mapping, rules) = target(&schema, settings)?;
+        let plan = TargetTable::plan(mapping.schema(), "d", "t", Mode::Upsert)?;
         let at = Position::new("binlog.000002", 4);
         Ok(Self {
             decoder,
             events: all,
+            images: images.into(),
             kind: if updates { RowsKind::Update } else { RowsKind::Write },
-            encoder: RowEncoder::with_rules(mapping.schema(), &plan, &encode_options(&config), values, true),
-            schema: table.schema,
+            encoder: RowEncoder::with_rules(mapping.schema(), &plan, &EncodeOptions::default(), rules, true),
+            schema,
             mapping,
             encoding: Encoding::new(),
             origin: Origin { txn: TxnId::At(at.clone()), gtid: None, ts_micros: Some(1_790_000_000_123_456) },
@@ -87,15 +114,16 @@ impl Jobs {
     /// # Errors
     /// An event is malformed.
     pub fn pass(&mut self, encodes: bool) -> Result<u32, Failure> {
-        let Self { schema, origin, at, .. } = self;
+        let Self { images: buffer, schema, origin, at, .. } = self;
         let mut row = 0_u32;
-        for (raw, buffer) in &self.events {
+        for (raw, place) in &self.events {
             let EventBody::Rows(rows) = self.decoder.decode(raw)?.body else { continue };
-            let mut rows = rows.with_data(buffer);
+            let data = buffer.get(place.clone()).unwrap_or_default();
+            let mut rows = rows.with_data(data);
             rows.kind = self.kind;
             let count = self.encoding.read(&rows, 0, schema, None)?;
             if encodes {
-                let change = Change { data: buffer, buffer, schema, origin, at, seq: self.seq, row };
+                let change = Change { data, buffer, schema, origin, at, seq: self.seq, row };
                 self.encoding.push(&change, [(0, &self.encoder, &self.mapping)].into_iter());
             }
             (row, self.seq) = (row.saturating_add(count), self.seq.saturating_add(count.into()));
@@ -110,7 +138,7 @@ impl Jobs {
     pub fn finish(&mut self) -> Result<Vec<Lines>, Failure> {
         let all = self.encoding.finish().ok_or("a job has not ended")?;
         match all.iter().find(|job| job.failed.is_some() || job.shaping.as_ref().is_some_and(|s| s.failed.is_some())) {
-            Some(job) => Err(format!("{:?} {:?}", job.failed, job.shaping).into()),
+            Some(_) => Err("a row cannot be shaped or encoded".into()),
             None => Ok(all.into_iter().map(|job| job.lines).collect()),
         }
     }

@@ -15,7 +15,7 @@ pub use jobs::Jobs;
 type Failure = Box<dyn std::error::Error>;
 
 const USAGE: &str = "usage: PASSES FILE find|json|csv|auto|values append|upsert
-       PASSES FILE find|job inserts|updates SETTINGS";
+       PASSES FILE find|job inserts|updates [SETTING...]";
 
 fn events(log: &[u8]) -> Result<Vec<Bytes>, Failure> {
     let (mut file, mut events) = (BinlogFile::new(log, 1 << 30)?, Vec::new());
@@ -38,7 +38,7 @@ pub fn main() -> Result<(), Failure> {
     let (rows, bytes) = match *what {
         [format, "append"] => encoder::run(&events(&log)?, format, Mode::Append, passes)?,
         [format, "upsert"] => encoder::run(&events(&log)?, format, Mode::Upsert, passes)?,
-        [work @ ("find" | "job"), changes @ ("inserts" | "updates"), settings] => {
+        [work @ ("find" | "job"), changes @ ("inserts" | "updates"), ref settings @ ..] => {
             let (mut jobs, mut batch) = (Jobs::new(&log, settings, changes == "updates")?, Batch::new(Mode::Upsert));
             let rows = (0..passes).try_fold(0, |_, _| jobs.pass(work == "job"))?;
             jobs.finish()?.into_iter().for_each(|lines| batch.append(lines));

@@ -171,16 +171,25 @@ impl Context<'_, '_> {
         if is_valid { Ok(span) } else { Err(Fault::Malformed) }
     }
 
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub(super) fn eval(&mut self, node: &Node) -> Evaluated {
         match &node.op {
             Op::Null => Ok(Value::Null),
             Op::Number(number) => Ok(Value::Number(*number)),
             Op::Moment(moment) => Ok(Value::Moment(*moment)),
-            Op::Text(text) => Ok(Value::Text(self.append(|out| out.extend_from_slice(text.as_bytes())))),
-            Op::Column(ordinal, column) => self.read(self.column(*ordinal)?, column),
+            Op::Text(text) => Ok(self.literal(text)),
+            Op::Column(ordinal, column) => match self.column(*ordinal)? {
+                ColumnValue::Int(n) => Ok(Value::Number(Number::whole(n.into()))),
+                ColumnValue::UInt(n) => Ok(Value::Number(Number::whole(n.into()))),
+                value => self.read(value, column),
+            },
             Op::JsonValue(document, path) => self.json_value(document, path),
             Op::Call(func, args) => self.call(*func, args),
         }
+    }
+
+    fn literal(&mut self, text: &str) -> Value {
+        Value::Text(self.append(|out| out.extend_from_slice(text.as_bytes())))
     }
 
     pub(super) fn test(&mut self, node: &Node) -> Result<Option<bool>, Fault> {
@@ -188,6 +197,7 @@ impl Context<'_, '_> {
     }
 
     /// The functions that decide themselves which arguments to evaluate, and what NULL means.
+    #[inline(never)]
     fn call(&mut self, func: Func, args: &[Node]) -> Evaluated {
         match (func, args) {
             (Func::And | Func::Or, _) => {
@@ -362,8 +372,8 @@ impl Context<'_, '_> {
         let text = span.of(self.text);
         let chars = strings::char_length(text);
         let (head, tail) = if chars > head.saturating_add(tail) { (head, tail) } else { (0, 0) };
-        let first = span.part(0..strings::prefix(text, head));
-        let last = span.part(strings::prefix(text, chars.saturating_sub(tail))..text.len());
+        let prefix = |count| if chars == text.len() { count } else { strings::prefix(text, count) };
+        let (first, last) = (span.part(0..prefix(head)), span.part(prefix(chars.saturating_sub(tail))..text.len()));
         Value::Text(self.append(|out| {
             out.extend_from_within(first.range());
             out.resize(out.len().saturating_add(chars.saturating_sub(head).saturating_sub(tail)), b'*');
@@ -468,6 +478,7 @@ impl Context<'_, '_> {
         moment.filter(is_exact).map(Value::Moment).ok_or(Fault::Lossy)
     }
 
+    #[inline(never)]
     fn json_value(&mut self, document: &Node, path: &Path) -> Evaluated {
         let Value::Text(document) = self.eval(document)? else { return Ok(Value::Null) };
         if !json::is_valid(document.of(self.text)) {

@@ -43,6 +43,7 @@ impl Number {
     }
 
     /// The digits of the same value at another scale.
+    #[inline]
     pub(super) fn at_scale(self, scale: u8) -> Option<i128> {
         match scale.checked_sub(self.scale) {
             Some(0) => Some(self.digits),
@@ -64,7 +65,11 @@ impl Number {
         Some(Self { digits: self.digits.checked_mul(other.digits)?, scale: self.scale.checked_add(other.scale)? })
     }
 
+    #[inline]
     pub(super) fn compare(self, other: Self) -> Ordering {
+        if self.scale == other.scale {
+            return self.digits.cmp(&other.digits);
+        }
         let scale = self.scale.max(other.scale);
         match (self.at_scale(scale), other.at_scale(scale)) {
             (Some(a), Some(b)) => a.cmp(&b),
@@ -85,7 +90,13 @@ impl Number {
 
     pub(super) fn write_to(self, out: &mut Vec<u8>) {
         let (mut buffer, scale) = (itoa::Buffer::new(), usize::from(self.scale));
-        let digits = buffer.format(self.digits.unsigned_abs()).as_bytes();
+        let size = self.digits.unsigned_abs();
+        // Formatting 128 bits takes much longer.
+        let digits = match u64::try_from(size) {
+            Ok(size) => buffer.format(size),
+            Err(_) => buffer.format(size),
+        }
+        .as_bytes();
         out.extend((self.digits < 0).then_some(b'-'));
         out.extend(core::iter::repeat_n(b'0', scale.saturating_add(1).saturating_sub(digits.len())));
         out.extend_from_slice(digits);

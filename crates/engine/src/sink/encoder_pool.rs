@@ -166,7 +166,7 @@ impl Encoding {
         targets.for_each(|(target, rows, mapping)| {
             let make = || LastJob {
                 encoder: ImageEncoder::new(rows, change.schema, mapping.ordinals()),
-                shape: mapping.for_shaper().map(|shape| ShapePlan::new(shape, change.schema)),
+                shape: mapping.for_shaper().map(|shape| ShapePlan::new(shape, change.schema, rows)),
                 place: usize::MAX,
                 growth: None,
             };

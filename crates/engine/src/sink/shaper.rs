@@ -10,6 +10,7 @@
 //! | a row | a row with the same key | an update |
 //! | a row | a row with another key | a delete and an insert |
 
+use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use millstream_binlog::ColumnValue;
@@ -96,12 +97,27 @@ fn recycled<A, B>(mut values: Vec<A>) -> Vec<B> {
     values.into_iter().filter_map(|_| None).collect()
 }
 
-/// The buffers for shaping rows, so that a row causes no allocation. Each pair is for the before and the after image.
+/// Appends an image to `values` as a [`SourceRow`], and returns its place.
+fn append<'v>(
+    values: &mut Vec<Option<ColumnValue<'v>>>,
+    image: impl Iterator<Item = (usize, ColumnValue<'v>)>,
+) -> Range<usize> {
+    let start = values.len();
+    image.for_each(|(ordinal, value)| {
+        if values.len() != start.wrapping_add(ordinal) {
+            values.resize_with(start.wrapping_add(ordinal), || None);
+        }
+        values.push(Some(value));
+    });
+    start..values.len()
+}
+
+/// The buffers for shaping rows, so that a row causes no allocation. Each holds the before image, then the after image.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shaper {
-    source: [Vec<Option<ColumnValue<'static>>>; 2],
-    computed: [Vec<Option<Computed>>; 2],
-    shaped: [Vec<(usize, ColumnValue<'static>)>; 2],
+    source: Vec<Option<ColumnValue<'static>>>,
+    computed: Vec<Option<Computed>>,
+    shaped: Vec<(usize, ColumnValue<'static>)>,
     text: Vec<u8>,
 }
 
@@ -111,23 +127,16 @@ impl Shaper {
         &mut self,
         shape: &Shape,
         change: SourceChange,
-        images: [Option<impl Iterator<Item = (usize, ColumnValue<'v>)>>; 2],
+        [before, after]: [Option<impl Iterator<Item = (usize, ColumnValue<'v>)>>; 2],
         write: &mut Write<'_>,
     ) -> Shaped<()> {
-        let present = images.each_ref().map(Option::is_some);
-        let mut rows: [Vec<Option<ColumnValue<'v>>>; 2] = core::mem::take(&mut self.source).map(recycled);
-        for (row, image) in rows.iter_mut().zip(images) {
-            let Some(image) = image else { continue };
-            image.for_each(|(ordinal, value)| {
-                if row.len() != ordinal {
-                    row.resize(ordinal, None);
-                }
-                row.push(Some(value));
-            });
-        }
-        let [before, after] = &rows;
-        let result = self.apply(shape, change, [present[0].then_some(before), present[1].then_some(after)], write);
-        self.source = rows.map(recycled);
+        let mut values: Vec<Option<ColumnValue<'v>>> = recycled(core::mem::take(&mut self.source));
+        let (before, after) =
+            (before.map(|image| append(&mut values, image)), after.map(|image| append(&mut values, image)));
+        let row = |range: Option<Range<usize>>| values.get(range?);
+        let result = self.apply(shape, change, [row(before), row(after)], write);
+        self.source = recycled(values);
+        self.computed.clear();
         self.text.clear();
         self.text.shrink_to(KEPT_TEXT);
         result
@@ -152,21 +161,21 @@ impl Shaper {
         [before, after]: [Option<&SourceRow<'_>>; 2],
         write: &mut Write<'_>,
     ) -> Shaped<()> {
-        let Self { computed: [old, new], text, .. } = self;
+        let Self { computed, text, .. } = self;
         let mut step = Evaluation { shape, time: change.time, text };
         let (before, after) = (step.inside(before)?, step.inside(after)?);
         if let (Some(row), Op::Delete, false) = (before, change.op, change.moved)
             && shape.keep_deleted.as_ref().map_or(Ok(false), |condition| step.holds(condition, row))?
         {
-            step.compute(row, true, new)?;
-            return self.finish(shape, [None, Some(row)], &mut |_, marked| write(Op::Update, None, marked));
+            step.compute(row, true, computed)?;
+            return self.finish(shape, [None, Some(row)], |_, marked| write(Op::Update, None, marked));
         }
         let needs_before = after.is_none() || change.both_images || !shape.extra_key.is_empty();
         let ops = (before.is_some(), after.is_some());
         let before = before.filter(|_| needs_before);
-        before.map_or(Ok(()), |row| step.compute(row, false, old))?;
-        after.map_or(Ok(()), |row| step.compute(row, false, new))?;
-        self.finish(shape, [before, after], &mut |before, after| match ops {
+        before.map_or(Ok(()), |row| step.compute(row, false, computed))?;
+        after.map_or(Ok(()), |row| step.compute(row, false, computed))?;
+        self.finish(shape, [before, after], |before, after| match ops {
             (false, false) => {}
             (false, true) => write(if change.op == Op::Read { Op::Read } else { Op::Create }, None, after),
             (true, false) => write(Op::Delete, before, None),
@@ -184,32 +193,38 @@ impl Shaper {
     fn finish(
         &mut self,
         shape: &Shape,
-        rows: [Option<&SourceRow<'_>>; 2],
-        write: &mut dyn FnMut(Option<&ShapedRow<'_>>, Option<&ShapedRow<'_>>),
+        [before, after]: [Option<&SourceRow<'_>>; 2],
+        write: impl FnOnce(Option<&ShapedRow<'_>>, Option<&ShapedRow<'_>>),
     ) -> Shaped<()> {
-        let mut shaped: [Vec<(usize, ColumnValue<'_>)>; 2] = core::mem::take(&mut self.shaped).map(recycled);
-        for ((out, row), computed) in shaped.iter_mut().zip(rows).zip(&self.computed) {
-            let Some(row) = row else { continue };
-            let mut computed = computed.iter();
-            for (ordinal, origin) in (SHAPED..).zip(&shape.origins) {
-                let value = match origin {
-                    Origin::Source(at, _) => row.get(*at).copied().flatten(),
-                    _ => computed.next().copied().flatten().and_then(|value| value.value(row, &self.text)),
-                };
-                if let Some(value) = value {
-                    out.push((ordinal, value));
-                }
-            }
-            if out.len() < shape.origins.len()
-                && let Some(setting) = shape.needs_full_images()
-            {
-                return Err(ShapeError::new(shape, setting, Fault::Absent, row));
-            }
-        }
-        write(rows[0].map(|_| shaped[0].as_slice()), rows[1].map(|_| shaped[1].as_slice()));
-        self.shaped = shaped.map(recycled);
+        let (mut out, mut computed) = (recycled(core::mem::take(&mut self.shaped)), self.computed.iter());
+        let before = before.map(|row| assemble(shape, row, (&mut computed, &self.text), &mut out)).transpose()?;
+        let after = after.map(|row| assemble(shape, row, (&mut computed, &self.text), &mut out)).transpose()?;
+        write(before.and_then(|range| out.get(range)), after.and_then(|range| out.get(range)));
+        self.shaped = recycled(out);
         Ok(())
     }
+}
+
+/// Appends a target row to `out`, and returns its place.
+fn assemble<'v>(
+    shape: &Shape,
+    row: &SourceRow<'v>,
+    (computed, text): (&mut core::slice::Iter<'_, Option<Computed>>, &'v [u8]),
+    out: &mut Vec<(usize, ColumnValue<'v>)>,
+) -> Shaped<Range<usize>> {
+    let start = out.len();
+    for (ordinal, origin) in (SHAPED..).zip(&shape.origins) {
+        let value = match origin {
+            Origin::Source(at, _) => row.get(*at).copied().flatten(),
+            _ => computed.next().copied().flatten().and_then(|value| value.value(row, text)),
+        };
+        if let Some(value) = value {
+            out.push((ordinal, value));
+        } else if let Some(setting) = shape.needs_full_images() {
+            return Err(ShapeError::new(shape, setting, Fault::Absent, row));
+        }
+    }
+    Ok(start..out.len())
 }
 
 /// Evaluates the expressions of a shape for one change.
@@ -237,10 +252,9 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Computes the columns that are not copies, in their order. `None` stands for one whose input the image lacks.
+    /// Appends the values of the columns that are not copies, in their order. `None` stands for one whose input the image lacks.
     fn compute(&mut self, row: &SourceRow<'_>, is_deleted: bool, out: &mut Vec<Option<Computed>>) -> Shaped<()> {
         let shape = self.shape;
-        out.clear();
         for origin in &shape.origins {
             let (setting, value) = match origin {
                 Origin::Source(..) => continue,

@@ -44,11 +44,6 @@ impl Desk {
     }
 
     #[inline(always)]
-    fn length(&self, runs: &[Range<usize>]) -> usize {
-        runs.iter().map_while(|run| self.place(run)).map(|place| place.end - place.start).sum()
-    }
-
-    #[inline(always)]
     fn copy(&self, runs: &[Range<usize>], out: &mut Vec<u8>) {
         for text in runs.iter().map_while(|run| self.line.slice(self.place(run)?)) {
             out.extend_from_slice(text);
@@ -77,11 +72,11 @@ pub(super) struct LinePlan {
     steps: Vec<Step>,
     /// The target's columns in the order of a line: ordinal and part.
     columns: Vec<(usize, usize)>,
-    /// Runs of parts: all that are sent, in their order; those before the key, of the key, and of the hash.
+    /// Runs of parts: all that are sent, in their order, and those of the hash.
     sent: Vec<Range<usize>>,
-    before_key: Vec<Range<usize>>,
-    key: Vec<Range<usize>>,
     hashed: Vec<Range<usize>>,
+    /// Where the key of an upsert target begins and ends: a run in `sent`, and a part at or within its bounds.
+    key: Option<[(usize, usize); 2]>,
     /// The ordinals of the target's columns that are not in the image, ascending.
     pub(super) computed: Vec<usize>,
 }
@@ -122,16 +117,14 @@ impl LinePlan {
         let sent = framed(parts(&mut rows.csv_order())?);
         let hashed =
             framed(parts(&mut rows.csv_order().filter(|n| rows.columns.get(*n).is_some_and(|plan| plan.hashed)))?);
-        let (key, before_key) = match rows.mode {
-            Mode::Append => Default::default(),
-            Mode::Upsert => {
-                let key = parts(&mut rows.key.iter().copied())?;
-                (runs(&key), runs(sent.split(|part| key.contains(part)).next()?))
-            }
-        };
+        let key_parts = parts(&mut rows.key.iter().copied().filter(|_| rows.mode == Mode::Upsert))?;
+        let sent_runs = runs(&sent);
+        let run_of = |part: &usize| sent_runs.iter().position(|run| run.contains(part));
+        let key = key_parts.first().zip(key_parts.last());
+        let key = key.and_then(|(first, last)| Some([(run_of(first)?, *first), (run_of(last)?, last + 1)]));
         let columns = rows.csv_order().zip(sent.iter().copied().skip(1)).collect();
         let (schema, rows) = (Arc::clone(schema), Arc::clone(rows));
-        Some(Self { schema, rows, steps, columns, sent: runs(&sent), before_key, key, hashed: runs(&hashed), computed })
+        Some(Self { schema, rows, steps, columns, sent: sent_runs, key, hashed: runs(&hashed), computed })
     }
 
     /// Writes what all lines of an event begin with, behind the byte that tells the operation. Gives its end.
@@ -262,10 +255,21 @@ impl LinePlan {
     /// Appends the line that was written.
     #[inline(always)]
     pub(super) fn send(&self, desk: &Desk, out: &mut Vec<u8>) -> KeySpan {
-        let start = out.len() + desk.length(&self.before_key);
-        desk.copy(&self.sent, out);
+        let mut span = KeySpan { start: out.len(), end: out.len() };
+        let [first, last] = self.key.unwrap_or([(usize::MAX, 0); 2]);
+        for (number, run) in self.sent.iter().enumerate() {
+            let Some(place) = desk.place(run) else { break };
+            let moved = |part: usize| desk.starts.get(part).map_or(0, |at| out.len() + at - place.start);
+            if number == first.0 {
+                span.start = moved(first.1);
+            }
+            if number == last.0 {
+                span.end = moved(last.1);
+            }
+            out.extend_from_slice(desk.line.slice(place).unwrap_or_default());
+        }
         out.push(LINE);
-        KeySpan { start, end: start + desk.length(&self.key) }
+        span
     }
 
     /// The columns of the line that was written, with their ordinals.

@@ -3,15 +3,17 @@
 //! The shaper sees only the columns that expressions read, and returns only the computed ones. The fast encoder takes the
 //! others straight from the row image.
 
+use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use millstream_binlog::{Row, RowLayout, TableSchema};
-use millstream_doris_sink::{Op, RowMeta};
+use millstream_binlog::{ColumnPicker, ColumnValue, Row, Step, TableSchema};
+use millstream_doris_sink::{Mode, Op, RowEncoder, RowMeta};
 
 use super::{Image, Written};
 use crate::delivery::TxnId;
 use crate::schema::shape::{Origin, Shape};
-use crate::sink::shaper::{ShapeError, Shaper, SourceChange};
+use crate::sink::shaper::{ShapeError, Shaped, Shaper, SourceChange, Write};
 
 /// How the images of one version of a table are shaped for one target.
 #[derive(Debug)]
@@ -20,37 +22,61 @@ pub(crate) struct ShapePlan {
     shape: Shape,
     computed: usize,
     source: Arc<TableSchema>,
-    /// How many leading columns of the source include all that `shape` reads.
-    read: usize,
-    /// Set if the shape only has further key columns: what finds them in an image, and their source ordinals.
-    copied_key: Option<(RowLayout, Vec<usize>)>,
+    /// Finds the columns that `shape` reads. Without it, all columns are decoded.
+    picker: Option<ColumnPicker>,
+    /// Set if the shape only has one further key column, which this finds.
+    copied_key: Option<(ColumnPicker, Step)>,
+    /// An update whose after image is inside the filter replaces the target's row, whatever its before image is.
+    replaces: bool,
 }
 
 impl ShapePlan {
-    pub(crate) fn new(whole: &Shape, source: &Arc<TableSchema>) -> Arc<Self> {
+    pub(crate) fn new(whole: &Shape, source: &Arc<TableSchema>, encoder: &RowEncoder) -> Arc<Self> {
         let is_copy = |at: &usize| matches!(whole.origins.get(*at), Some(Origin::Source(..)));
         let mut kept: Vec<usize> = (0..whole.origins.len()).filter(|at| !is_copy(at)).collect();
         let computed = kept.len();
         kept.extend(whole.schema.key.iter().copied().filter(is_copy));
         let shape = whole.with_columns(&kept);
         let inputs = shape.formulas().flat_map(|formula| formula.program.inputs());
-        let last = inputs.chain(shape.origins.iter().flat_map(Origin::inputs)).max();
-        let read = last.map_or(0, |last| last.saturating_add(1));
-        let only_copies = computed == 0 && shape.filter.is_none();
-        let copied_key =
-            only_copies.then(|| Some((RowLayout::new(source)?, shape.placing_inputs().collect()))).flatten();
-        Arc::new(Self { shape, computed, source: Arc::clone(source), read, copied_key })
+        let inputs: BTreeSet<usize> = inputs.chain(shape.origins.iter().flat_map(Origin::inputs)).copied().collect();
+        let picker = ColumnPicker::new(source, &Vec::from_iter(inputs));
+        let copied_key = match *Vec::from_iter(shape.placing_inputs()) {
+            [at] if computed == 0 && shape.filter.is_none() => {
+                ColumnPicker::new(source, &[at]).zip(source.columns.get(at).and_then(|column| Step::over(&column.ty)))
+            }
+            _ => None,
+        };
+        let replaces = encoder.mode() == Mode::Upsert && shape.filter.is_some() && shape.extra_key.is_empty();
+        Arc::new(Self { shape, computed, source: Arc::clone(source), picker, copied_key, replaces })
     }
 
     /// Whether the shape certainly leaves these changes as they are.
     fn passes(&self, images: &[Image], data: &[u8]) -> bool {
-        let Some((layout, key)) = &self.copied_key else { return false };
-        images.iter().all(|image| match image.both(data) {
-            [Some(before), Some(after)] => {
-                key.iter().all(|at| layout.value_bytes(before, *at) == layout.value_bytes(after, *at))
-            }
-            _ => true,
+        let Some((picker, step)) = &self.copied_key else { return false };
+        images.iter().filter(|image| image.op == Op::Update).all(|image| {
+            let [before, after] = image.both(data);
+            let key = |image: Option<_>| Some(step.split(picker.find(image?).next()?.1?)?.0);
+            key(before).is_some_and(|before| key(after) == Some(before))
         })
+    }
+
+    fn change(
+        &self,
+        shaper: &mut Shaper,
+        change: SourceChange,
+        [before, after]: [Option<&[u8]>; 2],
+        write: &mut Write<'_>,
+    ) -> Shaped<()> {
+        let Some(picker) = &self.picker else {
+            let values = |image| Row::of_image(image, &self.source).values();
+            return shaper.change(&self.shape, change, [before.map(values), after.map(values)], write);
+        };
+        let read = |(at, rest): (usize, Option<_>)| match rest {
+            Some(rest) => Some((at, self.source.columns.get(at)?.read(rest)?.0)),
+            None => Some((at, ColumnValue::Null)),
+        };
+        let values = |image| picker.find(image).map_while(read);
+        shaper.change(&self.shape, change, [before.map(values), after.map(values)], write)
     }
 }
 
@@ -92,22 +118,27 @@ impl Written {
         let (change, mut meta) = (SourceChange::of(first), *first);
         for (row, image) in (first.row..).zip(images) {
             let [before, after] = image.both(data);
-            let values = |image| Row::of_image(image, &plan.source).values().take(plan.read);
             let change = SourceChange { op: image.op, moved: image.moved, ..change };
-            let mut count = 0_u64;
-            let shaped =
-                shaper.change(&plan.shape, change, [before.map(values), after.map(values)], &mut |op, old, new| {
-                    // A row that `keep_deleted` marks is an update, made from the before image.
-                    let image = if op == Op::Delete { before } else { after.or(before) };
-                    let computed = new.or(old).and_then(|row| row.get(..plan.computed)).unwrap_or_default();
-                    (meta.op, meta.row) = (op, row);
-                    if failed.is_none()
-                        && let Err(e) = lines.push_computed(encoder, image.unwrap_or_default(), computed, &meta)
-                    {
-                        *failed = Some((txn.clone(), e));
-                    }
-                    (meta.seq, count) = (meta.seq.saturating_add(1), count.saturating_add(1));
-                });
+            let count = Cell::new(0_u64);
+            let write: &mut Write<'_> = &mut |op, old, new| {
+                // A row that `keep_deleted` marks is an update, made from the before image.
+                let image = if op == Op::Delete { before } else { after.or(before) };
+                let computed = new.or(old).and_then(|row| row.get(..plan.computed)).unwrap_or_default();
+                (meta.op, meta.row) = (op, row);
+                if failed.is_none()
+                    && let Err(e) = lines.push_computed(encoder, image.unwrap_or_default(), computed, &meta)
+                {
+                    *failed = Some((txn.clone(), e));
+                }
+                meta.seq = meta.seq.saturating_add(1);
+                count.set(count.get().saturating_add(1));
+            };
+            let skips_before = plan.replaces && image.op == Op::Update;
+            let mut shaped = plan.change(shaper, change, [before.filter(|_| !skips_before), after], write);
+            if skips_before && shaped.is_ok() && count.get() == 0 {
+                shaped = plan.change(shaper, change, [before, None], write);
+            }
+            let count = count.get();
             if let Err(e) = shaped {
                 *unshaped = Some((txn.clone(), e));
                 return;

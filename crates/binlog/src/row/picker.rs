@@ -1,0 +1,48 @@
+//! Finds a few columns in full row images, without decoding the others.
+
+use millstream_wire::codec::Bitmap;
+
+use super::{Gap, Step};
+use crate::table::TableSchema;
+
+/// Finds some columns in the row images that a [`RowLayout`](crate::RowLayout) has split.
+#[derive(Clone, Debug)]
+pub struct ColumnPicker {
+    null_bytes: usize,
+    /// Of all columns before the last picked one.
+    steps: Vec<Step>,
+    /// Each picked ordinal, with the way to it from the previous one in a row without NULLs.
+    picks: Vec<(usize, Gap)>,
+}
+
+impl ColumnPicker {
+    /// Returns `None` unless `ordinals` are ascending columns of the table, or if a column before the last of them has a rare
+    /// type ([`Step::over`]).
+    #[must_use]
+    pub fn new(schema: &TableSchema, ordinals: &[usize]) -> Option<Self> {
+        let earlier = schema.columns.get(..=ordinals.last().copied().unwrap_or(0))?.split_last()?.1;
+        let steps = earlier.iter().map(|column| Step::over(&column.ty)).collect::<Option<_>>()?;
+        let pick = |(from, to): (&usize, &usize)| Some((*to, Gap::over(earlier.get(*from..*to)?)?));
+        let picks = [&0].into_iter().chain(ordinals).zip(ordinals).map(pick).collect::<Option<_>>()?;
+        Some(Self { null_bytes: Bitmap::byte_len(schema.columns.len()), steps, picks })
+    }
+
+    /// Yields each picked ordinal with the rest of `image` from its value on, for [`Column::read`](crate::Column::read), or with
+    /// `None` for NULL. Ends early if the image does.
+    #[inline]
+    pub fn find<'a>(&self, image: &'a [u8]) -> impl Iterator<Item = (usize, Option<&'a [u8]>)> {
+        let (nulls, mut rest) = image.split_at_checked(self.null_bytes).unwrap_or_default();
+        let (nulls, mut from) = (Bitmap::new(nulls), 0);
+        let has_no_null = nulls.is_clear(self.steps.len());
+        self.picks.iter().map_while(move |(at, gap)| {
+            rest = if has_no_null { gap.pass(rest)? } else { self.pass(nulls, from..*at, rest)? };
+            from = *at;
+            Some((*at, (!nulls.is_set(*at)).then_some(rest)))
+        })
+    }
+
+    fn pass<'a>(&self, nulls: Bitmap<'_>, columns: core::ops::Range<usize>, values: &'a [u8]) -> Option<&'a [u8]> {
+        let steps = self.steps.get(columns.clone())?.iter().zip(columns);
+        steps.filter(|(_, at)| !nulls.is_set(*at)).try_fold(values, |rest, (step, _)| Some(step.split(rest)?.1))
+    }
+}
