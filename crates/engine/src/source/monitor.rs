@@ -161,6 +161,30 @@ impl Delay {
 mod tests {
     use super::*;
 
+    #[tokio::test(start_paused = true)]
+    async fn a_source_that_cannot_be_asked_is_reported_once_after_a_minute() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("log");
+        let _logging = tracing::subscriber::set_default(
+            tracing_subscriber::fmt().with_writer(std::fs::File::create(&log).unwrap()).finish(),
+        );
+        let hosts = vec![ConnectOptions::unix(dir.path().join("absent.sock"))];
+        let watched = Watched { hosts, current: 0, patience: Duration::ZERO };
+        let _monitor = Monitor::start(
+            watched,
+            String::new(),
+            &Upstream::default(),
+            Board::named("p", true, dir.path().to_owned()),
+        );
+        let mut warnings = Vec::new();
+        for seconds in [55, 60, 600] {
+            sleep(Duration::from_secs(seconds)).await;
+            warnings
+                .push(std::fs::read_to_string(&log).unwrap().matches("cannot read the source's replication").count());
+        }
+        assert_eq!(warnings, [0, 1, 1]);
+    }
+
     #[test]
     fn the_delay_grows_during_a_stall_and_while_a_queue_is_not_applied() {
         let (start, mut delay) = (Instant::now(), Delay::default());
