@@ -154,7 +154,7 @@ fn null_a_zero_date_and_too_many_partitions_are_reported_and_other_tables_contin
         assert_says(&reason("z"), &["the date is zero or invalid"]);
         assert_says(&reason("many"), &["max_auto_partition_num", "longer period"]);
         assert_eq!(quarantined.len(), 2);
-        bed.sql("INSERT INTO many VALUES (-1, '2000-01-01'); INSERT INTO plain VALUES (2)");
+        bed.sql("INSERT INTO many VALUES (-1, '2010-01-01'); INSERT INTO plain VALUES (2)");
         let output = bed.rig.run();
         assert_eq!(bed.differences("n").len() + bed.differences("plain").len(), 0, "{}", output.stderr);
         assert_eq!((bed.rig.row_count(&bed.up, "n"), bed.columns("n")), (2, "id day paid v".to_owned()));

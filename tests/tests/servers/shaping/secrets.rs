@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use millstream_tests::doris::Damage;
+use millstream_tests::rig::PATIENCE;
 
 use super::{attempt, rows, run_and_verify, shaped, wait_for};
 use crate::schema_changes::bed::{Bed, assert_says, wait_until};
@@ -69,6 +70,17 @@ fn a_replaced_value_takes_no_path_out_of_the_process() {
         assert_says(&attempt(&bed, &["verify", "--repair", "--show-values", "up_sh_secret.t"]).stdout, &["wrong"]);
         wait_for(&bed, &mut engine, "t", expected);
         engine.kill9().unwrap();
+
+        let config = format!(
+            "name = 'lines'\nlog_values = true\nsource = {{ url = '{}', tables = ['sh_secret.t'] }}\nsink.type = 'jsonl'\n\
+             state.dir = 'lines'\n[[table]]\nmatch = '*.*'\ncolumns.secret = 'md5(secret)'",
+            bed.rig.source_url
+        );
+        let lines =
+            || bed.rig.home.finish(Some(&config), &["run", "--until", "current"], PATIENCE).stdout.lines().count();
+        assert_eq!(lines(), 3);
+        bed.sql("UPDATE t SET n = 0 WHERE id = 1; DELETE FROM t WHERE id = 3");
+        assert_eq!(lines(), 2);
         assert_never_clear(&bed);
     }
 }

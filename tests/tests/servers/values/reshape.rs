@@ -1,9 +1,10 @@
 //! Shape settings that change between two runs.
 
+use millstream_engine::checkpoint::{Backend as _, FileBackend};
 use millstream_tests::rig::PATIENCE;
 
 use super::{rows, verify};
-use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report};
+use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report, wait_until};
 
 const DATED: &str = "SET time_zone = '+00:00'; CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP NULL, b VARBINARY(4));
     INSERT INTO t VALUES (1, '2024-01-01 00:00:00', 'ab'), (2, NULL, NULL);";
@@ -76,6 +77,12 @@ fn a_history_sets_a_converted_column_aside_and_reread_ask_holds() {
 const PEOPLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT, phone VARCHAR(12));
     INSERT INTO t VALUES (1, 10, '5550001'), (2, 20, '5550002'), (3, 30, '5550003');";
 
+/// Releases that know no masks open only the formats 1 and 2.
+fn is_open_to_old_releases(bed: &Bed<'_>) -> bool {
+    let state = FileBackend::open(&bed.rig.home.path().join("state")).unwrap();
+    state.value("format").unwrap().unwrap().parse::<u32>().unwrap() <= 2
+}
+
 fn shape(bed: &mut Bed<'_>, settings: &str) {
     bed.rig.top = format!("[[table]]\nmatch = \"{}.t\"\n{settings}", bed.database);
 }
@@ -112,12 +119,45 @@ fn columns_and_filters_change_in_place() {
 }
 
 #[test]
+fn no_row_inside_a_narrowed_filter_is_ever_missing_under_writes_and_kills() {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT);
+        INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200) SELECT i, 0 FROM n";
+    for mut bed in beds("val_narrow", tables) {
+        bed.rig.appends = false;
+        shape(&mut bed, "filter = \"v >= 0\"");
+        bed.rig.run_well();
+        shape(&mut bed, "filter = \"v >= 0 AND id MOD 2 = 0\"\ncolumns.twice = \"id * 2\"");
+        bed.rig.snapshot = "chunk_rows = 20\nrows_per_second = 200\nworkers = 1".to_owned();
+        let count = |condition: &str| {
+            let rows = bed.rig.sim().sql(&format!("SELECT id FROM {}.t WHERE {condition}", bed.up));
+            rows.unwrap_or_default().len()
+        };
+        for refilled in [0, 30, 100] {
+            let mut engine = bed.start();
+            bed.sql("UPDATE t SET v = v + 1 WHERE id % 7 = 0");
+            wait_until(&mut engine, "progress", || {
+                assert_eq!(count("id % 2 = 0"), 100);
+                count("twice IS NOT NULL") >= refilled
+            });
+            engine.kill9().unwrap();
+        }
+        verify(&bed);
+        let mut expected: Vec<_> =
+            bed.sql("SELECT *, id * 2 FROM t WHERE id % 2 = 0").iter().map(|row| row.join("|")).collect();
+        expected.sort();
+        assert_eq!(rows(&bed, "t"), expected);
+    }
+}
+
+#[test]
 fn a_new_mask_rebuilds_and_a_removed_one_waits() {
     for mut bed in beds("val_remask", &(PEOPLE.to_owned() + &plain(&["other"]))) {
         bed.rig.run_well();
+        assert!(is_open_to_old_releases(&bed));
         shape(&mut bed, "columns.phone = \"mask(phone, 0, 1)\"");
         bed.sql("DELETE FROM t WHERE id = 3");
         assert_says(&bed.rig.run().stderr, &["readers see `phone` in clear text", "history has column `phone`"]);
+        assert!(!is_open_to_old_releases(&bed));
         let masked = ["1|10|******1", "2|20|******2"];
         assert_eq!(rows(&bed, "t"), masked);
         assert_eq!(bed.follow_advice("t"), ["resync --truncate --quarantined val_remask.t"]);
@@ -145,6 +185,7 @@ fn another_hash_key_refills() {
             verify(&bed);
             rows(&bed, "t")
         });
+        assert!(!is_open_to_old_releases(&bed));
         assert!(first.len() == 3 && first.iter().zip(&second).all(|(a, b)| a != b), "{first:?} {second:?}");
         let state = std::fs::read(bed.rig.home.path().join("state/millstream.redb")).unwrap();
         assert!(!state.windows(7).any(|bytes| bytes == b"-secret"));

@@ -1,5 +1,6 @@
 //! `sink.time_zone`.
 
+use millstream_tests::engine::Home;
 use millstream_tests::server::{Server, ServerOptions, or_skip};
 
 use super::{lose_and_repair, rows, verify};
@@ -22,6 +23,7 @@ fn timestamps_are_local_times_across_clock_changes() {
     };
     let tables = format!("CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP(3) NULL, at DATETIME(3)); {}", insert(0));
     let Some(mut bed) = Bed::new(&server, "val_zone", &tables) else { return };
+    bed.rig.home = Home::new().unwrap().env("TZ", "Asia/Tokyo");
     assert_says(&bed.command(&["check"]), &["the source's time zone is +03:00"]);
     bed.rig.sink = "time_zone = \"America/New_York\"".to_owned();
     assert!(!bed.command(&["check"]).contains("the source's time zone"));

@@ -43,7 +43,7 @@ fn each_mapped_type_at_its_limits() {
 #[test]
 fn a_route_maps_tinyint_1_to_boolean_and_a_2_is_refused() {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, n TINYINT, a TINYINT(1), u TINYINT(1) UNSIGNED, b BOOL NOT NULL);
-        INSERT INTO t VALUES (1, 7, 1, 200, 0)";
+        INSERT INTO t VALUES (1, 7, 1, 200, 0); CREATE TABLE other (id INT PRIMARY KEY)";
     for mut bed in beds("val_bool", tables) {
         bed.rig.appends = false;
         bed.rig.top =
