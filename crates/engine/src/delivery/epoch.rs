@@ -357,7 +357,7 @@ impl Delivery {
         let at = closed.targets.iter().position(|change| change.target == target).filter(|_| !through)?;
         let change = closed.targets.get_mut(at)?;
         let late = placed(change, &closed.previous, &closed.next);
-                // A target that is put off again may have later changes waiting already.
+        // A target that is put off again may have later changes waiting already.
         let last = self.late.get(&target).and_then(VecDeque::back).map_or(&late, |last| &last.change);
         let put_off = PutOff { stands: late.previous.ahead.clone()?, next: last.next.clone() };
         if recorded {

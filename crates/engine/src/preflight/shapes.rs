@@ -1,13 +1,16 @@
 //! Checks `filter`, `rename`, `columns` and `keep_deleted` against the source's tables, and lists each shaped target's
 //! columns.
 
-use millstream_doris_sink::types::doris_type;
+use millstream_doris_sink::table::Source;
+use millstream_doris_sink::{Mode, TargetTable};
 
 use super::{Findings, Plan};
-use crate::config::{Config, NameCase, ShapeSection, Target};
+use crate::config::{Config, NameCase, ShapeSection, TableMode, Target};
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::schema::hidden::{self, is_among};
 use crate::schema::shape::{self, Origin, Shape, SourceTable};
+use crate::sink::mapping::RowMapping;
+use crate::sink::values;
 use millstream_binlog::Charset;
 
 /// The ids of common binary and case-sensitive collations: `latin1_bin`, `utf8mb4_bin`, `utf8mb4_0900_bin` and so on.
@@ -66,7 +69,12 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
         }
         // One shard stands for its merged table.
         if described.insert(target) {
-            describe(&shape, target, &mut found.lines);
+            let (settings, mapping) =
+                (config.values().of(database, name, catalog.case), RowMapping::shaped(shape.clone()));
+            let rules = values::rules(&settings, (&table.schema, &table.defaults), &mapping);
+            let mode = if target.mode == TableMode::Upsert { Mode::Upsert } else { Mode::Append };
+            let plan = values::plan(&shape.schema, &rules, (&target.database, &target.table), mode).ok();
+            describe(&shape, (target, plan.as_ref()), &mut found.lines);
         }
     }
 }
@@ -134,14 +142,16 @@ fn ignores_case(shape: &Shape, table: &CatalogTable) -> Option<String> {
     ))
 }
 
-fn describe(shape: &Shape, target: &Target, lines: &mut Vec<String>) {
+/// `plan` is `None` if the target cannot be a Doris table.
+fn describe(shape: &Shape, (target, plan): (&Target, Option<&TargetTable>), lines: &mut Vec<String>) {
     let mut title = format!("shape    {}.{}", target.database, target.table);
     for (what, condition) in [("rows where", &shape.filter), ("keeps deleted rows where", &shape.keep_deleted)] {
         title.extend(condition.iter().map(|condition| format!("; {what} {}", condition.canonical)));
     }
     lines.push(crate::text::one_line(&title).to_string());
     for (at, (column, origin)) in shape.schema.columns.iter().zip(&shape.origins).enumerate() {
-        let ty = doris_type(column, shape.schema.key.contains(&at)).map_or_else(|_| String::new(), |ty| ty.to_string());
+        let planned = plan.and_then(|plan| plan.columns.iter().find(|planned| planned.source == Source::Column(at)));
+        let ty = planned.map_or_else(String::new, |planned| planned.doris_type.to_string());
         let origin = match origin {
             Origin::Source(_, name) => format!("copy of {name}"),
             Origin::Computed { formula, replaces: Some((_, name)) } => {

@@ -54,6 +54,7 @@ fn a_route_maps_tinyint_1_to_boolean_and_a_2_is_refused() {
             let all = schema.visible().filter(|column| format!("{:?}", column.ty) == "Boolean");
             all.map(|column| column.name.clone()).collect::<Vec<_>>().join(" ")
         };
+        assert_says(&bed.command(&["check"]), &["a BOOLEAN: copy of a"]);
         bed.rig.run_well();
         assert_eq!([booleans("flags"), booleans("t")], ["a b", ""]);
         bed.sql(
