@@ -29,6 +29,8 @@ pub(super) struct Draft {
     pub(super) sink: Vec<String>,
     /// Tables that cannot be replicated, each with the reason.
     excluded: Vec<(String, String)>,
+    /// Suggested routes. They come before the one for all other tables.
+    pub(super) routes: Option<String>,
     /// Sections for single tables.
     pub(super) sections: Vec<String>,
     /// How many tables are replicated.
@@ -45,7 +47,17 @@ impl Draft {
         // Two files in one directory are two pipelines.
         let stem = path.file_stem().map(|stem| stem.to_string_lossy()).filter(|stem| stem != "millstream");
         let state_dir = stem.map_or_else(|| "./state".to_owned(), |stem| format!("./{stem}-state"));
-        Self { urls, state_dir, source, sink, excluded: Vec::new(), sections: Vec::new(), tables: 0, notes: Vec::new() }
+        Self {
+            urls,
+            state_dir,
+            source,
+            sink,
+            excluded: Vec::new(),
+            routes: None,
+            sections: Vec::new(),
+            tables: 0,
+            notes: Vec::new(),
+        }
     }
 
     pub(super) fn pattern(&self, table: &str) -> String {
@@ -96,6 +108,7 @@ impl fmt::Display for Draft {
         self.sink.iter().try_for_each(|line| writeln!(f, "{line}"))?;
         writeln!(f, "# on_existing = \"replace\"  # take over Doris tables that another tool has filled")?;
         writeln!(f, "\n[state]\ndir = {}  # checkpoints; keep this directory", string(&self.state_dir))?;
+        self.routes.iter().try_for_each(|routes| writeln!(f, "\n{routes}"))?;
         if let Some(target) = target.as_ref().filter(|target| *target != database) {
             writeln!(f, "\n[[route]]\nmatch = {all}\nto = {}", string(&format!("{target}.{{table}}")))?;
         }

@@ -2,6 +2,7 @@
 
 mod draft;
 mod password;
+mod shards;
 mod survey;
 mod time_zone;
 

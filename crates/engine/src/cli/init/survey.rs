@@ -48,6 +48,7 @@ pub(super) async fn source(config: &Config, draft: &mut Draft) -> Result<(), Vec
         }
     };
     let tables = choose_tables(config, catalog, draft);
+    super::shards::suggest(&tables, draft);
     settings(&mut connection, &tables, draft)
         .await
         .map_err(|e| vec![format!("cannot inspect the source: {}", chain(&e))])?;
