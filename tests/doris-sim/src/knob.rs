@@ -324,6 +324,12 @@ pub enum Fault {
         #[serde(default)]
         after_ms: u64,
     },
+    /// A DELETE is published so much later than it has read its rows. The knob's `table` is looked for in its text.
+    #[serde(rename = "slow_delete")]
+    SlowDelete {
+        /// Milliseconds of the simulator's clock.
+        ms: u64,
+    },
     /// A follower or observer cannot reach the master, and quotes the URL that it tried, credentials included.
     #[serde(rename = "master_down")]
     MasterDown,

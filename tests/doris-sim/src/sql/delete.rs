@@ -3,7 +3,7 @@
 
 use super::exec::{db_of, detail, with_table};
 use super::expr::Expr;
-use super::parse::{Name, Select};
+use super::parse::{Name, Parser, Select, Statement};
 use super::rights::{needs, needs_select};
 use super::select::{Selected, run as read, select};
 use super::{Fail, Outcome, Session};
@@ -60,11 +60,34 @@ pub(super) fn run(shared: &Shared, session: &Session, name: &Name, filter: Vec<E
         world.last_txn += 1;
         world.last_txn.to_string()
     };
-    let deleted = with_table(shared, session, name, |_, table| table.delete(|row| scan.hits(row)))?;
+    let hits = |row: &[u8]| {
+        session.deleted_keys.as_ref().map_or_else(|| scan.hits(row), |keys| keys.contains(&key(&schema, row)))
+    };
+    let deleted = with_table(shared, session, name, |_, table| table.delete(hits))?;
     if schema.merge_on_write() && release >= Release::V3_0 {
         return Ok(Outcome::Remark(deleted, format!("{{'label':'{LABEL}', 'status':'VISIBLE', 'txnId':'{id}'}}")));
     }
     Ok(Outcome::Remark(0, by_conditions(&id)))
+}
+
+fn key(schema: &crate::table::Schema, row: &[u8]) -> Vec<u8> {
+    let mut key = Vec::new();
+    schema.key_of(row, &mut key);
+    key
+}
+
+/// The keys that a DELETE finds now, where it is run as a load. That load has no sequence column, so it also removes newer
+/// rows with these keys (`DeleteFromCommand.completeQueryPlan`, `BaseTablet::calc_segment_delete_bitmap`).
+pub(super) fn read_keys(shared: &Shared, session: &Session, sql: &str) -> Option<Vec<Vec<u8>>> {
+    let Statement::Delete { table, filter } = Parser::new(shared.release(), sql).ok()?.parse().ok()? else {
+        return None;
+    };
+    let found = shared.world().snapshot(&db_of(session, table.db.as_deref()).ok()?, &table.table)?;
+    let schema = Some(found.0.clone()).filter(|schema| schema.merge_on_write() && shared.release() >= Release::V3_0)?;
+    let Selected::Scan(_, scan) = select(shared, session, &Select::rows(table, filter), found, false).ok()? else {
+        return None;
+    };
+    Some(scan.rows().map(|(row, _)| key(&schema, row)).collect())
 }
 
 fn is_key(schema: &crate::table::Schema, name: &str) -> bool {

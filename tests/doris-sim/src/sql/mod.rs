@@ -74,11 +74,21 @@ pub(crate) struct Session {
     variables: HashMap<String, String>,
     /// BEGIN was said.
     txn: Option<transaction::Open>,
+    /// What a slow DELETE has read.
+    deleted_keys: Option<Vec<Vec<u8>>>,
 }
 
 impl Session {
     fn new(who: Identity) -> Self {
-        Self { connection: None, who, db: None, show_hidden: false, variables: HashMap::new(), txn: None }
+        Self {
+            connection: None,
+            who,
+            db: None,
+            show_hidden: false,
+            variables: HashMap::new(),
+            txn: None,
+            deleted_keys: None,
+        }
     }
 }
 
@@ -220,6 +230,13 @@ async fn answered(shared: &Shared, session: &mut Session, text: &str) -> Result<
     }
     connections::asked(shared, session, text);
     let selects = text.trim_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case("SELECT"));
+    let deletes = text.trim_start().get(..6).is_some_and(|word| word.eq_ignore_ascii_case("DELETE"));
+    let slow_delete =
+        |f: &crate::Fault| if let crate::Fault::SlowDelete { ms } = f { Some(*ms).filter(|_| deletes) } else { None };
+    if let Some(ms) = shared.knob(text, text, slow_delete) {
+        session.deleted_keys = delete::read_keys(shared, session, text);
+        shared.clock.sleep(ms).await;
+    }
     let slow = shared.knob(text, text, |fault| match fault {
         super::Fault::SlowSelect { before_ms, after_ms } if selects => Some((*before_ms, *after_ms)),
         _ => None,
@@ -231,6 +248,7 @@ async fn answered(shared: &Shared, session: &mut Session, text: &str) -> Result<
         true => Ok(Outcome::Ok(0)),
         false => exec::run(shared, session, shared.misread_statement(text).as_deref().unwrap_or(text)),
     };
+    session.deleted_keys = None;
     if outcome.is_ok() {
         shared.journal_statement(text);
     }

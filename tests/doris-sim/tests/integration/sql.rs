@@ -1,7 +1,7 @@
 //! The SQL port, through the project's own MySQL client.
 
 use crate::client::*;
-use millstream_doris_sim::{DorisSim, SimOptions};
+use millstream_doris_sim::{DorisSim, Fault, Knob, SimOptions};
 use millstream_wire::{ConnectOptions, Connection, SslMode, Value};
 use std::time::Duration;
 
@@ -273,4 +273,34 @@ async fn a_large_result_keeps_what_it_began_with() {
     }
     assert_eq!(n, 50_000);
     assert_eq!(rows(&mut c, "SELECT COUNT(*) FROM d.u").await, [[text("0")]]);
+}
+
+#[test]
+async fn a_late_delete_wins_over_a_newer_row_and_a_marker_only_over_older_ones() {
+    let sim = start().await;
+    for statement in [
+        "CREATE DATABASE m",
+        "CREATE TABLE m.t (k INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 \
+         PROPERTIES ('replication_num' = '1', 'function_column.sequence_type' = 'bigint')",
+    ] {
+        sim.sql(statement).unwrap();
+    }
+    let write = |rows: &str| {
+        sim.sql(&format!("INSERT INTO m.t (k, __DORIS_DELETE_SIGN__, __DORIS_SEQUENCE_COL__) VALUES {rows}")).unwrap();
+        sim.rows("m", "t").concat()
+    };
+    write("(1, 1, 5), (2, 1, 5), (3, 0, 9)");
+    assert_eq!(write("(1, 0, 4), (2, 0, 6), (3, 1, 5)"), [text("2"), text("3")]);
+
+    sim.set(Knob::once(Fault::SlowDelete { ms: 3_600_000 }));
+    let mut c = sql(&sim).await;
+    let newer = async {
+        while sim.knobs_fired() == 0 {
+            tokio::task::yield_now().await;
+        }
+        write("(2, 0, 100), (4, 0, 100)");
+        sim.advance(Duration::from_secs(3601));
+    };
+    tokio::join!(c.execute("DELETE FROM m.t WHERE k <> 3"), newer).0.unwrap();
+    assert_eq!(sim.rows("m", "t").concat(), [text("3"), text("4")]);
 }
