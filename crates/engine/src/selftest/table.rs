@@ -78,6 +78,12 @@ impl<'c> Table<'c> {
         self
     }
 
+    /// The same as one shard of a merged table.
+    pub(super) fn into_shard(mut self, name: &str) -> Self {
+        self.rules.shard = Some(name.to_owned());
+        Self { plan: self.plan.merged(), ..self }
+    }
+
     pub(super) async fn create(self) -> Result<Self, Problem> {
         let setup = self.cx.setup;
         self.cx.client.create_table(&self.plan, Some(setup.replicas), setup.buckets).await?;

@@ -70,6 +70,8 @@ fn faults() -> Vec<(&'static str, Fault, &'static str)> {
         ("layout.partitions", misread(Statement, "'week'", "'year'"), "the rebuilt table lacks"),
         ("layout.comments", ignore("MODIFY COMMENT"), "the changed comments"),
         ("shards.claims", misread(Statement, "9223372036854775806", "9223372036854775807"), "arrived late"),
+        ("shards.upsert", misread(Statement, "` <= 2", "` <= 1"), "after two of one shard"),
+        ("shards.append", ignore("DELETE FROM"), "still visible"),
         ("atomic.transaction", ignore("COMMIT"), "the state of a committed load"),
         ("verify.formats", misread(Statement, "numbers(", "no_such_function("), "no_such_function"),
         ("verify.rows", misread(Statement, "CAST(`c_date` AS STRING)", "CAST(`c_datetime` AS STRING)"), "the text of c_date"),

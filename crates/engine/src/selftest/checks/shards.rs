@@ -2,19 +2,58 @@
 
 use std::time::Duration;
 
-use millstream_doris_sink::client::{Claim, ClaimState};
+use millstream_binlog::ColumnValue::Int;
+use millstream_doris_sink::client::{Claim, ClaimState, Shard, StaleRows};
+use millstream_doris_sink::{Mode, Op};
 use tokio::time::{Instant, sleep};
 
 use crate::selftest::check::Check;
 use crate::selftest::context::{Context, PUBLISH_LIMIT};
+use crate::selftest::table::{Change, INT, SHORT_TEXT, Table, column, text};
 use crate::selftest::verdict::{Problem, Verdict, expect};
 
-pub(super) const CHECKS: &[Check] = &[Check::new(
-    "shards.claims",
-    "claims are written and read back, and an older version of one loses",
-    "two pipelines can write to the same rows, or merged tables cannot be used",
-    |cx| Box::pin(claims(cx)),
-)];
+pub(super) const CHECKS: &[Check] = &[
+    Check::new(
+        "shards.claims",
+        "claims are written and read back, and an older version of one loses",
+        "two pipelines can write to the same rows, or merged tables cannot be used",
+        |cx| Box::pin(claims(cx)),
+    ),
+    Check::new(
+        "shards.upsert",
+        "a merged upsert table keeps equal keys apart, gets a shard's new column, and is swept for one shard",
+        "shards overwrite each other, or a TRUNCATE of one removes the wrong rows",
+        |cx| Box::pin(merged(cx, Mode::Upsert)),
+    ),
+    Check::new(
+        "shards.append",
+        "a merged append table keeps equal sequence numbers apart, and DELETE removes rows of one shard",
+        "a resync of one shard leaves its old history, or removes that of another shard",
+        |cx| Box::pin(merged(cx, Mode::Append)),
+    ),
+];
+
+async fn merged(cx: &Context<'_>, mode: Mode) -> Verdict {
+    // Names that differ only in case are different shards.
+    let (first, second) = ("db/订单's", "DB/订单's");
+    let table = Table::plan(cx, mode, vec![0], vec![column("id", INT), column("v", SHORT_TEXT)])?;
+    let wider = table.reshaped(&[column("v", SHORT_TEXT), column("n", INT)])?.into_shard(second);
+    let table = table.into_shard(first).create().await?;
+    table.load(&[1, 2, 3].map(|id| Change::simple(Op::Read, id, id, "a"))).await?;
+    let differences = cx.client.grow_table(&wider.plan, PUBLISH_LIMIT).await?;
+    expect("what keeps the table from taking a wider shard", differences.join("; "), "")?;
+    wider.load(&[1, 2].map(|id| Change::new(Op::Read, id, [Int(id), text("b"), Int(7)]))).await?;
+
+    let shard = Shard::new((cx.database, table.name()), first);
+    expect("the highest sequence number of a shard", cx.client.max_shard_sequence(shard, mode).await?, Some(3))?;
+    if mode == Mode::Upsert {
+        cx.client.sweep_shard(shard, 2, StaleRows::Delete).await?;
+    } else {
+        cx.client.delete_shard_history(shard, (0, 2)).await?;
+    }
+    wider.expect("the rows after two of one shard were removed", &["1|b|7", "2|b|7", "3|a|NULL"]).await?;
+    expect("the number of rows of a shard", cx.client.count_shard(shard).await?, 1)
+}
 
 async fn claims(cx: &Context<'_>) -> Verdict {
     let name = cx.setup.scratch.table_name();
