@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use millstream_doris_sink::SinkError;
+use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::table::quote_name;
 use millstream_doris_sink::verify::Session;
 
@@ -30,8 +31,7 @@ pub(super) async fn other_rows(setup: &Setup, verified: &[String]) -> Vec<OtherR
 }
 
 async fn count(setup: &Setup, table: &QualifiedName, own: u64, found: &mut OtherRows) -> Result<(), SinkError> {
-    let (shard, name) =
-        (quote_name("_ms_shard"), format!("{}.{}", quote_name(&table.database), quote_name(&table.table)));
+    let (shard, name) = (quote_name(SHARD), format!("{}.{}", quote_name(&table.database), quote_name(&table.table)));
     let sql = format!("SELECT {shard}, COUNT(*) FROM {name} GROUP BY {shard}");
     // A shard is claimed before it has rows, so the claims are read last.
     let counts = Session::new(Arc::clone(&setup.client)).texts(&sql).await?;

@@ -154,3 +154,28 @@ fn an_application_is_replicated_from_two_urls() {
         }
     }
 }
+
+#[test]
+fn init_suggests_a_route_for_numbered_tables() {
+    let Some(server) = server::shared() else { return };
+    server.sql(&format!(
+        "CREATE DATABASE app_7; USE app_7; CREATE USER app_7 IDENTIFIED BY '{PASSWORD}'; GRANT SELECT ON app_7.* TO app_7;
+         GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO app_7;
+         CREATE TABLE orders_00 (id INT PRIMARY KEY, n INT); CREATE TABLE orders_01 LIKE orders_00;
+         CREATE TABLE oauth1 (id INT PRIMARY KEY, a INT); CREATE TABLE oauth2 (id INT PRIMARY KEY, b INT);
+         INSERT INTO orders_00 VALUES (1, 0); INSERT INTO orders_01 VALUES (1, 1)"
+    ));
+    let Some(rig) = Rig::simulated(server, &["app_7.*"]) else { return };
+    let home = home(&rig, PASSWORD);
+    assert_says(&init(&home, &rig, server, "app_7").stdout, &["look like shards: orders_N (2 tables)."]);
+
+    let mut text = std::fs::read_to_string(home.path().join("millstream.toml")).unwrap();
+    for key in ["[[route]]", "regex = ", "to = ", "shard = ", "last = "] {
+        text = text.replace(&format!("\n# {key}"), &format!("\n{key}"));
+    }
+    let output = home.finish(Some(&text), &["run", "--until", "current"], PATIENCE);
+    assert!(output.exit.success(), "{text}\n{}", output.stderr);
+    let targets = rig.sim().tables("up_app_7").into_iter().filter(|table| !table.starts_with("ms_"));
+    assert_eq!(targets.collect::<Vec<_>>(), ["oauth1", "oauth2", "orders"]);
+    assert_eq!(rig.row_count("up_app_7", "orders"), 2);
+}

@@ -1,5 +1,6 @@
 //! Several pipelines and one Doris cluster: who may write to which table.
 
+mod merged;
 mod one_to_one;
 mod retire;
 

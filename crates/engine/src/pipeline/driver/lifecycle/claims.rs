@@ -162,6 +162,10 @@ impl<B: Backend> Lifecycle<'_, B> {
             }
         }
         self.release_claims(&ledger)?;
+        if self.background.claims.schedule.is_none() {
+            // The start has read the owners.
+            self.share_loads(&ledger, now);
+        }
 
         let keeper = &mut self.background.claims;
         let first = || if ledger.has_merged_tables() || ledger.is_unchecked() { FIRST_INTERVAL } else { INTERVAL };

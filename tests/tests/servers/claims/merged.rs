@@ -1,0 +1,201 @@
+//! Several pipelines and one merged table.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use millstream_tests::doris::TxnState;
+use millstream_tests::engine::{Engine, Home};
+use millstream_tests::rig::PATIENCE;
+use millstream_tests::server::{Flavor, Seaweed, Server, shared_of};
+use serde_json::Value;
+
+use super::{Pipeline, Site, expect, until};
+use crate::standby::store::Store;
+
+fn is_long() -> bool {
+    std::env::var_os("MILLSTREAM_LONG").is_some()
+}
+
+impl Site {
+    /// A pipeline whose tables are the shards `shard` of `ods.merged`, and of the history `ods.log` if it `appends`.
+    fn merging(&self, server: &Server, name: &str, shard: &str, appends: bool) -> Pipeline {
+        server.sql(&format!("CREATE DATABASE {name}; CREATE TABLE {name}.t (id INT PRIMARY KEY, v VARCHAR(30))"));
+        server.sql(&format!("INSERT INTO {name}.t VALUES (1, '{name}'), (2, '{name}')"));
+        let mut pipeline = self.pipeline_on(server, name);
+        let mut routes = format!("to = \"ods.merged\"\nshard = \"{shard}\"\n");
+        if appends {
+            routes +=
+                &format!("[[route]]\nmatch = \"*.*\"\nto = \"ods.log\"\nmode = \"append\"\nshard = \"{shard}\"\n");
+        }
+        pipeline.config = pipeline.config.replace("to = \"ods.{table}\"\n", &routes);
+        pipeline
+    }
+
+    fn merged(&self) -> Vec<String> {
+        self.query("SELECT _ms_shard, id, v FROM ods.merged")
+    }
+}
+
+/// What the merged table must have, if each database is a shard of its name.
+fn union_all<'s>(sources: impl IntoIterator<Item = (&'s Server, &'s str)>) -> Vec<String> {
+    let of =
+        |(server, name): (&Server, &str)| server.sql(&format!("SELECT CONCAT_WS(' ', '{name}', id, v) FROM {name}.t"));
+    let mut rows: Vec<String> = sources.into_iter().flat_map(of).flatten().collect();
+    rows.sort();
+    rows
+}
+
+/// Three servers, of which the long variant's differ in their versions.
+fn servers() -> Option<[&'static Server; 3]> {
+    let flavors =
+        if is_long() { [Flavor::Mysql97, Flavor::Mariadb1011, Flavor::Mariadb118] } else { [Flavor::Mysql97; 3] };
+    let [a, b, c] = flavors.map(shared_of);
+    Some([a?, b?, c?])
+}
+
+#[test]
+fn pipelines_with_standbys_deliver_every_change_once() {
+    let (Some(site), Some(servers)) = (Site::new(), servers()) else { return };
+    let (store, names, (key, secret)) = (Store::start(), ["duty_a", "duty_b", "duty_c"], Seaweed::KEYS);
+    let pipeline = |at: usize| {
+        let state = format!(
+            "url = \"s3://states/{}\"\nendpoint = \"http://127.0.0.1:{}\"\nlease = \"2s\"",
+            names[at], store.port
+        );
+        site.merging(servers[at], names[at], "{db}", true).with("[state]", &state)
+    };
+    let configs = [0, 1, 2].map(pipeline);
+    let start = |at: usize| {
+        let home = Home::new().unwrap().env("AWS_ACCESS_KEY_ID", key).env("AWS_SECRET_ACCESS_KEY", secret);
+        (home.spawn(Some(&configs[at]), &["run"]).unwrap(), home)
+    };
+    let (mut owners, mut written) = ([0, 1, 2].map(start), 2);
+    let is_equal = || site.merged() == union_all(servers.into_iter().zip(names));
+    for _ in 0..if is_long() { 10 } else { 1 } {
+        until(&mut owners[0].0, "equal rows", is_equal);
+        let standbys = [0, 1, 2].map(start);
+        // Each owner is killed with loads on their way, and Doris forgets the labels of the finished ones.
+        for round in 0..12 {
+            written += 1;
+            for at in 0..3 {
+                servers[at].sql(&format!("INSERT INTO {}.t VALUES ({written}, 'new')", names[at]));
+                if round == 8 + at {
+                    owners[at].0.kill9().unwrap();
+                    site.sim().purge();
+                }
+            }
+        }
+        owners = standbys;
+    }
+    until(&mut owners[0].0, "equal rows", is_equal);
+    let history = || site.query("SELECT _ms_shard, id, v FROM ods.log");
+    until(&mut owners[0].0, "the history", || history().len() >= 3 * written);
+    assert_eq!(history(), site.merged());
+}
+
+#[test]
+fn rows_move_between_servers_while_one_pipeline_is_suspended() {
+    let (Some(site), Some([a, b, _])) = (Site::new(), servers()) else { return };
+    let (from, to) = (site.merging(a, "move_a", "{db}", false), site.merging(b, "move_b", "{db}", false));
+    b.sql("DELETE FROM move_b.t");
+    let (mut slow, mut engine) = (from.spawn(), to.spawn());
+    let sources = [(a, "move_a"), (b, "move_b")];
+    until(&mut engine, "the snapshot", || site.merged() == union_all(sources));
+    slow.signal("STOP").unwrap();
+    // Row 1 moves. Row 2 moves and comes back. The deletes of the old shard arrive after the inserts of the new one.
+    a.sql("DELETE FROM move_a.t");
+    b.sql("INSERT INTO move_b.t VALUES (1, 'moved'), (2, 'moved')");
+    until(&mut engine, "the moved rows", || site.merged().len() == 4);
+    b.sql("DELETE FROM move_b.t WHERE id = 2");
+    a.sql("INSERT INTO move_a.t VALUES (2, 'back')");
+    std::thread::sleep(Duration::from_secs(if is_long() { 60 } else { 0 }));
+    slow.signal("CONT").unwrap();
+    until(&mut slow, "each row once", || site.merged() == ["move_a 2 back", "move_b 1 moved"]);
+    for (pipeline, other) in [(&from, "move_b"), (&to, "move_a")] {
+        expect(pipeline.command(&["verify", "ods.merged"]), 0, &["equal", &format!("verify them there: {other}")]);
+    }
+    until(&mut engine, "the owners", || to.command(&["status"]).stdout.contains("ods.merged: 2 owners"));
+
+    slow.kill9().unwrap();
+    expect(to.command(&["retire", "move_a"]), 0, &[]);
+    expect(to.command(&["verify"]), 0, &["ods.merged has 1 row of shards that no pipeline owns: move_a"]);
+}
+
+#[test]
+fn a_shard_moves_to_a_pipeline_with_a_lower_era() {
+    let Some(site) = Site::new() else { return };
+    let mut old = site.merging(site.server, "era_a", "{table}", false);
+    let new = site.merging(site.server, "era_b", "{table}", false);
+    old.config += "[schema]\ndrops = \"follow\"\n";
+    site.server.sql("RENAME TABLE era_b.t TO era_b.u");
+    (0..4).for_each(|_| drop(old.run()));
+    let mut engine = new.spawn();
+    site.create("era_b", "t");
+    engine.wait_for_log("the refusal", PATIENCE, |log| log.contains("of ods.merged belongs to pipeline"));
+
+    site.server.sql("DROP TABLE era_a.t");
+    old.run();
+    until(&mut engine, "its rows", || site.merged() == ["t 1 era_b", "t 2 era_b", "u 1 era_b", "u 2 era_b"]);
+}
+
+#[test]
+fn the_owners_of_a_merged_table_have_the_same_settings() {
+    let Some(site) = Site::new() else { return };
+    let [first, second] = ["zone_a", "zone_b"].map(|name| site.merging(site.server, name, "{db}", false));
+    first.run();
+    let zoned = second.with("[sink]", "time_zone = \"+08:00\"");
+    expect(second.try_run(&zoned), 2, &["pipeline \"zone_a\"", "time_zone UTC", "time_zone +08:00"]);
+    second.run();
+    expect(second.try_run(&zoned), 0, &["their rows are not comparable"]);
+    let _engine = first.spawn();
+    expect(first.command(&["status"]), 0, &["warning", "zone_b", "their rows are not comparable"]);
+}
+
+/// Every pipeline has a change in every second. The long variant measures for two minutes, and prints the results.
+#[test]
+fn pipelines_share_the_loads_of_a_merged_table() {
+    let Some(site) = Site::new() else { return };
+    let (count, time) = if is_long() { (16, Duration::from_secs(120)) } else { (4, Duration::from_secs(4)) };
+    let names: Vec<String> = (0..count).map(|n| format!("busy_{n}")).collect();
+    let mut pipelines: Vec<_> = names.iter().map(|name| site.merging(site.server, name, "{db}", false)).collect();
+    if is_long() {
+        pipelines.iter_mut().for_each(|pipeline| pipeline.config = pipeline.config.replace("100ms", "2s"));
+    }
+    pipelines.iter().for_each(|pipeline| drop(pipeline.run()));
+    let mut engines: Vec<Engine> = pipelines.iter().map(Pipeline::spawn).collect();
+    for (pipeline, engine) in pipelines.iter().zip(&mut engines) {
+        let paced =
+            || serde_json::from_str::<Value>(&pipeline.command(&["status", "--json"]).stdout).unwrap_or_default();
+        until(engine, "the owners", || {
+            paced()["target_owners"][0]["pipelines"].as_array().map(Vec::len) == Some(count)
+        });
+    }
+
+    let loads = || site.sim().transactions("ods").iter().filter(|txn| txn.state == TxnState::Visible).count();
+    let (before, began, mut session) = (loads(), Instant::now(), site.server.session().unwrap());
+    let (mut sent, mut lags) = (BTreeMap::new(), Vec::new());
+    for id in (3..).take_while(|_| began.elapsed() < time) {
+        for name in &names {
+            session.sql(&format!("INSERT INTO {name}.t VALUES ({id}, 'busy')")).unwrap();
+            sent.insert(format!("{name} {id} busy"), Instant::now());
+        }
+        std::thread::sleep(Duration::from_millis(200));
+        let visible = BTreeSet::from_iter(site.merged());
+        lags.extend(sent.extract_if(.., |row, _| visible.contains(row)).map(|(_, at)| at.elapsed()));
+    }
+    let (loads, seconds) = (loads() - before, began.elapsed().as_secs_f64());
+    lags.sort();
+    let lag = |percent: usize| lags.get(lags.len().saturating_sub(1) * percent / 100).copied().unwrap_or_default();
+    let rate = loads as f64 * 60.0 / seconds;
+    println!("{count} pipelines: {rate:.0} loads a minute; lag: median {:.1?}, highest {:.1?}", lag(50), lag(100));
+    // Two a second. The measurement covers parts of two more periods of each pipeline.
+    assert!(loads as f64 <= 2.0 * seconds + 2.0 * count as f64, "{loads} loads in {seconds} s");
+
+    until(&mut engines[0], "equal rows", || {
+        site.merged() == union_all(names.iter().map(|name| (site.server, &**name)))
+    });
+    site.sim().sql("DELETE FROM ods.merged WHERE _ms_shard = 'busy_1' AND id = 2").unwrap();
+    expect(pipelines[0].command(&["verify"]), 0, &["equal"]);
+    expect(pipelines[1].command(&["verify", "--repair"]), 3, &["busy_1.t", "id=2", "repaired"]);
+    expect(pipelines[1].command(&["verify"]), 0, &["equal"]);
+}
