@@ -70,8 +70,8 @@ fn read_target(doris: &DorisSim, table: &Table, target: &Target) -> Result<Vec<R
         columns.extend(["_ms_seq", "_ms_op"].map(|name| Column { name: name.to_owned(), ty: "", since: 0 }));
     }
     let list: Vec<String> = columns.iter().map(|column| format!("`{}`", column.name)).collect();
-    let live = if target.keeps_deleted { " WHERE _ms_deleted_at IS NULL" } else { "" };
-    let rows = doris.sql(&format!("SELECT {} FROM {}{live}", list.join(", "), target.name))?;
+    let live = target.rows_where(if target.keeps_deleted { "_ms_deleted_at IS NULL" } else { "uid IS NOT NULL" });
+    let rows = doris.sql(&format!("SELECT {} FROM {} WHERE {live}", list.join(", "), target.name))?;
     // As the `mysql` program prints it. No generated value is this text.
     let text = |value: Option<String>| value.unwrap_or_else(|| "NULL".to_owned());
     Ok(rows.into_iter().map(|values| named(&columns, values.into_iter().map(text))).collect())

@@ -46,7 +46,7 @@ fn add_column(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     if table.columns.len() >= MOST_COLUMNS {
         return drop_column(table, source, rng);
     }
-    let column = new_column(table, any_type(rng));
+    let column = new_column(table, any_type(table.is_shard(), rng));
     let (default, position) = (default_clause(column.ty, rng), ["", " FIRST", " AFTER wid"][rng.usize(..3)]);
     if source.attempt(&format!("ALTER TABLE {table} ADD {} {}{default}{position}", column.name, column.ty)) {
         table.columns.push(column);
@@ -61,7 +61,7 @@ fn drop_column(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
 }
 
 fn drop_and_add_column(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
-    let (at, ty) = (two_columns(table, rng).0, any_type(rng));
+    let (at, ty) = (two_columns(table, rng).0, any_type(table.is_shard(), rng));
     let name = table.columns[at].name.clone();
     if source.attempt(&format!("ALTER TABLE {table} DROP {name}, ADD {name} {ty}")) {
         table.columns[at] = Column { name, ty, since: table.tick() };
@@ -72,7 +72,8 @@ fn retype_column(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     let (at, _) = two_columns(table, rng);
     let Column { name, ty: old, .. } = table.columns[at].clone();
     // Without strict mode the server cuts values that do not fit.
-    let (ty, mode) = (other_type(old, rng), if rng.bool() { "''" } else { "DEFAULT" });
+    let mode = if rng.bool() { "''" } else { "DEFAULT" };
+    let ty = if table.is_shard() { any_type(true, rng) } else { other_type(old, rng) };
     if source.attempt(&format!("SET sql_mode = {mode}; ALTER TABLE {table} MODIFY {name} {ty}; SET sql_mode = DEFAULT"))
     {
         table.columns[at] = Column { name, ty, since: table.tick() };
@@ -132,7 +133,7 @@ fn unlogged_alter(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     if table.columns.len() >= MOST_COLUMNS {
         return;
     }
-    let column = new_column(table, any_type(rng));
+    let column = new_column(table, any_type(table.is_shard(), rng));
     source.run(&format!(
         "SET sql_log_bin = 0; ALTER TABLE {table} ADD {} {}; SET sql_log_bin = 1",
         column.name, column.ty
@@ -149,7 +150,7 @@ fn online_migration(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     }
     let (copy, old) = (format!("{DATABASE}._{}_gho", table.name), format!("{DATABASE}._{}_del", table.name));
     let names = table.all_columns().into_iter().map(|column| column.name).collect::<Vec<_>>().join(", ");
-    let column = new_column(table, any_type(rng));
+    let column = new_column(table, any_type(table.is_shard(), rng));
     source.run(&format!("CREATE TABLE {copy} LIKE {table}"));
     source.run(&format!("ALTER TABLE {copy} ADD {} {}", column.name, column.ty));
     source.run(&format!("INSERT IGNORE INTO {copy} ({names}) SELECT {names} FROM {table}"));

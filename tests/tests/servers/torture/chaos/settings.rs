@@ -126,6 +126,9 @@ dir = "state"
                 let mode = if target.is_history && table.key != Key::None { "append" } else { "upsert" };
                 writeln!(config, "[[route]]\nmatch = \"{table}\"\nto = \"{}\"\nmode = \"{mode}\"", target.name)
                     .unwrap();
+                if let Some(shard) = target.shard {
+                    writeln!(config, "shard = \"{shard}\"").unwrap();
+                }
                 if target.is_shaped {
                     config.push_str(SHAPE);
                 }

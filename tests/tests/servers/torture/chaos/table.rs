@@ -31,6 +31,9 @@ pub(super) struct Target {
     /// `database.table` in Doris.
     pub(super) name: String,
     pub(super) is_history: bool,
+    /// The table's name in `_ms_shard`, if the target is a merged table.
+    pub(super) shard: Option<&'static str>,
+
     /// It is partitioned by a date that most updates change.
     pub(super) is_partitioned: bool,
     /// It has a longer flush interval than the others.
@@ -49,6 +52,11 @@ pub(super) const SHAPE: &str = "filter = \"ver MOD 3 <> 1\"\nrename = { big1 = \
 pub(super) const KEEP_DELETED: &str = "keep_deleted = \"ver <> 1\"\n";
 
 impl Target {
+    /// The condition for the source table's rows in it that also meet `condition`.
+    pub(super) fn rows_where(&self, condition: &str) -> String {
+        self.shard.map_or_else(|| condition.to_owned(), |shard| format!("_ms_shard = '{shard}' AND {condition}"))
+    }
+
     /// Whether it has this version of a row.
     pub(super) const fn has(&self, ver: u64) -> bool {
         !self.is_shaped || ver % 3 != 1
@@ -118,6 +126,8 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
     let target = |database: &str, table: &str, is_slow| Target {
         name: format!("{database}_{DATABASE}.{table}"),
         is_history: database == "log",
+        shard: None,
+
         // Partial row images cannot move a row.
         is_partitioned: settings.get("image") == "FULL"
             && ["by_pair", "by_text", "parts_kept"].contains(&table)
@@ -137,6 +147,10 @@ pub(super) fn tables(settings: &Settings, rng: &mut Rng) -> Vec<Table> {
             ..Table::new("calm", Key::Int, vec![target("up", "calm", false), target("log", "calm", false)], rng)
         },
     ];
+    for name in ["merged", "merged_too"] {
+        let targets = ["up", "log"].map(|database| Target { shard: Some(name), ..target(database, "merged", false) });
+        tables.push(Table::new(name, Key::Int, targets.into(), rng));
+    }
     if settings.get("image") == "FULL" {
         tables[1].targets.push(target("up", "pair_shaped", false));
         tables[2].targets.push(target("log", "text_shaped", false));
@@ -163,6 +177,7 @@ impl Table {
             Key::Text => vec![column("name", "VARCHAR(12) COLLATE utf8mb4_general_ci")],
             Key::None => Vec::new(),
         };
+        let is_shard = targets[0].shard.is_some();
         Self {
             name,
             key,
@@ -170,7 +185,7 @@ impl Table {
             is_bystander: false,
             exists: false,
             key_columns,
-            columns: ["v1", "v2", "v3"].map(|name| column(name, any_type(rng))).to_vec(),
+            columns: ["v1", "v2", "v3"].map(|name| column(name, any_type(is_shard, rng))).to_vec(),
             rows: BTreeMap::new(),
             huge: None,
             vacated: BTreeMap::new(),
@@ -185,6 +200,10 @@ impl Table {
     pub(super) const fn tick(&mut self) -> u64 {
         self.clock += 1;
         self.clock
+    }
+
+    pub(super) fn is_shard(&self) -> bool {
+        self.targets[0].shard.is_some()
     }
 
     pub(super) fn has_history(&self) -> bool {

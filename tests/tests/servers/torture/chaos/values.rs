@@ -25,8 +25,11 @@ const TYPES: &[&str] = &[
 /// Texts that CSV or JSON must treat specially.
 const HARD_TEXTS: &[&str] = &["", "x\x01y", "\x02", "\\N", "ü🎈", "q\"\\", "l1\nl2\r.", "null", "\u{feff}b", "tab\t."];
 
-pub(super) fn any_type(rng: &mut Rng) -> &'static str {
-    TYPES[rng.usize(..TYPES.len())]
+/// The types of shards. Columns of one name must be of one family in all shards, or no command can recover them.
+const SHARD_TYPES: &[&str] = &["SMALLINT", "INT", "BIGINT"];
+
+pub(super) fn any_type(is_shard: bool, rng: &mut Rng) -> &'static str {
+    rng.choice(if is_shard { SHARD_TYPES } else { TYPES }).unwrap()
 }
 
 /// A wider, a narrower or an unrelated type. Between them they need no change in Doris, an ALTER, a refill and a rebuild.

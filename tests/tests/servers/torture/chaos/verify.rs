@@ -72,7 +72,7 @@ fn verdict(run: &mut Run<'_>, arguments: &str) -> Result<(Output, bool), Failure
 fn damage(run: &Run<'_>, table: &Table, target: &Target, condition: &str, how: &Damage) {
     let (database, name) = target.name.split_once('.').unwrap();
     run.trace.note(format!("{how:?} in {} where {condition}", target.name));
-    run.rig.sim().damage(database, name, condition, how).unwrap();
+    run.rig.sim().damage(database, name, &target.rows_where(condition), how).unwrap();
     run.trace.count("damaged rows", 1);
     assert!(
         !oracle::differences(run.server, run.rig.sim(), table).is_empty(),
