@@ -139,7 +139,7 @@ fn unlogged_alter(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
         column.name, column.ty
     ));
     table.columns.push(column);
-    table.round.had_unlogged_alter = true;
+    table.round.had_unlogged_change = true;
     insert_rows(table, source, 3, rng);
 }
 
@@ -157,7 +157,7 @@ fn online_migration(table: &mut Table, source: &mut Source<'_>, rng: &mut Rng) {
     // A copy with other values: nothing in the binlog of the table says so.
     let (at, _) = two_columns(table, rng);
     if rng.bool() && source.attempt(&format!("UPDATE {copy} SET {} = DEFAULT", table.columns[at].name)) {
-        table.columns[at].since = table.tick();
+        (table.columns[at].since, table.round.had_unlogged_change) = (table.tick(), true);
     }
     source.run(&format!("RENAME TABLE {table} TO {old}, {copy} TO {table}"));
     source.run(&format!("DROP TABLE {old}"));

@@ -93,7 +93,7 @@ pub(super) struct Round {
     /// A snapshot may have run, so the history need not have every change.
     pub(super) had_snapshot: bool,
     pub(super) changed_key: bool,
-    pub(super) had_unlogged_alter: bool,
+    pub(super) had_unlogged_change: bool,
 }
 
 pub(super) struct Table {

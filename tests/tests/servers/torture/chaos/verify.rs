@@ -36,9 +36,9 @@ fn not_equal(output: &Output) -> String {
 }
 
 fn no_alarm_during_workload(run: &mut Run<'_>, tables: &[Table]) -> Result<(), Failure> {
-    // Such a table does differ, until its next row shows the engine that it has changed.
+    // Such a table does differ, until its next row or the comparison after a migration shows the engine that it has changed.
     let is_excused =
-        |name: &Value| tables.iter().any(|table| table.round.had_unlogged_alter && *name == table.to_string());
+        |name: &Value| tables.iter().any(|table| table.round.had_unlogged_change && *name == table.to_string());
     for output in std::mem::take(&mut run.verifications) {
         run.trace.count("targets verified under load", lines(&output).filter(|line| line["result"] == "equal").count());
         if lines(&output).any(|line| line["result"] == "different" && !is_excused(&line["table"])) {
