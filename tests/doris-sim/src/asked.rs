@@ -203,7 +203,7 @@ impl<'a> Asked<'a> {
         let update = update(head, format, release)?;
         let new_keys = new_keys(head, strict, release)?;
         int(head, "load_stream_per_node")?;
-        for name in ["jsonpaths", "json_root", "compress_type", "fuzzy_parse", "negative"] {
+        for name in ["jsonpaths", "json_root", "fuzzy_parse", "negative"] {
             if given(head, name).is_some_and(|value| !value.eq_ignore_ascii_case("false")) {
                 return Err(Refusal::open(format!("do header {name}")));
             }

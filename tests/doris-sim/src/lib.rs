@@ -24,6 +24,7 @@ mod asked;
 mod be;
 mod clock;
 mod columns;
+mod compression;
 mod csv;
 mod damage;
 mod expr;

@@ -3,6 +3,7 @@
 use super::accounts::{Identity, On, Rights};
 use super::asked::{Asked, Format, GroupCommit, before_begin, group_commit, two_phase};
 use super::be::{After, proxy, proxy_page};
+use super::compression::{Codec, codec};
 use super::http1::{Conn, Head};
 use super::knob::{Fault, Garbage, LostAt, Op, Side};
 use super::load::{Keep, Loader};
@@ -40,6 +41,7 @@ struct Begun {
     id: i64,
     schema: Arc<Schema>,
     format: Format,
+    codec: Option<Codec>,
     who: Identity,
 }
 
@@ -74,7 +76,7 @@ pub(crate) async fn serve(
     }
     let late = stream.knob(|f| if let Fault::LateBegin { ms } = f { Some(*ms) } else { None });
     let parked = match late {
-        None if shared.misreads_bodies(&stream.name) => {
+        None if shared.misreads_bodies(&stream.name) && head.header("compress_type").is_none() => {
             Some(shared.misread_body(&stream.name, conn.whole_body().await?))
         }
         None => None,
@@ -173,8 +175,16 @@ impl Stream<'_> {
         if let Some(found) = self.shared.world().table(self.db, self.table) {
             loader.find(&found.data);
         }
-        if let Some(after) = self.receive(conn, parked, &mut loader, begun.id, &mut reply).await? {
+        let mut compressed = Vec::new();
+        let take =
+            |part: &[u8]| if begun.codec.is_some() { compressed.extend_from_slice(part) } else { loader.push(part) };
+        if let Some(after) = self.receive(conn, parked, take, begun.id, &mut reply).await? {
             return Ok(after);
+        }
+        match begun.codec.map(|codec| codec.decompress(&compressed)) {
+            Some(Ok(plain)) => loader.push(&self.shared.misread_body(&self.name, plain)),
+            Some(Err(message)) => loader.failure = Some(message),
+            None => {}
         }
         loader.finish();
         if let Some((ms, cut)) = self.knob(|f| match f {
@@ -194,12 +204,12 @@ impl Stream<'_> {
         &self,
         conn: &mut Conn,
         parked: Option<Vec<u8>>,
-        loader: &mut Loader,
+        mut take: impl FnMut(&[u8]),
         id: i64,
         reply: &mut LoadReply,
     ) -> io::Result<Option<After>> {
         if let Some(body) = parked {
-            loader.push(&body);
+            take(&body);
             return Ok(None);
         }
         let cut = self.knob(|f| if let Fault::Cut { at } = f { Some(*at) } else { None });
@@ -228,7 +238,7 @@ impl Stream<'_> {
             }
             match conn.read_body().await {
                 Ok([]) => return Ok(None),
-                Ok(part) => loader.push(part),
+                Ok(part) => take(part),
                 Err(_) => {
                     self.client_is_gone(id);
                     return Err(io::ErrorKind::UnexpectedEof.into());
@@ -360,6 +370,7 @@ impl Stream<'_> {
         let no = |refusal| (refusal, None);
         let who = shared.account(head, &conn.peer()).ok_or_else(|| no(Refusal::not_authorized()))?;
         let (format, timeout_s) = before_begin(head).map_err(no)?;
+        let codec = codec(head, format, shared.release()).map_err(no)?;
         if let Some(text) = shared.not_master(&self.name, &self.label, Op::Load) {
             return Err(no(match text {
                 Some(text) => Refusal::front_end(text),
@@ -385,7 +396,7 @@ impl Stream<'_> {
         };
         let now = shared.clock.now_ms();
         let begun = shared.world().begin(self.db, self.table, load, now);
-        begun.map(|(id, schema)| Begun { id, schema, format, who }).map_err(|refused| {
+        begun.map(|(id, schema)| Begun { id, schema, format, codec, who }).map_err(|refused| {
             let state = match &refused {
                 LoadRefused::Begin(BeginError::LabelUsed { state, .. }, ..) => Some(*state),
                 _ => None,

@@ -10,11 +10,12 @@ use bytes::Bytes;
 use http::header::{ACCEPT, EXPECT, HOST, HeaderValue, LOCATION};
 use http::{HeaderMap, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Body as _;
 use millstream_wire::{ByteStream, ClientCertificate, Dialer};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 
-use super::body::{LoadBody, Parts};
+use super::compression::RequestBody;
 use super::endpoint::Endpoint;
 use super::pool::{Link, Pool};
 use crate::error::{Kind, SinkError, Source};
@@ -203,7 +204,7 @@ impl Transport {
         loop {
             let (connected, began) = (self.connect(endpoint).await?, tokio::time::Instant::now());
             let may_repeat = connected.reused && method == Method::GET;
-            match connected.exchange(method.clone(), path, headers.clone(), Bytes::new().into(), timeout).await {
+            match connected.exchange(method.clone(), path, headers.clone(), RequestBody::empty(), timeout).await {
                 // The server may have closed it just then.
                 Err(_) if may_repeat && began.elapsed() < timeout => {}
                 reply => return reply,
@@ -220,11 +221,11 @@ impl Connected {
         method: Method,
         path: &str,
         mut headers: HeaderMap,
-        body: LoadBody,
+        body: RequestBody,
         timeout: Duration,
     ) -> Result<Reply, SendError> {
         let Self { link, pool, endpoint, secrets, .. } = self;
-        let has_body = body.size() > 0 || headers.contains_key(EXPECT);
+        let has_body = !body.is_end_stream() || headers.contains_key(EXPECT);
         let failed =
             |reached: bool, source: Source| SendError { reached, what: format!("{method} to {endpoint}"), source };
         let mut request = Request::builder().method(method.clone()).uri(path);
@@ -236,7 +237,7 @@ impl Connected {
         if let Some(all) = request.headers_mut() {
             *all = headers;
         }
-        let request = request.body(body.parts()).map_err(|source| failed(false, Box::new(source)))?;
+        let request = request.body(body).map_err(|source| failed(false, Box::new(source)))?;
         let source = match tokio::time::timeout(timeout, Box::pin(converse(link, request))).await {
             Ok(Ok((reply, link))) => {
                 let reply = Reply { body: secrets.hide_in_body(&reply.body), ..reply };
@@ -257,7 +258,7 @@ impl Connected {
 }
 
 /// The reply, and the connection unless it has ended.
-async fn converse(mut link: Link, request: Request<Parts>) -> Result<(Reply, Option<Link>), Source> {
+async fn converse(mut link: Link, request: Request<RequestBody>) -> Result<(Reply, Option<Link>), Source> {
     let sent = link.sender.send_request(request);
     let exchange = async move {
         let (head, body) = sent.await?.into_parts();

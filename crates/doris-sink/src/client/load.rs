@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::DorisClient;
 use super::body::LoadBody;
+use super::compression::{Compression, RequestBody};
 use super::endpoint::{Endpoint, follow};
 use super::http::{Connected, Reply, SendError};
 use crate::classify::{
@@ -142,6 +143,20 @@ impl DorisClient {
         style: LoadStyle,
         tell: &(dyn Fn(&str) + Send + Sync),
     ) -> Result<Loaded, SinkError> {
+        self.load_compressed(load, style, self.compression, tell).await
+    }
+
+    /// Like `load_telling`, with another compression than the client's own.
+    ///
+    /// # Errors
+    /// Same as [`load`](Self::load).
+    pub async fn load_compressed(
+        &self,
+        load: &Load<'_>,
+        style: LoadStyle,
+        compression: Compression,
+        tell: &(dyn Fn(&str) + Send + Sync),
+    ) -> Result<Loaded, SinkError> {
         let what = || format!("load {} into {}.{}", load.label, load.database, load.table);
         if load.body.size() == 0 || load.rows == 0 {
             return Err(SinkError::config(format!("{} is empty", what())));
@@ -180,7 +195,7 @@ impl DorisClient {
             }
             self.fence_holds().await?;
             (wait, step) = match step {
-                Step::Send => self.send(load, style, &mut machine, &mut last).await?,
+                Step::Send => self.send(load, style, compression, &mut machine, &mut last).await?,
                 Step::Inspect => {
                     let fact = self.transaction(load.database, TxnRef::Label(load.label)).await;
                     if let Err(error) = &fact {
@@ -217,6 +232,7 @@ impl DorisClient {
         &self,
         load: &Load<'_>,
         style: LoadStyle,
+        compression: Compression,
         machine: &mut LoadMachine,
         last: &mut String,
     ) -> Result<(Duration, Step), SinkError> {
@@ -228,6 +244,9 @@ impl DorisClient {
             self.cluster().await.unwrap_or_default()
         };
         let columns = cluster.columns(load.columns, whole);
+        let needs_version = compression != Compression::None && style.format == Format::Json;
+        let version = if needs_version { self.cluster().await.ok() } else { None };
+        let compression = compression.supported(style.format, version);
         let request = LoadRequest {
             database: load.database,
             table: load.table,
@@ -267,8 +286,9 @@ impl DorisClient {
                     return Ok(machine.on_transport(false));
                 }
             };
-            let headers =
+            let mut headers =
                 self.in_group(request.backend_headers(&self.credentials, load.body.size()).map_err(bad_header)?);
+            compression.announce(&mut headers);
             let connected: Connected = match self.transport.connect(&endpoint).await {
                 Ok(connected) => connected,
                 Err(error) => {
@@ -278,7 +298,8 @@ impl DorisClient {
             };
             // The server gives up first, so that its answer is seen.
             let timeout = self.load_timeout(load).saturating_add(self.options.connect_timeout);
-            let reply = match connected.exchange(Method::PUT, &target, headers, load.body.clone(), timeout).await {
+            let body = RequestBody::new(&load.body, compression);
+            let reply = match connected.exchange(Method::PUT, &target, headers, body, timeout).await {
                 Ok(reply) => reply,
                 Err(error) => {
                     *last = error.to_string();

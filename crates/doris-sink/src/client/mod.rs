@@ -5,6 +5,7 @@ mod body;
 mod catalog;
 mod claims;
 mod comments;
+mod compression;
 mod endpoint;
 mod fence;
 mod http;
@@ -34,6 +35,7 @@ pub use crate::definition::Carried;
 pub use alter::{Altered, ColumnChange, SchemaStep};
 pub use body::{LoadBody, Parts, Stored};
 pub use claims::{CLAIMS, Claim, ClaimState, ClaimTable};
+pub use compression::Compression;
 pub use endpoint::Endpoint;
 pub use fence::{Admission, Fence, Scope, TableStatement};
 pub use load::{Load, LoadStyle, Loaded};
@@ -70,6 +72,7 @@ pub struct DorisClient {
     backend: AtomicUsize,
     /// The compute group that does the work, where storage and compute are apart.
     compute_group: Option<HeaderValue>,
+    compression: Compression,
     /// Column names with a dot are written whole: the FE has refused them in parts.
     whole_names: AtomicBool,
     /// The name of the position table.
@@ -143,6 +146,7 @@ impl DorisClient {
             backend: AtomicUsize::new(0),
             options,
             compute_group: None,
+            compression: Compression::None,
             positions: POSITIONS.to_owned(),
             quotes_rows: true,
             whole_names: AtomicBool::new(false),
@@ -172,6 +176,18 @@ impl DorisClient {
     #[must_use]
     pub fn quoting_rows(self, quotes_rows: bool) -> Self {
         Self { quotes_rows, ..self }
+    }
+
+    /// Compresses the bodies of loads. JSON is compressed only for Doris 4.0 and later.
+    #[must_use]
+    pub fn with_compression(self, compression: Compression) -> Self {
+        Self { compression, ..self }
+    }
+
+    /// The compression that [`with_compression`](Self::with_compression) has set.
+    #[must_use]
+    pub const fn compression(&self) -> Compression {
+        self.compression
     }
 
     /// Records the positions of multi-table transactions in this table instead of [`POSITIONS`].

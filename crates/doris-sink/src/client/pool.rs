@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use millstream_wire::ByteStream;
 use tokio::time::Instant;
 
-use super::body::Parts;
+use super::compression::RequestBody;
 use super::endpoint::Endpoint;
 
 /// Idle connections that are kept, of all servers.
@@ -23,8 +23,8 @@ type Io = TokioIo<Box<dyn ByteStream>>;
 
 /// A connection, which makes progress only while it is polled.
 pub(super) struct Link {
-    pub(super) sender: http1::SendRequest<Parts>,
-    pub(super) connection: Pin<Box<http1::Connection<Io, Parts>>>,
+    pub(super) sender: http1::SendRequest<RequestBody>,
+    pub(super) connection: Pin<Box<http1::Connection<Io, RequestBody>>>,
 }
 
 impl Link {

@@ -73,7 +73,8 @@ impl Config {
         if let Some(certificate) = &login.certificate {
             client = client.with_client_certificate(certificate)?;
         }
-        let client = client.quoting_rows(self.operation().log_values);
+        let client =
+            client.quoting_rows(self.operation().log_values).with_compression(self.routes.added.load_compression);
         match self.routes.compute_group() {
             Some(group) => client.in_compute_group(group),
             None => Ok(client),

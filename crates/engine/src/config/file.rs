@@ -3,6 +3,7 @@
 
 use core::time::Duration;
 
+use millstream_doris_sink::client::Compression as LoadCompression;
 use millstream_doris_sink::{Binary, Format, GroupCommit};
 use millstream_wire::Compression;
 use toml::Table;
@@ -123,8 +124,9 @@ pub(crate) struct Flush {
     pub(crate) bytes: Option<u64>,
 }
 
-const DORIS_KEYS: [&str; 29] = [
+const DORIS_KEYS: [&str; 30] = [
     "properties",
+    "compression",
     "fe",
     "be",
     "sql",
@@ -161,6 +163,8 @@ const SSL_MODES: [(&str, SslMode); 5] = [
     ("verify-ca", SslMode::VerifyCa),
     ("verify-identity", SslMode::VerifyIdentity),
 ];
+const LOAD_COMPRESSIONS: [(&str, LoadCompression); 3] =
+    [("none", LoadCompression::None), ("lz4", LoadCompression::Lz4), ("gzip", LoadCompression::Gzip)];
 const CASCADES: [(&str, bool); 2] = [("follow", true), ("ignore", false)];
 const MODES: [(&str, TableMode); 2] = [("upsert", TableMode::Upsert), ("append", TableMode::Append)];
 
@@ -181,6 +185,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     if is_doris {
         layouts.sink_properties = layout::properties(r, &mut of_sink);
     }
+    let load_compression = is_doris.then(|| of_sink.choice(r, "compression", &LOAD_COMPRESSIONS)).flatten();
     let mut shapes = ShapeRules::read(r, &mut of_sink);
     let mut values = ValueSettings::default();
     let mut capture = CaptureRules::read(r, &mut of_sink);
@@ -215,6 +220,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         shards: routing.shards,
         shapes,
         start_time: source.start_time,
+        load_compression: load_compression.unwrap_or_default(),
         values,
         auto_format,
         operation: operation::read(r, &mut top),

@@ -96,6 +96,8 @@ pub(crate) struct Added {
     /// Whether `sink.format` is `auto`; `None` where the file does not say.
     pub(crate) auto_format: Option<bool>,
     pub(crate) operation: Operation,
+    /// `sink.compression`.
+    load_compression: millstream_doris_sink::client::Compression,
     pacing: pacing::Pacing,
     layouts: layout::Layouts,
     values: ValueSettings,

@@ -44,6 +44,8 @@ fn faults() -> Vec<(&'static str, Fault, &'static str)> {
         ("delivery.abort", misread(Header, "txn_operation: abort", "txn_operation: commit"), "after the abort"),
         ("delivery.upsert", Fault::Cloud, "sink.delivery is \"exactly-once\""),
         ("delivery.recovery", ignore("show_hidden_columns = true"), "found Some(10)"),
+        ("compression.lz4", misread(Body, "row 7 ", "row 8 "), "only the first 6 of 599"),
+        ("compression.gzip", misread(Body, "row 400 ", "row 4 "), "only the first 399 of 599"),
         ("upsert.delete", misread(Body, "\"__DORIS_DELETE_SIGN__\":1", "\"__DORIS_DELETE_SIGN__\":0"), "after deletes"),
         ("upsert.sequence", misread(Body, "9223372036854775805", "9223372036854775806"), "1|old"),
         ("upsert.partial", misread(Header, "partial_columns: true", "partial_columns: false"), "upsert.partial"),
@@ -121,4 +123,15 @@ async fn an_unknown_number_format_is_reported_with_its_fallback() {
     assert_ok(&report);
     let line = report.checks[0].to_string();
     assert!(line.contains("not supported by this version: DOUBLE") && line.contains("verify skips"), "{line}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_compression_fails_only_if_it_is_configured() {
+    let mut cluster = Cluster::new(Profile::V4_0);
+    cluster.sim.set(Knob::always(misread(Header, "compress_type: lz4", "compress_type: unknown")));
+    assert_ok(&cluster.run(&["compression"]).await);
+    cluster.rest.push_str("compression = 'lz4'\n");
+    let report = cluster.run(&["compression"]).await;
+    let line = report.checks[0].to_string();
+    assert!(!report.ok && line.contains("unknown data format"), "{line}");
 }

@@ -2,6 +2,7 @@
 
 mod alter;
 mod atomic;
+mod compression;
 mod delivery;
 mod layout;
 mod shards;
@@ -16,6 +17,7 @@ use super::check::Check;
 pub(super) const GROUPS: &[&[Check]] = &[
     types::CHECKS,
     delivery::CHECKS,
+    compression::CHECKS,
     upsert::CHECKS,
     alter::CHECKS,
     tables::CHECKS,
