@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions, TxnState};
-use millstream_tests::engine::Output;
+use millstream_tests::engine::{Home, Output};
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{Server, ServerOptions, StartError, or_skip};
 
@@ -360,5 +360,25 @@ fn a_table_at_full_speed_into_a_slow_cluster_stays_inside_memory() {
             bed.server.sql(&insert(rows));
         }
     }
+    bed.assert_exact("t");
+}
+
+/// The allocator keeps freed memory for the thread that allocated it, so the peak must not grow with the threads.
+#[test]
+fn sixty_four_threads_stay_within_the_budget() {
+    let Some(mut bed) = Bed::new("big_threads", 0) else { return };
+    bed.beside = BESIDE;
+    bed.limit(0);
+    // Without the hard limit, which also counts the address space that each thread reserves.
+    bed.rig.home = Home::new().unwrap().env("TOKIO_WORKER_THREADS", "64");
+    let rows = share(1024 * MIB) / TEXT;
+    let insert = |from: u64, to: u64| {
+        let text = format!("REPEAT(SHA2(n, 256), {})", TEXT / 64);
+        format!("INSERT INTO big_threads.t SELECT n, {text} FROM big.seq WHERE n > {from} AND n <= {to}")
+    };
+    bed.server.sql(&format!("CREATE TABLE big_threads.t (id INT PRIMARY KEY, v MEDIUMTEXT); {}", insert(0, rows / 2)));
+    bed.run("a snapshot with 64 threads");
+    bed.server.sql(&insert(rows / 2, rows));
+    bed.run("a backlog with 64 threads");
     bed.assert_exact("t");
 }

@@ -10,6 +10,7 @@ mod log;
 mod recovery;
 mod retire;
 mod run;
+mod runtime;
 mod selftest;
 mod state;
 mod status;
@@ -30,6 +31,7 @@ use crate::text::one_line;
 use binlog::BinlogArgs;
 use control::Setting;
 use file::{DEFAULT, load, locate};
+use runtime::runtime;
 
 /// Replicates MySQL into Apache Doris, exactly once.
 #[derive(Debug, Parser)]
@@ -435,10 +437,6 @@ fn binlog(args: &BinlogArgs) -> Result<(), Failure> {
         }
         _ => Ok(()),
     }
-}
-
-fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(|e| Failure::new(REFUSED, &e))
 }
 
 /// A reader that has gone away is no failure.

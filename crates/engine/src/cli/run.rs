@@ -57,7 +57,9 @@ pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
     let stdout_is_sink = matches!(&config.sink, Sink::Jsonl(jsonl) if jsonl.path.is_none());
     let shares_terminal = stdout_is_sink && io::stdout().is_terminal();
     let terminal = args.log_format == LogFormat::Text && io::stderr().is_terminal() && !shares_terminal;
-    let runtime = runtime()?;
+    let threads = runtime::choose_threads(config.operation().threads)?;
+    config.routes.added.operation.threads = Some(threads);
+    let runtime = runtime::runtime_with(threads)?;
     let ended = runtime.block_on(async {
         tokio::spawn(survive_hangups()?);
         tokio::spawn(end_by_force(Signals::listen()?, config.operation().shutdown_timeout));

@@ -1,7 +1,7 @@
 //! Recognizes keys that are in the wrong section, and keys that users expect but that are configured in another way.
 
 /// In TOML, a key that is added at the end of the file belongs to the last section.
-const TOP_LEVEL: [&str; 4] = ["memory", "shutdown_timeout", "connect_timeout", "log_values"];
+const TOP_LEVEL: [&str; 5] = ["memory", "threads", "shutdown_timeout", "connect_timeout", "log_values"];
 
 /// What to do instead of setting the unknown `key` in `section`. The top level is the section with the empty name.
 pub(super) fn advice(section: &str, key: &str) -> Option<&'static str> {

@@ -51,6 +51,7 @@ pub use error::{ConfigError, Problem};
 pub(crate) use init_urls::InitUrls;
 pub(crate) use layout::Partition;
 pub(crate) use locator::Locator;
+pub(crate) use operation::MAX_THREADS;
 pub use operation::Operation;
 pub use password::Password;
 pub use pattern::{NameCase, Pattern, TablePatterns};

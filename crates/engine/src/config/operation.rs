@@ -1,11 +1,14 @@
-//! Reads the settings for timeouts, logging and the HTTP server.
+//! Reads the settings for threads, timeouts, logging and the HTTP server.
 
 use core::net::SocketAddr;
 use core::time::Duration;
 
 use crate::config::section::{Reading, Section};
 
-/// The settings `shutdown_timeout`, `connect_timeout`, `log_values` and `[http]`.
+/// The upper limit of `threads`.
+pub(crate) const MAX_THREADS: usize = 256;
+
+/// The settings `threads`, `shutdown_timeout`, `connect_timeout`, `log_values` and `[http]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Operation {
@@ -19,6 +22,8 @@ pub struct Operation {
     pub listen: Option<SocketAddr>,
     /// The most tables that have metric series of their own.
     pub(crate) table_metrics: usize,
+    /// The setting `threads`. `millstream run` fills in its default.
+    pub(crate) threads: Option<usize>,
     /// `run --verify`: the id of the sweep that the run ends with.
     pub(crate) last_sweep: Option<u64>,
 }
@@ -31,6 +36,7 @@ impl Default for Operation {
             log_values: false,
             listen: None,
             table_metrics: 1000,
+            threads: None,
             last_sweep: None,
         }
     }
@@ -42,6 +48,8 @@ pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
     let shutdown_timeout = top.duration(r, "shutdown_timeout", Duration::from_secs(1), day);
     let connect_timeout = top.duration(r, "connect_timeout", Duration::ZERO, day);
     let log_values = top.boolean(r, "log_values");
+    let most = i64::try_from(MAX_THREADS).unwrap_or(i64::MAX);
+    let threads = top.integer(r, "threads", 1, most).and_then(|n| usize::try_from(n).ok());
     let mut http = top.section(r, "http");
     let listen = http.string(r, "listen").and_then(|text| {
         let address = text.replacen("localhost:", "127.0.0.1:", 1).parse().ok();
@@ -60,6 +68,7 @@ pub(super) fn read(r: &mut Reading<'_>, top: &mut Section) -> Operation {
         log_values: log_values.unwrap_or(default.log_values),
         listen,
         table_metrics: table_metrics.unwrap_or(default.table_metrics),
+        threads,
         last_sweep: None,
     }
 }

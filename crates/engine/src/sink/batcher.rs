@@ -509,6 +509,11 @@ impl Batcher {
         Ok(core::mem::take(&mut self.appended))
     }
 
+    /// See [`Encoding::use_threads`].
+    pub(crate) fn use_encoder_threads(&mut self, threads: usize) {
+        self.encoding.use_threads(threads);
+    }
+
     fn join_encoders(&mut self) -> Result<(), RunError> {
         if self.encoding.is_busy() {
             let written = self.encoding.finish();

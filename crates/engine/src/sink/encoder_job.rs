@@ -313,6 +313,13 @@ impl Job {
         self.buffers.is_empty()
     }
 
+    /// Allocates the output buffers. Call it on the dispatching thread: the buffers become part of loads, and the
+    /// allocator reuses freed memory only for the thread that allocated it. If helpers allocated them, each helper
+    /// would keep as much memory as its loads ever took.
+    pub(super) fn allocate(&mut self) {
+        self.written.iter_mut().for_each(Written::make_room);
+    }
+
     /// Encodes its rows; how many.
     #[allow(
         clippy::indexing_slicing,
@@ -320,7 +327,6 @@ impl Job {
         reason = "places that `keep` made; to pass over one would lose rows"
     )]
     pub(super) fn run(&mut self) -> u64 {
-        self.written.iter_mut().for_each(Written::make_room);
         for task in &self.tasks {
             let (to, of) = (&mut self.written[index(task.written)], &self.transactions[index(task.transaction)]);
             let data = &self.buffers[index(task.buffer)][index(task.data)..];

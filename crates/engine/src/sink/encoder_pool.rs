@@ -23,6 +23,8 @@ const JOB_HELD: usize = 1 << 20;
 pub(crate) const LARGE_EVENT: usize = 256 * 1024;
 /// So many jobs may be on their way, done or not: a thread that does not get on holds up those behind its own.
 const MOST_AHEAD: usize = 16;
+/// The dispatching thread cannot keep more helpers busy, and each takes a few MiB.
+const MOST_HELPERS: usize = 8;
 
 /// Jobs that wait, and those that are done.
 #[derive(Debug, Default)]
@@ -112,6 +114,8 @@ pub(crate) struct Encoding {
     taken: usize,
     /// Where other threads are, and how many may help.
     helpers: Option<(Handle, usize)>,
+    /// The helpers are threads of the blocking pool, and not the runtime's workers.
+    dedicated: bool,
     /// Row changes that other threads encoded.
     beside: u64,
 }
@@ -134,7 +138,17 @@ impl Encoding {
             number: 0,
             taken: 0,
             helpers,
+            dedicated: false,
             beside: 0,
+        }
+    }
+
+    /// Encodes on up to so many threads, if that is more than the runtime has workers. They start when there is work.
+    pub(crate) fn use_threads(&mut self, threads: usize) {
+        if let Some((handle, most)) = &mut self.helpers
+            && threads > handle.metrics().num_workers()
+        {
+            (*most, self.dedicated) = (threads.saturating_sub(1).min(MOST_HELPERS), true);
         }
     }
 
@@ -188,7 +202,8 @@ impl Encoding {
     /// Lets whoever is free encode what was gathered. The judging `helps` if too much waits.
     fn submit(&mut self, helps: bool) {
         let next = self.spare.pop().unwrap_or_default();
-        let job = core::mem::replace(&mut self.filling, next);
+        let mut job = core::mem::replace(&mut self.filling, next);
+        job.allocate();
         let mut queue = self.shared.lock();
         queue.waiting.push_back((self.number, job));
         self.number = self.number.saturating_add(1);
@@ -200,12 +215,16 @@ impl Encoding {
             queue.helpers = queue.helpers.saturating_add(1);
             drop(queue);
             let shared = Arc::clone(&self.shared);
-            threads.spawn(async move {
-                while shared.help(true) {
-                    // The source and the sink have something to say in between.
-                    tokio::task::yield_now().await;
-                }
-            });
+            if self.dedicated {
+                threads.spawn_blocking(move || while shared.help(true) {});
+            } else {
+                threads.spawn(async move {
+                    while shared.help(true) {
+                        // The source and the sink have something to say in between.
+                        tokio::task::yield_now().await;
+                    }
+                });
+            }
         } else {
             drop(queue);
         }
@@ -255,6 +274,7 @@ impl Encoding {
         while self.shared.help(false) {}
         let next = self.spare.pop().unwrap_or_default();
         let mut last = core::mem::replace(&mut self.filling, next);
+        last.allocate();
         last.run();
         let mut queue = self.shared.lock();
         while queue.running > 0 {
@@ -413,7 +433,9 @@ mod tests {
         let _inside = threads.enter();
         let mut encoding = Encoding::new();
         assert!(encoding.helpers.is_some());
-        for _ in 0..5 {
+        for threads in [1, 4, 4, 5, 64, 64] {
+            encoding.use_threads(threads);
+            assert_eq!(encoding.dedicated, threads > 4);
             assert!(encoded(&history, &mut encoding) == one_by_one);
         }
     }

@@ -122,6 +122,11 @@ impl Schedule {
         }
     }
 
+    /// The time until a close is due.
+    pub(crate) fn until_due(&self, now: u64) -> u64 {
+        if self.due(now).is_some() { 0 } else { self.last_close.saturating_add(self.tick).saturating_sub(now) }
+    }
+
     /// Takes note of how Doris stands before a close.
     pub(crate) fn observe(&mut self, now: u64, unpublished: FxHashMap<TargetNo, u64>) {
         (self.now, self.unpublished) = (now, unpublished);

@@ -7,6 +7,7 @@ pub(crate) mod history;
 pub(crate) mod identity;
 pub(crate) mod mariadb;
 pub(crate) mod monitor;
+pub(crate) mod pacer;
 mod payload;
 mod reader;
 mod scan;

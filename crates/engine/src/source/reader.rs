@@ -1,11 +1,14 @@
 //! Reads the binlog over one connection. A background task reads events ahead, up to a memory budget.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use millstream_binlog::EventType;
 use millstream_wire::{BinlogDump, BinlogStream, ConnectOptions, DumpStart, Error, LargePackets};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
 
 use crate::delivery::SourceOffset;
 use crate::offset::history::History;
@@ -13,6 +16,7 @@ use crate::snapshot::ReadError;
 use crate::snapshot::reader::server_identity;
 use crate::source::events::{Events, RawEvent};
 use crate::source::history::{Binlog, compare};
+use crate::source::pacer::Pacer;
 use crate::source::payload::PayloadDecompressor;
 use crate::source::scan::ScanError;
 use crate::source::unwanted::Unwanted;
@@ -84,6 +88,7 @@ pub struct SourceReader {
     batches: mpsc::Receiver<Ahead>,
     /// The next batch, while it is being opened.
     opening: Option<JoinHandle<ReadAhead>>,
+    max_delay: watch::Sender<Duration>,
     task: JoinHandle<()>,
 }
 
@@ -115,14 +120,20 @@ impl SourceReader {
         // Smaller ones are read ahead of the budget. Of the others the next one comes when this one is judged: rows of prepared XA
         // transactions that are so large are kept in files.
         plan.connect = plan.connect.large_packets(LargePackets::over(memory));
+        let (max_delay, delay) = watch::channel(Duration::ZERO);
         let task = tokio::spawn(async move {
             let feed = BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units };
-            if let Err(end) = feed.read(&plan, (judged, &history), unwanted).await {
+            if let Err(end) = feed.read(&plan, (judged, &history), unwanted, delay).await {
                 // The receiver may be gone; then nobody wants to know.
                 drop(feed.sender.send(Ahead::End(end)).await);
             }
         });
-        Self { batches, opening: None, task }
+        Self { batches, opening: None, max_delay, task }
+    }
+
+    /// Allows the reader to sleep for up to `delay` whenever it has caught up. A change ends the current sleep.
+    pub(crate) fn set_max_delay(&self, delay: Duration) {
+        self.max_delay.send_if_modified(|current| core::mem::replace(current, delay) != delay);
     }
 
     /// Returns the next batch, or `None` after the end of the stream was reported. Cancel-safe.
@@ -176,6 +187,7 @@ impl BatchSender {
         plan: &StreamPlan,
         (judged, history): (SourceOffset, &History),
         mut unwanted: Option<Unwanted>,
+        mut max_delay: watch::Receiver<Duration>,
     ) -> Result<(), StreamEnd> {
         let mut connection = crate::connect::connect(&plan.connect).await.map_err(StreamEnd::Wire)?;
         let server = server_identity(&mut connection).await.map_err(StreamEnd::Read)?;
@@ -198,6 +210,7 @@ impl BatchSender {
         let mut opener = PayloadDecompressor::new();
         // As many as there were in the last batch.
         let mut expected = 0;
+        let mut pacer = Pacer::new(Instant::now());
         loop {
             let next = stream.next_skipping(|head| unwanted.as_ref().is_some_and(|unwanted| unwanted.is(head)));
             let Some(first) = next.await.map_err(StreamEnd::Wire)? else { return Ok(()) };
@@ -207,6 +220,9 @@ impl BatchSender {
             // What came before an error may say why.
             let end = gathered.fill(&mut stream, &mut opener).map_err(StreamEnd::Wire);
             expected = gathered.events.len();
+            pacer.received(gathered.bytes);
+            // After a heartbeat, silence must mean that the source is idle: the reported lag relies on that.
+            let may_sleep = stream.is_drained() && !gathered.is_full() && !gathered.ends_with_heartbeat();
             if let Some(unwanted) = &mut unwanted {
                 unwanted.follow(&gathered.events);
             }
@@ -214,6 +230,11 @@ impl BatchSender {
                 return Ok(());
             }
             end?;
+            let limit = *max_delay.borrow_and_update();
+            if may_sleep && let Some(sleep) = pacer.caught_up(Instant::now(), limit) {
+                stream.suspend().map_err(StreamEnd::Wire)?;
+                timeout(sleep, max_delay.changed()).await.ok();
+            }
         }
     }
 
@@ -314,6 +335,12 @@ impl Gathered {
         }
         self.bytes = self.bytes.saturating_add(event.len());
         true
+    }
+
+    fn ends_with_heartbeat(&self) -> bool {
+        // The type follows the four bytes of the timestamp.
+        let last = self.events.iter().next_back().and_then(|event| event.bytes.get(4).copied().map(EventType));
+        matches!(last, Some(EventType::HEARTBEAT | EventType::HEARTBEAT_V2))
     }
 
     fn is_full(&self) -> bool {

@@ -149,6 +149,22 @@ impl BinlogStream {
         self.channel.buffered_many(|at, packet| matches!(packet, [0, event @ ..] if take(at.wrapping_add(1), event)))
     }
 
+    /// Whether the bytes that were read so far end with the event that was returned last. While the server sends a
+    /// backlog, reads nearly always end inside an event.
+    #[must_use]
+    pub fn is_drained(&self) -> bool {
+        self.channel.is_drained()
+    }
+
+    /// Keeps arriving data from waking up the runtime until the next read. Call it before a sleep, to read many small
+    /// transactions with one wake-up. It has no effect on a stream from a custom [`Dial`](crate::Dial).
+    ///
+    /// # Errors
+    /// Fails if the socket cannot be deregistered. The stream is unusable after an error.
+    pub fn suspend(&self) -> Result<(), Error> {
+        self.channel.suspend(DURING)
+    }
+
     /// Whether a commit on the source is waiting for an acknowledgement of the last event read. Can be true only with
     /// [`BinlogDump::semi_sync`].
     #[must_use]

@@ -8,6 +8,7 @@ use zeroize::Zeroize;
 
 use super::dial::ByteStream;
 use super::large::{LargePackets, Place};
+use super::socket::Socket;
 use crate::compress::{CompressedFrames, Compression};
 use crate::error::{Error, Kind};
 use crate::packet::{LOGIN_LIMIT, PacketCodec};
@@ -20,6 +21,8 @@ const MAX_ROOM: usize = 2 * 1024 * 1024;
 /// Packets over a byte stream.
 pub(super) struct Channel {
     stream: Box<dyn ByteStream>,
+    /// The socket under `stream`, unless the caller has provided the stream.
+    pub(super) socket: Option<Socket>,
     codec: PacketCodec,
     input: BytesMut,
     output: Vec<u8>,
@@ -47,6 +50,7 @@ impl Channel {
     pub(super) fn new(stream: Box<dyn ByteStream>) -> Self {
         Self {
             stream,
+            socket: None,
             codec: PacketCodec::new(LOGIN_LIMIT),
             input: BytesMut::new(),
             output: Vec::new(),
@@ -90,6 +94,19 @@ impl Channel {
 
     pub(super) fn mark_broken(&mut self) {
         self.broken = true;
+    }
+
+    /// Whether all bytes that were read have been returned as packets.
+    pub(super) fn is_drained(&self) -> bool {
+        self.input.is_empty()
+            && self.codec.gathered().is_empty()
+            && self.compressed.as_ref().is_none_or(|compressed| compressed.input.is_empty())
+    }
+
+    /// See [`Socket::suspend`].
+    pub(super) fn suspend(&self, during: &'static str) -> Result<(), Error> {
+        let suspended = self.socket.as_ref().map_or(Ok(()), Socket::suspend);
+        suspended.map_err(|source| Error::new(Kind::Transport { during, target: None, source }))
     }
 
     /// Changes the stream underneath, once nothing is left of the old one's bytes.

@@ -3,8 +3,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 
 use super::channel::Channel;
+use super::dial::connect_tcp;
 use super::result_set::ResultSet;
 use super::rows::Rows;
+use super::socket::Socket;
 use super::tls::{Tls, late_refusal};
 use crate::auth::CLIENT_NONCE_LEN;
 use crate::command;
@@ -82,17 +84,22 @@ impl Connection {
         let refused = |target: String| {
             move |source| Error::new(Kind::Transport { during: CONNECT, target: Some(target), source })
         };
-        match &options.endpoint {
+        let (socket, local) = match &options.endpoint {
             Endpoint::Tcp { host, port } => {
                 let target = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-                let stream = options.dialer.dial(host, *port).await.map_err(refused(target))?;
-                Self::login(stream, options, false).await
+                if options.dialer.is_custom() {
+                    let stream = options.dialer.dial(host, *port).await.map_err(refused(target))?;
+                    return Self::login(stream, options, false).await;
+                }
+                (Socket::tcp(connect_tcp(host, *port).await.map_err(refused(target))?), false)
             }
             Endpoint::Unix(path) => {
-                let stream = UnixStream::connect(path).await.map_err(refused(path.display().to_string()))?;
-                Self::login(stream, options, true).await
+                (Socket::unix(UnixStream::connect(path).await.map_err(refused(path.display().to_string()))?), true)
             }
-        }
+        };
+        let mut connection = Self::login(socket.clone(), options, local).await?;
+        connection.channel.socket = Some(socket);
+        Ok(connection)
     }
 
     /// Logs in over a stream that the caller provides, such as a tunnel or a pipe in a test. The address in `options`

@@ -43,14 +43,20 @@ impl Dialer {
     pub async fn dial(&self, host: &str, port: u16) -> io::Result<Box<dyn ByteStream>> {
         match &self.0 {
             Some(dial) => dial.dial(host, port).await,
-            None => {
-                let stream = TcpStream::connect((host, port)).await?;
-                stream.set_nodelay(true)?;
-                SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
-                Ok(Box::new(stream))
-            }
+            None => Ok(Box::new(connect_tcp(host, port).await?)),
         }
     }
+
+    pub(super) const fn is_custom(&self) -> bool {
+        self.0.is_some()
+    }
+}
+
+pub(super) async fn connect_tcp(host: &str, port: u16) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect((host, port)).await?;
+    stream.set_nodelay(true)?;
+    SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
+    Ok(stream)
 }
 
 impl fmt::Debug for Dialer {

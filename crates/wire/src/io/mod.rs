@@ -9,6 +9,7 @@ mod dial;
 mod large;
 mod result_set;
 mod rows;
+mod socket;
 mod statement;
 mod tls;
 

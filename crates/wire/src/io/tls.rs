@@ -70,6 +70,8 @@ impl Tls {
         stream: Box<dyn ByteStream>,
         certificate: &mut Option<Certificate>,
     ) -> Result<Box<dyn ByteStream>, Error> {
+        // rustls reads 4 KiB at a time.
+        let stream = tokio::io::BufReader::with_capacity(READ_BUFFER, stream);
         let tls = match self.connector.connect(self.name, stream).await {
             Ok(tls) => tls,
             Err(source) => {
@@ -92,6 +94,9 @@ impl Tls {
         Ok(Box::new(tls))
     }
 }
+
+/// The most encrypted bytes that one system call reads.
+const READ_BUFFER: usize = 64 * 1024;
 
 const CERTIFICATE_REFUSED: &str = "the server requires a client certificate that has not expired and is signed by a \
                                    CA that it trusts";

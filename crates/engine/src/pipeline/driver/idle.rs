@@ -1,9 +1,10 @@
-//! The main loop's timer. An idle pipeline has no regular ticks: it waits for the source, a request or a signal.
+//! The main loop's timer. A pipeline that is idle or follows live traffic has no regular ticks: it waits for the
+//! source, a request, a signal or the next flush.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::checkpoint::Backend;
 use crate::pipeline::driver::Driver;
@@ -14,25 +15,27 @@ const SETTLING: u32 = 2;
 /// A source that lives sends a heartbeat sooner. One that does not is to be reported.
 const REST: Duration = Duration::from_millis(1250);
 
+/// How the loop waits for its next tick.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TickWait {
+    /// It has events to process, so it needs no timer.
+    No,
+    Tick,
+    /// It has processed live traffic, and needs no tick for so long. More traffic brings one, without a wake-up of its own.
+    Traffic(Duration),
+    /// It is idle.
+    Rest,
+}
+
 pub(super) struct Ticks {
-    interval: Interval,
+    due: Instant,
     /// How many have come since anything else did.
     in_a_row: u32,
-    /// The wait that is on, or has just ended, was without them.
-    resting: bool,
 }
 
 impl Ticks {
     pub(super) fn new() -> Self {
-        let mut interval = interval(TICK);
-        interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        Self { interval, in_a_row: 0, resting: false }
-    }
-
-    /// The loop waits again. Whether it does so without ticks.
-    pub(super) fn begin_wait(&mut self, is_idle: impl FnOnce() -> bool) -> bool {
-        self.resting = self.in_a_row >= SETTLING && is_idle();
-        self.resting
+        Self { due: Instant::now(), in_a_row: 0 }
     }
 
     /// The wait is over, by a tick or not.
@@ -40,67 +43,110 @@ impl Ticks {
         self.in_a_row = if ticked { self.in_a_row.saturating_add(1) } else { 0 };
     }
 
-    /// The next one. A `stop` ends a rest. Cancel-safe.
-    pub(super) async fn next(&mut self, stop: &mut watch::Receiver<bool>) {
-        if self.resting {
-            let stopped = async {
-                if stop.wait_for(|stop| *stop).await.is_err() {
-                    core::future::pending().await
-                }
-            };
-            timeout(REST, stopped).await.ok();
+    /// The next one. A `stop` ends a longer wait. Cancel-safe.
+    pub(super) async fn next(&mut self, wait: TickWait, stop: &mut watch::Receiver<bool>) {
+        let stopped = async {
+            if stop.wait_for(|stop| *stop).await.is_err() {
+                core::future::pending().await
+            }
+        };
+        let is_due = Instant::now() >= self.due;
+        match wait {
+            TickWait::No | TickWait::Tick if is_due => {}
+            TickWait::No => core::future::pending().await,
+            TickWait::Tick => sleep_until(self.due).await,
+            TickWait::Traffic(time) => {
+                timeout(time.min(REST), stopped).await.ok();
+            }
+            TickWait::Rest => {
+                timeout(REST, stopped).await.ok();
+                sleep_until(self.due).await;
+            }
         }
-        self.interval.tick().await;
+        // Missed ticks are skipped.
+        let now = Instant::now();
+        let following = |tick: Instant| tick.checked_add(TICK).filter(|next| *next > now);
+        self.due = following(self.due.min(now)).or_else(|| following(now)).unwrap_or(now);
     }
 }
 
 impl<B: Backend> Driver<'_, B> {
-    /// Whether all that the source has sent is delivered, and nothing waits for a time.
-    pub(super) fn is_idle(&self) -> bool {
+    /// How to wait when there are no events to process.
+    pub(super) fn next_wait(&self, ticks: &Ticks) -> TickWait {
+        let dispatcher = &self.dispatcher;
+        // After a heartbeat, ticks find out that the source has no more.
+        let follows_traffic = !dispatcher.activity().is_at_end() && !self.is_stream_awaited();
+        let until_close = Duration::from_millis(self.commits.schedule.until_due(self.commits.clock(Instant::now())));
+        if ticks.in_a_row >= SETTLING && self.is_settled() && self.is_all_closed() {
+            TickWait::Rest
+        } else if follows_traffic && !until_close.is_zero() && self.is_settled() {
+            TickWait::Traffic(until_close)
+        } else {
+            TickWait::Tick
+        }
+    }
+
+    /// Whether all that the source has sent is in closed epochs.
+    fn is_all_closed(&self) -> bool {
+        let dispatcher = &self.dispatcher;
+        dispatcher.closed_at().passed == *dispatcher.merge().judged()
+            && !dispatcher.outputs().has_emitted()
+            && dispatcher.outputs().active().all(|(_, target)| target.is_at_rest())
+    }
+
+    /// Whether all events are processed, all closed epochs are delivered, and only the next close waits for a time.
+    fn is_settled(&self) -> bool {
         let (dispatcher, stream) = (&self.dispatcher, &self.stream);
         let read =
             stream.source.is_some() && stream.backlog.is_empty() && !dispatcher.is_inside() && !dispatcher.is_paused();
-        let closed = dispatcher.closed_at().passed == *dispatcher.merge().judged()
-            && !dispatcher.outputs().has_emitted()
-            && dispatcher.outputs().active().all(|(_, target)| target.is_at_rest());
         let delivered =
             dispatcher.delivery().is_at_rest() && !dispatcher.delivery().wants_record() && !self.sink.is_busy();
         let changing = dispatcher.topology().is_busy()
             || dispatcher.is_held()
             || self.verifier.is_busy()
             || self.background.comments.is_busy();
-        read && closed && delivered && !changing && dispatcher.is_live() && !self.ending && self.may_read()
+        read && delivered && !changing && dispatcher.is_live() && !self.ending && self.may_read()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::Instant;
-
     use super::*;
 
-    async fn wait(ticks: &mut Ticks, idle: bool, stop: &mut watch::Receiver<bool>) -> Duration {
+    async fn waited(ticks: &mut Ticks, wait: TickWait, stop: &mut watch::Receiver<bool>) -> Duration {
         let began = Instant::now();
-        ticks.begin_wait(|| idle);
-        ticks.next(stop).await;
-        ticks.end_wait(true);
+        ticks.next(wait, stop).await;
         began.elapsed()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn ticks_end_when_all_is_idle_and_come_back_with_anything_else() {
+    async fn each_wait_has_its_length_and_a_stop_ends_the_long_ones() {
         let (mut ticks, (signal, mut stop)) = (Ticks::new(), watch::channel(false));
-        for _ in 0..2 {
-            ticks.end_wait(false);
-            for expected in [TICK, TICK, REST, REST] {
-                let waited = wait(&mut ticks, true, &mut stop).await;
-                assert_eq!(waited.max(TICK), expected);
-            }
+        let (second, hour) = (Duration::from_secs(1), Duration::from_secs(3600));
+        for (wait, expected) in [
+            (TickWait::Tick, Duration::ZERO),
+            (TickWait::Tick, TICK),
+            (TickWait::Rest, REST),
+            (TickWait::Tick, TICK),
+            (TickWait::Traffic(second), second),
+            (TickWait::Traffic(hour), REST),
+        ] {
+            assert_eq!(waited(&mut ticks, wait, &mut stop).await, expected, "{wait:?}");
         }
-        assert!(wait(&mut ticks, false, &mut stop).await <= TICK);
         signal.send(true).unwrap();
-        assert!(wait(&mut ticks, true, &mut stop).await <= TICK);
+        for wait in [TickWait::Rest, TickWait::Traffic(hour)] {
+            assert!(waited(&mut ticks, wait, &mut stop).await <= TICK);
+        }
         let (_, mut nobody) = watch::channel(false);
-        assert_eq!(wait(&mut ticks, true, &mut nobody).await, REST);
+        assert_eq!(waited(&mut ticks, TickWait::Rest, &mut nobody).await, REST);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_loop_gets_only_ticks_that_are_due() {
+        let (mut ticks, (_signal, mut stop)) = (Ticks::new(), watch::channel(false));
+        for _ in 0..2 {
+            assert_eq!(waited(&mut ticks, TickWait::No, &mut stop).await, Duration::ZERO);
+            assert!(timeout(REST, ticks.next(TickWait::No, &mut stop)).await.is_err());
+        }
     }
 }

@@ -45,7 +45,7 @@ use crate::status::Phase;
 use crate::verify::Verifier;
 use chunks::ChunkScheduler;
 use deliver::CommitState;
-use idle::Ticks;
+use idle::{TickWait, Ticks};
 use lifecycle::Background;
 pub(crate) use lifecycle::Inherited;
 use questions::Questions;
@@ -182,7 +182,7 @@ impl<'r, B: Backend> Driver<'r, B> {
     pub(crate) fn new(parts: Parts<'r, B>) -> Self {
         let now = Instant::now();
         let Parts {
-            dispatcher,
+            mut dispatcher,
             sink,
             store,
             era,
@@ -198,6 +198,8 @@ impl<'r, B: Backend> Driver<'r, B> {
             ..
         } = parts;
         let config = &parts.preparer.config;
+        dispatcher.outputs_mut().use_encoder_threads(config.operation().threads.unwrap_or(1));
+        let stream = StreamState::new(now, config.shortest_interval());
         let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
         Self {
             verifier: verify::verifier(&parts.preparer, &workers, era),
@@ -219,7 +221,7 @@ impl<'r, B: Backend> Driver<'r, B> {
             monitor: parts.monitor,
             collations: parts.collations,
             rules: parts.rules,
-            stream: StreamState::new(now),
+            stream,
             chunks: ChunkScheduler::new(),
             commits: CommitState::new(now, schedule),
             xa: XaTimers::new(now),
@@ -293,6 +295,7 @@ impl<B: Backend> Driver<'_, B> {
                 return self.stopped.take().map_or(Ok(()), |(error, _)| Err(error));
             }
             self.ask_for_foreign_keys();
+            self.pace_reader();
             self.poll_once(&mut ticks).await?;
         }
     }
@@ -306,7 +309,12 @@ impl<B: Backend> Driver<'_, B> {
         let may_read = self.may_read();
         let has_backlog = !self.stream.backlog.is_empty() || self.dispatcher.is_paused();
         let wants_batch = may_read && !has_backlog && self.stream.source.is_some();
-        let (resting, mut ticked) = (ticks.begin_wait(|| self.is_idle()), false);
+        let has_events = may_read && has_backlog && !self.dispatcher.is_waiting();
+        let (wait, mut ticked) = (if has_events { TickWait::No } else { self.next_wait(ticks) }, false);
+        if matches!(wait, TickWait::Traffic(_)) {
+            // No tick will report what has just happened.
+            self.pulse(Instant::now());
+        }
         tokio::select! {
             biased;
             (table, event) = self.chunks.in_one_piece.next(), if self.chunks.in_one_piece.count() > 0 => {
@@ -322,13 +330,13 @@ impl<B: Backend> Driver<'_, B> {
             answer = self.questions.next(), if self.questions.is_busy() => self.answered(answer)?,
             answer = self.cascades.next(), if self.cascades.is_reading() => self.on_foreign_keys(answer)?,
             () = self.verifier.next(), if self.verifier.is_busy() => {}
-            () = ticks.next(&mut self.stop) => {
+            () = ticks.next(wait, &mut self.stop) => {
                 ticked = true;
                 self.on_tick()?;
             }
-            () = core::future::ready(()), if may_read && has_backlog && !self.dispatcher.is_waiting() => self.events()?,
+            () = core::future::ready(()), if has_events => self.events()?,
             batch = source::next_batch(&mut self.stream.source), if wants_batch => {
-                if resting {
+                if wait == TickWait::Rest {
                     // The source had nothing until now: the age of these events counts from here.
                     self.pulse(Instant::now());
                 }

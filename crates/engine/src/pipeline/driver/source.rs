@@ -9,11 +9,11 @@ use tokio::time::Instant;
 use crate::checkpoint::{Backend, Remark};
 use crate::connect::{is_permanent, way_on};
 use crate::error::{KEEP_LONGER, REBUILD_HINT, RunError, accept_hint, chain};
-use crate::pipeline::driver::{Driver, stream_decoder};
+use crate::pipeline::driver::{Driver, StopCondition, stream_decoder};
 use crate::reason::StopReason;
 use crate::source::events::Events;
 use crate::source::monitor::{Finding, look};
-use crate::source::{ReadAhead, SourceReader, StreamEnd};
+use crate::source::{ReadAhead, SourceReader, StreamEnd, pacer};
 use crate::status::Side;
 use millstream_binlog::GtidSet;
 
@@ -32,6 +32,8 @@ pub(super) struct StreamState {
     /// Since when nothing has come.
     pub(super) lost_at: Option<Instant>,
     pub(super) backoff: Backoff,
+    /// How long the reader may let live traffic accumulate.
+    max_delay: Duration,
     /// The transactions that were last reported as missing from the binlog.
     unlogged: GtidSet,
     /// Events of the current batch that are not judged yet, and its share of the budget.
@@ -40,8 +42,9 @@ pub(super) struct StreamState {
 }
 
 impl StreamState {
-    pub(super) fn new(now: Instant) -> Self {
+    pub(super) fn new(now: Instant, flush_interval: Duration) -> Self {
         Self {
+            max_delay: pacer::max_delay(flush_interval),
             source: None,
             reconnect_at: Some(now),
             lost_at: None,
@@ -73,6 +76,22 @@ impl<B: Backend> Driver<'_, B> {
             Some(Err(StreamEnd::Read(e))) => self.source_lost(&e.to_string(), Duration::ZERO),
             Some(Err(StreamEnd::Wire(e))) => self.lost(e).await,
             None => self.source_lost("the source closed the binlog stream", Duration::ZERO),
+        }
+    }
+
+    /// Whether something waits for the stream to reach a position: the end of the run, a snapshot, a schema change or `verify`.
+    pub(super) fn is_stream_awaited(&self) -> bool {
+        !matches!(self.goal, StopCondition::None)
+            || self.ending
+            || !self.dispatcher.is_live()
+            || self.dispatcher.topology().is_busy()
+            || self.verifier.is_busy()
+    }
+
+    /// Lets the reader batch live traffic while nothing waits for it.
+    pub(super) fn pace_reader(&self) {
+        if let Some(source) = &self.stream.source {
+            source.set_max_delay(if self.is_stream_awaited() { Duration::ZERO } else { self.stream.max_delay });
         }
     }
 

@@ -29,6 +29,8 @@ pub(super) const CHOICES: &[(&str, &[&str])] = &[
     ("rate", &["100", "400", "0"]),
     // Of the source and of `sink.time_zone`.
     ("zone", &["+00:00", "+08:00", "-03:30"]),
+    ("compression", &["none", "lz4", "gzip"]),
+    ("threads", &["1", "2", "8"]),
 ];
 
 pub(super) struct Settings(BTreeMap<&'static str, String>);
@@ -82,11 +84,12 @@ impl Settings {
     ) -> String {
         let [memory, chunk, rate, drops, delivery, format, interval, load] =
             ["memory", "chunk", "rate", "drops", "delivery", "format", "interval", "load"].map(|name| self.get(name));
-        let zone = self.get("zone");
+        let [zone, compression, threads] = ["zone", "compression", "threads"].map(|name| self.get(name));
         let DorisTarget { fe_url, sql_addr, user, password, .. } = doris;
         let mut config = format!(
             r#"name = "chaos"
 memory = "{memory}"
+threads = {threads}
 shutdown_timeout = "5s"
 log_values = true
 [source]
@@ -110,6 +113,7 @@ time_zone = "{zone}"
 retry_quarantined = "1s"
 delivery = "{delivery}"
 format = "{format}"
+compression = "{compression}"
 flush = {{ interval = "{interval}", bytes = "{load}" }}
 [state]
 dir = "state"

@@ -1,0 +1,92 @@
+//! Decides how long the reader sleeps once it has caught up with the source. Does no I/O.
+//!
+//! A wake-up costs far more CPU time than a small transaction does. Under steady traffic, the reader therefore lets
+//! transactions accumulate in the socket. The sleep gets shorter as the traffic grows, so the socket's buffer does not
+//! fill up and the source is not slowed down.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The bytes that should accumulate during one sleep. The buffers of a TCP connection hold more.
+const TARGET_BYTES: u32 = 128 * 1024;
+/// Timers are not precise enough for shorter sleeps.
+const SHORTEST: Duration = Duration::from_millis(2);
+const LONGEST: Duration = Duration::from_millis(200);
+
+/// The longest sleep for a pipeline with this flush interval.
+pub(crate) fn max_delay(flush_interval: Duration) -> Duration {
+    flush_interval.checked_div(10).unwrap_or_default().min(LONGEST)
+}
+
+/// Measures the traffic since the reader last caught up.
+#[derive(Debug)]
+pub(super) struct Pacer {
+    since: Instant,
+    bytes: usize,
+}
+
+impl Pacer {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { since: now, bytes: 0 }
+    }
+
+    pub(super) const fn received(&mut self, bytes: usize) {
+        self.bytes = self.bytes.saturating_add(bytes);
+    }
+
+    /// The reader has caught up. Returns how long to sleep, which is at most `limit`.
+    pub(super) fn caught_up(&mut self, now: Instant, limit: Duration) -> Option<Duration> {
+        let elapsed = now.saturating_duration_since(core::mem::replace(&mut self.since, now));
+        let bytes = u32::try_from(core::mem::take(&mut self.bytes)).unwrap_or(u32::MAX);
+        // With sparse traffic, a sleep would only add a wake-up.
+        if elapsed > limit.saturating_mul(2) {
+            return None;
+        }
+        let time_to_fill = elapsed.saturating_mul(TARGET_BYTES).checked_div(bytes)?;
+        Some(time_to_fill.min(limit)).filter(|sleep| *sleep >= SHORTEST)
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::arithmetic_side_effects, reason = "small numbers")]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// The reads in ten seconds of evenly spaced transactions of 400 bytes, and the longest sleep.
+    fn follow(per_second: u32, limit: Duration) -> (u32, Duration) {
+        let (start, gap) = (Instant::now(), Duration::from_secs(1) / per_second);
+        let (mut pacer, mut now, mut read) = (Pacer::new(start), Duration::ZERO, 0);
+        let (mut reads, mut longest) = (0, Duration::ZERO);
+        while read < per_second * 10 {
+            now = now.max(gap * (read + 1));
+            let arrived = u32::try_from(now.as_nanos() / gap.as_nanos()).unwrap();
+            pacer.received(usize::try_from(arrived - read).unwrap() * 400);
+            let sleep = pacer.caught_up(start + now, limit).unwrap_or_default();
+            (now, read, reads, longest) = (now + sleep, arrived, reads + 1, longest.max(sleep));
+        }
+        (reads, longest)
+    }
+
+    #[test]
+    fn steady_traffic_is_read_in_batches_within_the_limit() {
+        assert_eq!(follow(1000, 100 * MS), (101, 100 * MS));
+        assert_eq!(follow(1000, 20 * MS), (501, 20 * MS));
+        let (reads, longest) = follow(10_000, 100 * MS);
+        assert!(reads < 320 && longest < 33 * MS, "{reads}, {longest:?}");
+    }
+
+    #[test]
+    fn sparse_traffic_a_backlog_and_a_reader_in_a_hurry_do_not_sleep() {
+        assert_eq!(follow(2, 100 * MS).1, Duration::ZERO);
+        assert_eq!(follow(200_000, 100 * MS).1, Duration::ZERO);
+        assert_eq!(follow(1000, Duration::ZERO), (10_000, Duration::ZERO));
+    }
+
+    #[test]
+    fn the_delay_is_a_small_part_of_the_flush_interval() {
+        assert_eq!([10 * MS, 200 * MS, 60_000 * MS].map(max_delay), [MS, 20 * MS, 200 * MS]);
+    }
+}
