@@ -1,8 +1,8 @@
 //! Runs the same workload through Flink CDC's MySQL-to-Doris pipeline and through millstream. `.ci/long flink`
 //! downloads the jars and runs this program.
 //!
-//! Each copies a table from a real MySQL into a simulated Doris, replicates as many changes as there are rows, in
-//! transactions of ten, and then applies some schema changes. After each step, the target must equal the source.
+//! Each copies a table from a real MySQL into a simulated Doris, catches up on a backlog of as many changes as there are
+//! rows, follows live traffic, and then applies some schema changes. After each step, the target must equal the source.
 
 use std::fs;
 use std::path::Path;
@@ -15,6 +15,7 @@ use millstream_tests::doris::{DorisSim, Profile, SimOptions};
 use millstream_tests::engine;
 use millstream_tests::guard::{DirGuard, Guarded};
 use millstream_tests::lab::measure::{peak_memory, processor_time};
+use millstream_tests::lab::traffic::Traffic;
 use millstream_tests::server::{Flavor, REPL_PASSWORD, Server, ServerOptions};
 
 /// How long one step may take.
@@ -26,16 +27,19 @@ struct Args {
     /// Java class path with Flink's jars and the class `Pipeline`.
     #[arg(long)]
     class_path: String,
-    /// Number of snapshot rows, and also of changes after the snapshot.
+    /// Number of snapshot rows, and also of changes in the backlog.
     #[arg(long, default_value_t = 500_000, value_parser = clap::value_parser!(u32).range(100..))]
     rows: u32,
+    /// Seconds of live traffic, at 1,000 single-row transactions per second.
+    #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..=3600))]
+    seconds: u32,
     /// Number of runs of each program. The results are medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
 }
 
-const FIGURES: [&str; 3] =
-    ["start and snapshot, CPU s per million rows", "stream, CPU s per million changes", "peak memory, MiB"];
+const FIGURES: [&str; 4] =
+    ["snapshot, CPU µs per row", "backlog, CPU µs per change", "live traffic, CPU µs per change", "peak memory, MiB"];
 
 /// Writes a program's configuration into a directory, and gives the command that runs it.
 type Program = fn(&Args, &Server, &DorisSim, &Path) -> Result<Command>;
@@ -57,7 +61,13 @@ fn flink(args: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Com
     let file = dir.join("pipeline.yaml");
     fs::write(&file, format!("{pipeline:#}"))?;
     let mut java = Command::new("java");
-    java.args(["-Xmx2g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", &args.class_path]);
+    java.args([
+        "-Xmx2g",
+        "-XX:+UseParallelGC",
+        "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+        "-cp",
+        &args.class_path,
+    ]);
     java.args(["lang", "util"].map(|package| format!("--add-opens=java.base/java.{package}=ALL-UNNAMED")));
     java.arg(format!("-Djava.io.tmpdir={}", dir.display())).arg("Pipeline").arg(file);
     Ok(java)
@@ -106,25 +116,35 @@ struct Run<'r> {
 }
 
 impl Run<'_> {
-    /// Waits until the target equals the source in these columns. Gives the program's processor seconds so far.
-    fn until_equal(&mut self, columns: &str) -> Result<f64> {
-        let (select, begin) = (format!("SELECT {columns} FROM side.t ORDER BY id"), Instant::now());
-        let want: Vec<Vec<_>> =
-            self.server.sql(&select).into_iter().map(|row| row.into_iter().map(Some).collect()).collect();
-        loop {
-            let used = processor_time(self.process.pid()).unwrap_or_default();
-            if self.sim.row_count("side", "t") == want.len() as u64
-                && self.sim.sql(&select).is_ok_and(|rows| rows == want)
-            {
-                return Ok(used.as_secs_f64());
-            }
-            if self.process.wait(Duration::from_millis(250))?.is_some() || begin.elapsed() > LIMIT {
-                bail!(
-                    "the target does not equal the source in {columns}:\n{}",
-                    fs::read_to_string(self.dir.path().join("err"))?
-                );
+    fn cpu_seconds(&self) -> f64 {
+        processor_time(self.process.pid()).unwrap_or_default().as_secs_f64()
+    }
+
+    /// Waits for a state of the simulator. Returns the program's CPU seconds so far.
+    fn until(&mut self, what: &str, is_reached: impl Fn(&DorisSim) -> bool) -> Result<f64> {
+        let begin = Instant::now();
+        while !is_reached(&self.sim) {
+            if self.process.wait(Duration::from_millis(50))?.is_some() || begin.elapsed() > LIMIT {
+                bail!("failed while waiting for {what}:\n{}", fs::read_to_string(self.dir.path().join("err"))?);
             }
         }
+        Ok(self.cpu_seconds())
+    }
+
+    /// Waits until the target equals the source in these columns.
+    fn until_equal(&mut self, columns: &str) -> Result<()> {
+        let select = format!("SELECT {columns} FROM side.t ORDER BY id");
+        let want: Vec<Vec<_>> =
+            self.server.sql(&select).into_iter().map(|row| row.into_iter().map(Some).collect()).collect();
+        self.until(&format!("equal {columns}"), |sim| sim.sql(&select).is_ok_and(|rows| rows == want)).map(drop)
+    }
+
+    /// Waits until the target has so many rows, and returns the CPU seconds up to then. The comparison that follows
+    /// takes long, and what the program uses while idle is not counted.
+    fn until_rows(&mut self, rows: u32) -> Result<f64> {
+        let used = self.until(&format!("{rows} rows"), |sim| sim.row_count("side", "t") == u64::from(rows))?;
+        self.until_equal("*")?;
+        Ok(used)
     }
 
     fn change_columns(&mut self) -> Result<()> {
@@ -142,8 +162,8 @@ impl Run<'_> {
 }
 
 /// The [`FIGURES`] of one run.
-fn measure(args: &Args, server: &Server, program: Program) -> Result<[f64; 3]> {
-    server.sql("DROP DATABASE IF EXISTS side; CREATE DATABASE side; CREATE TABLE side.t (id INT PRIMARY KEY, k INT, c VARCHAR(120), pad VARCHAR(60))");
+fn measure(args: &Args, server: &Server, program: Program, counts_start: bool) -> Result<[f64; 4]> {
+    let mut traffic = Traffic::create(server, "side", args.rows * 2)?;
     server.sql(&format!("SET cte_max_recursion_depth = {}; {}", args.rows, insert(1, args.rows)));
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     // Its Doris connector cannot read what 4.0 says of a table's columns, which it asks before a MODIFY.
@@ -153,19 +173,31 @@ fn measure(args: &Args, server: &Server, program: Program) -> Result<[f64; 3]> {
     let command = program(args, server, &sim, dir.path())?;
     let process = Guarded::spawn(&command, &dir.path().join("out"), &dir.path().join("err"))?;
     let mut run = Run { server, sim, process, dir };
-    let snapshot = run.until_equal("*")?;
+    // Flink creates the target when its job runs and has read the first rows.
+    let started = if counts_start { 0.0 } else { run.until("the target", |sim| sim.schema("side", "t").is_some())? };
+    let snapshot = run.until_rows(args.rows)? - started;
     // From here on the program is surely in the stream.
     server.sql("DELETE FROM side.t WHERE id = 10");
-    let before = run.until_equal("*")?;
-    for some in Vec::from_iter(0..args.rows / 10).chunks(100) {
+    run.until_rows(args.rows - 1)?;
+
+    run.process.signal("STOP")?;
+    let transactions = args.rows / 10;
+    for some in Vec::from_iter(0..transactions).chunks(100) {
         server.sql(&some.iter().map(|n| transaction(*n, args.rows)).collect::<String>());
     }
-    let stream = run.until_equal("*")? - before;
+    let (before, rows) = (run.cpu_seconds(), args.rows - 1 + 2 * transactions);
+    run.process.signal("CONT")?;
+    let backlog = run.until_rows(rows)? - before;
+
+    let before = run.cpu_seconds();
+    let changes = u32::try_from(traffic.steady(1000, args.seconds)?.len())?;
+    let live = run.until_rows(rows + changes)? - before;
+
     let peak = peak_memory(run.process.pid()).context("the program exited unexpectedly")?;
     run.change_columns()?;
     run.process.kill()?;
-    let millions = f64::from(args.rows) / 1e6;
-    Ok([snapshot / millions, stream / millions, (peak >> 20) as f64])
+    let each = |seconds: f64, count: u32| seconds * 1e6 / f64::from(count);
+    Ok([each(snapshot, args.rows), each(backlog, transactions * 10), each(live, changes), (peak >> 20) as f64])
 }
 
 fn main() -> Result<()> {
@@ -177,10 +209,8 @@ fn main() -> Result<()> {
     let mut programs = [("Flink CDC", flink as Program, Vec::new()), ("millstream", millstream, Vec::new())];
     for round in 1..=args.rounds {
         for (name, program, runs) in &mut programs {
-            let figures = measure(&args, &server, *program).context(*name)?;
-            println!(
-                "round {round}, {name}: the target equals the source after the snapshot, the changes and four ALTERs; {figures:.1?}"
-            );
+            let figures = measure(&args, &server, *program, *name == "millstream").context(*name)?;
+            println!("round {round}, {name}: the target equals the source after each step; {figures:.1?}");
             runs.push(figures);
         }
     }

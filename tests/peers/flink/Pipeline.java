@@ -16,8 +16,11 @@ public class Pipeline {
         field.setAccessible(true);
         StreamExecutionEnvironment env = (StreamExecutionEnvironment) field.get(composer);
         env.enableCheckpointing(3000);
+        env.getConfig().enableObjectReuse();
         // The connectors are on the class path, and must not be loaded once more as jars of the job.
         env.configure(org.apache.flink.configuration.Configuration.fromMap(Map.of("classloader.resolve-order", "parent-first")));
+        // The process is suspended while the backlog is written.
+        env.configure(org.apache.flink.configuration.Configuration.fromMap(Map.of("heartbeat.timeout", "1200000")));
         // A request that the simulator refuses must end the run.
         env.setRestartStrategy(RestartStrategies.noRestart());
         try {

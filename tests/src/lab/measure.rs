@@ -107,6 +107,34 @@ pub fn processor_time(pid: u32) -> Option<Duration> {
     (user + system > 0).then(|| Duration::from_millis((user + system) * 10))
 }
 
+/// What the living threads of a process have used so far. Unlike [`processor_time`], it is exact.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Usage {
+    /// CPU time.
+    pub time: Duration,
+    /// Context switches, voluntary or not.
+    pub switches: u64,
+}
+
+impl Usage {
+    /// Reads it from `/proc`.
+    pub fn of(pid: u32) -> Option<Self> {
+        let mut usage = Self::default();
+        for thread in std::fs::read_dir(format!("/proc/{pid}/task")).ok()? {
+            let text = std::fs::read_to_string(thread.ok()?.path().join("schedstat")).ok()?;
+            let mut numbers = text.split_ascii_whitespace().map(str::parse::<u64>);
+            usage.time += Duration::from_nanos(numbers.next()?.ok()?);
+            usage.switches += numbers.nth(1)?.ok()?;
+        }
+        Some(usage)
+    }
+
+    /// What was used after `earlier`.
+    pub fn since(self, earlier: Self) -> Self {
+        Self { time: self.time.saturating_sub(earlier.time), switches: self.switches.saturating_sub(earlier.switches) }
+    }
+}
+
 /// The most memory that a process has had resident, in bytes.
 pub fn peak_memory(pid: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;

@@ -8,6 +8,7 @@ pub mod bare;
 pub mod measure;
 mod narrow;
 pub mod stage;
+pub mod traffic;
 pub mod visit;
 mod wide;
 

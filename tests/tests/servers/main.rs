@@ -26,6 +26,7 @@ mod hooks;
 mod jsonl;
 mod keyless;
 mod kills;
+mod live;
 mod one_table;
 mod operations;
 mod oracles;

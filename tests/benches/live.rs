@@ -1,0 +1,137 @@
+//! What it costs to follow live traffic, and how soon a change is visible: `cargo bench -p millstream-tests --bench live`.
+//!
+//! One `millstream` process with default settings follows single-row transactions at each rate. It is then suspended
+//! while a backlog of the same transactions is written, which gives the cost of catching up in the same run.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use clap::Parser;
+use millstream_tests::doris::SimOptions;
+use millstream_tests::engine::Engine;
+use millstream_tests::lab::measure::Usage;
+use millstream_tests::lab::traffic::Traffic;
+use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::server::Server;
+
+/// Measures CPU time and latency under live traffic.
+#[derive(Debug, Parser)]
+struct Args {
+    /// Transactions per second.
+    #[arg(default_values = ["100", "1000", "10000"], value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    rates: Vec<u32>,
+    /// Seconds at each rate.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=3600))]
+    seconds: u32,
+    /// Transactions in the backlog.
+    #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u32).range(1..))]
+    backlog: u32,
+    /// Number of runs. The results are medians.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// sink.flush.interval.
+    #[arg(long, default_value = "2s")]
+    interval: String,
+    /// sink.compression.
+    #[arg(long, default_value = "none")]
+    compression: String,
+    /// Cargo passes this to every benchmark.
+    #[arg(long = "bench", hide = true)]
+    _by_cargo: bool,
+}
+
+const COLUMNS: [&str; 7] = ["tx/s", "CPU µs/tx", "× backlog", "switches/tx", "bytes/tx", "p50 ms", "p99 ms"];
+
+/// A running pipeline.
+struct Run {
+    rig: Rig,
+    engine: Engine,
+    rows: u64,
+}
+
+impl Run {
+    fn usage(&self) -> Result<Usage> {
+        Usage::of(self.engine.pid()).with_context(|| format!("millstream has exited:\n{}", self.engine.stderr()))
+    }
+
+    /// Waits until `count` more rows are visible. Returns CPU microseconds, context switches and load bytes for each.
+    fn cost(&mut self, before: Usage, count: usize) -> Result<[f64; 3]> {
+        self.rows += count as u64;
+        let (sim, begin) = (self.rig.sim(), Instant::now());
+        while sim.row_count("up_live", "t") < self.rows {
+            if self.engine.try_wait()?.is_some() || begin.elapsed() > PATIENCE {
+                bail!("the rows did not arrive:\n{}", self.engine.stderr());
+            }
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        let used = self.usage()?.since(before);
+        let bytes: u64 = sim.requests().iter().map(|request| request.body_bytes).sum();
+        sim.clear_requests();
+        Ok([used.time.as_secs_f64() * 1e6, used.switches as f64, bytes as f64].map(|total| total / count as f64))
+    }
+
+    /// The milliseconds from each of the last transactions until it was visible, in ascending order.
+    fn latencies(&self, sent: &[i64]) -> Result<Vec<i64>> {
+        let loads = self.rig.sim().transactions("up_live");
+        let loads = loads.iter().rev().filter_map(|load| Some((load.visible_ms?, load.loaded_rows)));
+        let visible = loads.flat_map(|(at, rows)| (0..rows).map(move |_| at));
+        let mut latencies: Vec<i64> = visible.zip(sent.iter().rev()).map(|(visible, sent)| visible - sent).collect();
+        ensure!(latencies.len() == sent.len(), "the simulator has forgotten some loads: use fewer --seconds");
+        latencies.sort_unstable();
+        Ok(latencies)
+    }
+}
+
+/// One line of [`COLUMNS`] for each rate, and one for the backlog.
+fn round(args: &Args, server: &Server) -> Result<Vec<[f64; 7]>> {
+    let mut traffic = Traffic::create(server, "live", 1)?;
+    let mut rig = Rig::with(server, &["live.t"], SimOptions { counting: true, ..SimOptions::default() });
+    rig.appends = false;
+    rig.flush = format!("{{ interval = {:?} }}", args.interval);
+    rig.sink = format!("compression = {:?}", args.compression);
+    let mut engine = rig.spawn();
+    engine.wait_for_log("the end of the snapshot", PATIENCE, |log| log.contains("every table is live"));
+    let mut run = Run { rig, engine, rows: 0 };
+    run.cost(Usage::default(), traffic.steady(100, 1)?.len())?;
+
+    let mut lines = Vec::new();
+    for rate in &args.rates {
+        let (before, begin) = (run.usage()?, Instant::now());
+        let sent = traffic.steady(*rate, args.seconds)?;
+        let reached = sent.len() as f64 / begin.elapsed().as_secs_f64();
+        let [cpu, switches, bytes] = run.cost(before, sent.len())?;
+        let latencies = run.latencies(&sent)?;
+        let [p50, p99] = [50, 99].map(|percent| latencies[latencies.len() * percent / 100] as f64);
+        lines.push([reached, cpu, f64::NAN, switches, bytes, p50, p99]);
+    }
+
+    run.engine.signal("STOP")?;
+    traffic.burst(args.backlog)?;
+    let before = run.usage()?;
+    run.engine.signal("CONT")?;
+    let [backlog, switches, bytes] = run.cost(before, args.backlog as usize)?;
+    lines.push([f64::NAN, backlog, f64::NAN, switches, bytes, f64::NAN, f64::NAN]);
+    lines.iter_mut().for_each(|line| line[2] = line[1] / backlog);
+    Ok(lines)
+}
+
+fn main() -> Result<()> {
+    let args = Args::parse();
+    let server = millstream_tests::lab::server()?;
+    let rounds = (0..args.rounds).map(|_| round(&args, &server)).collect::<Result<Vec<_>>>()?;
+    println!("flush.interval {}, compression {}, medians of {} rounds", args.interval, args.compression, args.rounds);
+    println!("{:8}{}", "", COLUMNS.map(|name| format!("{name:>13}")).concat());
+    for (line, name) in args.rates.iter().map(ToString::to_string).chain(["backlog".to_owned()]).enumerate() {
+        print!("{name:8}");
+        for (column, decimals) in [0, 2, 1, 3, 0, 0, 0].into_iter().enumerate() {
+            let mut values: Vec<f64> = rounds.iter().map(|round| round[line][column]).collect();
+            values.sort_by(f64::total_cmp);
+            match values[values.len() / 2] {
+                median if median.is_nan() => print!("{:13}", ""),
+                median => print!("{median:13.decimals$}"),
+            }
+        }
+        println!();
+    }
+    Ok(())
+}
