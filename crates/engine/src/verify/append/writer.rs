@@ -7,6 +7,7 @@ use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use millstream_doris_sink::client::LoadBody;
 use millstream_doris_sink::verify::{LoadSums, is_hashed};
 use millstream_doris_sink::{DorisType, RowEncoder, TargetTable};
 use tokio::task::JoinHandle;
@@ -22,6 +23,12 @@ use crate::verify::report::count;
 
 /// By so many bytes the file grows at least before it is compacted.
 const GROWTH: u64 = 4 << 20;
+/// The threads that sum bodies, apart from large ones in files.
+const THREADS: usize = 2;
+/// A body of up to so many bytes is not worth a thread.
+const SMALL_BODY: u64 = 64 << 10;
+/// Reading more bytes than these from a file would block the main loop for too long.
+const LARGE_BODY: u64 = 8 << 20;
 
 pub(crate) struct JournalWriter {
     dir: PathBuf,
@@ -49,9 +56,10 @@ fn columns(plan: &TargetTable, encoder: &RowEncoder) -> Arc<[(String, DorisType)
 }
 
 enum Summing {
-    Done(LoadSums),
+    /// `None` if the body could not be read.
+    Done(Option<LoadSums>),
     /// From the load's body.
-    Running(JoinHandle<io::Result<LoadSums>>),
+    Running(JoinHandle<Option<LoadSums>>),
 }
 
 impl JournalWriter {
@@ -78,9 +86,24 @@ impl JournalWriter {
         }
         let unknown = || Sums { known: LoadSums::default(), rest: Some(upload.body.clone()) };
         let Sums { known, rest } = upload.sums.clone().unwrap_or_else(unknown);
-        let read = |rest| tokio::task::spawn_blocking(move || sum::sums(&rest, &columns).map(|more| known.plus(more)));
-        let summing = rest.map_or(Summing::Done(known), |rest| Summing::Running(read(rest)));
+        let read = move |rest: &LoadBody| sum::sums(rest, &columns).ok().map(|more| known.plus(more));
+        let summing = match rest {
+            None => Summing::Done(Some(known)),
+            Some(rest) if self.gets_a_thread(&rest) => {
+                Summing::Running(tokio::task::spawn_blocking(move || read(&rest)))
+            }
+            Some(rest) => Summing::Done(read(&rest)),
+        };
         self.summing.insert(upload.id, (id, summing));
+    }
+
+    /// Whether a body is summed in the background. The memory budget covers neither such a thread nor the body that it
+    /// keeps alive, so there are only a few, and other bodies are summed at once.
+    fn gets_a_thread(&self, body: &LoadBody) -> bool {
+        let is_running =
+            |summing: &&(u64, Summing)| matches!(&summing.1, Summing::Running(task) if !task.is_finished());
+        let is_large_file = matches!(body, LoadBody::Stored(_)) && body.size() > LARGE_BODY;
+        is_large_file || body.size() > SMALL_BODY && self.summing.values().filter(is_running).count() < THREADS
     }
 
     fn begin_fill(&mut self, target: &OpenLoad) {
@@ -119,8 +142,8 @@ impl JournalWriter {
         for load in &record.loads {
             let Some((shape, summing)) = self.summing.remove(&load.id) else { continue };
             let sums = match summing {
-                Summing::Done(sums) => Some(sums),
-                Summing::Running(task) => task.await.ok().and_then(Result::ok),
+                Summing::Done(sums) => sums,
+                Summing::Running(task) => task.await.ok().flatten(),
             };
             let sums = sums.filter(|sums| sums.rows == load.rows);
             self.push(&Line::Load(shape, load.seq, load.rows, sums.map(|sums| sums.hashes)));
