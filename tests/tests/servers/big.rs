@@ -20,8 +20,8 @@ const MEMORY: u64 = 128 * MIB;
 const BESIDE: u64 = 128 * MIB;
 /// The same for an eighth of the sizes: stacks, and what the allocator cannot give back, do not shrink as much.
 const BESIDE_SMALL: u64 = 64 * MIB;
-/// Pages of the program itself, which the hard limit does not count.
-const PROGRAM: u64 = 24 * MIB;
+/// Pages of the program itself, which the hard limit does not count. A debug build touches about 38 MiB.
+const PROGRAM: u64 = 40 * MIB;
 /// The hard limit counts what the allocator has reserved, too: a segment of 32 MiB for each thread.
 const RESERVED: u64 = 4 * 32 * MIB;
 /// Bytes of a text in most tables.
