@@ -58,9 +58,10 @@ fn list(name: &str) -> Vec<String> {
     std::env::var(name).unwrap_or_default().split(',').filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }
 
-/// How long a condition may take to hold. A healthy run needs a few seconds.
+/// How long a condition may take to hold. A healthy run needs a few seconds, but cascades may wait for up to ten minutes
+/// after a comparison that faults have prolonged.
 fn patience() -> Duration {
-    Duration::from_secs(number("CHAOS_PATIENCE").unwrap_or(300))
+    Duration::from_secs(number("CHAOS_PATIENCE").unwrap_or(660))
 }
 
 /// One kind of thing that can happen.
