@@ -21,7 +21,7 @@ impl<T> Default for Writers<T> {
 }
 
 impl<T> Writers<T> {
-    /// A writer that is in the way of a new one.
+    /// A writer that conflicts with a new one.
     pub(crate) fn clash(&self, table: &str, shard: Option<&str>) -> Option<&T> {
         let Table { spelling, shards } = self.0.get(&table.to_lowercase())?;
         match shard.filter(|_| spelling == table) {

@@ -103,8 +103,8 @@ impl Dispatcher {
         first_refused.is_some()
     }
 
-    /// The closed epoch goes on without a target whose loads are not accepted, and without the other shards of its table.
-    /// Returns the target's index; `None` if it is not in the way.
+    /// The closed epoch continues without a target whose loads are not accepted, and without the other shards of its table.
+    /// Returns the target's index; `None` if it does not block the epoch.
     pub(crate) fn put_off(&mut self, target: TargetNo) -> Option<usize> {
         let index = self.outputs.index_of(target)?;
         let all = self.delivery.put_off_lane(target);

@@ -7,7 +7,7 @@ use crate::sink::event::SinkEvent;
 use crate::sink::open_load::OpenLoad;
 
 impl DorisSink {
-    /// Aborts a target's `open` transactions, and those of its uploads when they return. A shared load goes on while it
+    /// Aborts a target's `open` transactions, and those of its uploads when they return. A shared load continues while it
     /// `is_wanted` by another shard.
     pub(crate) fn detach(&mut self, target: &OpenLoad, open: Vec<u64>, is_wanted: impl Fn(LoadId) -> bool) {
         self.staged.remove(&target.no);
