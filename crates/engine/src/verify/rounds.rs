@@ -26,6 +26,9 @@ use crate::verify::{Verifier, subject, upsert};
 
 /// After a round, a table rests for this many times the round's duration, so that rounds stay a small part of the load.
 const REST_FACTOR: u32 = 10;
+/// The most that comparing a row counts for. Any further time was spent waiting for an outage, a pause or a slow load.
+const MOST_PER_ROW: Duration = Duration::from_micros(200);
+
 const LEAST_REST: Duration = Duration::from_secs(1);
 const MOST_REST: Duration = Duration::from_secs(10);
 const MOST_REST_AFTER_COMPARING: Duration = Duration::from_secs(600);
@@ -36,8 +39,14 @@ const PATIENCE_AT_THE_END: Duration = Duration::from_secs(30);
 /// Failures in a row before a warning. Single ones are normal while a table is altered.
 const WARN_AFTER: u32 = 5;
 
-/// `false`: the rows cannot be looked up by value.
-type Ended = Result<bool, Halt>;
+/// The number of rows in the tables that were compared as a whole, or `None` if the rows cannot be looked up by value.
+type Ended = Result<Option<u64>, Halt>;
+
+/// The rest after a round that compared a whole table.
+fn rest_after_comparing(duration: Duration, rows: u64) -> Duration {
+    let work = duration.min(MOST_PER_ROW.saturating_mul(u32::try_from(rows).unwrap_or(u32::MAX)));
+    work.saturating_mul(REST_FACTOR).clamp(LEAST_REST, MOST_REST_AFTER_COMPARING)
+}
 
 struct Round {
     table: QualifiedName,
@@ -100,14 +109,15 @@ impl Rounds {
         let (table, now) = (&round.table, Instant::now());
         let pace = self.paces.entry(table.clone()).or_default();
         let halt = match ended {
-            Ok(false) => return dispatcher.cascades_mut().abort(table, true),
-            Ok(true) => {
-                let rest = now.duration_since(round.began).saturating_mul(REST_FACTOR);
+            Ok(None) => return dispatcher.cascades_mut().abort(table, true),
+            Ok(Some(rows)) => {
+                let duration = now.duration_since(round.began);
+                tracing::debug!(%table, ?duration, rows, "a cascade round has ended");
                 (pace.failures, pace.refused_since) = (0, None);
                 if lane == Lane::Compare {
-                    pace.compare = now.checked_add(rest.clamp(LEAST_REST, MOST_REST_AFTER_COMPARING));
+                    pace.compare = now.checked_add(rest_after_comparing(duration, rows));
                 } else {
-                    pace.lookup = now.checked_add(rest.clamp(LEAST_REST, MOST_REST));
+                    pace.lookup = now.checked_add(duration.saturating_mul(REST_FACTOR).clamp(LEAST_REST, MOST_REST));
                 }
                 return dispatcher.cascades_mut().finish(table);
             }
@@ -175,6 +185,7 @@ fn is_withheld(dispatcher: &Dispatcher, table: &QualifiedName, column: &str) -> 
 }
 
 async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
+    let mut rows = 0_u64;
     for report in targets {
         let options = Options { rows_per_second: link.setup.config.snapshot.rows_per_second, ..Options::default() };
         let shared = Shared::unsaved(&link.setup.config.state_dir, Sweep::new(options.clone(), vec![report.clone()]));
@@ -183,11 +194,12 @@ async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
         let described = context.describe(&report).await?;
         if work.whole {
             Box::pin(upsert::sweep(&mut context, described)).await?;
+            rows = rows.saturating_add(context.progress.with(|outcome, _| outcome.rows()));
         } else if !Box::pin(upsert::repair_suspects(&mut context, described, &work)).await? {
-            return Ok(false);
+            return Ok(None);
         }
     }
-    Ok(true)
+    Ok(Some(rows))
 }
 
 impl Verifier {
@@ -270,4 +282,16 @@ fn check_traces(dispatcher: &mut Dispatcher, setup: &Setup) {
     cascades.check_traces(|table| is_traceable(dispatcher, setup, table));
     cascades.withhold(|table, column| is_withheld(dispatcher, table, column));
     *dispatcher.cascades_mut() = cascades;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_that_a_comparison_spent_waiting_does_not_lengthen_the_rest() {
+        let rest = |seconds, rows| rest_after_comparing(Duration::from_secs(seconds), rows).as_secs();
+        assert_eq!([rest(5, 1_000_000), rest(100, 1_000_000), rest(100, u64::MAX)], [50, 600, 600]);
+        assert_eq!([rest(60, 0), rest(60, 300), rest(60, 10_000)], [1, 1, 20]);
+    }
 }
