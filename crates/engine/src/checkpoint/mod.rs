@@ -20,6 +20,8 @@ mod renewal;
 mod resync;
 mod schema;
 mod shaping;
+mod shards;
+
 mod state;
 mod table_write;
 
@@ -643,11 +645,7 @@ impl<B: Backend> Store<B> {
         self.own(era)?;
         let (mut record, mut bases) = (record.clone(), core::mem::take(&mut self.bases));
         let gtid_base::Changes { mut batch, remove } = bases.shrink(&self.backend, gtid_base::places(&mut record))?;
-        batch.extend([
-            encode(RECORD, &record)?,
-            encode(state::STREAM, &record.next)?,
-            encode(state::XA, &record.xa.next)?,
-        ]);
+        batch.extend([encode(state::STREAM, &record.next)?, encode(state::XA, &record.xa.next)?]);
         batch.extend(history.map(|history| encode(Remark::History.key(), history)).transpose()?);
         let mut brought: BTreeMap<TargetNo, i64> = BTreeMap::new();
         for load in &record.loads {
@@ -656,6 +654,7 @@ impl<B: Backend> Store<B> {
         for change in &record.targets {
             batch.push(self.target_with(change.target, &change.next, brought.get(&change.target).copied())?);
         }
+        batch.extend(self.record_values(record)?);
         self.stage(&batch, &remove)?;
         self.bases = bases;
         Ok(())

@@ -31,7 +31,8 @@ pub(super) const RESYNC: &str = "resync/";
 const CURRENT: u32 = 1;
 /// That of one with large GTID sets (`gtid_base`).
 pub(super) const WITH_BASES: u32 = 2;
-/// That of one with shape settings (`shaping`), which may also have large GTID sets. It is the latest that this version reads.
+/// That of one with shape settings (`shaping`) or shared loads (`shards`), which may also have large GTID sets. It is the latest
+/// that this version reads.
 pub(super) const WITH_SHAPES: u32 = 3;
 
 /// The source server, and the position at which reading started.
@@ -275,7 +276,7 @@ pub(crate) fn read(values: &BTreeMap<String, String>) -> Result<StoredState, Sto
         xa: values.get(XA).map_or_else(|| Ok(XaCheckpoint::default()), |t| decode(XA, t))?,
         tables,
         targets,
-        record: values.get(RECORD).map(|t| decode(RECORD, t)).transpose()?,
+        record: super::shards::read_record(values)?,
         resync,
     })
 }

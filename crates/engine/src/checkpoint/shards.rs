@@ -1,0 +1,187 @@
+//! Keeps the checkpoint small if it has many shards. Their loads and changes are nearly equal, so the checkpoint keeps
+//! one of each kind, and a second value lists only what differs for the others.
+//!
+//! A state with such a list has at least format 3.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::state::{FORMAT, WITH_SHAPES};
+use super::{Backend, RECORD, Store, StoreError, decode, encode};
+use crate::delivery::{EpochRecord, LoadId, LoadRecord, TargetChange, TargetNo};
+
+const REPEATS: &str = "record_shards";
+/// A change is compared with this many earlier ones. The shards of different tables may alternate.
+const LOOK_BACK: usize = 16;
+
+/// Target, part, first and last sequence number, rows.
+type Part = (TargetNo, u16, i64, i64, u64);
+
+/// What was left out of a checkpoint, by the index of the entry that it repeats.
+#[derive(Default, Serialize, Deserialize)]
+struct Repeats {
+    loads: BTreeMap<usize, Vec<Part>>,
+    targets: BTreeMap<usize, Vec<TargetNo>>,
+}
+
+fn is_repeat(load: &LoadRecord, of: &LoadRecord) -> bool {
+    // Without `..`, so that a new field is not forgotten.
+    let LoadRecord { id, label, txn, seq: _, rows: _, mode, end, more, staged } = load;
+    (label, id.epoch, txn, mode, end, more, staged)
+        == (&of.label, of.id.epoch, &of.txn, &of.mode, &of.end, &of.more, &of.staged)
+}
+
+impl Repeats {
+    fn take_loads(&mut self, record: &mut EpochRecord) {
+        let mut last_of: BTreeMap<String, usize> = BTreeMap::new();
+        for load in core::mem::take(&mut record.loads) {
+            let is_same = |at: &usize| record.loads.get(*at).is_some_and(|kept| is_repeat(&load, kept));
+            if let Some(at) = last_of.get(&load.label).copied().filter(is_same) {
+                self.loads.entry(at).or_default().push((
+                    load.id.target,
+                    load.id.part,
+                    load.seq.0,
+                    load.seq.1,
+                    load.rows,
+                ));
+            } else {
+                last_of.insert(load.label.clone(), record.loads.len());
+                record.loads.push(load);
+            }
+        }
+    }
+
+    fn take_targets(&mut self, record: &mut EpochRecord) {
+        for change in core::mem::take(&mut record.targets) {
+            let mut recent = record.targets.iter().enumerate().rev().take(LOOK_BACK);
+            match recent.find(|(_, kept)| (&kept.previous, &kept.next) == (&change.previous, &change.next)) {
+                Some((at, _)) => self.targets.entry(at).or_default().push(change.target),
+                None => record.targets.push(change),
+            }
+        }
+    }
+
+    fn put_back(self, record: &mut EpochRecord) -> Option<()> {
+        for (at, parts) in self.loads {
+            let like = record.loads.get(at)?.clone();
+            record.loads.extend(parts.into_iter().map(|(target, part, first, last, rows)| LoadRecord {
+                id: LoadId { target, part, ..like.id },
+                seq: (first, last),
+                rows,
+                ..like.clone()
+            }));
+        }
+        for (at, targets) in self.targets {
+            let like = record.targets.get(at)?.clone();
+            record.targets.extend(targets.into_iter().map(|target| TargetChange { target, ..like.clone() }));
+        }
+        record.loads.sort_by_key(|load| load.id);
+        record.targets.sort_by_key(|change| change.target);
+        Some(())
+    }
+}
+
+impl<B: Backend> Store<B> {
+    /// The values that hold a new checkpoint.
+    pub(super) fn record_values(&self, mut record: EpochRecord) -> Result<Vec<(String, String)>, StoreError> {
+        let (mut repeats, mut values) = (Repeats::default(), Vec::new());
+        repeats.take_loads(&mut record);
+        // Once there is a list, it is replaced with every checkpoint.
+        let has_list = self.backend.value(REPEATS)?.is_some();
+        if has_list || !repeats.loads.is_empty() {
+            repeats.take_targets(&mut record);
+            values.push(encode(REPEATS, &repeats)?);
+            values.extend((!has_list).then(|| encode(FORMAT, &WITH_SHAPES)).transpose()?);
+        }
+        values.push(encode(RECORD, &record)?);
+        Ok(values)
+    }
+}
+
+/// Reads the whole checkpoint.
+pub(super) fn read_record(values: &BTreeMap<String, String>) -> Result<Option<EpochRecord>, StoreError> {
+    let Some(mut record) = values.get(RECORD).map(|text| decode(RECORD, text)).transpose()? else { return Ok(None) };
+    if let Some(text) = values.get(REPEATS) {
+        decode::<Repeats>(REPEATS, text)?.put_back(&mut record).ok_or_else(|| StoreError::Corrupt {
+            key: REPEATS.to_owned(),
+            reason: "it does not belong to the checkpoint".to_owned(),
+        })?;
+    }
+    Ok(Some(record))
+}
+
+#[cfg(test)]
+#[allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
+mod tests {
+    use super::*;
+    use crate::checkpoint::{MemoryBackend, StoredState, StoredTarget};
+    use crate::delivery::{LoadEnd, TableMode, TargetState, XaChange};
+    use crate::key::KeyRange;
+    use crate::offset::TargetOffset;
+
+    fn at(n: u64) -> TargetOffset {
+        let gtids = format!("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-{n}");
+        TargetOffset::boundary(gtids.parse::<millstream_binlog::GtidSet>().unwrap())
+    }
+
+    fn store(targets: u32) -> Store<MemoryBackend> {
+        let mut state = StoredState::new(1, "u".to_owned(), "n".to_owned());
+        state.targets.extend((0..targets).map(|no| {
+            let (source, sink, state, quarantine, emptying) = Default::default();
+            StoredTarget { target: TargetNo(no), source, sink, mode: TableMode::Upsert, state, quarantine, emptying }
+        }));
+        let mut store = Store::new(MemoryBackend::default());
+        store.create(&state).unwrap();
+        store
+    }
+
+    /// Targets of `tables` tables in turn. Every hundredth one is in its snapshot, and every seventh one was held.
+    fn record(epoch: u64, targets: u32, tables: u32) -> EpochRecord {
+        let done =
+            |no: u32| vec![KeyRange { lo: None, hi: no.is_multiple_of(100).then(|| no.to_be_bytes().to_vec().into()) }];
+        let state = |no, ahead| TargetState { ahead, done: done(no), may_hold_more: false };
+        let change = |no: u32| TargetChange {
+            target: TargetNo(no),
+            previous: state(no, no.is_multiple_of(7).then(|| at(epoch))),
+            next: state(no, None),
+        };
+        let load = |no: u32| LoadRecord {
+            id: LoadId { epoch, target: TargetNo(no), part: 0 },
+            label: format!("ms1_0000000000000001_{}_1_{epoch}_0", no % tables),
+            txn: u64::from(no % tables) + 1,
+            seq: ((500 << 44) + i64::from(no), (501 << 44) + i64::from(no)),
+            rows: u64::from(no),
+            mode: TableMode::Upsert,
+            end: LoadEnd { coordinate: at(epoch + 1), done: done(no) },
+            more: false,
+            staged: false,
+        };
+        let (targets, loads) = ((0..targets).map(change).collect(), (0..targets).map(load).collect());
+        let (previous, next, xa) = (at(epoch), at(epoch + 1), XaChange::default());
+        EpochRecord { epoch, era: 0, committed: false, previous, next, targets, loads, output_bytes: None, xa }
+    }
+
+    #[test]
+    fn a_checkpoint_of_two_tables_with_1000_shards_each_is_below_200_kb_and_reads_back() {
+        let mut store = store(2000);
+        let held = EpochRecord { loads: Vec::new(), ..record(2, 2000, 2) };
+        for record in [record(1, 2000, 2), held, record(3, 1, 1)] {
+            store.write_record(0, &record).unwrap();
+            store.mark_committed(0, record.epoch).unwrap();
+            let values = store.backend.read().unwrap();
+            let bytes = values[RECORD].len() + values[REPEATS].len();
+            assert!(bytes < 200_000 && values[FORMAT] == "3", "{bytes} bytes");
+            assert!(store.read().unwrap().unwrap().record == Some(EpochRecord { committed: true, ..record }));
+        }
+    }
+
+    #[test]
+    fn a_state_without_shared_loads_keeps_its_format() {
+        let mut store = store(50);
+        store.write_record(0, &record(1, 50, 50)).unwrap();
+        let values = store.backend.read().unwrap();
+        assert_eq!((&*values[FORMAT], values.get(REPEATS)), ("1", None));
+        assert!(decode::<EpochRecord>(RECORD, &values[RECORD]).unwrap() == record(1, 50, 50));
+    }
+}
