@@ -10,6 +10,8 @@ use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
 use super::shards::name_shard;
+use super::siblings::Siblings;
+
 use crate::checkpoint::{PendingChanges, Renewal, StoredTarget, TableNotes};
 use crate::config::{Config, NameCase, TablePatterns};
 use crate::delivery::{TableMode, TargetNo};
@@ -79,12 +81,14 @@ pub(crate) struct TablePreparer {
 
 impl TablePreparer {
     /// Reads a table's schema, finds its routes, and tries to read it. `renewal`: a table of its name was captured before.
-    /// `empties`: its targets are to be emptied.
+    /// `empties`: its targets are to be emptied. `siblings`: the other shards, if it is one.
+
     pub(crate) async fn describe(
         &self,
         name: &QualifiedName,
         renewal: Option<&Renewal>,
         empties: bool,
+        siblings: &Siblings,
     ) -> Result<(Description, Collations), PrepareError> {
         let key = &name.pair();
         let mut connection = self.connection().await?;
@@ -135,7 +139,11 @@ impl TablePreparer {
                     ..notes.clone()
                 }
             });
+        if renewal.is_none() {
+            siblings.protect(&self.config, self.case, &table.schema, &mut notes);
+        }
         follow_configuration(&self.config, self.case, (database, name), &mut notes);
+
         for (route, _) in &routes {
             let (source, has_rows) =
                 ((database.clone(), name.clone()), renewal.is_some_and(|renewal| renewal.owns(route)));

@@ -14,6 +14,8 @@ mod ready;
 mod reshape;
 mod session;
 pub(crate) mod shards;
+mod siblings;
+
 mod shared;
 pub(crate) mod signals;
 mod start;

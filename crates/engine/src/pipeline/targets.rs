@@ -21,6 +21,7 @@ use crate::dispatch::TableVersion;
 use crate::error::{RESYNC_HINT, RunError};
 use crate::key::{Collations, KeyCodec, UnsupportedKey};
 use crate::merge::GroupId;
+use crate::pipeline::siblings::{Siblings, merged_targets};
 use crate::pipeline::upgrade;
 use crate::reason::StopReason;
 use crate::schema::annotations::Annotations;
@@ -427,6 +428,13 @@ pub(crate) async fn tables(
             tables.appeared.push((database, table));
         }
     }
+    let mut siblings: BTreeMap<_, Siblings> = BTreeMap::new();
+    let all = state.tables.iter().map(|t| &t.schema).chain(catalog.tables.iter().map(|t| &t.schema));
+    for schema in all.filter(|_| past != StartMode::Kept) {
+        for sink in merged_targets(config, facts.case, name(schema)) {
+            siblings.entry(sink).or_default().add(schema, &pending.notes(&schema.database, &schema.table));
+        }
+    }
     for table in catalog.tables {
         let (database, name) = (&table.schema.database, &table.schema.table);
         if !stored(database, name) && helpers.contains(&(database.clone(), name.clone())) {
@@ -465,6 +473,14 @@ pub(crate) async fn tables(
                         .filter(|name| table.schema.columns.iter().all(|c| c.name != *name)),
                 );
                 tables.notes.push(((database.clone(), name.clone()), notes.clone()));
+            } else {
+                for of_sink in
+                    merged_targets(config, facts.case, (database, name)).iter().filter_map(|s| siblings.get(s))
+                {
+                    if of_sink.protect(config, facts.case, &table.schema, &mut notes) {
+                        tables.notes.push(((database.clone(), name.clone()), notes.clone()));
+                    }
+                }
             }
             tables.captured.push(ToCapture::new(config, facts.case, table.into(), &notes)?);
         } else {

@@ -1,6 +1,6 @@
 //! Schema changes that reach the shards at different times.
 
-use super::bed::{Shards, kill};
+use super::bed::{COLUMNS, Shards, kill};
 use crate::schema_changes::bed::{assert_says, is_long, wait_until};
 
 #[test]
@@ -90,4 +90,47 @@ fn random_alters_in_any_order_with_kills_only_ever_grow_the_table() {
     kill(engine);
     bed.ends_exact();
     assert_eq!(bed.rig.sim().knobs_fired(), 0);
+}
+
+#[test]
+fn a_new_shard_does_not_leak_a_hidden_column_under_another_name() {
+    let Some(mut bed) = Shards::new("hiding", 3) else { return };
+    bed.sections =
+        "[[table]]\nmatch = \"hiding.t_*\"\nexclude = [\"card\"]\ncolumns.mail = \"left(mail, 1)\"".to_owned();
+    let add = |table: &str, columns: [&str; 2]| {
+        let columns = columns.map(|name| format!("ADD {name} VARCHAR(9) NOT NULL DEFAULT ''"));
+        format!("ALTER TABLE {table} {}", columns.join(", "))
+    };
+    // One shard differs from the start. Another is copied from a shard whose columns were renamed, and a third has unknown names.
+    bed.each(3, |n| add(&format!("t_{n}"), if n == 2 { ["card_a", "mail_a"] } else { ["card", "mail"] }));
+    bed.sql("UPDATE t_0 SET card = 'secret', mail = 'secret'; UPDATE t_2 SET card_a = 'secret', mail_a = 'secret'");
+    bed.run();
+    bed.sql("ALTER TABLE t_0 RENAME COLUMN card TO card_b, RENAME COLUMN mail TO mail_b");
+    bed.run();
+    bed.sql(&format!(
+        "CREATE TABLE t_3 LIKE t_0; CREATE TABLE t_4 {COLUMNS}; {}; INSERT INTO t_3 SELECT * FROM t_0; INSERT INTO t_4 SELECT * FROM t_0",
+        add("t_4", ["card_c", "mail_c"])
+    ));
+    bed.run();
+    bed.sql("UPDATE t_2 SET v = 8; UPDATE t_3 SET v = 8; UPDATE t_4 SET v = 8");
+    bed.command(&["run", "--until", "current", "--verify"]);
+    for database in [&bed.up, &bed.log] {
+        let merged = bed.merged(database);
+        assert!(merged.len() == 5 && !format!("{merged:?}").contains("secret"), "{merged:?}");
+        assert_eq!(merged["t_3"][0]["mail_b"].as_deref(), Some("s"));
+    }
+    assert_says(&bed.command(&["status", "hiding.t_4"]).stdout, &["card_c", "mail_c"]);
+}
+
+#[test]
+fn the_template_of_check_makes_a_table_that_fits_all_shards() {
+    let Some(mut bed) = Shards::new("template", 3) else { return };
+    bed.rig.appends = false;
+    let ddl = bed.command(&["check", "--ddl"]).stdout;
+    assert_eq!(ddl.matches("CREATE TABLE").count(), 1, "{ddl}");
+    let statements: Vec<&str> = ddl.lines().filter(|line| !line.starts_with("--")).collect();
+    for statement in statements.join("\n").split(';').filter(|statement| !statement.trim().is_empty()) {
+        bed.rig.sql(statement).unwrap();
+    }
+    assert!(!bed.ends_equal().stderr.contains("created merged table"));
 }

@@ -6,7 +6,7 @@ use millstream_binlog::TableSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::config::ShapeSection;
-use crate::schema::hidden::renamed_after;
+use crate::schema::hidden::{renamed_after, renamed_after_gap};
 
 /// What became of the columns that the configuration names. The keys are those names, in lower case.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +74,17 @@ impl ColumnHistory {
     pub(crate) fn after_gap(&self, sections: &[&ShapeSection], before: &[String], now: &TableSchema) -> Self {
         let was = now.columns.iter().map(|c| before.iter().position(|old| old.to_lowercase() == c.name.to_lowercase()));
         self.after(sections, before, now, (&was.collect::<Vec<_>>(), false))
+    }
+
+    /// Follows the replaced column `name` into a new shard that lacks it. `others` are the histories of the shards that
+    /// have or had it, and `before` are their columns.
+    pub(crate) fn inherit(&mut self, name: &String, others: &[&Self], before: &[String], now: &TableSchema) {
+        let known: Vec<String> = others.iter().flat_map(|other| other.secrets(name)).cloned().collect();
+        let secrets = renamed_after_gap((core::slice::from_ref(name), &known), before, now);
+        self.secret.extend((!secrets.is_empty()).then(|| (name.to_lowercase(), secrets)));
+        let is_present = |new: &&str| now.columns.iter().any(|c| c.name.to_lowercase() == new.to_lowercase());
+        let present = others.iter().map(|other| other.present(name)).find(is_present);
+        self.renamed.extend(present.map(|present| (name.to_lowercase(), present.to_owned())));
     }
 
     /// For `status`: the names in the configuration that are out of date.

@@ -16,9 +16,11 @@ use crate::key::Collations;
 use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::memory_tables;
+use crate::pipeline::siblings::{Siblings, merged_targets};
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::queue::Steps;
 use crate::sink::evolve::run::{StepResult, passes};
+use crate::topology::CaptureState;
 use crate::topology::{Described, Description, TableEvent};
 
 /// The pause before something is tried again.
@@ -154,12 +156,26 @@ impl<B: Backend> Lifecycle<'_, B> {
             let (preparer, renewal) =
                 (Arc::clone(self.preparer), self.store.renewal(&table.database, &table.table)?.map(Box::new));
             let empties = self.dispatcher.topology().request(&table).truncate;
+            let siblings = self.siblings(&table);
             self.background.describing.spawn(async move {
-                let found = preparer.describe(&table, renewal.as_deref(), empties).await;
+                let found = preparer.describe(&table, renewal.as_deref(), empties, &siblings).await;
                 Finished::Described(Box::new(Answer { table, ticket, renewal, found }))
             });
         }
         Ok(())
+    }
+
+    fn siblings(&self, table: &QualifiedName) -> Siblings {
+        let merged = merged_targets(&self.preparer.config, self.preparer.case, (&table.database, &table.table));
+        let mut siblings = Siblings::default();
+        for (_, source) in self.dispatcher.topology().sources().take_while(|_| !merged.is_empty()) {
+            if let CaptureState::Captured { schema, .. } = &source.state
+                && source.notes.shards.iter().any(|(sink, _)| merged.contains(sink))
+            {
+                siblings.add(schema, &source.notes);
+            }
+        }
+        siblings
     }
 
     pub(crate) fn finished(&mut self, finished: Finished) -> Result<(), RunError> {
