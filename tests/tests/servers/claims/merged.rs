@@ -139,6 +139,42 @@ fn a_shard_moves_to_a_pipeline_with_a_lower_era() {
 }
 
 #[test]
+fn two_pipelines_get_the_same_alters_at_different_times() {
+    let Some(site) = Site::new() else { return };
+    let (names, shards) = (["ddl_a", "ddl_b"], if is_long() { 50 } else { 3 });
+    let pipelines = names.map(|name| site.merging(site.server, name, "{db}.{table}", false));
+    let mut tables: Vec<String> =
+        names.iter().flat_map(|name| (0..shards).map(move |n| format!("{name}.t{n}"))).collect();
+    let each = |tables: &[String], statements: &str| {
+        site.server.sql(&tables.iter().map(|table| statements.replace("{}", table)).collect::<String>());
+    };
+    each(&tables, "CREATE TABLE {} (id INT PRIMARY KEY, at DATETIME); INSERT INTO {} VALUES (1, NULL);");
+    pipelines.iter().for_each(|pipeline| drop(pipeline.run()));
+    let numbers = || site.query("SELECT _ms_shard, __DORIS_SEQUENCE_COL__ FROM ods.merged WHERE id = 1");
+    let (before, mut engines) = (numbers(), pipelines.each_ref().map(Pipeline::spawn));
+
+    fastrand::Rng::with_seed(1).shuffle(&mut tables);
+    each(&tables, "ALTER TABLE {} ADD c INT DEFAULT 5; INSERT INTO {} VALUES (2, NULL, 6);");
+    let count = |condition: &str| site.query(&format!("SELECT id FROM ods.merged WHERE {condition}")).len();
+    until(&mut engines[0], "the new rows", || count("c = 6") == tables.len());
+    assert_eq!((count("id = 1 AND c = 5"), numbers()), (before.len(), before));
+
+    // The narrower type arrives last.
+    engines[0].signal("STOP").unwrap();
+    site.server.sql(
+        "ALTER TABLE ddl_a.t0 MODIFY at DATETIME(3); UPDATE ddl_a.t0 SET at = '2026-01-01 00:00:00.123' WHERE id = 1; \
+         ALTER TABLE ddl_b.t0 MODIFY at DATETIME(6); UPDATE ddl_b.t0 SET at = '2026-01-01 00:00:00.123456' WHERE id = 1",
+    );
+    until(&mut engines[1], "the wider value", || count("at IS NOT NULL") == 1);
+    engines[0].signal("CONT").unwrap();
+    until(&mut engines[0], "both values", || {
+        site.query("SELECT at FROM ods.merged WHERE at IS NOT NULL")
+            == ["2026-01-01 00:00:00.123000", "2026-01-01 00:00:00.123456"]
+    });
+    pipelines.iter().for_each(|pipeline| drop(expect(pipeline.command(&["verify"]), 0, &["equal"])));
+}
+
+#[test]
 fn the_owners_of_a_merged_table_have_the_same_settings() {
     let Some(site) = Site::new() else { return };
     let [first, second] = ["zone_a", "zone_b"].map(|name| site.merging(site.server, name, "{db}", false));

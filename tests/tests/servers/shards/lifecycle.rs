@@ -167,3 +167,39 @@ fn verify_names_the_shard_that_differs_and_repairs_only_that() {
     bed.stop_when_exact(engine);
     assert_eq!(bed.numbers("t_0"), others);
 }
+
+#[test]
+fn keep_deleted_marks_only_the_rows_of_the_shard_that_lost_them() {
+    let Some(mut bed) = Shards::new("marking", 3) else { return };
+    (bed.rig.appends, bed.route) = (false, "keep_deleted = \"v >= 0\"".to_owned());
+    bed.run();
+    bed.forbid_shrinking();
+    bed.sql("DELETE FROM t_0 WHERE id = 1; TRUNCATE t_1; INSERT INTO t_1 VALUES (2, 2, 'again')");
+    bed.command(&["run", "--until", "current", "--verify"]);
+    let keys = |condition: &str| {
+        let rows =
+            bed.rig.sql(&format!("SELECT _ms_shard, id FROM up_marking.t WHERE {condition} ORDER BY _ms_shard, id"));
+        rows.unwrap()
+            .1
+            .into_iter()
+            .map(|row| row.into_iter().flatten().collect::<Vec<_>>().join(" "))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(keys("_ms_deleted_at IS NOT NULL"), ["t_0 1", "t_1 1"]);
+    assert_eq!(keys("_ms_deleted_at IS NULL"), ["t_0 2", "t_1 2", "t_2 1", "t_2 2"]);
+}
+
+#[test]
+fn a_rejected_load_with_label_delivery_quarantines_its_shards_until_a_sweep() {
+    let Some(mut bed) = Shards::new("rejected", 3) else { return };
+    (bed.rig.appends, bed.rig.sink) = (false, "delivery = \"label\"\nretry_quarantined = \"1h\"".to_owned());
+    bed.run();
+    bed.sql("BEGIN; UPDATE t_0 SET v = 10; UPDATE t_1 SET v = 11; COMMIT");
+    bed.rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("up_rejected.t"));
+    bed.finish(&["run", "--until", "current"]);
+    assert_eq!(bed.quarantined(), ["t_0", "t_1"]);
+    bed.rig.sim().clear_knobs();
+    bed.sql("DELETE FROM t_0 WHERE id = 1; UPDATE t_2 SET v = 12");
+    bed.command(&["resync", "--sweep", "rejected.t_0", "rejected.t_1"]);
+    bed.ends_equal();
+}
