@@ -177,8 +177,7 @@ impl FileBackend {
         &self,
         action: &'static str,
     ) -> impl FnOnce(E) -> StoreError {
-        let path = self.path.display().to_string();
-        move |e| StoreError::Io { path, action, source: Box::new(e) }
+        move |e| StoreError::Io { path: self.path.display().to_string(), action, source: Box::new(e) }
     }
 }
 
@@ -204,14 +203,19 @@ impl Backend for FileBackend {
     }
 
     fn value(&self, key: &str) -> Result<Option<String>, StoreError> {
+        Ok(self.values(&[key.to_owned()])?.pop().flatten())
+    }
+
+    fn values(&self, keys: &[String]) -> Result<Vec<Option<String>>, StoreError> {
         let read = self.db.begin_read().map_err(self.failed("read"))?;
         let table = match read.open_table(VALUES) {
             Ok(table) => table,
-            Err(TableError::TableDoesNotExist(_)) => return Ok(None),
+            Err(TableError::TableDoesNotExist(_)) => return Ok(vec![None; keys.len()]),
             Err(e) => return Err(self.failed("read")(e)),
         };
-        let value = table.get(key).map_err(self.failed("read"))?;
-        Ok(value.map(|v| v.value().to_owned()))
+        let value =
+            |key: &String| Ok(table.get(key.as_str()).map_err(self.failed("read"))?.map(|v| v.value().to_owned()));
+        keys.iter().map(value).collect()
     }
 
     fn apply(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {

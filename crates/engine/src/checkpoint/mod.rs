@@ -12,6 +12,7 @@ mod gtid_base;
 mod memory;
 pub(crate) mod moving;
 mod notes;
+mod record;
 mod relocate;
 mod remark;
 #[doc(hidden)]
@@ -21,7 +22,6 @@ mod resync;
 mod schema;
 mod shaping;
 mod shards;
-
 mod state;
 mod table_write;
 
@@ -43,7 +43,6 @@ pub(crate) use table_write::{TableUpdate, TableWrite, TargetUpdate};
 
 use crate::delivery::{CommitPermit, EpochRecord, TargetNo, TargetOffset, TargetState, XaChange};
 use crate::merge::XaCheckpoint;
-use crate::offset::history::History;
 
 /// The advice that is printed when the state is damaged.
 pub const MEND: &str = "restore the latest copy of the state directory (an older copy is rejected if it is unsafe), \
@@ -166,6 +165,15 @@ pub trait Backend: Send {
     /// # Errors
     /// [`StoreError::Io`] or [`StoreError::Corrupt`].
     fn value(&self, key: &str) -> Result<Option<String>, StoreError>;
+
+    /// Reads many values, in the order of their keys.
+    ///
+    /// # Errors
+    /// As [`Backend::value`].
+    #[doc(hidden)]
+    fn values(&self, keys: &[String]) -> Result<Vec<Option<String>>, StoreError> {
+        keys.iter().map(|key| self.value(key)).collect()
+    }
 
     /// Atomically writes `batch` and removes the keys in `remove`. The change is durable when the call returns.
     ///
@@ -602,74 +610,6 @@ impl<B: Backend> Store<B> {
         self.backend.write(&batch)
     }
 
-    /// Durably writes an epoch's checkpoint together with the resulting state, and returns the permit to commit its
-    /// loads.
-    ///
-    /// # Errors
-    /// [`StoreError::Superseded`] when the writer's era is not the stored one; otherwise [`StoreError`].
-    pub fn write_record(&mut self, era: u32, record: &EpochRecord) -> Result<CommitPermit, StoreError> {
-        self.stage_record(era, record, None)?;
-        if self.lease().is_some() {
-            self.backend.write(&[])?;
-        }
-        Ok(CommitPermit::issue(record.epoch))
-    }
-
-    /// The same with the binlog's history, and without waiting for an object store: the permit comes when the record is
-    /// durable. A record without loads permits nothing, so it travels with the next write.
-    pub(crate) fn begin_record(
-        &mut self,
-        era: u32,
-        record: &EpochRecord,
-        history: &History,
-    ) -> Result<Recording, StoreError> {
-        self.stage_record(era, record, Some(history))?;
-        let lease = self.lease().filter(|_| !record.loads.is_empty());
-        let (written, epoch) = (lease.map(remote::Lease::renew), record.epoch);
-        Ok(Box::pin(async move {
-            if let Some(written) = written {
-                written.await?;
-            }
-            Ok(CommitPermit::issue(epoch))
-        }))
-    }
-
-    /// Writes values to a file at once, and to an object store with the next write.
-    fn stage(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
-        let Some(lease) = self.lease() else { return self.apply(batch, remove) };
-        lease.stage(batch, remove);
-        Ok(())
-    }
-
-    fn stage_record(&mut self, era: u32, record: &EpochRecord, history: Option<&History>) -> Result<(), StoreError> {
-        self.own(era)?;
-        let (mut record, mut bases) = (record.clone(), core::mem::take(&mut self.bases));
-        let gtid_base::Changes { mut batch, remove } = bases.shrink(&self.backend, gtid_base::places(&mut record))?;
-        batch.extend([encode(state::STREAM, &record.next)?, encode(state::XA, &record.xa.next)?]);
-        batch.extend(history.map(|history| encode(Remark::History.key(), history)).transpose()?);
-        let mut brought: BTreeMap<TargetNo, i64> = BTreeMap::new();
-        for load in &record.loads {
-            brought.entry(load.id.target).and_modify(|last| *last = load.seq.1.max(*last)).or_insert(load.seq.1);
-        }
-        for change in &record.targets {
-            batch.push(self.target_with(change.target, &change.next, brought.get(&change.target).copied())?);
-        }
-        batch.extend(self.record_values(record)?);
-        self.stage(&batch, &remove)?;
-        self.bases = bases;
-        Ok(())
-    }
-
-    fn target_with(
-        &self,
-        target: TargetNo,
-        state: &TargetState,
-        brought: Option<i64>,
-    ) -> Result<(String, String), StoreError> {
-        let (stored, last) = self.target(target)?;
-        kept(&StoredTarget { state: state.clone(), ..stored }, last.max(brought))
-    }
-
     /// A target, and the greatest sequence number that a record has brought it.
     fn target(&self, target: TargetNo) -> Result<(StoredTarget, Option<i64>), StoreError> {
         let key = state::target_key(target);
@@ -678,51 +618,11 @@ impl<B: Backend> Store<B> {
         Ok((decode(&key, &text)?, decode::<Reached>(&key, &text)?.last))
     }
 
-    /// Marks the checkpoint of `epoch` as committed. In an object store, the mark is written with the next checkpoint
-    /// or heartbeat.
-    ///
-    /// # Errors
-    /// [`StoreError`].
-    pub fn mark_committed(&mut self, era: u32, epoch: u64) -> Result<(), StoreError> {
-        self.own(era)?;
-        let Some(text) = self.backend.value(RECORD)? else { return Ok(()) };
-        let mut record: EpochRecord = decode(RECORD, &text)?;
-        if record.epoch != epoch {
-            return Err(StoreError::Corrupt {
-                key: RECORD.to_owned(),
-                reason: format!("the checkpoint belongs to epoch {}, expected epoch {epoch}", record.epoch),
-            });
-        }
-        record.committed = true;
-        self.stage(&[encode(RECORD, &record)?], &[])
-    }
-
-    /// Durably stores the result of a recovery: marks the checkpoint as committed, and sets the positions of the stream
-    /// and the targets.
-    ///
-    /// # Errors
-    /// [`StoreError`].
-    pub fn settle(
-        &mut self,
-        era: u32,
-        stream: &TargetOffset,
-        targets: &[(TargetNo, TargetState)],
-    ) -> Result<(), StoreError> {
-        self.own(era)?;
-        let mut targets = targets.to_vec();
-        let places = targets.iter_mut().filter_map(|(_, state)| state.ahead.as_mut());
-        let gtid_base::Changes { mut batch, remove } =
-            core::mem::take(&mut self.bases).shrink(&self.backend, places)?;
-        batch.push(encode(state::STREAM, stream)?);
-        if let Some(text) = self.backend.value(RECORD)? {
-            let mut record: EpochRecord = decode(RECORD, &text)?;
-            record.committed = true;
-            batch.push(encode(RECORD, &record)?);
-        }
-        for (target, state) in &targets {
-            batch.push(self.target_with(*target, state, None)?);
-        }
-        self.backend.apply(&batch, &remove)
+    /// Writes values to a file at once, and to an object store with the next write.
+    fn stage(&mut self, batch: &[(String, String)], remove: &[String]) -> Result<(), StoreError> {
+        let Some(lease) = self.lease() else { return self.apply(batch, remove) };
+        lease.stage(batch, remove);
+        Ok(())
     }
 }
 

@@ -20,9 +20,12 @@ type Part = (TargetNo, u16, i64, i64, u64);
 
 /// What was left out of a checkpoint, by the index of the entry that it repeats.
 #[derive(Default, Serialize, Deserialize)]
-struct Repeats {
+pub(super) struct Repeats {
     loads: BTreeMap<usize, Vec<Part>>,
     targets: BTreeMap<usize, Vec<TargetNo>>,
+    /// The state has such a list already. It must then be replaced with every checkpoint.
+    #[serde(skip)]
+    replaces: bool,
 }
 
 fn is_repeat(load: &LoadRecord, of: &LoadRecord) -> bool {
@@ -33,11 +36,26 @@ fn is_repeat(load: &LoadRecord, of: &LoadRecord) -> bool {
 }
 
 impl Repeats {
-    fn take_loads(&mut self, record: &mut EpochRecord) {
-        let mut last_of: BTreeMap<String, usize> = BTreeMap::new();
-        for load in core::mem::take(&mut record.loads) {
-            let is_same = |at: &usize| record.loads.get(*at).is_some_and(|kept| is_repeat(&load, kept));
-            if let Some(at) = last_of.get(&load.label).copied().filter(is_same) {
+    fn is_stored(&self) -> bool {
+        self.replaces || !self.loads.is_empty()
+    }
+
+    /// The values to write with the checkpoint.
+    pub(super) fn values(&self) -> Result<Vec<(String, String)>, StoreError> {
+        let format = (self.is_stored() && !self.replaces).then(|| encode(FORMAT, &WITH_SHAPES));
+        self.is_stored().then(|| encode(REPEATS, self)).into_iter().chain(format).collect()
+    }
+
+    /// The other targets with the change at this index.
+    pub(super) fn targets_like(&self, at: usize) -> &[TargetNo] {
+        self.targets.get(&at).map_or(&[], Vec::as_slice)
+    }
+
+    fn take_loads(&mut self, loads: &[LoadRecord]) -> Vec<LoadRecord> {
+        let (mut kept, mut last_of) = (Vec::new(), BTreeMap::<&str, usize>::new());
+        for load in loads {
+            let is_same = |at: &usize| kept.get(*at).is_some_and(|kept| is_repeat(load, kept));
+            if let Some(at) = last_of.get(&*load.label).copied().filter(is_same) {
                 self.loads.entry(at).or_default().push((
                     load.id.target,
                     load.id.part,
@@ -46,20 +64,23 @@ impl Repeats {
                     load.rows,
                 ));
             } else {
-                last_of.insert(load.label.clone(), record.loads.len());
-                record.loads.push(load);
+                last_of.insert(&load.label, kept.len());
+                kept.push(load.clone());
             }
         }
+        kept
     }
 
-    fn take_targets(&mut self, record: &mut EpochRecord) {
-        for change in core::mem::take(&mut record.targets) {
-            let mut recent = record.targets.iter().enumerate().rev().take(LOOK_BACK);
+    fn take_targets(&mut self, changes: &[TargetChange]) -> Vec<TargetChange> {
+        let mut kept: Vec<TargetChange> = Vec::new();
+        for change in changes {
+            let mut recent = kept.iter().enumerate().rev().take(LOOK_BACK);
             match recent.find(|(_, kept)| (&kept.previous, &kept.next) == (&change.previous, &change.next)) {
                 Some((at, _)) => self.targets.entry(at).or_default().push(change.target),
-                None => record.targets.push(change),
+                None => kept.push(change.clone()),
             }
         }
+        kept
     }
 
     fn put_back(self, record: &mut EpochRecord) -> Option<()> {
@@ -83,19 +104,13 @@ impl Repeats {
 }
 
 impl<B: Backend> Store<B> {
-    /// The values that hold a new checkpoint.
-    pub(super) fn record_values(&self, mut record: EpochRecord) -> Result<Vec<(String, String)>, StoreError> {
-        let (mut repeats, mut values) = (Repeats::default(), Vec::new());
-        repeats.take_loads(&mut record);
-        // Once there is a list, it is replaced with every checkpoint.
-        let has_list = self.backend.value(REPEATS)?.is_some();
-        if has_list || !repeats.loads.is_empty() {
-            repeats.take_targets(&mut record);
-            values.push(encode(REPEATS, &repeats)?);
-            values.extend((!has_list).then(|| encode(FORMAT, &WITH_SHAPES)).transpose()?);
-        }
-        values.push(encode(RECORD, &record)?);
-        Ok(values)
+    /// Splits a new checkpoint into the two parts that are stored.
+    pub(super) fn compact(&self, record: &EpochRecord) -> Result<(EpochRecord, Repeats), StoreError> {
+        let mut repeats = Repeats { replaces: self.backend.value(REPEATS)?.is_some(), ..Repeats::default() };
+        let loads = repeats.take_loads(&record.loads);
+        let targets = if repeats.is_stored() { repeats.take_targets(&record.targets) } else { record.targets.clone() };
+        let (previous, next, xa) = (record.previous.clone(), record.next.clone(), record.xa.clone());
+        Ok((EpochRecord { previous, next, targets, loads, xa, ..*record }, repeats))
     }
 }
 
@@ -150,7 +165,7 @@ mod tests {
             id: LoadId { epoch, target: TargetNo(no), part: 0 },
             label: format!("ms1_0000000000000001_{}_1_{epoch}_0", no % tables),
             txn: u64::from(no % tables) + 1,
-            seq: ((500 << 44) + i64::from(no), (501 << 44) + i64::from(no)),
+            seq: ((500 << 44) + i64::from(no), (501 << 44) + i64::from(no) + epoch.cast_signed()),
             rows: u64::from(no),
             mode: TableMode::Upsert,
             end: LoadEnd { coordinate: at(epoch + 1), done: done(no) },
@@ -166,13 +181,16 @@ mod tests {
     fn a_checkpoint_of_two_tables_with_1000_shards_each_is_below_200_kb_and_reads_back() {
         let mut store = store(2000);
         let held = EpochRecord { loads: Vec::new(), ..record(2, 2000, 2) };
-        for record in [record(1, 2000, 2), held, record(3, 1, 1)] {
+        for record in [record(1, 2000, 2), held, record(3, 2000, 2), record(4, 1, 1)] {
             store.write_record(0, &record).unwrap();
             store.mark_committed(0, record.epoch).unwrap();
             let values = store.backend.read().unwrap();
             let bytes = values[RECORD].len() + values[REPEATS].len();
             assert!(bytes < 200_000 && values[FORMAT] == "3", "{bytes} bytes");
-            assert!(store.read().unwrap().unwrap().record == Some(EpochRecord { committed: true, ..record }));
+            let (state, reached) = (store.read().unwrap().unwrap(), store.reached().unwrap());
+            assert!(record.targets.iter().zip(&state.targets).all(|(change, target)| change.next == target.state));
+            assert!(record.loads.iter().all(|load| reached[&load.id.target].number == load.seq.1));
+            assert!(state.record == Some(EpochRecord { committed: true, ..record }));
         }
     }
 

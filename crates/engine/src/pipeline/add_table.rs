@@ -82,7 +82,6 @@ pub(crate) struct TablePreparer {
 impl TablePreparer {
     /// Reads a table's schema, finds its routes, and tries to read it. `renewal`: a table of its name was captured before.
     /// `empties`: its targets are to be emptied. `siblings`: the other shards, if it is one.
-
     pub(crate) async fn describe(
         &self,
         name: &QualifiedName,
