@@ -24,6 +24,8 @@ use list::LineList;
 const ROOM: usize = 4096;
 /// Up to this size a page doubles: of thousands of tables most have a few rows at a time.
 const SMALL: usize = 16 << 10;
+/// Appended rows of this size become a page of their own. Smaller pages would make a load's writes too small.
+const LEAST_MOVED: usize = 1024;
 /// The largest page that is made before it is known what it will hold.
 const PAGE: usize = 256 << 10;
 
@@ -342,29 +344,29 @@ impl Batch {
         self.creates |= rows.creates;
         self.sums = self.sums.plus(rows.encoded.sums.finish());
         self.to_json = self.to_json.take().or(rows.encoded.to_json);
-        if rows.encoded.text.len() >= SMALL {
-            let mut buf = rows.encoded.text;
-            if buf.capacity() > buf.len().saturating_add(buf.len() / 4) {
+        let (mut buf, mut lines, first) = (rows.encoded.text, rows.lines, self.lines.len());
+        let is_tight = buf.capacity() <= buf.len().saturating_add(buf.len() / 4);
+        let (page, offset) = if buf.len() >= SMALL || is_tight && buf.len() >= LEAST_MOVED {
+            if !is_tight {
                 buf.shrink_to_fit();
             }
-            let page = self.close(buf);
-            let (mut lines, first) = (rows.lines, self.lines.len());
-            lines.iter_mut().for_each(|line| line.page = page);
-            self.lines.extend(&lines);
-            if self.mode == Mode::Upsert {
-                // The table is larger than the processor's caches. In a loop that does nothing else it fetches several places at once.
-                let known = |line: &&Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash).is_some();
-                let new = lines.len().saturating_sub(lines.iter().filter(known).count());
-                self.by_key.reserve(new, Slot::spread);
-                (first..).zip(&lines).for_each(|(at, line)| self.collapse(at, line));
-            }
+            (self.close(buf), 0)
+        } else if lines.is_empty() {
             return;
+        } else {
+            self.write(&buf)
+        };
+        for line in &mut lines {
+            let places = [line.start, line.end, line.key_start, line.key_end].map(|place| place.saturating_add(offset));
+            ([line.start, line.end, line.key_start, line.key_end], line.page) = (places, page);
         }
-        for line in &rows.lines {
-            let (page, start) = self.write(rows.encoded.text.get(line.start..line.end).unwrap_or_default());
-            let moved = |place: usize| place.saturating_sub(line.start).saturating_add(start);
-            let (key_start, key_end) = (moved(line.key_start), moved(line.key_end));
-            self.add(Line { start, end: moved(line.end), key_start, key_end, page, ..*line });
+        self.lines.extend(&lines);
+        if self.mode == Mode::Upsert {
+            // The table is larger than the processor's caches. In a loop that does nothing else it fetches several places at once.
+            let known = |line: &&Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash).is_some();
+            let new = lines.len().saturating_sub(lines.iter().filter(known).count());
+            self.by_key.reserve(new, Slot::spread);
+            (first..).zip(&lines).for_each(|(at, line)| self.collapse(at, line));
         }
     }
 

@@ -27,6 +27,9 @@ impl LineList {
     }
 
     pub(super) fn extend(&mut self, mut lines: &[Line]) {
+        if self.blocks.is_empty() && !lines.is_empty() {
+            self.blocks.push(Vec::with_capacity(lines.len().next_power_of_two().min(BLOCK)));
+        }
         while let Some((first, rest)) = lines.split_first() {
             self.push(*first);
             let Some(last) = self.blocks.last_mut() else { return };

@@ -73,14 +73,17 @@ impl Written {
 
     /// Bytes of lines for 64 bytes of images, if there were enough to tell.
     pub(super) fn growth(&self) -> Option<usize> {
-        self.lines.bytes().saturating_mul(64).checked_div(self.bytes).filter(|_| self.rows >= 16)
+        self.lines.bytes().saturating_mul(64).checked_div(self.bytes).filter(|_| self.rows >= 4)
     }
 
     /// With too little room the lines are copied twice: to grow, and to shrink.
     fn make_room(&mut self) {
         match self.expected {
-            // A thirtieth more; and not any multiple, as this job's rows may be quite other ones.
-            Some(growth) => self.lines.reserve(self.rows, self.bytes.saturating_mul(growth.min(16 * 64)) / 62),
+            Some(growth) => {
+                // A thirtieth more, or an eighth for a few rows. The limit is for rows that are quite unlike the last ones.
+                let divisor = if self.rows < 64 { 57 } else { 62 };
+                self.lines.reserve(self.rows, self.bytes.saturating_mul(growth.min(16 * 64)).div_euclid(divisor));
+            }
             None => self.lines.make_room(self.encoder.rows(), self.rows, self.bytes),
         }
     }
