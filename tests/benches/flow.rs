@@ -2,6 +2,7 @@
 //! `cargo bench -p millstream-tests --bench flow -- --size 0.5 A B C narrow wide`. The engine is the `millstream` binary
 //! in a process of its own, exactly-once; its processor time includes its start.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -81,7 +82,8 @@ fn stream(workload: Workload, args: &Args) -> Result<(), Failure> {
     for _ in 0..args.rounds {
         let begin = Instant::now();
         bare::dump(&stage.server, &stage.file)?;
-        ways.took(COUNTER, Done { bytes: stage.bytes, ..Done::default() }, begin.elapsed());
+        let baseline = begin.elapsed();
+        ways.took(COUNTER, Done { bytes: stage.bytes, ..Done::default() }, baseline);
 
         let begin = Instant::now();
         let rows = runtime.block_on(visit::log(&stage))?;
@@ -101,7 +103,7 @@ fn stream(workload: Workload, args: &Args) -> Result<(), Failure> {
             let run = engine(&stage, workload, [mode, &args.format], Task::Stream)?;
             let name = format!("the engine, {mode}");
             ways.took(&name, Done { bytes: stage.bytes, rows: run.rows, allocations: None }, run.time);
-            runs.add(&name, run);
+            runs.add(&name, run, baseline);
         }
     }
     ways.print(&format!("{} live ({:.1} MB)", workload.name(), mega(stage.bytes)), COUNTER);
@@ -120,7 +122,8 @@ fn snapshot(name: &str, workload: Workload, args: &Args) -> Result<(), Failure> 
         let begin = Instant::now();
         let count = bare::select(&stage.server, &format!("SELECT * FROM {}.{table}", workload.database()))?;
         let done = Done { bytes: count.bytes, rows: count.packets, allocations: None };
-        ways.took(COUNTER, done, begin.elapsed());
+        let baseline = begin.elapsed();
+        ways.took(COUNTER, done, baseline);
 
         let begin = Instant::now();
         let rows = runtime.block_on(visit::table(&stage, &format!("{}.{table}", workload.database())))?;
@@ -130,7 +133,7 @@ fn snapshot(name: &str, workload: Workload, args: &Args) -> Result<(), Failure> 
             let run = engine(&stage, workload, [mode, &args.format], Task::Snapshot)?;
             let name = format!("the engine, {mode}");
             ways.took(&name, Done { rows: run.rows, ..done }, run.time);
-            runs.add(&name, run);
+            runs.add(&name, run, baseline);
         }
     }
     ways.print(&format!("snapshot of {name} rows"), COUNTER);
@@ -178,11 +181,12 @@ struct Run {
 
 /// Processor time and memory of the engine's runs.
 #[derive(Default)]
-struct Runs(Vec<(String, Run)>);
+struct Runs(Vec<(String, Run, Duration)>);
 
 impl Runs {
-    fn add(&mut self, name: &str, run: Run) {
-        self.0.push((name.to_owned(), run));
+    /// `baseline` is the time in which the server sent the same data to the baseline client.
+    fn add(&mut self, name: &str, run: Run, baseline: Duration) {
+        self.0.push((name.to_owned(), run, baseline));
     }
 
     /// The median of each way.
@@ -191,17 +195,18 @@ impl Runs {
         if self.0.is_empty() {
             return;
         }
-        println!("{:44} {:>12} {:>9}", "", "CPU s/M rows", "peak MiB");
-        let mut names: Vec<&str> = self.0.iter().map(|(name, _)| name.as_str()).collect();
-        names.sort_unstable();
-        names.dedup();
-        for name in names {
-            let of_way = || self.0.iter().filter(|(n, _)| n == name).map(|(_, run)| run);
-            let mut costs: Vec<f64> =
-                of_way().map(|r| r.processor.as_secs_f64() / (r.rows.max(1) as f64 / 1e6)).collect();
-            costs.sort_by(f64::total_cmp);
-            let peak = of_way().map(|r| r.peak).max().unwrap_or(0);
-            println!("{name:44} {:12.2} {:9.0}", costs[costs.len() / 2], peak as f64 / 1_048_576.0);
+        println!("{:44} {:>12} {:>18} {:>9}", "", "CPU s/M rows", "CPU/baseline time", "peak MiB");
+        for name in self.0.iter().map(|(name, ..)| name).collect::<BTreeSet<_>>() {
+            let of_way = || self.0.iter().filter(|(n, ..)| n == name);
+            let median = |divisor: fn(&Run, &Duration) -> f64| {
+                let mut costs: Vec<f64> =
+                    of_way().map(|(_, run, baseline)| run.processor.as_secs_f64() / divisor(run, baseline)).collect();
+                costs.sort_by(f64::total_cmp);
+                costs[costs.len() / 2]
+            };
+            let (each, share) = (median(|run, _| run.rows.max(1) as f64 / 1e6), median(|_, time| time.as_secs_f64()));
+            let peak = of_way().map(|(_, run, _)| run.peak).max().unwrap_or(0);
+            println!("{name:44} {each:12.2} {share:18.2} {:9.0}", peak as f64 / 1_048_576.0);
         }
     }
 }

@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use millstream_tests::engine::Engine;
+use millstream_tests::lab::measure::peak_memory;
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{Server, ServerOptions};
@@ -124,63 +125,90 @@ fn sweep(server: &Server) {
     }
 }
 
-/// The engine's CPU milliseconds for 1,000,000 inserts of ten columns into `count` tables, in transactions of ten: when it
-/// catches up, and when it follows the source. Also returns its peak memory.
-fn inserts(server: &Server, database: &str, count: u32) -> ([f64; 2], String) {
-    let run = |statements: Vec<String>| {
-        statements.chunks(500).for_each(|some| drop(server.sql(&format!("USE {database}; {}", some.concat()))));
-    };
+/// Transactions of ten inserts in a backlog, and in one round of following the source.
+const BACKLOG: u32 = 60_000;
+const FOLLOWED: u32 = 10_000;
+
+fn median(mut values: [f64; 3]) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[1]
+}
+
+/// The engine's CPU microseconds per row of ten columns, spread evenly over `count` tables: when it catches up, and when it
+/// follows 1,000 transactions per second. Both are medians of three rounds. The third value is its peak memory in MiB.
+fn inserts(server: &Server, database: &str, count: u32) -> [f64; 3] {
     let columns = "(id INT PRIMARY KEY, a BIGINT, b INT, c DECIMAL(12,2), d DOUBLE, e DATETIME(6), f DATE, g VARCHAR(40), \
                    h VARCHAR(80), i TINYINT)";
-    server.sql(&format!("CREATE DATABASE {database}"));
-    run((0..count).map(|n| format!("CREATE TABLE t{n} {columns};")).collect());
-    let write = |round: u32| {
+    let mut session = server.session().unwrap();
+    session.sql(&format!("CREATE DATABASE {database}; USE {database}")).unwrap();
+    (0..count).for_each(|n| drop(session.sql(&format!("CREATE TABLE t{n} {columns}")).unwrap()));
+    let mut write = |first: u32, transactions: u32, pause: Duration| {
         let insert = |n: u32| {
-            format!(
-                "INSERT INTO t{} SELECT {n} * 10 + i, RAND() * 1e15, i, RAND() * 1e6, RAND(), NOW(6), CURDATE(), UUID(), \
-                 SHA2(RAND(), 256), 1 FROM ten.t;",
-                n * 7 % count
-            )
+            let row = |i| {
+                format!(
+                    "({n}{i}, RAND() * 1e15, {i}, RAND() * 1e6, RAND(), NOW(6), CURDATE(), UUID(), SHA2(RAND(), 256), 1)"
+                )
+            };
+            format!("INSERT INTO t{} VALUES {};", n * 7 % count, (0..10).map(row).collect::<Vec<_>>().join(","))
         };
-        run((round * 100_000..(round + 1) * 100_000).map(insert).collect());
-    };
-    let rig = Rig::new(server, &[&format!("{database}.*")]);
-    let rig = Rig { snapshot: String::new(), flush: "{}".to_owned(), ..rig };
-    let mut engine = start(&rig);
-    engine.wait_for_log("live tables", LIMIT, |log| log.contains("every table is live"));
-    let spent_until = |engine: &Engine, rows| {
         let began = Instant::now();
-        while rig.sim().row_count(&format!("up_{database}"), "t0") != rows {
-            assert!(began.elapsed() < LIMIT, "{}", engine.stderr());
-            std::thread::sleep(Duration::from_millis(500));
+        for done in (0..transactions).step_by(10) {
+            std::thread::sleep((pause * done).saturating_sub(began.elapsed()));
+            session.sql(&(first + done..first + done + 10).map(insert).collect::<String>()).unwrap();
         }
-        cpu(engine)
+        f64::from(transactions) / began.elapsed().as_secs_f64()
     };
-    let before = cpu(&engine);
-    engine.signal("STOP").unwrap();
-    write(0);
-    engine.signal("CONT").unwrap();
-    let caught_up = spent_until(&engine, 1_000_000);
-    write(1);
-    let followed = spent_until(&engine, 2_000_000);
-    let status = std::fs::read_to_string(format!("/proc/{}/status", engine.pid())).unwrap();
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap().trim().to_owned();
-    stop(engine);
-    ([caught_up - before, followed - caught_up], peak)
+    let per_row = |(rig, engine): &(Rig, Engine), before: f64, transactions: u32, total: u32| {
+        let began = Instant::now();
+        while rig.sim().row_count(&format!("up_{database}"), "t0") != u64::from(total) * 10 {
+            assert!(began.elapsed() < LIMIT, "{}", engine.stderr());
+            std::thread::sleep(Duration::from_millis(200));
+        }
+        (cpu(engine) - before) * 100.0 / f64::from(transactions)
+    };
+    // Three pipelines read the same backlog, one after the other. The last one then follows the source.
+    let suspended = [(); 3].map(|()| {
+        let rig = Rig::new(server, &[&format!("{database}.*")]);
+        let rig = Rig { snapshot: String::new(), flush: "{}".to_owned(), ..rig };
+        let mut engine = start(&rig);
+        engine.wait_for_log("live tables", LIMIT, |log| log.contains("every table is live"));
+        engine.signal("STOP").unwrap();
+        (rig, engine)
+    });
+    write(0, BACKLOG, Duration::ZERO);
+    let mut last = None;
+    let catching_up = suspended.map(|pipeline| {
+        let (_, engine) = last.insert(pipeline);
+        let before = cpu(engine);
+        engine.signal("CONT").unwrap();
+        per_row(last.as_ref().unwrap(), before, BACKLOG, BACKLOG)
+    });
+    let pipeline = last.unwrap();
+    let following = [0, 1, 2].map(|round| {
+        let (before, first) = (cpu(&pipeline.1), BACKLOG + round * FOLLOWED);
+        println!("{database}: wrote {:.0} transactions per second", write(first, FOLLOWED, Duration::from_millis(1)));
+        per_row(&pipeline, before, FOLLOWED, first + FOLLOWED)
+    });
+    println!("{database}: catching up {catching_up:.2?}, following {following:.2?}");
+    [median(catching_up), median(following), (peak_memory(pipeline.1.pid()).unwrap() >> 20) as f64]
 }
 
 fn shards(server: &Server) {
-    server.sql("CREATE DATABASE ten; CREATE TABLE ten.t (i INT); INSERT INTO ten.t VALUES (0), (1), (2), (3), (4), (5), (6), (7), (8), (9)");
-    let [(one, one_peak), (many, many_peak)] = [inserts(server, "single", 1), inserts(server, "merged", 1000)];
-    for (i, name) in ["catching up", "following"].into_iter().enumerate() {
-        println!("{name}: one table {:.0} ms, 1,000 shards {:.0} ms, ratio {:.2}", one[i], many[i], many[i] / one[i]);
+    let [one, many] = [inserts(server, "single", 1), inserts(server, "merged", 1000)];
+    for (i, name) in ["catching up, CPU µs per row", "following, CPU µs per row", "peak memory, MiB"].iter().enumerate()
+    {
+        println!("{name}: one table {:.2}, 1,000 shards {:.2}, ratio {:.2}", one[i], many[i], many[i] / one[i]);
     }
-    println!("peak memory: one table {one_peak}, 1,000 shards {many_peak}");
 }
 
 fn main() {
     let counts: Vec<u32> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
-    let flags = ["--innodb-file-per-table=OFF", "--table-definition-cache=20000", "--innodb-buffer-pool-size=512M"];
+    let flags = [
+        "--innodb-file-per-table=OFF",
+        "--table-definition-cache=20000",
+        "--innodb-buffer-pool-size=512M",
+        "--net-write-timeout=900",
+    ];
     let server =
         Server::start(flags.into_iter().fold(ServerOptions::new().durable(false), ServerOptions::flag)).unwrap();
     if std::env::args().any(|argument| argument == "shards") {
