@@ -24,6 +24,7 @@ struct Host {
 }
 
 pub(super) struct Engines<'r> {
+    name: &'static str,
     hosts: Vec<Host>,
     store: Option<Store>,
     trace: &'r Trace,
@@ -31,7 +32,7 @@ pub(super) struct Engines<'r> {
 
 impl<'r> Engines<'r> {
     /// With a store there are two hosts. [`supervise`](Self::supervise) starts the processes.
-    pub(super) fn new(config: &str, store: Option<Store>, trace: &'r Trace) -> Self {
+    pub(super) fn new(name: &'static str, config: &str, store: Option<Store>, trace: &'r Trace) -> Self {
         let host = |_| {
             let (key, secret) = Seaweed::KEYS;
             let home = Home::new().unwrap().env("AWS_ACCESS_KEY_ID", key).env("AWS_SECRET_ACCESS_KEY", secret);
@@ -40,7 +41,7 @@ impl<'r> Engines<'r> {
             fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
             Host { home, process: None, not_before: Instant::now() }
         };
-        Self { hosts: (0..=usize::from(store.is_some())).map(host).collect(), store, trace }
+        Self { name, hosts: (0..=usize::from(store.is_some())).map(host).collect(), store, trace }
     }
 
     pub(super) const fn store(&self) -> Option<&Store> {
@@ -64,18 +65,18 @@ impl<'r> Engines<'r> {
         for (number, host) in self.hosts.iter_mut().enumerate() {
             if let Some(exit) = host.process.as_mut().and_then(|process| process.try_wait().unwrap()) {
                 let log = host.process.take().unwrap().stderr();
-                self.trace.append(&format!("engine-{number}.log"), &log);
-                self.trace.note(format!("engine {number} exited with {}", exit.code));
+                self.trace.append(&format!("{}-{number}.log", self.name), &log);
+                self.trace.note(format!("{} {number} exited with {}", self.name, exit.code));
                 if !RESTARTED.contains(&exit.code)
                     || ["panicked", "internal error"].iter().any(|text| log.contains(text))
                 {
                     let error = log.rsplit_once("error:").map_or("", |(_, error)| error);
-                    return Err(format!("the pipeline stopped with exit code {}:{error}", exit.code));
+                    return Err(format!("the {} stopped with exit code {}:{error}", self.name, exit.code));
                 }
                 host.not_before = host.not_before.max(Instant::now() + RESTART_DELAY);
             }
             if host.process.is_none() && Instant::now() >= host.not_before {
-                self.trace.note(format!("engine {number} starts"));
+                self.trace.note(format!("{} {number} starts", self.name));
                 host.process = Some(host.home.spawn(None, &["run", "-c", "millstream.toml"]).unwrap());
             }
         }
@@ -84,7 +85,7 @@ impl<'r> Engines<'r> {
 
     pub(super) fn signal(&mut self, host: usize, signal: &str) {
         if let Some(process) = &mut self.hosts[host].process {
-            self.trace.note(format!("SIG{signal} to engine {host}"));
+            self.trace.note(format!("SIG{signal} to {} {host}", self.name));
             // It may have just exited.
             process.signal(signal).ok();
         }
@@ -136,7 +137,7 @@ impl Drop for Engines<'_> {
     fn drop(&mut self) {
         for (number, host) in self.hosts.iter().enumerate() {
             if let Some(process) = &host.process {
-                self.trace.append(&format!("engine-{number}.log"), &process.stderr());
+                self.trace.append(&format!("{}-{number}.log", self.name), &process.stderr());
             }
         }
     }

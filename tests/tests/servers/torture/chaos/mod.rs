@@ -3,6 +3,8 @@
 //! A run has several rounds. In each, one thread writes to the source and changes its schemas ([`workload`]), while another injects
 //! faults and runs commands against the real binary ([`events`]). Then everything comes to rest, the advice of `status` is followed,
 //! and every target must equal the source ([`rest`]). The [`oracle`] reads both sides itself and shares no code with the engine.
+//! A second pipeline, the [`neighbor`], writes to the same merged tables.
+
 //!
 //! To add a feature, add a row to one of these tables:
 //!
@@ -26,6 +28,7 @@ mod advice;
 mod cascades;
 mod engines;
 mod events;
+mod neighbor;
 mod oracle;
 mod rest;
 mod run;
@@ -58,10 +61,9 @@ fn list(name: &str) -> Vec<String> {
     std::env::var(name).unwrap_or_default().split(',').filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }
 
-/// How long a condition may take to hold. A healthy run needs a few seconds, but cascades may wait for up to ten minutes
-/// after a comparison that faults have prolonged.
+/// How long a condition may take to hold. A healthy run needs a few seconds.
 fn patience() -> Duration {
-    Duration::from_secs(number("CHAOS_PATIENCE").unwrap_or(660))
+    Duration::from_secs(number("CHAOS_PATIENCE").unwrap_or(300))
 }
 
 /// One kind of thing that can happen.

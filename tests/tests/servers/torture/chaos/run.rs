@@ -13,6 +13,7 @@ use millstream_tests::server::{self, Server};
 use super::advice::Advice;
 use super::engines::Engines;
 use super::events::EVENTS;
+use super::neighbor::Neighbor;
 use super::schema_changes::ASIDE;
 use super::settings::Settings;
 use super::source::Source;
@@ -28,6 +29,7 @@ type Timer = (Instant, Box<dyn FnOnce(&mut Run<'_>)>);
 
 pub(super) struct Run<'r> {
     pub(super) engines: Engines<'r>,
+    pub(super) neighbor: Neighbor<'r>,
     pub(super) rig: Rig,
     /// Between the engines and the source.
     pub(super) proxy: Proxy,
@@ -61,7 +63,7 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
     let mut tables = table::tables(&settings, &mut rng);
     workload::create_missing(&mut tables, &mut source, &mut rng);
     cascades::create(&mut source);
-    let mut run = Run::new(&server, rig, &settings, &tables, &trace);
+    let mut run = Run::new(&server, rig, (&settings, seed), &tables, &trace);
     let result = rest::wait_for_start(&mut run).and_then(|()| {
         (1..=rounds).try_for_each(|round| {
             trace.note(format!("ROUND {round}"));
@@ -88,7 +90,13 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
 }
 
 impl<'r> Run<'r> {
-    fn new(server: &'r Server, rig: Rig, settings: &Settings, tables: &[Table], trace: &'r Trace) -> Self {
+    fn new(
+        server: &'r Server,
+        rig: Rig,
+        (settings, seed): (&Settings, u64),
+        tables: &[Table],
+        trace: &'r Trace,
+    ) -> Self {
         let proxy = Proxy::to_port(server.port()).unwrap();
         let url = rig.source_url.replace(&format!(":{}", server.port()), &format!(":{}", proxy.port()));
         let store = (settings.get("state") == "s3").then(Store::start);
@@ -99,9 +107,11 @@ impl<'r> Run<'r> {
             .map(|t| (t.to_string(), t.has_history()))
             .chain(cascades::VICTIMS.map(|table| (format!("{DATABASE}.{table}"), false)))
             .collect();
-        let engines = Engines::new(&config, store, trace);
+        let engines = Engines::new("engine", &config, store, trace);
+        let neighbor =
+            Neighbor::new(server, &settings.config(&rig.source_url, &rig.cluster, None, tables), seed, trace);
         let (timers, commands, resynced, verifications) = Default::default();
-        Self { engines, rig, proxy, server, trace, victims, timers, commands, resynced, verifications }
+        Self { engines, neighbor, rig, proxy, server, trace, victims, timers, commands, resynced, verifications }
     }
 
     /// Runs the workload and the events side by side. All faults are over when it returns.
@@ -134,7 +144,11 @@ impl<'r> Run<'r> {
                 self.trace.count("faults and commands", 1);
                 (event.run)(self, &mut rng.fork());
             }
-            self.wait(Duration::from_millis(rng.u64(..1800)))?;
+            let end = Instant::now() + Duration::from_millis(rng.u64(..1800));
+            while Instant::now() < end {
+                self.neighbor.step();
+                self.wait(TICK)?;
+            }
         }
         Ok(())
     }
@@ -175,6 +189,8 @@ impl<'r> Run<'r> {
         let end = Instant::now() + duration;
         loop {
             self.engines.supervise()?;
+            self.neighbor.engines.supervise()?;
+
             let now = Instant::now();
             for (_, action) in self.timers.extract_if(.., |(due, _)| *due <= now).collect::<Vec<_>>() {
                 action(self);
