@@ -14,6 +14,9 @@ static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     panic::set_hook(Box::new(panic_hook));
+    // mimalloc soon returns freed memory. The kernel would then clear a whole huge page for the next small buffer in it.
+    #[cfg(target_os = "linux")]
+    rustix::thread::disable_transparent_huge_pages(true).ok();
     // Wrong usage prints its own message and exits with 2.
     match Program::parse().execute() {
         Ok(()) => ExitCode::SUCCESS,
