@@ -172,8 +172,9 @@ fn encode_key(schema: &TableSchema, codec: &KeyCodec, row: &Row, key: &mut Vec<u
     let parts = KeyParts::of(schema, row).map_err(|Mismatch { ordinal, what }| {
         ReadError::value(name(), schema.columns.get(ordinal).map_or("", |c| c.name.as_str()), what)
     })?;
-    let mut weights = row.values().skip(schema.columns.len());
-    let weight = |_, _: &[u8]| match weights.next() {
+    // Most keys have no weights.
+    let mut weights = None;
+    let weight = |_, _: &[u8]| match weights.get_or_insert_with(|| row.values().skip(schema.columns.len())).next() {
         Some(Ok(Value::Bytes(weight))) => Some(weight),
         _ => None,
     };
@@ -187,6 +188,7 @@ struct KeyParts<'r> {
 }
 
 impl<'r> KeyParts<'r> {
+    #[inline]
     fn of(schema: &'r TableSchema, row: &'r Row) -> Result<Self, Mismatch> {
         let mut parts = Self { key: &schema.key, values: [None; MAX_KEY_COLUMNS] };
         for (ordinal, value) in select_values(schema, row).enumerate() {

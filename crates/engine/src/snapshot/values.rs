@@ -18,6 +18,7 @@ pub struct Mismatch {
 /// ignores any values after the table's columns. The session must be prepared by
 /// [`session_setup`](crate::snapshot::reader::session_setup), so that text is in the column's character set and times
 /// are in UTC.
+#[inline]
 pub fn select_values<'r>(
     schema: &'r TableSchema,
     row: &'r Row,
@@ -36,6 +37,7 @@ pub fn select_values<'r>(
 }
 
 /// Converts one value to its column's type. Returns `None` if it does not match the type.
+#[inline]
 #[must_use]
 pub fn convert<'r>(column: &Column, value: Value<'r>) -> Option<ColumnValue<'r>> {
     Some(match (&column.ty, value) {

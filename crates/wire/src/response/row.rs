@@ -64,6 +64,7 @@ impl Row {
     }
 
     /// Iterates over the values and decodes each on demand. Trailing bytes after the last value are an error.
+    #[inline]
     #[must_use]
     pub fn values(&self) -> Values<'_> {
         Values::new(&self.packet, &self.columns, self.format)
@@ -114,6 +115,7 @@ pub struct Values<'a> {
 
 impl<'a> Values<'a> {
     /// The values in a packet's payload.
+    #[inline]
     #[must_use]
     pub fn new(packet: &'a [u8], columns: &'a [ColumnDefinition], format: RowFormat) -> Self {
         let mut rest = Reader::new(packet);
