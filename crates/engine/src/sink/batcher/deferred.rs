@@ -1,0 +1,118 @@
+//! Holds changes back until the full table scan of their table is complete.
+
+use millstream_binlog::ColumnValue;
+use millstream_doris_sink::client::LoadBody;
+use millstream_doris_sink::{Batch, Op, Pushed, RowMeta};
+
+use super::{Batcher, large, place};
+use crate::delivery::{Delivery, sink_mode};
+use crate::error::{RESYNC_HINT, RunError};
+use crate::reason::StopReason;
+use crate::sink::deferred::MEMORY_LIMIT;
+use crate::sink::open_load::Writer;
+use crate::sink::spill::lost;
+
+impl Batcher {
+    /// Whether the rows of a table that is read in one piece wait themselves: what such a target has cannot be taken back, so it gets
+    /// all of them or none.
+    pub(crate) fn keeps_rows(&self, target: usize) -> bool {
+        self.targets.get(target).is_some_and(|t| matches!(t.writer, Writer::Jsonl { .. }))
+    }
+
+    /// As [`Batcher::defer`], after the target's shape was applied.
+    pub(super) fn hold_back<'a, R>(
+        &mut self,
+        target: usize,
+        meta: &RowMeta<'_>,
+        bytes: usize,
+        before: impl Fn() -> Option<R>,
+        after: impl Fn() -> Option<R>,
+    ) -> Result<(), RunError>
+    where
+        R: Iterator<Item = (usize, ColumnValue<'a>)> + Clone,
+    {
+        if bytes >= large::HUGE_ROW && self.targets.get(target).is_some_and(|t| t.gate.takes_rows()) {
+            let images = [before(), after()].map(|image| image.map(Iterator::collect::<Vec<_>>));
+            if self.defer_huge(target, meta, images.each_ref().map(Option::as_deref))? {
+                return Ok(());
+            }
+        }
+        let load = self.load_limit(target);
+        let Self { targets, spill_file, batches, .. } = self;
+        let Some(t) = targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
+        let held = t.deferred.memory();
+        let pushed = match &mut t.writer {
+            Writer::Doris { encoder, .. } => {
+                let image = if meta.op == Op::Delete { before().or_else(after) } else { after() };
+                let Some(image) = image else { return Ok(()) };
+                let batch = t.deferred.batch.get_or_insert_with(|| Batch::new(sink_mode(t.mode)));
+                batch.push(encoder, t.mapping.apply(image), meta)
+            }
+            Writer::Jsonl { encoder } => {
+                let (before, after) =
+                    (before().map(|row| t.mapping.apply(row)), after().map(|row| t.mapping.apply(row)));
+                let lines = t.deferred.lines(meta.op);
+                let encoded = encoder.encode(before, after, meta, &mut lines.here);
+                lines.count = lines.count.saturating_add(u64::from(encoded.is_ok()));
+                lines.make_room(spill_file).map_err(lost)?;
+                encoded.map(|()| Pushed::Whole)
+            }
+        };
+        if t.deferred.batch.as_ref().is_some_and(|batch| batch.bytes() >= MEMORY_LIMIT) {
+            t.deferred.spill(spill_file, t.mode, load).map_err(lost)?;
+        }
+        *batches = batches.saturating_sub(held).saturating_add(t.deferred.memory());
+        match pushed {
+            Ok(Pushed::Whole) => Ok(()),
+            Ok(_) => Err(StopReason::PartialRows.stopped(format!(
+                "{}.{}: the binlog contains a partial row (binlog_row_image is not FULL), which cannot be applied \
+                 during a full table scan. Set binlog_row_image = FULL for every session, then {RESYNC_HINT}",
+                t.database, t.table
+            ))),
+            Err(e) => {
+                self.refused_row(target, &e, &place(meta), None);
+                Ok(())
+            }
+        }
+    }
+
+    /// Whether what waits of a target may follow: when the rows are committed, as loads of one epoch may be visible in any order
+    /// (`delivery = "at-least-once"`). No epoch has both, where staged rows are moved by a range of their numbers.
+    pub(crate) fn may_follow(&self, target: usize, delivery: &Delivery) -> bool {
+        self.targets.get(target).is_none_or(|t| {
+            let at_once = t.deferred.is_empty() && t.staging.is_none();
+            at_once || !t.has_scan_rows && t.deferred.rows_in.is_none_or(|epoch| delivery.is_over_for(t.no, epoch))
+        })
+    }
+
+    /// Makes the next load's worth of what waits of a target its batch, which must be empty. `false`: there is nothing.
+    pub(crate) fn flush_deferred(&mut self, target: usize) -> Result<bool, RunError> {
+        let load = self.load_limit(target);
+        let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
+        if !t.deferred.loads.is_empty() {
+            self.batches = self.batches.saturating_sub(t.deferred.memory());
+            t.deferred.spill(&mut self.spill_file, t.mode, load).map_err(lost)?;
+        }
+        if let Some(spilled) = t.deferred.loads.pop_front() {
+            t.spilled = spilled;
+            return Ok(true);
+        }
+        if let (Writer::Doris { batch, .. }, Some(last)) = (&mut t.writer, t.deferred.batch.take()) {
+            *batch = last;
+            return Ok(true);
+        }
+        let lines = t.deferred.count();
+        let pieces: Vec<LoadBody> = t.deferred.rows.take().chain(t.deferred.changes.take()).collect();
+        self.push_pieces(pieces);
+        self.queued(target, lines);
+        Ok(false)
+    }
+
+    /// Drops the rows that wait for a target's full scan, which begins again.
+    pub(crate) fn forget_late(&mut self, target: usize) {
+        let Some(t) = self.targets.get_mut(target) else { return };
+        let late = core::mem::take(&mut t.deferred);
+        t.account.give_up(late.count());
+        self.batches = self.batches.saturating_sub(late.memory());
+    }
+}

@@ -1,0 +1,181 @@
+//! Turns a batch into a load, or moves it to a file until then.
+
+use millstream_doris_sink::client::{LoadBody, Stored as _};
+use millstream_doris_sink::{Batch, Body, Label};
+
+use super::{Batcher, SMALL_LOADS};
+use crate::delivery::{Delivery, LoadEnd, Sealed, TargetOffset, sink_mode};
+use crate::error::RunError;
+use crate::key::KeyRange;
+use crate::reason::StopReason;
+use crate::sink::open_load::{OpenLoad, Upload, Writer};
+use crate::sink::spill::{MOST_ROWS, Sums, grows_when_sealed, lost, replaced_in};
+
+/// A load that was cut from a batch.
+struct Cut {
+    body: LoadBody,
+    rows: u64,
+    seq: (i64, i64),
+    columns: Option<Box<[usize]>>,
+    /// As [`Upload::huge`].
+    huge: usize,
+}
+
+impl From<Body> for Cut {
+    fn from(body: Body) -> Self {
+        Self { body: body.parts.into(), rows: body.rows, seq: body.seq_range, columns: body.columns, huge: 0 }
+    }
+}
+
+impl Batcher {
+    /// A target whose batch has most in memory; of thousands, one of those that have.
+    pub(crate) fn largest(&mut self) -> Option<usize> {
+        // While its table is changed a target gets no load: rows that cannot be spilled stay in memory.
+        let stays = |t: &OpenLoad| {
+            t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows || t.spilled.rows() >= MOST_ROWS)
+        };
+        let movable = |this: &Self, i: usize| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_here(i) > 0;
+        while let Some(next) = self.fullest.pop() {
+            if movable(self, next) {
+                return Some(next);
+            }
+        }
+        let mut all: Vec<usize> = self.active().map(|(i, _)| i).filter(|i| movable(self, *i)).collect();
+        all.sort_unstable_by_key(|i| self.bytes_here(*i));
+        self.fullest = all.split_off(all.len().saturating_sub(all.len().div_ceil(64)));
+        self.fullest.pop()
+    }
+
+    /// Makes room of a target's batch without spending a load on it, where that would be a small one and the epoch has
+    /// many: its rows wait in a file. `false`: it is to be cut.
+    pub(crate) fn spill(&mut self, target: usize) -> Result<bool, RunError> {
+        self.join_encoders()?;
+        let limit = self.load_limit(target);
+        // What has grown beyond memory can only gather there.
+        let limit = if limit > self.flush_bytes { limit } else { limit / 2 };
+        let small = self.batch_bytes(target) < limit;
+        // Nor would it be taken soon where the others do not wait for its target.
+        let behind = self.targets.get(target).is_some_and(|t| t.throttle.is_behind() || t.gate.holds_loads());
+        let may =
+            |t: &&OpenLoad| (small || behind) && !t.partial_updates && !t.has_scan_rows && t.spilled.rows() < MOST_ROWS;
+        // Each active target may need a load at the epoch's end.
+        let is_shared = self.targets.get(target).is_some_and(|t| t.shared_lane.is_some());
+        let few_loads = self.loads.max(if is_shared { 0 } else { self.targets.count_active() }) < SMALL_LOADS;
+        if self.targets.get(target).filter(may).is_none() || few_loads && !behind {
+            return Ok(false);
+        }
+        self.put_away(target)
+    }
+
+    /// Moves a target's batch to the file; `false` if it has none.
+    pub(super) fn put_away(&mut self, target: usize) -> Result<bool, RunError> {
+        let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
+        let Writer::Doris { batch, .. } = &mut t.writer else { return Ok(false) };
+        if batch.is_empty() {
+            return Ok(false);
+        }
+        let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
+        self.batches = self.batches.saturating_sub(full.memory());
+        t.created |= full.creates();
+        self.spill_file.put(&full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
+        Ok(true)
+    }
+
+    /// Cuts a load from a target's batch. `end` is where the target stands after everything emitted so far.
+    pub(crate) fn seal_load(
+        &mut self,
+        target: usize,
+        delivery: &mut Delivery,
+        coordinate: TargetOffset,
+        done: Vec<KeyRange>,
+    ) -> Result<(), RunError> {
+        self.join_encoders()?;
+        let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
+        let Writer::Doris { batch, plan, encoder } = &mut t.writer else { return Ok(()) };
+        let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
+        self.batches = self.batches.saturating_sub(full.memory());
+        self.wide_loads.note(t.no, &t.mapping, (encoder, plan), &full);
+        let mut replaced = replaced_in(&full);
+        t.created |= full.creates();
+        if core::mem::take(&mut t.has_scan_rows) {
+            t.deferred.rows_in = Some(delivery.filling());
+        }
+        let mut sums = full.sums().map(|known| Sums { known, rest: None });
+        let mut bodies: Vec<Cut> = if t.spilled.is_empty() && !grows_when_sealed(&full) {
+            full.bodies().into_iter().map(Cut::from).collect()
+        } else {
+            self.spill_file.put(&full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
+            drop(full);
+            let spilled = core::mem::take(&mut t.spilled);
+            let huge = spilled.huge;
+            sums = self.spill_file.sums(&spilled).map_err(lost)?;
+            let load = self.spill_file.load(spilled, sink_mode(t.mode)).map_err(lost)?;
+            replaced = load.as_ref().map_or(0, |load| load.replaced);
+            load.map(|load| Cut { body: load.body, rows: load.rows, seq: load.seq, columns: None, huge })
+                .into_iter()
+                .collect()
+        };
+        let long = core::mem::take(&mut t.long);
+        for cut in bodies.iter_mut().filter(|_| long.size() > 0) {
+            let resolved = self.spill_file.resolved(encoder, &cut.body, &long).map_err(lost)?;
+            (cut.huge, cut.body) = (resolved.len(), resolved.into());
+        }
+        for counter in self.counters.iter_mut().flatten().filter(|counter| counter.target == target) {
+            counter.sealed(delivery.filling());
+        }
+        let last = bodies.len().saturating_sub(1);
+        let end = LoadEnd { coordinate, done };
+        let mut kept = 0_u64;
+        for (index, body) in bodies.into_iter().enumerate() {
+            let id = delivery.next_load(t.no).ok_or_else(|| {
+                StopReason::TooManyLoads.stopped(format!(
+                    "{}.{} needs more than 65,536 loads in one epoch. Increase sink.flush.bytes and memory",
+                    t.database, t.table
+                ))
+            })?;
+            let label = Label::new(self.pipeline, t.no.0, self.era, id.epoch, id.part)
+                .map_err(|e| StopReason::Fault.stopped(e.to_string()))?;
+            let sealed = Sealed {
+                mode: t.mode,
+                seq: body.seq,
+                rows: body.rows,
+                end: end.clone(),
+                more: index < last,
+                staged: t.staging.is_some(),
+            };
+            delivery.seal(id, label.to_string(), sealed);
+            t.loads = t.loads.saturating_add(1);
+            self.loads = self.loads.saturating_add(t.shared_lane.is_none().into());
+            kept = kept.saturating_add(body.rows);
+            let columns = body.columns.map(|columns| plan.some_columns_header(&columns));
+            // One row may be a load for each of many targets.
+            let waiting = self.uploads_memory;
+            let body_of = match body.body {
+                body if waiting > 0 && waiting.saturating_add(body.memory()) > self.room || t.throttle.is_behind() => {
+                    self.spill_file.spill(body).map_err(lost)?
+                }
+                body => body,
+            };
+            let (sums, huge) = (sums.take(), if t.throttle.is_behind() { 0 } else { body.huge });
+            self.uploads_memory = waiting.saturating_add(body_of.memory());
+            let (lane, follows, rows) = (t.shared_lane.unwrap_or(t.no), index > 0, body.rows);
+            self.uploads.push(Upload {
+                id,
+                target,
+                lane,
+                follows,
+                shared: None,
+                label,
+                columns,
+                body: body_of,
+                rows,
+                sums,
+                huge,
+            });
+        }
+        self.rows_sent = self.rows_sent.saturating_add(kept);
+        self.rows_collapsed = self.rows_collapsed.saturating_add(replaced);
+        t.account.seal(kept, replaced);
+        Ok(())
+    }
+}
