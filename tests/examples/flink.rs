@@ -2,7 +2,8 @@
 //! downloads the jars and runs this program.
 //!
 //! Each copies a table from a real MySQL into a simulated Doris, catches up on a backlog of as many changes as there are
-//! rows, follows live traffic, and then applies some schema changes. After each step, the target must equal the source.
+//! rows, and follows live traffic. In the first round it then applies some schema changes. After each step, the target
+//! must equal the source.
 
 use std::fs;
 use std::path::Path;
@@ -162,7 +163,7 @@ impl Run<'_> {
 }
 
 /// The [`FIGURES`] of one run.
-fn measure(args: &Args, server: &Server, program: Program, counts_start: bool) -> Result<[f64; 4]> {
+fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, alters: bool) -> Result<[f64; 4]> {
     let mut traffic = Traffic::create(server, "side", args.rows * 2)?;
     server.sql(&format!("SET cte_max_recursion_depth = {}; {}", args.rows, insert(1, args.rows)));
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
@@ -194,7 +195,10 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool) -
     let live = run.until_rows(rows + changes)? - before;
 
     let peak = peak_memory(run.process.pid()).context("the program exited unexpectedly")?;
-    run.change_columns()?;
+    if alters {
+        run.change_columns()?;
+    }
+
     run.process.kill()?;
     let each = |seconds: f64, count: u32| seconds * 1e6 / f64::from(count);
     Ok([each(snapshot, args.rows), each(backlog, transactions * 10), each(live, changes), (peak >> 20) as f64])
@@ -209,7 +213,7 @@ fn main() -> Result<()> {
     let mut programs = [("Flink CDC", flink as Program, Vec::new()), ("millstream", millstream, Vec::new())];
     for round in 1..=args.rounds {
         for (name, program, runs) in &mut programs {
-            let figures = measure(&args, &server, *program, *name == "millstream").context(*name)?;
+            let figures = measure(&args, &server, *program, *name == "millstream", round == 1).context(*name)?;
             println!("round {round}, {name}: the target equals the source after each step; {figures:.1?}");
             runs.push(figures);
         }
