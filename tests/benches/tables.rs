@@ -127,7 +127,7 @@ fn sweep(server: &Server) {
 
 /// Transactions of ten inserts in a backlog, and in one round of following the source.
 const BACKLOG: u32 = 60_000;
-const FOLLOWED: u32 = 10_000;
+const FOLLOWED: u32 = 5000;
 
 fn median(mut values: [f64; 3]) -> f64 {
     values.sort_by(f64::total_cmp);
@@ -135,7 +135,7 @@ fn median(mut values: [f64; 3]) -> f64 {
 }
 
 /// The engine's CPU microseconds per row of ten columns, spread evenly over `count` tables: when it catches up, and when it
-/// follows 1,000 transactions per second. Both are medians of three rounds. The third value is its peak memory in MiB.
+/// follows 500 transactions per second. Both are medians of three rounds. The third value is its peak memory in MiB.
 fn inserts(server: &Server, database: &str, count: u32) -> [f64; 3] {
     let columns = "(id INT PRIMARY KEY, a BIGINT, b INT, c DECIMAL(12,2), d DOUBLE, e DATETIME(6), f DATE, g VARCHAR(40), \
                    h VARCHAR(80), i TINYINT)";
@@ -186,7 +186,7 @@ fn inserts(server: &Server, database: &str, count: u32) -> [f64; 3] {
     let pipeline = last.unwrap();
     let following = [0, 1, 2].map(|round| {
         let (before, first) = (cpu(&pipeline.1), BACKLOG + round * FOLLOWED);
-        println!("{database}: wrote {:.0} transactions per second", write(first, FOLLOWED, Duration::from_millis(1)));
+        println!("{database}: wrote {:.0} transactions per second", write(first, FOLLOWED, Duration::from_millis(2)));
         per_row(&pipeline, before, FOLLOWED, first + FOLLOWED)
     });
     println!("{database}: catching up {catching_up:.2?}, following {following:.2?}");
