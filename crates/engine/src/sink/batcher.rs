@@ -156,8 +156,9 @@ impl Batcher {
     }
 
     /// Loads have so many bytes at most in memory while they wait for the driver; others wait in a file.
-    pub(crate) const fn set_room(&mut self, bytes: usize) {
+    pub(crate) fn set_room(&mut self, bytes: usize) {
         self.room = bytes;
+        self.encoding.set_largest_job(bytes / 8);
     }
 
     pub(crate) const fn set_log_values(&mut self, allowed: bool) {

@@ -20,6 +20,8 @@ use crate::sink::shaper::Shaper;
 
 /// Bytes that an event of a [`BinlogStream`](millstream_wire::BinlogStream) keeps alive.
 const READ_BUFFER: usize = 256 * 1024;
+/// The encoders of this many targets stay in the cache.
+const FEW_TARGETS: usize = 32;
 
 /// What all rows of a transaction say of it.
 #[derive(Debug)]
@@ -330,6 +332,10 @@ impl Job {
         reason = "places that `keep` made; to pass over one would lose rows"
     )]
     pub(super) fn run(&mut self) -> u64 {
+        if self.written.len() > FEW_TARGETS {
+            // Each target's encoder is then fetched into the cache once. The sort is stable.
+            self.tasks.sort_by_key(|task| task.written);
+        }
         for task in &self.tasks {
             let (to, of) = (&mut self.written[index(task.written)], &self.transactions[index(task.transaction)]);
             let data = &self.buffers[index(task.buffer)][index(task.data)..];

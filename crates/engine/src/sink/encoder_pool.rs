@@ -17,6 +17,9 @@ use crate::sink::mapping::RowMapping;
 
 /// Bytes of row images that are worth another thread.
 const JOB_BYTES: usize = 240 * 1024;
+/// A job with many targets may have this many bytes for each. A target costs several cache misses and allocations in each
+/// job, however few rows it has there.
+const BYTES_PER_TARGET: usize = 8 * 1024;
 /// Bytes of buffers that a job may keep alive: among many events that nobody wants, a few rows lie in each.
 const JOB_HELD: usize = 1 << 20;
 /// Events with more bytes than this are encoded where they are judged: loads are cut between their rows.
@@ -112,6 +115,9 @@ pub(crate) struct Encoding {
     number: usize,
     /// Jobs before this one were taken.
     taken: usize,
+    /// The most bytes of a job with many targets, and the bytes of the jobs that were submitted and not taken.
+    largest_job: usize,
+    pending: usize,
     /// Where other threads are, and how many may help.
     helpers: Option<(Handle, usize)>,
     /// The helpers are threads of the blocking pool, and not the runtime's workers.
@@ -137,6 +143,9 @@ impl Encoding {
             targets: Vec::new(),
             number: 0,
             taken: 0,
+            largest_job: JOB_BYTES,
+            pending: 0,
+
             helpers,
             dedicated: false,
             beside: 0,
@@ -150,6 +159,11 @@ impl Encoding {
         {
             (*most, self.dedicated) = (threads.saturating_sub(1).min(MOST_HELPERS), true);
         }
+    }
+
+    /// Lets a job with many targets grow to `bytes`.
+    pub(crate) fn set_largest_job(&mut self, bytes: usize) {
+        self.largest_job = bytes.clamp(JOB_BYTES, 6 << 20);
     }
 
     /// Reads the rows of an event, all of whose images are whole: how many changes they are. [`push`](Self::push) comes next. Of a
@@ -194,7 +208,12 @@ impl Encoding {
             }
             self.filling.assign(&task, *place);
         });
-        if self.filling.bytes >= JOB_BYTES || self.filling.held >= JOB_HELD && self.filling.has_several_buffers() {
+        if self.filling.bytes < JOB_BYTES && self.filling.held < JOB_HELD {
+            return;
+        }
+        let limit = self.filling.written.len().saturating_mul(BYTES_PER_TARGET).min(self.largest_job);
+        let holds_much = self.filling.held >= JOB_HELD.max(limit) && self.filling.has_several_buffers();
+        if self.filling.bytes >= limit.max(JOB_BYTES) || holds_much {
             self.submit(true);
         }
     }
@@ -204,6 +223,8 @@ impl Encoding {
         let next = self.spare.pop().unwrap_or_default();
         let mut job = core::mem::replace(&mut self.filling, next);
         job.allocate();
+        self.pending = self.pending.saturating_add(job.bytes);
+
         let mut queue = self.shared.lock();
         queue.waiting.push_back((self.number, job));
         self.number = self.number.saturating_add(1);
@@ -240,7 +261,7 @@ impl Encoding {
 
     /// Whether so much is on its way that it is to be waited for.
     pub(crate) const fn is_far_ahead(&self) -> bool {
-        self.number.saturating_sub(self.taken) > MOST_AHEAD
+        self.number.saturating_sub(self.taken) > MOST_AHEAD || self.pending > MOST_AHEAD * (JOB_BYTES + LARGE_EVENT)
     }
 
     /// How many row changes other threads have encoded since this was asked last.
@@ -260,6 +281,8 @@ impl Encoding {
 
     fn take(&mut self, mut job: Job, all: &mut Vec<Written>) {
         self.beside = self.beside.saturating_add(job.beside);
+        self.pending = self.pending.saturating_sub(job.bytes);
+
         for written in &job.written {
             if let Some(Some(last)) = self.targets.get_mut(written.target) {
                 last.growth = written.growth();
@@ -284,7 +307,8 @@ impl Encoding {
         let mut all = self.take_done();
         self.take(last, &mut all);
         let complete = self.taken == self.number;
-        self.taken = self.number;
+        (self.taken, self.pending) = (self.number, 0);
+
         complete.then_some(all)
     }
 }
@@ -410,6 +434,24 @@ mod tests {
         }
         take(encoding.finish().unwrap());
         batches.map(|batch| batch.seal().unwrap().parts.concat())
+    }
+
+    #[test]
+    fn jobs_with_many_targets_are_larger_and_keep_the_order_of_each() {
+        let (history, schema) = (history(), schema());
+        let run = |targets: usize| {
+            let (mut encoding, mut seq) = (Encoding::new(), 1);
+            encoding.set_largest_job(1 << 20);
+            let encoders = vec![encoder(&schema, Mode::Append); targets];
+            for (raw, _) in &history {
+                seq += i64::try_from(push(&mut encoding, (raw, &Bytes::new()), &schema, seq, &encoders)).unwrap();
+            }
+            let (jobs, mut batch) = (encoding.number, Batch::new(Mode::Append));
+            encoding.finish().unwrap().into_iter().filter(|w| w.target == 0).for_each(|w| batch.append(w.lines));
+            (jobs, batch.seal().unwrap().parts.concat())
+        };
+        let ((small, one), (large, many)) = (run(1), run(64));
+        assert!(large < small && one == many, "{small} and {large} jobs");
     }
 
     #[test]
