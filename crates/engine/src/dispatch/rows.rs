@@ -243,8 +243,8 @@ impl Dispatcher {
     /// Whether changes of the table are judged by weights of its key's text.
     fn needs_weights(&self, table: usize) -> bool {
         self.tables.get(table).is_some_and(|captured| {
-            captured.access.codec.weighed().next().is_some()
-                && captured.groups.iter().any(|g| !g.plain && self.merge.needs_key(g.id))
+            captured.groups.iter().any(|g| !g.plain && self.merge.needs_key(g.id))
+                && captured.access.codec.weighed().next().is_some()
         })
     }
 

@@ -58,6 +58,14 @@ impl<R> Merge<R> {
     /// Whether every change of a table is emitted without a look at its key.
     #[inline]
     pub(crate) fn is_plain(&self, table: GroupId) -> bool {
-        self.tables.get(table).is_some_and(|t| t.ahead.is_none() && t.ranges.is_live() && t.ranges.watermarks() == 0)
+        let look = || {
+            self.tables
+                .get(table)
+                .is_some_and(|t| t.ahead.is_none() && t.ranges.is_live() && t.ranges.watermarks() == 0)
+        };
+        // Among thousands of tables, looking at one costs several cache misses.
+        let all_are = self.index.not_live.is_empty() && self.index.marked.is_empty() && self.index.ahead.is_empty();
+        debug_assert!(!all_are || look(), "the index is out of date");
+        all_are || look()
     }
 }
