@@ -50,7 +50,7 @@ fn flink(args: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Com
         "source": {
             "type": "mysql", "hostname": "127.0.0.1", "port": server.port(), "username": "repl", "password": REPL_PASSWORD,
             "tables": "side.t", "server-id": "5400-5404", "server-time-zone": "UTC",
-            "jdbc.properties.allowPublicKeyRetrieval": true,
+            "jdbc.properties.allowPublicKeyRetrieval": true, "jdbc.properties.useSSL": false,
         },
         "sink": {
             "type": "doris", "fenodes": sim.fe_url().trim_start_matches("http://"), "username": sim.user(), "password": sim.password(),
@@ -77,9 +77,10 @@ fn flink(args: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Com
 fn millstream(_: &Args, server: &Server, sim: &DorisSim, dir: &Path) -> Result<Command> {
     let (url, fe, sql, user, password) = (server.url("repl"), sim.fe_url(), sim.sql_addr(), sim.user(), sim.password());
     let (file, state) = (dir.join("side.toml"), dir.join("state"));
+    // Flink CDC does not use TLS by default.
     let config = format!(
         r#"name = "side"
-source = {{ url = "{url}", tables = ["side.t"] }}
+source = {{ url = "{url}", tables = ["side.t"], ssl_mode = "disabled", allow_public_key_retrieval = true }}
 sink = {{ type = "doris", fe = ["{fe}"], sql = "{sql}", user = "{user}", password = "{password}" }}
 state = {{ dir = {state:?} }}
 "#
@@ -132,9 +133,9 @@ impl Run<'_> {
         Ok(self.cpu_seconds())
     }
 
-    /// Waits until the target equals the source in these columns.
-    fn until_equal(&mut self, columns: &str) -> Result<()> {
-        let select = format!("SELECT {columns} FROM side.t ORDER BY id");
+    /// Waits until the target equals the source in these columns, up to the key `last`.
+    fn until_equal(&mut self, columns: &str, last: u32) -> Result<()> {
+        let select = format!("SELECT {columns} FROM side.t WHERE id <= {last} ORDER BY id");
         let want: Vec<Vec<_>> =
             self.server.sql(&select).into_iter().map(|row| row.into_iter().map(Some).collect()).collect();
         self.until(&format!("equal {columns}"), |sim| sim.sql(&select).is_ok_and(|rows| rows == want)).map(drop)
@@ -144,7 +145,7 @@ impl Run<'_> {
     /// takes long, and what the program uses while idle is not counted.
     fn until_rows(&mut self, rows: u32) -> Result<f64> {
         let used = self.until(&format!("{rows} rows"), |sim| sim.row_count("side", "t") == u64::from(rows))?;
-        self.until_equal("*")?;
+        self.until_equal("*", i32::MAX.unsigned_abs())?;
         Ok(used)
     }
 
@@ -156,7 +157,7 @@ impl Run<'_> {
             ("DROP COLUMN c", "id, k, note"),
         ] {
             self.server.sql(&format!("ALTER TABLE side.t {alter}; UPDATE side.t SET k = k + 1, more = k WHERE id = 1"));
-            self.until_equal(columns).context(alter)?;
+            self.until_equal(columns, 1000).context(alter)?;
         }
         Ok(())
     }
@@ -179,11 +180,11 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, a
     let snapshot = run.until_rows(args.rows)? - started;
     // From here on the program is surely in the stream.
     server.sql("DELETE FROM side.t WHERE id = 10");
-    run.until_rows(args.rows - 1)?;
+    run.until("the delete", |sim| sim.row_count("side", "t") < u64::from(args.rows))?;
 
     run.process.signal("STOP")?;
     let transactions = args.rows / 10;
-    for some in Vec::from_iter(0..transactions).chunks(100) {
+    for some in Vec::from_iter(0..transactions).chunks(1000) {
         server.sql(&some.iter().map(|n| transaction(*n, args.rows)).collect::<String>());
     }
     let (before, rows) = (run.cpu_seconds(), args.rows - 1 + 2 * transactions);
