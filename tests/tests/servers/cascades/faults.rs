@@ -107,3 +107,24 @@ fn cascades_pass_through_a_quarantined_table() {
         ends_verified(&bed, engine, &["p", "c", "g"]);
     }
 }
+
+#[test]
+fn an_outage_during_a_comparison_does_not_delay_the_next_one() {
+    // This collation makes every round a comparison.
+    let tables = "CREATE TABLE p (name VARCHAR(9) COLLATE utf8mb4_general_ci PRIMARY KEY);
+        CREATE TABLE c (id INT PRIMARY KEY, p VARCHAR(9) COLLATE utf8mb4_general_ci, FOREIGN KEY (p) REFERENCES p (name) ON DELETE CASCADE);
+        INSERT INTO p VALUES ('a'), ('b'), ('c'); INSERT INTO c VALUES (1, 'a'), (2, 'b'), (3, 'c')";
+    for bed in beds("fk_outage", tables) {
+        bed.rig.run_well();
+        let mut engine = bed.start();
+        // A rest of ten times this outage would be longer than the test waits.
+        bed.rig.sim().set(Knob::always(Fault::Cut { at: 0 }).table("up_fk_outage.c").lasting(PATIENCE / 8));
+        for name in ["a", "b"] {
+            bed.sql(&format!("DELETE FROM p WHERE name = '{name}'"));
+            wait_until(&mut engine, "the round", || {
+                bed.differences("c").is_empty() && status(&bed)["cascades"]["pending_seconds"].is_null()
+            });
+        }
+        ends_verified(&bed, engine, &["p", "c"]);
+    }
+}

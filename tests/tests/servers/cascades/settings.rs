@@ -99,6 +99,48 @@ fn shaped_targets_follow_cascades() {
 }
 
 #[test]
+fn merged_partitioned_and_marking_targets_follow_cascades() {
+    let child = |name: &str| {
+        format!(
+            "CREATE TABLE {name} (id INT PRIMARY KEY, p INT, day DATE NOT NULL, FOREIGN KEY (p) REFERENCES p (id) \
+             ON DELETE CASCADE ON UPDATE CASCADE); INSERT INTO {name} VALUES (1, 1, '2026-01-01'), (2, 2, '2026-02-01');"
+        )
+    };
+    let tables = format!(
+        "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1), (2), (3); {} UPDATE s_2 SET p = 3 WHERE id = 1",
+        ["s_1", "s_2", "dated", "kept"].map(child).concat()
+    );
+    for mut bed in beds("fk_kinds", &tables) {
+        bed.rig.sink = r#"[[route]]
+            match = "fk_kinds.s_*"
+            to = "up_fk_kinds.s"
+            shard = "{table}"
+            last = true
+            [[table]]
+            match = "fk_kinds.dated"
+            partition = { by = "day", every = "month" }
+            [[table]]
+            match = "fk_kinds.kept"
+            keep_deleted = "id > 0""#
+            .to_owned();
+        bed.rig.run_well();
+        bed.sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 20 WHERE id = 2");
+        bed.command(&["run", "--until", "current", "--verify"]);
+        let rows = |query: &str| {
+            let rows = bed.rig.sql(query).unwrap().1.into_iter();
+            rows.map(|row| row.into_iter().flatten().collect::<Vec<_>>().join(" ")).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            rows("SELECT _ms_shard, id, p FROM up_fk_kinds.s ORDER BY _ms_shard, id"),
+            ["s_1 2 20", "s_2 1 3", "s_2 2 20"]
+        );
+        assert_eq!(rows("SELECT id, p FROM up_fk_kinds.dated"), ["2 20"]);
+        assert_eq!(rows("SELECT id, p FROM up_fk_kinds.kept WHERE _ms_deleted_at IS NULL"), ["2 20"]);
+        assert_eq!(rows("SELECT id, p FROM up_fk_kinds.kept WHERE _ms_deleted_at IS NOT NULL"), ["1 1"]);
+    }
+}
+
+#[test]
 fn an_atomic_database_follows_cascades() {
     for mut bed in beds("fk_atomic", THREE_LEVELS) {
         bed.rig.top = "database = [{ name = \"up_fk_atomic\", atomic = true }]".to_owned();
