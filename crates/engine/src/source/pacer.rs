@@ -9,14 +9,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The bytes that should accumulate during one sleep. The buffers of a TCP connection hold more.
-const TARGET_BYTES: u32 = 128 * 1024;
+const TARGET_BYTES: u32 = 256 * 1024;
 /// Timers are not precise enough for shorter sleeps.
 const SHORTEST: Duration = Duration::from_millis(2);
-const LONGEST: Duration = Duration::from_millis(200);
+const LONGEST: Duration = Duration::from_millis(400);
 
 /// The longest sleep for a pipeline with this flush interval.
 pub(crate) fn max_delay(flush_interval: Duration) -> Duration {
-    flush_interval.checked_div(10).unwrap_or_default().min(LONGEST)
+    flush_interval.checked_div(5).unwrap_or_default().min(LONGEST)
 }
 
 /// Measures the traffic since the reader last caught up.
@@ -75,18 +75,18 @@ mod tests {
         assert_eq!(follow(1000, 100 * MS), (101, 100 * MS));
         assert_eq!(follow(1000, 20 * MS), (501, 20 * MS));
         let (reads, longest) = follow(10_000, 100 * MS);
-        assert!(reads < 320 && longest < 33 * MS, "{reads}, {longest:?}");
+        assert!(reads < 160 && longest < 66 * MS, "{reads}, {longest:?}");
     }
 
     #[test]
     fn sparse_traffic_a_backlog_and_a_reader_in_a_hurry_do_not_sleep() {
         assert_eq!(follow(2, 100 * MS).1, Duration::ZERO);
-        assert_eq!(follow(200_000, 100 * MS).1, Duration::ZERO);
+        assert_eq!(follow(400_000, 100 * MS).1, Duration::ZERO);
         assert_eq!(follow(1000, Duration::ZERO), (10_000, Duration::ZERO));
     }
 
     #[test]
     fn the_delay_is_a_small_part_of_the_flush_interval() {
-        assert_eq!([10 * MS, 200 * MS, 60_000 * MS].map(max_delay), [MS, 20 * MS, 200 * MS]);
+        assert_eq!([10 * MS, 200 * MS, 60_000 * MS].map(max_delay), [2 * MS, 40 * MS, 400 * MS]);
     }
 }
