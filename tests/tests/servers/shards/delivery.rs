@@ -13,7 +13,10 @@ use crate::schema_changes::bed::{assert_says, is_long, wait_until};
 /// Does something while random transactions change rows and move them between shards.
 fn under_writes(bed: &Shards, shards: usize, work: impl FnOnce()) {
     let (done, mut session) = (AtomicBool::new(false), bed.server.session().unwrap());
-    session.sql(&format!("USE {}", bed.database)).unwrap();
+        session.sql(&format!("USE {}", bed.database)).unwrap();
+    // At each start, the simulator scans the whole history once for every shard. It must not grow faster than that.
+    let pause = if shards > 100 { 0.04 } else { 0.004 };
+
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let mut rng = fastrand::Rng::with_seed(7);
@@ -24,7 +27,7 @@ fn under_writes(bed: &Shards, shards: usize, work: impl FnOnce()) {
                     1 => format!("UPDATE t_{a} SET v = {v}; UPDATE t_{b} SET v = {v} WHERE id = {id}"),
                     _ => format!("INSERT IGNORE INTO t_{b} SELECT * FROM t_{a} WHERE id = {id}; DELETE FROM t_{a} WHERE id = {id}"),
                 };
-                session.sql(&format!("BEGIN; {change}; COMMIT; DO SLEEP(0.004)")).unwrap();
+                session.sql(&format!("BEGIN; {change}; COMMIT; DO SLEEP({pause})")).unwrap();
             }
         });
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
