@@ -13,7 +13,7 @@ use crate::schema_changes::bed::{assert_says, is_long, wait_until};
 /// Does something while random transactions change rows and move them between shards.
 fn under_writes(bed: &Shards, shards: usize, work: impl FnOnce()) {
     let (done, mut session) = (AtomicBool::new(false), bed.server.session().unwrap());
-        session.sql(&format!("USE {}", bed.database)).unwrap();
+    session.sql(&format!("USE {}", bed.database)).unwrap();
     // At each start, the simulator scans the whole history once for every shard. It must not grow faster than that.
     let pause = if shards > 100 { 0.04 } else { 0.004 };
 
