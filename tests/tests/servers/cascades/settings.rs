@@ -110,17 +110,17 @@ fn merged_partitioned_and_marking_targets_follow_cascades() {
         "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1), (2), (3); {} UPDATE s_2 SET p = 3 WHERE id = 1",
         ["s_1", "s_2", "dated", "kept"].map(child).concat()
     );
-    for mut bed in beds("fk_kinds", &tables) {
+    for mut bed in beds("fk_targets", &tables) {
         bed.rig.sink = r#"[[route]]
-            match = "fk_kinds.s_*"
-            to = "up_fk_kinds.s"
+            match = "fk_targets.s_*"
+            to = "up_fk_targets.s"
             shard = "{table}"
             last = true
             [[table]]
-            match = "fk_kinds.dated"
+            match = "fk_targets.dated"
             partition = { by = "day", every = "month" }
             [[table]]
-            match = "fk_kinds.kept"
+            match = "fk_targets.kept"
             keep_deleted = "id > 0""#
             .to_owned();
         bed.rig.run_well();
@@ -131,12 +131,12 @@ fn merged_partitioned_and_marking_targets_follow_cascades() {
             rows.map(|row| row.into_iter().flatten().collect::<Vec<_>>().join(" ")).collect::<Vec<_>>()
         };
         assert_eq!(
-            rows("SELECT _ms_shard, id, p FROM up_fk_kinds.s ORDER BY _ms_shard, id"),
+            rows("SELECT _ms_shard, id, p FROM up_fk_targets.s ORDER BY _ms_shard, id"),
             ["s_1 2 20", "s_2 1 3", "s_2 2 20"]
         );
-        assert_eq!(rows("SELECT id, p FROM up_fk_kinds.dated"), ["2 20"]);
-        assert_eq!(rows("SELECT id, p FROM up_fk_kinds.kept WHERE _ms_deleted_at IS NULL"), ["2 20"]);
-        assert_eq!(rows("SELECT id, p FROM up_fk_kinds.kept WHERE _ms_deleted_at IS NOT NULL"), ["1 1"]);
+        assert_eq!(rows("SELECT id, p FROM up_fk_targets.dated"), ["2 20"]);
+        assert_eq!(rows("SELECT id, p FROM up_fk_targets.kept WHERE _ms_deleted_at IS NULL"), ["2 20"]);
+        assert_eq!(rows("SELECT id, p FROM up_fk_targets.kept WHERE _ms_deleted_at IS NOT NULL"), ["1 1"]);
     }
 }
 

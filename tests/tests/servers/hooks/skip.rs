@@ -4,7 +4,7 @@ use millstream_engine::merge::{Broken, Rules};
 use millstream_engine::pipeline::RunOptions;
 use millstream_engine::pipeline::hooks::{Action, Point};
 use millstream_tests::rig::Rig;
-use millstream_tests::server::{self, Server};
+use millstream_tests::server::{self, Server, ServerOptions};
 
 use crate::hooks::races::{Stream, race, rig, start};
 use crate::hooks::script::Run;
@@ -17,7 +17,8 @@ fn skipping(server: &Server, database: &str, rows: i32) -> Rig {
 
 #[test]
 fn every_key_ends_right_whatever_was_emitted_before_its_chunk() {
-    let Some(server) = server::shared() else { return };
+    // On a shared server, the stream could be held inside another test's transaction, where no chunk enters.
+    let Some(server) = &server::or_skip(Server::start(ServerOptions::new().durable(false))) else { return };
     let rig = skipping(server, "skip_all", 1000);
     let run = start(&rig, RunOptions::default());
     let places = [
@@ -37,6 +38,7 @@ fn every_key_ends_right_whatever_was_emitted_before_its_chunk() {
     let selects = run.script.gate(|seen| seen.point == Point::BeforeSelect);
     run.script.read_at_most(1);
     let chunk = run.script.reached(selects);
+    run.script.judged(server.position());
     run.script.hold_stream();
     let lo = crate::hooks::disturb::number(chunk.range.lo.as_ref().unwrap());
     server.sql(&format!("UPDATE skip_all.t SET v = v + 1 WHERE id > {lo}"));
