@@ -44,7 +44,7 @@ impl Delivery {
         if recorded {
             closed.targets.swap_remove(at);
         } else if self.rules.hold(Broken::LateHasPlace) {
-            // The stream goes on: the record must say that the target does not.
+            // The stream advances, so the checkpoint must keep this target's earlier position.
             change.next = late.previous.clone();
         }
         for id in &loads {

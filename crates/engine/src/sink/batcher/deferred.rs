@@ -13,8 +13,8 @@ use crate::sink::open_load::Writer;
 use crate::sink::spill::lost;
 
 impl Batcher {
-    /// Whether the rows of a table that is read in one piece wait themselves: what such a target has cannot be taken back, so it gets
-    /// all of them or none.
+    /// Whether the rows of a full table scan are held back too. JSON Lines output cannot be undone, so it gets all of
+    /// them or none.
     pub(crate) fn keeps_rows(&self, target: usize) -> bool {
         self.targets.get(target).is_some_and(|t| matches!(t.writer, Writer::Jsonl { .. }))
     }
