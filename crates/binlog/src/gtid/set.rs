@@ -1,3 +1,5 @@
+use core::fmt;
+use core::ops::{Deref, DerefMut};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -8,15 +10,50 @@ use super::{Gtid, Intervals, Tsid};
 /// The set is exact and preserves gaps. No operation takes quadratic time, regardless of insertion order.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct GtidSet {
-    /// None of them empty. Copies of a set share those that neither has changed.
-    sids: BTreeMap<Tsid, Arc<Intervals>>,
+    sids: Sids,
+}
+
+/// No intervals are empty. Copies of a set share those that neither has changed.
+type Map = BTreeMap<Tsid, Arc<Intervals>>;
+
+/// A copy-on-write map, so that cloning a set allocates nothing. `None` is an empty map.
+#[derive(Clone, Default)]
+struct Sids(Option<Arc<Map>>);
+
+impl Deref for Sids {
+    type Target = Map;
+
+    fn deref(&self) -> &Map {
+        static EMPTY: Map = Map::new();
+        self.0.as_deref().unwrap_or(&EMPTY)
+    }
+}
+
+impl DerefMut for Sids {
+    fn deref_mut(&mut self) -> &mut Map {
+        Arc::make_mut(self.0.get_or_insert_with(Arc::default))
+    }
+}
+
+impl PartialEq for Sids {
+    fn eq(&self, other: &Self) -> bool {
+        core::ptr::eq::<Map>(&raw const **self, &raw const **other) || **self == **other
+    }
+}
+
+impl Eq for Sids {}
+
+impl fmt::Debug for Sids {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (**self).fmt(f)
+    }
 }
 
 impl GtidSet {
     /// The empty set.
     #[must_use]
     pub const fn new() -> Self {
-        Self { sids: BTreeMap::new() }
+        Self { sids: Sids(None) }
     }
 
     /// Whether nothing is in the set.
@@ -84,7 +121,7 @@ impl GtidSet {
 
     /// Adds everything in `other`.
     pub fn union(&mut self, other: &Self) {
-        for (tsid, theirs) in &other.sids {
+        for (tsid, theirs) in other.sids.iter() {
             let ours = self.sids.entry(*tsid).or_insert_with(|| Arc::clone(theirs));
             if ours != theirs {
                 let ours = Arc::make_mut(ours);
@@ -97,7 +134,7 @@ impl GtidSet {
 
     /// Removes all transactions that are in `other`.
     pub fn subtract(&mut self, other: &Self) {
-        for (tsid, theirs) in &other.sids {
+        for (tsid, theirs) in other.sids.iter() {
             if let Some(list) = self.sids.get_mut(tsid) {
                 let same = list == theirs;
                 if !same {
@@ -185,6 +222,15 @@ mod tests {
         assert!(s.insert_interval(gtid(1).tsid, 0, u64::MAX));
         assert_eq!(s, set("1-9223372036854775806"));
         assert_eq!(GtidSet::decode(&s.encode()).unwrap(), s);
+    }
+
+    #[test]
+    fn a_copy_does_not_change_with_its_original() {
+        let mut original = set("1-5");
+        let copy = original.clone();
+        assert!(original.insert(gtid(6)) && original != copy);
+        original.subtract(&set("1-6"));
+        assert_eq!((original, copy), (GtidSet::new(), set("1-5")));
     }
 
     /// Bug: 91
