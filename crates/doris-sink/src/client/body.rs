@@ -11,6 +11,8 @@ use hyper::body::{Frame, SizeHint};
 
 /// What is read at a time of bytes that are not in memory.
 const PART: usize = 256 * 1024;
+/// Chunks in memory below this size are joined, because hyper sends at most 16 chunks with one system call.
+const SMALL_PART: usize = 16 * 1024;
 
 /// Immutable bytes that are stored outside memory, such as in a file.
 pub trait Stored: fmt::Debug + Send + Sync {
@@ -151,9 +153,18 @@ impl Iterator for Parts {
         }
         let part = match &self.body {
             LoadBody::Memory(parts) => {
-                let part = parts.get(self.next).cloned();
-                self.next = self.next.saturating_add(1);
-                part.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+                let (rest, mut bytes) = (parts.get(self.next..).unwrap_or_default(), 0_usize);
+                let joins = |part: &&Bytes| {
+                    bytes = bytes.saturating_add(part.len());
+                    part.len() < SMALL_PART && bytes <= PART
+                };
+                let count = rest.iter().take_while(joins).count().max(1);
+                self.next = self.next.saturating_add(count);
+                match rest.get(..count) {
+                    Some([part]) => Ok(part.clone()),
+                    Some(small) => Ok(small.concat().into()),
+                    None => Err(io::ErrorKind::UnexpectedEof.into()),
+                }
             }
             LoadBody::Stored(stored) => {
                 let mut part = vec![0; usize::try_from(self.left).unwrap_or(usize::MAX).min(PART)];
@@ -221,6 +232,16 @@ mod tests {
         let parts = LoadBody::from(vec![Bytes::from_static(b"ab"), Bytes::from_static(b"c")]);
         assert_eq!((parts.size(), parts.memory()), (3, 3));
         assert_eq!(parts.parts().map(Result::unwrap).collect::<Vec<_>>().concat(), b"abc");
+    }
+
+    #[test]
+    fn small_chunks_in_memory_are_joined_and_large_ones_are_not_copied() {
+        let sizes = [vec![1024; 300], vec![SMALL_PART, 7, PART + 1, 0, 2]].concat();
+        let chunks: Vec<Bytes> =
+            sizes.into_iter().zip((0..251).cycle()).map(|(size, byte)| vec![byte; size].into()).collect();
+        let parts: Vec<Bytes> = LoadBody::from(chunks.clone()).parts().map(Result::unwrap).collect();
+        assert_eq!(parts.iter().map(Bytes::len).collect::<Vec<_>>(), [PART, 44 * 1024, SMALL_PART, 7, PART + 1, 2]);
+        assert!(parts.concat() == chunks.concat() && parts[2].as_ptr() == chunks[300].as_ptr());
     }
 
     #[derive(Debug)]
