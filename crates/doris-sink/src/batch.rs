@@ -360,13 +360,19 @@ impl Batch {
             let places = [line.start, line.end, line.key_start, line.key_end].map(|place| place.saturating_add(offset));
             ([line.start, line.end, line.key_start, line.key_end], line.page) = (places, page);
         }
-        self.lines.extend(&lines);
-        if self.mode == Mode::Upsert {
-            // The table is larger than the processor's caches. In a loop that does nothing else it fetches several places at once.
-            let known = |line: &&Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash).is_some();
-            let new = lines.len().saturating_sub(lines.iter().filter(known).count());
-            self.by_key.reserve(new, Slot::spread);
-            (first..).zip(&lines).for_each(|(at, line)| self.collapse(at, line));
+        if self.mode != Mode::Upsert {
+            self.lines.extend(lines);
+            return;
+        }
+        // The table is larger than the processor's caches. In a loop that does nothing else it fetches several places at once.
+        let known = |line: &&Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash).is_some();
+        let new = lines.len().saturating_sub(lines.iter().filter(known).count());
+        self.by_key.reserve(new, Slot::spread);
+        self.lines.extend(lines);
+        for at in first..self.lines.len() {
+            if let Some(line) = self.lines.get(at).copied() {
+                self.collapse(at, &line);
+            }
         }
     }
 

@@ -2,8 +2,8 @@
 
 use super::Line;
 
-/// Lines of a block.
-const BLOCK: usize = 4096;
+/// Lines of a block. The first block grows by copying, which is costly for thousands of batches if blocks are large.
+const BLOCK: usize = 128;
 
 /// The lines of a batch in the order in which they came. They lie in blocks, so that a long list grows without being copied.
 #[derive(Debug, Default)]
@@ -15,28 +15,37 @@ pub(super) struct LineList {
 impl LineList {
     pub(super) fn push(&mut self, line: Line) {
         match self.blocks.last_mut() {
-            Some(last) if last.len() < BLOCK => last.push(line),
-            // Of thousands of batches most have a few rows.
-            None => self.blocks.push(vec![line]),
-            Some(_) => {
-                let mut next = Vec::with_capacity(BLOCK);
-                next.push(line);
-                self.blocks.push(next);
-            }
+            Some(last) if last.len() < last.capacity().min(BLOCK) => last.push(line),
+            _ => self.room_for(1).into_iter().for_each(|last| last.push(line)),
         }
     }
 
-    pub(super) fn extend(&mut self, mut lines: &[Line]) {
-        if self.blocks.is_empty() && !lines.is_empty() {
-            self.blocks.push(Vec::with_capacity(lines.len().next_power_of_two().min(BLOCK)));
+    pub(super) fn extend(&mut self, lines: Vec<Line>) {
+        if self.blocks.is_empty() && (1..=BLOCK).contains(&lines.len()) && lines.capacity() <= BLOCK {
+            self.blocks = vec![lines];
+            return;
         }
-        while let Some((first, rest)) = lines.split_first() {
-            self.push(*first);
-            let Some(last) = self.blocks.last_mut() else { return };
-            let (fitting, rest) = rest.split_at(rest.len().min(BLOCK.saturating_sub(last.len())));
-            last.extend_from_slice(fitting);
-            lines = rest;
+        let mut rest = &*lines;
+        while !rest.is_empty() {
+            let Some(block) = self.room_for(rest.len()) else { return };
+            let fitting;
+            (fitting, rest) = rest.split_at(rest.len().min(BLOCK.saturating_sub(block.len())));
+            block.extend_from_slice(fitting);
         }
+    }
+
+    /// The last block, with room for as many of `more` lines as belong into it.
+    fn room_for(&mut self, more: usize) -> Option<&mut Vec<Line>> {
+        if self.blocks.last().is_none_or(|last| last.len() >= BLOCK) {
+            // Of thousands of batches most have a few rows.
+            self.blocks.push(Vec::with_capacity(if self.blocks.is_empty() { 0 } else { BLOCK }));
+        }
+        let last = self.blocks.last_mut()?;
+        let wanted = last.len().saturating_add(more).min(BLOCK);
+        if wanted > last.capacity() {
+            last.reserve_exact(wanted.next_power_of_two().saturating_sub(last.len()));
+        }
+        Some(last)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -67,7 +76,7 @@ impl LineList {
 
     /// Lines that there is room for.
     pub(super) fn capacity(&self) -> usize {
-        self.blocks.iter().fold(0, |sum, block| sum.saturating_add(block.capacity()))
+        if let [only] = &*self.blocks { only.capacity() } else { self.blocks.len().saturating_mul(BLOCK) }
     }
 }
 
@@ -101,5 +110,16 @@ mod tests {
         list.get_mut(BLOCK).unwrap().live = false;
         assert_eq!(list.iter().position(|line| !line.live), Some(BLOCK));
         assert_eq!(list.capacity(), 3 * BLOCK);
+
+        for size in [1, 35, BLOCK, BLOCK + 1, 3 * BLOCK] {
+            let mut list = LineList::default();
+            for first in (0..7 * size).step_by(size) {
+                list.extend((first..first + size).map(|n| line(i64::try_from(n).unwrap())).collect());
+                assert_eq!(list.capacity(), list.blocks.iter().map(Vec::capacity).sum::<usize>());
+            }
+            assert!(
+                (0..7 * size).all(|n| usize::try_from(list.get(n).unwrap().seq) == Ok(n)) && list.len() == 7 * size
+            );
+        }
     }
 }
