@@ -14,6 +14,8 @@ use crate::config::{Config, Sink};
 use upgrade::Upgrade;
 
 const VALUES: TableDefinition<'_, &str, &str> = TableDefinition::new("values");
+/// From this many sorted keys on, one scan is faster than a lookup for each.
+const MANY_KEYS: usize = 256;
 
 /// A backend that uses one redb file. The file is locked while it is open.
 pub struct FileBackend {
@@ -213,6 +215,21 @@ impl Backend for FileBackend {
             Err(TableError::TableDoesNotExist(_)) => return Ok(vec![None; keys.len()]),
             Err(e) => return Err(self.failed("read")(e)),
         };
+        if let [first, .., last] = keys
+            && keys.len() >= MANY_KEYS
+            && keys.is_sorted_by(|a, b| a < b)
+        {
+            let mut values = vec![None; keys.len()];
+            let mut wanted = keys.iter().zip(&mut values).peekable();
+            for entry in table.range(first.as_str()..=last.as_str()).map_err(self.failed("read"))? {
+                let (key, text) = entry.map_err(self.failed("read"))?;
+                let key = key.value();
+                while let Some((next, value)) = wanted.next_if(|(next, _)| next.as_str() <= key) {
+                    *value = (next == key).then(|| text.value().to_owned());
+                }
+            }
+            return Ok(values);
+        }
         let value =
             |key: &String| Ok(table.get(key.as_str()).map_err(self.failed("read"))?.map(|v| v.value().to_owned()));
         keys.iter().map(value).collect()
@@ -243,6 +260,19 @@ impl Backend for FileBackend {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_values_are_read_like_single_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut backend = FileBackend::open(dir.path()).unwrap();
+        let key = |n: usize| format!("k{n:04}");
+        backend.write(&(3..1500).step_by(3).map(|n| (key(n), n.to_string())).collect::<Vec<_>>()).unwrap();
+        for numbers in [(0..2000).step_by(2).collect::<Vec<_>>(), (0..600).rev().collect(), vec![6; MANY_KEYS]] {
+            let keys: Vec<_> = numbers.into_iter().map(key).collect();
+            let single: Vec<_> = keys.iter().map(|key| backend.value(key).unwrap()).collect();
+            assert!(single.iter().any(Option::is_some) && backend.values(&keys).unwrap() == single);
+        }
+    }
 
     #[test]
     fn values_survive_and_a_second_opener_is_told() {

@@ -398,9 +398,11 @@ impl<B: Backend> Store<B> {
     pub fn reached(&self) -> Result<BTreeMap<TargetNo, Reach>, StoreError> {
         let before = self.claims()?.known.saturating_sub(1);
         let values = self.backend.read()?;
+        let postponed = record::shards_last(values.get(record::SHARDS_LAST))?;
         let of_target = |(key, text): (&String, &String)| {
             let target: StoredTarget = decode(key, text)?;
             let last = decode::<Reached>(key, text)?.last;
+            let last = last.max(last.and(postponed.get(&target.target).copied()));
             let reach = Reach { number: last.unwrap_or(before).max(before), rows: last.is_some() };
             Ok((target.target, reach))
         };

@@ -1,20 +1,39 @@
 //! Writes the checkpoint of an epoch, and the positions of the stream and the targets that follow from it.
 
-use std::collections::BTreeMap;
+use rustc_hash::FxHashMap;
 
+use super::shards::Repeats;
 use super::{
     Backend, RECORD, Recording, Remark, Store, StoreError, StoredTarget, decode, encode, gtid_base, kept, remote, state,
 };
-use crate::delivery::{CommitPermit, EpochRecord, TargetNo, TargetState};
+use crate::delivery::{CommitPermit, EpochRecord, TargetChange, TargetNo, TargetState};
 use crate::offset::TargetOffset;
 use crate::offset::history::History;
 
-/// A target's stored `text` after a load, if it already has the encoded `state`, so that only its last sequence number
-/// changes. That is true of nearly all targets in an epoch, and saves decoding them.
-fn with_last(text: &str, state: &str, brought: Option<i64>) -> Option<String> {
+/// The last sequence numbers of the shards in the checkpoint whose state did not change. Their own values are updated only
+/// when a checkpoint no longer has them, so that busy shards cost one write together.
+pub(super) const SHARDS_LAST: &str = "shards_last";
+
+/// Splits a target's stored `text` into its last sequence number and what comes before that.
+fn split_last(text: &str) -> Option<(&str, i64)> {
     let (head, last) = text.strip_suffix('}')?.rsplit_once(r#","last":"#)?;
-    let last = last.parse::<i64>().ok()?.max(brought?);
-    head.strip_suffix(state)?.ends_with(r#","state":"#).then(|| format!(r#"{head},"last":{last}}}"#))
+    Some((head, last.parse().ok()?))
+}
+
+fn with_last(head: &str, last: i64) -> String {
+    format!(r#"{head},"last":{last}}}"#)
+}
+
+/// Whether the `head` of a target's text has the encoded `state`. That is true of nearly all targets in an epoch, and saves
+/// decoding them.
+fn has_state(head: &str, state: &str) -> bool {
+    head.strip_suffix(state).is_some_and(|before| before.ends_with(r#","state":"#))
+}
+
+/// Decodes the value of [`SHARDS_LAST`].
+pub(super) fn shards_last(text: Option<&String>) -> Result<FxHashMap<TargetNo, i64>, StoreError> {
+    let pairs: Option<Vec<(TargetNo, i64)>> = text.map(|text| decode(SHARDS_LAST, text)).transpose()?;
+    Ok(pairs.unwrap_or_default().into_iter().collect())
 }
 
 impl<B: Backend> Store<B> {
@@ -52,10 +71,7 @@ impl<B: Backend> Store<B> {
 
     fn stage_record(&mut self, era: u32, record: &EpochRecord, history: Option<&History>) -> Result<(), StoreError> {
         self.own(era)?;
-        let mut brought: BTreeMap<TargetNo, i64> = BTreeMap::new();
-        for load in &record.loads {
-            brought.entry(load.id.target).and_modify(|last| *last = load.seq.1.max(*last)).or_insert(load.seq.1);
-        }
+        let brought = record.loads.iter().map(|load| (load.id.target, load.seq.1)).collect();
         let ((mut record, repeats), mut bases) = (self.compact(record)?, core::mem::take(&mut self.bases));
         let gtid_base::Changes { mut batch, remove } = bases.shrink(&self.backend, gtid_base::places(&mut record))?;
         batch.extend([
@@ -65,21 +81,51 @@ impl<B: Backend> Store<B> {
         ]);
         batch.extend(history.map(|history| encode(Remark::History.key(), history)).transpose()?);
         batch.extend(repeats.values()?);
-        for (at, change) in record.targets.iter().enumerate() {
-            let targets = [&[change.target], repeats.targets_like(at)].concat();
-            let keys: Vec<String> = targets.iter().copied().map(state::target_key).collect();
-            let (texts, (_, state)) = (self.backend.values(&keys)?, encode(RECORD, &change.next)?);
-            for ((target, key), text) in targets.into_iter().zip(keys).zip(texts) {
-                let brought = brought.get(&target).copied();
-                batch.push(match text.and_then(|text| with_last(&text, &state, brought)) {
-                    Some(text) => (key, text),
-                    None => self.target_with(target, &change.next, brought)?,
-                });
-            }
-        }
+        batch.extend(self.changed_targets(&record.targets, &repeats, brought)?);
         self.stage(&batch, &remove)?;
         self.bases = bases;
         Ok(())
+    }
+
+    /// The values to write for the changes of a checkpoint. `loads` are the last sequence numbers of its loads.
+    fn changed_targets(
+        &self,
+        changes: &[TargetChange],
+        repeats: &Repeats,
+        loads: Vec<(TargetNo, i64)>,
+    ) -> Result<Vec<(String, String)>, StoreError> {
+        let mut brought = FxHashMap::default();
+        for (target, seq) in loads {
+            brought.entry(target).and_modify(|last| *last = seq.max(*last)).or_insert(seq);
+        }
+        let earlier = self.backend.value(SHARDS_LAST)?;
+        let mut postponed = shards_last(earlier.as_ref())?;
+        let (mut batch, mut postpone) = (Vec::new(), Vec::new());
+        for (at, change) in changes.iter().enumerate() {
+            let targets = [&[change.target], repeats.targets_like(at)].concat();
+            let keys: Vec<String> = targets.iter().copied().map(state::target_key).collect();
+            let (texts, (_, state)) = (self.backend.values(&keys)?, encode(RECORD, &change.next)?);
+            let are_shards = targets.len() > 1;
+            for ((target, key), text) in targets.into_iter().zip(keys).zip(texts) {
+                let (stored, before) = (text.as_deref().and_then(split_last), postponed.remove(&target));
+                let last = brought.get(&target).copied().max(stored.and(before));
+                match (stored.filter(|(head, _)| has_state(head, &state)), last) {
+                    (Some(_), Some(last)) if are_shards => postpone.push((target, last)),
+                    (Some((head, stored)), Some(last)) => batch.push((key, with_last(head, stored.max(last)))),
+                    _ => batch.push(self.target_with(target, &change.next, last)?),
+                }
+            }
+        }
+        let (keys, lasts): (Vec<_>, Vec<_>) =
+            postponed.into_iter().map(|(no, last)| (state::target_key(no), last)).unzip();
+        for ((text, key), last) in self.backend.values(&keys)?.into_iter().zip(keys).zip(lasts) {
+            let stored = text.as_deref().and_then(split_last);
+            batch.extend(stored.map(|(head, stored)| (key, with_last(head, stored.max(last)))));
+        }
+        if earlier.is_some() || !postpone.is_empty() {
+            batch.push(encode(SHARDS_LAST, &postpone)?);
+        }
+        Ok(batch)
     }
 
     pub(super) fn target_with(
@@ -153,14 +199,18 @@ mod tests {
             StoredTarget { target: TargetNo(1), source, sink, mode: TableMode::Upsert, state, quarantine, emptying };
         let text = |target: &StoredTarget, last| kept(target, last).unwrap().1;
         let same = serde_json::to_string(&target.state).unwrap();
-        assert_eq!(with_last(&text(&target, Some(5)), &same, Some(70)), Some(text(&target, Some(70))));
-        assert_eq!(with_last(&text(&target, Some(5)), &same, Some(4)), Some(text(&target, Some(5))));
+        let changed = |text: &str, last| {
+            split_last(text)
+                .filter(|(head, _)| has_state(head, &same))
+                .map(|(head, stored)| (stored, with_last(head, last)))
+        };
+        assert_eq!(changed(&text(&target, Some(5)), 70), Some((5, text(&target, Some(70)))));
 
         let other =
             StoredTarget { state: TargetState { may_hold_more: true, ..target.state.clone() }, ..target.clone() };
         let emptying = StoredTarget { emptying: true, ..target.clone() };
         for stored in [text(&other, Some(5)), text(&emptying, Some(5)), text(&target, None)] {
-            assert_eq!(with_last(&stored, &same, Some(70)), None);
+            assert_eq!(changed(&stored, 70), None);
         }
     }
 }

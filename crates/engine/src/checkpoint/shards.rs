@@ -195,6 +195,36 @@ mod tests {
     }
 
     #[test]
+    fn busy_shards_are_not_written_one_by_one_and_keep_their_last_numbers_when_they_rest() {
+        let (mut store, mut expected) = (store(60), BTreeMap::new());
+        let mut write = |store: &mut Store<MemoryBackend>, record: EpochRecord| {
+            let before = store.backend.read().unwrap();
+            store.write_record(0, &record).unwrap();
+            expected.extend(record.loads.iter().map(|load| (load.id.target, load.seq.1)));
+            let reached = store.reached().unwrap();
+            assert!(expected.iter().all(|(target, last)| reached[target].number == *last), "{}", record.epoch);
+            let after = store.backend.read().unwrap();
+            after.iter().filter(|(key, text)| super::super::state::is_target(key) && before[*key] != **text).count()
+        };
+        assert_eq!(write(&mut store, record(1, 60, 1)), 60);
+        // Only the first shard has a change that no other one repeats.
+        assert_eq!(write(&mut store, record(2, 60, 1)), 1);
+        assert_eq!(write(&mut store, EpochRecord { loads: Vec::new(), ..record(3, 60, 1) }), 0);
+        assert_eq!(write(&mut store, record(4, 40, 1)), 21);
+
+        let why = crate::checkpoint::Quarantine { at: at(4), reason: String::new(), since: 0 };
+        store.quarantine(0, TargetNo(5), TargetState::default(), why).unwrap();
+        let mut moved = record(5, 30, 1);
+        moved.loads.retain(|load| load.id.target != TargetNo(9));
+        moved.targets[9].next.may_hold_more = true;
+        moved.loads.remove(5);
+        moved.targets.remove(5);
+        write(&mut store, moved);
+        write(&mut store, record(6, 0, 1));
+        assert_eq!(store.backend.value(super::super::record::SHARDS_LAST).unwrap().as_deref(), Some("[]"));
+    }
+
+    #[test]
     fn a_state_without_shared_loads_keeps_its_format() {
         let mut store = store(50);
         store.write_record(0, &record(1, 50, 50)).unwrap();
