@@ -281,9 +281,7 @@ impl Delivery {
 
     /// Records that a load was PRECOMMITTED as transaction `txn`. `now` comes from any monotonic clock.
     pub fn precommitted(&mut self, id: LoadId, txn: u64, now: u64) {
-        for part in self.parts(id).collect::<Vec<_>>() {
-            self.loads.entry(part).and_modify(|load| load.precommitted = Some((txn, now)));
-        }
+        self.change_parts(id, |load| load.precommitted = Some((txn, now)));
     }
 
     /// Returns when the oldest uncommitted load was PRECOMMITTED.
@@ -345,7 +343,7 @@ impl Delivery {
     /// Whether the filling epoch has loads.
     #[must_use]
     pub fn has_loads(&self) -> bool {
-        self.loads.keys().any(|id| id.epoch == self.filling)
+        self.loads.last_key_value().is_some_and(|(id, _)| id.epoch == self.filling)
     }
 
     /// Closes the filling epoch at a transaction boundary and starts the next one. Returns `false` and does nothing
@@ -414,7 +412,7 @@ impl Delivery {
         match &closed.phase {
             Phase::Uploading => self.step_late(Step::Wait),
             Phase::Gathered => {
-                let mut loads = Vec::new();
+                let mut loads = Vec::with_capacity(self.loads.len());
                 for (id, load) in self.of_closed(epoch) {
                     let Some((txn, _)) = load.precommitted else { return Step::Wait };
                     loads.push(LoadRecord {
@@ -468,9 +466,11 @@ impl Delivery {
     /// The next loads to commit among `loads`: one of each target, and all that are staged.
     fn uncommitted<'l>(&self, loads: impl Iterator<Item = (&'l LoadId, &'l Load)>) -> Vec<(LoadId, u64)> {
         let in_order = self.rules.hold(Broken::CommitInOrder);
-        let mut next = Vec::new();
+        let mut next: Vec<(_, (LoadId, u64))> = Vec::new();
         for (id, load) in loads.filter(|(_, load)| !load.committed) {
-            if let Some((txn, _)) = load.precommitted {
+            // The parts of a shared load are committed together.
+            let is_listed = load.carrier.zip(next.last()).is_some_and(|(carrier, (_, (last, _)))| carrier.id == *last);
+            if let Some((txn, _)) = load.precommitted.filter(|_| !is_listed) {
                 let (epoch, part) = if in_order && !load.sealed.staged { (0, 0) } else { (id.epoch, id.part) };
                 let Carrier { id, turn } = load.carrier.unwrap_or(Carrier { id: *id, turn: 0 });
                 let lane = if self.rules.hold(Broken::LaneCommitsInOrder) { self.lane(id.target) } else { id.target };
@@ -535,9 +535,7 @@ impl Delivery {
 
     /// Reports that a load is committed or visible.
     pub fn committed(&mut self, id: LoadId) {
-        for part in self.parts(id).collect::<Vec<_>>() {
-            self.loads.entry(part).and_modify(|load| load.committed = true);
-        }
+        self.change_parts(id, |load| load.committed = true);
     }
 
     /// Reports that the checkpoint is marked as committed, which finishes the epoch.

@@ -230,7 +230,10 @@ impl RangeSet {
 
     /// The ranges in a state that `want` accepts.
     pub fn matching(&self, want: impl Fn(&RangeState) -> bool) -> Vec<KeyRange> {
-        self.iter().filter(|(_, s)| want(s)).map(|(r, _)| r).collect()
+        // A live table has one range, and each epoch keeps several copies of it.
+        let mut ranges = Vec::with_capacity(1);
+        ranges.extend(self.iter().filter(|(_, s)| want(s)).map(|(r, _)| r));
+        ranges
     }
 
     /// The Done ranges, for a checkpoint.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use millstream_doris_sink::client::{LoadBody, Stored};
 use millstream_doris_sink::{Format, Label};
+use rustc_hash::FxHashSet;
 
 use super::open_load::Upload;
 use super::spill::{SpillFile, lost};
@@ -90,7 +91,7 @@ struct Open {
 pub(crate) struct Sharing {
     loads: Vec<Open>,
     /// The shards that have whole rows in a load that is open, each with its lane.
-    present: BTreeSet<(TargetNo, TargetNo)>,
+    present: FxHashSet<(TargetNo, TargetNo)>,
 }
 
 impl Sharing {
@@ -133,10 +134,12 @@ fn joined(Open { columns, parts: uploads, .. }: Open, file: &mut SpillFile) -> R
         |upload: &Upload| Part { id: upload.id, label: upload.label, bytes: upload.body.size(), rows: upload.rows };
     let parts: Vec<Part> = uploads.iter().map(part).collect();
     let huge = uploads.iter().fold(0_usize, |sum, upload| sum.saturating_add(upload.huge));
-    let in_memory =
-        |upload: &Upload| if let LoadBody::Memory(bytes) = &upload.body { Some(bytes.to_vec()) } else { None };
-    let body = if let Some(all) = uploads.iter().map(in_memory).collect::<Option<Vec<_>>>() {
-        all.concat().into()
+    let body = if uploads.iter().all(|upload| matches!(upload.body, LoadBody::Memory(_))) {
+        let chunks = uploads.iter().flat_map(|upload| match &upload.body {
+            LoadBody::Memory(chunks) => &**chunks,
+            LoadBody::Stored(_) => &[],
+        });
+        LoadBody::Memory(chunks.cloned().collect())
     } else {
         let mut joined = Joined::default();
         for Upload { body, .. } in uploads {

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Delivery, Phase, PutOff};
+use super::{Delivery, Load, Phase, PutOff};
 use crate::delivery::record::{LoadId, TargetNo};
 use crate::mutants::Broken;
 
@@ -79,6 +79,13 @@ impl Delivery {
         let shared = self.lanes.parts.get(&id);
         let all = shared.into_iter().flatten().copied().chain(shared.is_none().then_some(id));
         all.filter(|part| self.loads.contains_key(part))
+    }
+
+    /// Applies `change` to each of a load's [parts](Self::parts).
+    pub(super) fn change_parts(&mut self, id: LoadId, mut change: impl FnMut(&mut Load)) {
+        for part in self.lanes.parts.get(&id).map_or(core::slice::from_ref(&id), Vec::as_slice) {
+            self.loads.get_mut(part).into_iter().for_each(&mut change);
+        }
     }
 
     /// Whether one target's load is still part of an epoch, whichever load of Doris has its rows.

@@ -172,6 +172,7 @@ impl<B: Backend> Driver<'_, B> {
 
     fn go_on_without(&mut self, no: TargetNo) -> Result<(), RunError> {
         let Some(index) = self.dispatcher.put_off(no) else { return Ok(()) };
+        self.commits.awaits_commits = false;
         let Some((target, overflow)) = self.dispatcher.outputs_mut().spilling(index) else { return Ok(()) };
         tracing::info!(
             table = target.name(),

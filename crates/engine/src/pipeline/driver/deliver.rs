@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::checkpoint::{Backend, Recording, StoreError};
 use crate::delivery::Delivery;
-use crate::delivery::{CommitPermit, LoadId, Step, TargetNo};
+use crate::delivery::{CommitPermit, LoadId, PrecommitAge, Step, TargetNo};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
@@ -30,6 +30,9 @@ const LATE_PATIENCE: Duration = Duration::from_secs(5);
 /// Loads and commits on their way.
 pub(super) struct CommitState {
     pub(super) committing: FxHashSet<LoadId>,
+    /// The last step found only commits that are in flight. The next one visits every load, so it waits for an answer
+    /// or a change of the epoch, but at most for a second.
+    pub(super) awaits_commits: bool,
     /// It is being asked for the columns of the closed epoch's tables: its record waits.
     pub(super) looking: bool,
     /// Its record is on its way to an object store.
@@ -48,7 +51,9 @@ pub(super) struct CommitState {
     strain: Option<&'static str>,
     pub(super) leftovers_at: Instant,
     /// Whether it was said that loads wait for their commit for long.
-    pub(super) precommit_warned: bool,
+    precommit_warned: bool,
+    /// The second of the clock in which that was last checked.
+    precommit_checked: u64,
     began: Instant,
 }
 
@@ -56,6 +61,7 @@ impl CommitState {
     pub(super) fn new(now: Instant, schedule: Schedule) -> Self {
         Self {
             committing: FxHashSet::default(),
+            awaits_commits: false,
             looking: false,
             recording: None,
             stuck: BTreeMap::new(),
@@ -67,6 +73,7 @@ impl CommitState {
             strain: None,
             leftovers_at: now.checked_add(Duration::from_secs(60)).unwrap_or(now),
             precommit_warned: false,
+            precommit_checked: 0,
             began: now,
         }
     }
@@ -127,6 +134,7 @@ impl CommitState {
 
     /// A target gets no more rows, and `delivery` has dropped its loads.
     pub(super) fn forget(&mut self, target: TargetNo, delivery: &Delivery) {
+        self.awaits_commits = false;
         self.committing.retain(|id| delivery.has(*id));
         self.stuck.remove(&target);
         for upload in self.waiting_uploads.extract_if(.., |upload| !delivery.has(upload.id)) {
@@ -181,6 +189,7 @@ impl<B: Backend> Driver<'_, B> {
         let overflow = self.dispatcher.select_throttled(&self.commits.schedule, close, clock);
         let closed = self.dispatcher.close_epoch(self.sink.output_bytes())?;
         if closed {
+            self.commits.awaits_commits = false;
             self.report_close();
         }
         // The first change after a quiet time goes at once; rows that wait are looked at again a tick later.
@@ -199,7 +208,41 @@ impl<B: Backend> Driver<'_, B> {
         }
     }
 
+    /// Warns of loads that wait long for their commit, and ends the attempt before Doris discards them.
+    pub(super) fn check_precommit_age(&mut self, now: Instant) -> Result<(), RunError> {
+        let clock = self.commits.clock(now);
+        // The check visits every load, and its limits are minutes.
+        if core::mem::replace(&mut self.commits.precommit_checked, clock / 1000) == clock / 1000 {
+            return Ok(());
+        }
+        self.commits.awaits_commits = false;
+        match self.dispatcher.delivery().precommit_age(clock) {
+            PrecommitAge::Fine => self.commits.precommit_warned = false,
+            PrecommitAge::Old { ms } if !self.commits.precommit_warned => {
+                self.commits.precommit_warned = true;
+                tracing::warn!(
+                    minutes = ms / 60_000,
+                    "pre-committed loads have waited a long time for their commit; Doris discards them after an hour"
+                );
+            }
+            PrecommitAge::Old { .. } => {}
+            PrecommitAge::TooOld => {
+                let text = "an epoch stayed pre-committed for too long, so its loads will be sent again";
+                return Err(RunError::away(if self.dispatcher.is_inside() {
+                    format!(
+                        "{text}. One source transaction takes more than 30 minutes to load. If this repeats, set \
+                         sink.delivery = \"label\", which has no such limit"
+                    )
+                } else {
+                    text.to_owned()
+                }));
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn sink_event(&mut self, event: SinkEvent) -> Result<(), RunError> {
+        self.commits.awaits_commits = false;
         match event {
             SinkEvent::Uploaded { id, bytes, memory, result } => {
                 self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(memory);
@@ -262,7 +305,7 @@ impl<B: Backend> Driver<'_, B> {
         if let Some(targets) = self.dispatcher.delivery_mut().gather() {
             self.look(&targets);
         }
-        if self.commits.looking {
+        if self.commits.looking || self.commits.awaits_commits {
             return Ok(());
         }
         loop {
@@ -307,6 +350,7 @@ impl<B: Backend> Driver<'_, B> {
                         }
                     }
                     if !started {
+                        self.commits.awaits_commits = true;
                         return Ok(());
                     }
                 }

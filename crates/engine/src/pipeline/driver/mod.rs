@@ -53,7 +53,7 @@ use report::Reporter;
 use source::StreamState;
 
 use crate::checkpoint::{Backend, Remark, Store};
-use crate::delivery::{PrecommitAge, SourceOffset, TargetNo};
+use crate::delivery::{SourceOffset, TargetNo};
 use crate::source::events::Events;
 use crate::source::monitor::Monitor;
 use crate::source::unwanted::Unwanted;
@@ -482,29 +482,7 @@ impl<B: Backend> Driver<'_, B> {
         self.heed_stop(now)?;
         self.look_after(now)?;
         self.advance_changes(now)?;
-        let clock = self.commits.clock(now);
-        match self.dispatcher.delivery().precommit_age(clock) {
-            PrecommitAge::Fine => self.commits.precommit_warned = false,
-            PrecommitAge::Old { ms } if !self.commits.precommit_warned => {
-                self.commits.precommit_warned = true;
-                tracing::warn!(
-                    minutes = ms / 60_000,
-                    "pre-committed loads have waited a long time for their commit; Doris discards them after an hour"
-                );
-            }
-            PrecommitAge::Old { .. } => {}
-            PrecommitAge::TooOld => {
-                let text = "an epoch stayed pre-committed for too long, so its loads will be sent again";
-                return Err(RunError::away(if self.dispatcher.is_inside() {
-                    format!(
-                        "{text}. One source transaction takes more than 30 minutes to load. If this repeats, set \
-                         sink.delivery = \"label\", which has no such limit"
-                    )
-                } else {
-                    text.to_owned()
-                }));
-            }
-        }
+        self.check_precommit_age(now)?;
         if now >= self.commits.leftovers_at {
             self.commits.leftovers_at = now.checked_add(Duration::from_secs(600)).unwrap_or(now);
             self.sink.abort_leftovers();

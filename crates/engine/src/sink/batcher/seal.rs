@@ -124,9 +124,9 @@ impl Batcher {
             counter.sealed(delivery.filling());
         }
         let last = bodies.len().saturating_sub(1);
-        let end = LoadEnd { coordinate, done };
+        let ends = core::iter::repeat_n(LoadEnd { coordinate, done }, bodies.len());
         let mut kept = 0_u64;
-        for (index, body) in bodies.into_iter().enumerate() {
+        for (index, (body, end)) in bodies.into_iter().zip(ends).enumerate() {
             let id = delivery.next_load(t.no).ok_or_else(|| {
                 StopReason::TooManyLoads.stopped(format!(
                     "{}.{} needs more than 65,536 loads in one epoch. Increase sink.flush.bytes and memory",
@@ -139,11 +139,12 @@ impl Batcher {
                 mode: t.mode,
                 seq: body.seq,
                 rows: body.rows,
-                end: end.clone(),
+                end,
                 more: index < last,
                 staged: t.staging.is_some(),
             };
-            delivery.seal(id, label.to_string(), sealed);
+            // A shard's part gets the label of the shared load (`Delivery::share`).
+            delivery.seal(id, if t.shared_lane.is_some() { String::new() } else { label.to_string() }, sealed);
             t.loads = t.loads.saturating_add(1);
             self.loads = self.loads.saturating_add(t.shared_lane.is_none().into());
             kept = kept.saturating_add(body.rows);

@@ -185,6 +185,10 @@ impl<B: Backend> Lifecycle<'_, B> {
         let turns = |of: &TableOwners| Turns::new((of.rank, of.names.len()), self.commits.clock(now), wall);
         let shared = ledger.tables().into_iter().filter(|of| of.is_merged && of.names.len() > 1);
         let mut tables: BTreeMap<_, _> = shared.map(|of| (of.table.clone(), turns(&of))).collect();
+        if tables.is_empty() {
+            self.commits.schedule.share(ledger.pipelines(), core::iter::empty());
+            return;
+        }
         let TablePreparer { config, case, .. } = &**self.preparer;
         for (_, source, sink, _) in routes(self.dispatcher.topology()) {
             if config.own_interval((&source.database, &source.table), (&sink.database, &sink.table), *case).is_some() {
