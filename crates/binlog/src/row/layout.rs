@@ -8,7 +8,7 @@ use crate::table::TableSchema;
 /// Splits the [data](crate::event::RowsEvent::data) of a row event into row images. The images must be
 /// [full](crate::event::RowsEvent::is_full_image) and not [partial](crate::event::RowsEvent::is_partial). Unlike
 /// [`Rows`](crate::Rows), it does not validate values, so the code that reads them must detect malformed ones.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowLayout {
     columns: Vec<Step>,
     /// Over a row without NULLs.

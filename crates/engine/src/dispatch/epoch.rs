@@ -91,7 +91,7 @@ impl Dispatcher {
     }
 
     pub(crate) fn targets_of(&self, table: GroupId) -> Vec<usize> {
-        self.group(table).map_or_else(Vec::new, |(_, _, g)| g.targets.clone())
+        self.group(table).map_or_else(Vec::new, |(_, _, g)| g.targets.to_vec())
     }
 
     /// Where the stream stands, between transactions or (for one table) inside one.
@@ -165,7 +165,7 @@ impl Dispatcher {
             }
         }
         self.outputs.check_accounts()?;
-        let mut changes = Vec::new();
+        let mut changes = Vec::with_capacity(active.len());
         for target in active {
             let Some(t) = self.outputs.target_mut(target) else { continue };
             if t.held {

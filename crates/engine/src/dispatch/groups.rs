@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use smallvec::SmallVec;
+
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::dispatch::{Captured, Dispatcher, Group, TableVersion};
 use crate::merge::GroupId;
@@ -32,7 +34,7 @@ impl Dispatcher {
     pub(crate) fn add_table(&mut self, version: TableVersion) -> usize {
         let name = (version.schema.database.clone(), version.schema.table.clone());
         self.cascades.table_added(&version.schema);
-        let index = self.tables.insert(Captured { version, groups: Vec::new(), snapshot_rows: 0 });
+        let index = self.tables.insert(Captured { version, groups: SmallVec::new(), snapshot_rows: 0 });
         self.names.tables.insert(name, index);
         self.ordinals.resize(self.tables.end(), 0);
         // Every table is named again before its rows.
@@ -85,7 +87,7 @@ impl Dispatcher {
                 }
             }
             self.table_of.insert(id, table);
-            captured.groups.push(Group { id, targets: members, plain: false });
+            captured.groups.push(Group { id, targets: members.into(), plain: false });
         }
         self.progressed.insert(table);
     }

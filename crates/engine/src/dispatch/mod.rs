@@ -9,6 +9,7 @@ mod groups;
 mod history;
 mod pacing;
 mod partial_rows;
+mod prefetch;
 mod rollback;
 mod rows;
 mod statements;
@@ -28,6 +29,7 @@ use bytes::Bytes;
 use millstream_binlog::event::{Event, EventBody, Inflater, MariaGtidEvent, TwoPhaseAlter};
 use millstream_binlog::{EventDecoder, Position, PositionTracker, SharedRow, TableSchema};
 use rustc_hash::FxHashMap;
+use smallvec::SmallVec;
 
 use activity::Activity;
 pub(crate) use groups::{Detached, LOGGED_TABLES};
@@ -76,7 +78,7 @@ pub(crate) enum BufferedRow {
 /// Targets of one table that stand at the same place.
 pub(crate) struct Group {
     pub(crate) id: GroupId,
-    pub(crate) targets: Vec<usize>,
+    pub(crate) targets: SmallVec<[usize; 2]>,
     /// Every change of the current event is emitted without a look at its key.
     plain: bool,
 }
@@ -100,7 +102,7 @@ pub(crate) struct TableVersion {
 /// A captured table that has a target which gets rows.
 pub(crate) struct Captured {
     pub(crate) version: TableVersion,
-    pub(crate) groups: Vec<Group>,
+    pub(crate) groups: SmallVec<[Group; 1]>,
     /// Rows that chunks have brought since the start.
     pub(crate) snapshot_rows: u64,
 }

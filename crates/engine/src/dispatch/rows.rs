@@ -102,19 +102,25 @@ impl Dispatcher {
     }
 
     pub(crate) fn rows(&mut self, rows: &RowsEvent<'_>, raw: &Bytes) -> Result<(), RunError> {
-        let Some(Mapped::Captured { table, schema, .. }) = self.maps.get(&rows.table_id) else {
+        let Some(&Mapped::Captured { table, .. }) = self.maps.get(&rows.table_id) else {
             if self.is_ignored(rows.table_id) {
                 return Ok(());
             }
             return Err(self.stop("a row event has no preceding TABLE_MAP event"));
         };
-        let (table, schema) = (*table, Arc::clone(schema));
         if self.transaction.is_none() {
             return Err(self.stop("a row event is outside any transaction"));
         }
         for group in self.tables.get_mut(table).into_iter().flat_map(|captured| &mut captured.groups) {
             group.plain = self.merge.is_plain(group.id);
         }
+        if !self.plain_doubles && !self.xa.may_be_overtaken() && self.may_encode_apart(table, rows) {
+            // The usual case does not touch the schema: among many tables, that would be a cache miss.
+            self.activity.touch(table, &self.ordinals);
+            return self.encode(rows, raw);
+        }
+        let Some(Mapped::Captured { schema, .. }) = self.maps.get(&rows.table_id) else { return Ok(()) };
+        let schema = Arc::clone(schema);
         if self.needs_weights(table) {
             self.weights.begin();
             self.prefetch_weights(table, &schema, rows)?;
@@ -129,7 +135,7 @@ impl Dispatcher {
         let marked = images.as_ref().map(|images| (rows.with_data(images), images));
         let (rows, raw) = marked.as_ref().map_or((rows, raw), |(rows, images)| (rows, *images));
         if self.may_encode_apart(table, rows) {
-            return self.encode(table, &schema, rows, raw);
+            return self.encode(rows, raw);
         }
         // What was judged before comes first.
         self.drain_encoders()?;
@@ -164,14 +170,9 @@ impl Dispatcher {
         small && self.again.is_none() && self.tables.get(table).is_some_and(|t| t.groups.iter().all(takes))
     }
 
-    /// Counts the rows of an event, and has them encoded.
-    fn encode(
-        &mut self,
-        table: usize,
-        schema: &Arc<TableSchema>,
-        rows: &RowsEvent<'_>,
-        raw: &Bytes,
-    ) -> Result<(), RunError> {
+    /// Counts the rows of an event of a captured table, and has them encoded.
+    fn encode(&mut self, rows: &RowsEvent<'_>, raw: &Bytes) -> Result<(), RunError> {
+        let Some(&Mapped::Captured { table, ref schema, .. }) = self.maps.get(&rows.table_id) else { return Ok(()) };
         let row_end = self.tables.get(table).and_then(|t| t.row_end);
         let count = self.outputs.read_rows(rows, table, schema, row_end).map_err(|e| self.broken(e))?;
         let (Some(captured), Some(ordinal), Some(open)) =

@@ -262,7 +262,7 @@ fn add_target(dispatcher: &mut Dispatcher, no: u32) {
 fn target(no: u32, schema: &TableSchema, mode: TableMode) -> OpenLoad {
     let planned = TargetTable::plan(schema, "d", &schema.table, sink_mode(mode)).unwrap();
     let options = EncodeOptions { string_limit: 16 << 20, ..EncodeOptions::default() };
-    let encoder = Box::new(RowEncoder::new(schema, &planned, &options));
+    let encoder = RowEncoder::new(schema, &planned, &options);
     let live = TargetState { done: vec![KeyRange::default()], ..TargetState::default() };
     let columns = planned.columns_header();
     OpenLoad {

@@ -109,6 +109,11 @@ struct Replay {
 }
 
 impl Xa {
+    /// Whether [`Dispatcher::overtake`] has anything to check.
+    pub(super) fn may_be_overtaken(&self) -> bool {
+        self.logged_late && !self.kept.is_empty()
+    }
+
     /// For a stream that begins at `begin`.
     pub(crate) fn new(
         book: XaTracker,
@@ -285,10 +290,10 @@ impl Dispatcher {
         schema: &TableSchema,
         rows: &RowsEvent<'_>,
     ) -> Result<(), RunError> {
-        let Xa { kept, replay, logged_late, .. } = &mut self.xa;
-        if !*logged_late || kept.is_empty() {
+        if !self.xa.may_be_overtaken() {
             return Ok(());
         }
+        let Xa { kept, replay, .. } = &mut self.xa;
         let own = replay.as_ref().and_then(|replay| replay.xid.as_ref());
         let mut others =
             kept.iter_mut().filter(|(xid, kept)| Some(*xid) != own && kept.tables.contains(&table)).peekable();

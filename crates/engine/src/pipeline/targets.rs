@@ -809,7 +809,7 @@ pub(crate) fn output(
             let (options, auto) = (encode_options(config), config.chooses_format());
             let mut values = table.values(&mapping);
             values.shard = table.shard((&database, &visible)).map(str::to_owned);
-            let encoder = Box::new(RowEncoder::with_rules(schema, &plan, &options, values, auto));
+            let encoder = RowEncoder::with_rules(schema, &plan, &options, values, auto);
             let columns = encoder.columns_header(&plan);
             (Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Box::new(plan) }, columns)
         }

@@ -474,12 +474,19 @@ impl Batcher {
     pub(crate) fn encode<'g>(&mut self, change: &Change<'_>, targets: impl Iterator<Item = &'g usize>) {
         self.emitted = true;
         let writers = targets.filter_map(|index| match self.targets.get(*index).filter(|t| t.gate.takes_rows()) {
-            Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) => {
-                Some((*index, &**encoder, mapping))
-            }
+            Some(OpenLoad { writer: Writer::Doris { encoder, .. }, mapping, .. }) => Some((*index, encoder, mapping)),
             _ => None,
         });
         self.encoding.push(change, writers);
+    }
+
+    /// Loads what [`encode`](Self::encode) needs for a target of a table into the CPU cache.
+    #[inline]
+    pub(crate) fn prefetch(&self, table: usize, target: usize) {
+        if let Some(t @ OpenLoad { writer: Writer::Doris { encoder, .. }, .. }) = self.targets.get(target) {
+            let encoding = self.encoding.probe(table, target, encoder);
+            core::hint::black_box((self.takes_lines(target), t.gate.takes_rows(), t.account.balances(0), encoding));
+        }
     }
 
     /// Brings what is encoded so far into the batches. Whether one of them is full.
@@ -508,9 +515,9 @@ impl Batcher {
     }
 
     /// Whether one of the batches is full then.
-    fn append(&mut self, written: Vec<Written>) -> bool {
+    fn append(&mut self, mut written: Vec<Written>) -> bool {
         let mut full = false;
-        for Written { target, lines, failed, shaping, .. } in written {
+        for Written { target, lines, failed, shaping, .. } in written.drain(..) {
             if let Some(shaping) = shaping {
                 self.shaped_in_job(target, *shaping);
             }
@@ -525,6 +532,7 @@ impl Batcher {
             self.appended.insert(target);
             full |= self.is_full(target);
         }
+        self.encoding.reuse(written);
         full
     }
 

@@ -21,7 +21,12 @@ use crate::sink::shaper::Shaper;
 /// Bytes that an event of a [`BinlogStream`](millstream_wire::BinlogStream) keeps alive.
 const READ_BUFFER: usize = 256 * 1024;
 /// The encoders of this many targets stay in the cache.
-const FEW_TARGETS: usize = 32;
+pub(crate) const FEW_TARGETS: usize = 32;
+
+/// In the place of a buffer: [`Job::copies`].
+const COPIES: u32 = u32::MAX;
+/// In a job with many targets, the rows of this many events are loaded into the CPU cache together.
+const PREFETCHED: usize = 32;
 
 /// What all rows of a transaction say of it.
 #[derive(Debug)]
@@ -172,6 +177,9 @@ pub(super) struct Job {
     gtids: String,
     files: Vec<Arc<str>>,
     buffers: Vec<Bytes>,
+    /// The images of its events, once it has many targets. Such a job is large. If it kept the stream's buffers, the allocator
+    /// would return them to the system after each job, and the next ones would cost page faults.
+    pub(super) copies: Vec<u8>,
     pub(super) written: Vec<Written>,
     /// Bytes of its events' images, and of the buffers that these keep alive.
     pub(super) bytes: usize,
@@ -199,7 +207,7 @@ fn place_in(buffer: &[u8], part: &[u8]) -> Option<usize> {
 
 impl Job {
     /// Takes the places of the rows that are to be written of an event; how many. Targets take one image of a row change: a change
-    /// of the key is two.
+    /// of the key is two. A `layout` must have as many columns as the event.
     #[inline]
     pub(super) fn read(
         &mut self,
@@ -208,7 +216,7 @@ impl Job {
         layout: Option<&RowLayout>,
         row_end: Option<usize>,
     ) -> Result<u32, millstream_binlog::Error> {
-        let layout = layout.filter(|_| row_end.is_none() && rows.columns == schema.columns.len());
+        let layout = layout.filter(|_| row_end.is_none());
         if layout.and_then(|layout| self.read_lengths(rows, schema, layout)).is_none() {
             self.read_values(rows, schema, row_end)?;
         }
@@ -269,17 +277,14 @@ impl Job {
     #[inline]
     pub(super) fn keep(&mut self, change: &Change<'_>) -> Task {
         let Change { data, buffer, origin, at, seq, row, .. } = *change;
-        let start = self.buffers.last().and_then(|last| place_in(last, data)).unwrap_or_else(|| {
-            let start = place_in(buffer, data);
-            let buffer = if start.is_some() { buffer.clone() } else { Bytes::copy_from_slice(data) };
-            // It is part of what the stream reads into, and keeps all of that: anew, unless the last one lies shortly before it.
-            let end = |buffer: &Bytes| buffer.as_ptr_range().end.addr();
-            let distance = self.buffers.last().map_or(usize::MAX, |last| end(&buffer).wrapping_sub(end(last)));
-            let around = if start.is_some() { distance.min(READ_BUFFER) } else { 0 };
-            self.held = self.held.saturating_add(buffer.len().max(around));
-            self.buffers.push(buffer);
-            start.unwrap_or(0)
-        });
+        let (buffer, start) = if self.has_many_targets() {
+            let start = self.copies.len();
+            self.copies.extend_from_slice(data);
+            (COPIES, start)
+        } else {
+            let start = self.hold(buffer, data);
+            (number(self.buffers.len().wrapping_sub(1)), start)
+        };
         if self.files.last().is_none_or(|last| !Arc::ptr_eq(last, &at.file)) {
             self.files.push(Arc::clone(&at.file));
         }
@@ -294,9 +299,28 @@ impl Job {
         self.bytes = self.bytes.saturating_add(data.len());
         let images = (number(core::mem::replace(&mut self.kept, self.images.len())), number(self.images.len()));
         let last = |length: usize| number(length.wrapping_sub(1));
-        let (transaction, file, buffer) =
-            (last(self.transactions.len()), last(self.files.len()), last(self.buffers.len()));
+        let (transaction, file) = (last(self.transactions.len()), last(self.files.len()));
         Task { written: 0, transaction, file, buffer, data: number(start), images, row, seq, pos: at.offset }
+    }
+
+    /// Makes the last of the buffers one that has `data`. Returns where it begins there.
+    #[inline]
+    fn hold(&mut self, buffer: &Bytes, data: &[u8]) -> usize {
+        self.buffers.last().and_then(|last| place_in(last, data)).unwrap_or_else(|| {
+            let start = place_in(buffer, data);
+            let buffer = if start.is_some() { buffer.clone() } else { Bytes::copy_from_slice(data) };
+            // It is part of what the stream reads into, and keeps all of that: anew, unless the last one lies shortly before it.
+            let end = |buffer: &Bytes| buffer.as_ptr_range().end.addr();
+            let distance = self.buffers.last().map_or(usize::MAX, |last| end(&buffer).wrapping_sub(end(last)));
+            let around = if start.is_some() { distance.min(READ_BUFFER) } else { 0 };
+            self.held = self.held.saturating_add(buffer.len().max(around));
+            self.buffers.push(buffer);
+            start.unwrap_or(0)
+        })
+    }
+
+    const fn has_many_targets(&self) -> bool {
+        self.written.len() > FEW_TARGETS
     }
 
     /// `written` is a place in [`Self::written`].
@@ -322,7 +346,24 @@ impl Job {
     /// allocator reuses freed memory only for the thread that allocated it. If helpers allocated them, each helper
     /// would keep as much memory as its loads ever took.
     pub(super) fn allocate(&mut self) {
+        if self.has_many_targets() {
+            self.sort_targets();
+        }
         self.written.iter_mut().for_each(Written::make_room);
+    }
+
+    /// Puts the targets in the order in which their state lies in memory, which saves cache misses in every later step.
+    fn sort_targets(&mut self) {
+        let mut order: Vec<(usize, usize)> = self.written.iter().map(|to| to.target).zip(0..).collect();
+        order.sort_unstable();
+        let mut places = vec![0; order.len()];
+        for (place, (_, before)) in order.into_iter().enumerate() {
+            places.get_mut(before).into_iter().for_each(|new| *new = number(place));
+        }
+        for task in &mut self.tasks {
+            task.written = places.get(index(task.written)).copied().unwrap_or(u32::MAX);
+        }
+        self.written.sort_by_cached_key(|to| to.target);
     }
 
     /// Encodes its rows; how many.
@@ -332,31 +373,45 @@ impl Job {
         reason = "places that `keep` made; to pass over one would lose rows"
     )]
     pub(super) fn run(&mut self) -> u64 {
-        if self.written.len() > FEW_TARGETS {
+        if self.has_many_targets() {
             // Each target's encoder is then fetched into the cache once. The sort is stable.
             self.tasks.sort_by_key(|task| task.written);
         }
-        for task in &self.tasks {
-            let (to, of) = (&mut self.written[index(task.written)], &self.transactions[index(task.transaction)]);
-            let data = &self.buffers[index(task.buffer)][index(task.data)..];
-            let first = RowMeta {
-                seq: task.seq,
-                op: Op::Create,
-                gtid: of.gtid.clone().map(|text| &self.gtids[text]),
-                file: &self.files[index(task.file)],
-                pos: task.pos,
-                row: task.row,
-                ts_micros: of.ts_micros,
-            };
-            if to.shaping.is_some() {
-                to.push_shaped(&mut self.shaper, (&self.images[task.images()], data), (&first, &of.txn));
-                continue;
+        let data_of = |task: &Task| {
+            &self.buffers.get(index(task.buffer)).map_or(&*self.copies, |buffer| buffer)[index(task.data)..]
+        };
+        let prefetch = |task: &Task| {
+            let end = self.images[task.images()].last().map_or(0, |last| index(last.start));
+            let bytes = data_of(task).iter().take(end.saturating_add(1)).step_by(128).fold(0, |all, byte| all ^ byte);
+            core::hint::black_box((bytes, self.transactions[index(task.transaction)].ts_micros));
+        };
+        let is_scattered = self.has_many_targets();
+        for tasks in self.tasks.chunks(if is_scattered { PREFETCHED } else { usize::MAX }) {
+            if is_scattered {
+                tasks.iter().for_each(prefetch);
             }
-            let images = self.images[task.images()].iter().map(|image| image.of(data));
-            if to.failed.is_none()
-                && let Err(e) = to.lines.push_images(&mut to.encoder, images, &first)
-            {
-                to.failed = Some((of.txn.clone(), e));
+            for task in tasks {
+                let (to, of) = (&mut self.written[index(task.written)], &self.transactions[index(task.transaction)]);
+                let data = data_of(task);
+                let first = RowMeta {
+                    seq: task.seq,
+                    op: Op::Create,
+                    gtid: of.gtid.clone().map(|text| &self.gtids[text]),
+                    file: &self.files[index(task.file)],
+                    pos: task.pos,
+                    row: task.row,
+                    ts_micros: of.ts_micros,
+                };
+                if to.shaping.is_some() {
+                    to.push_shaped(&mut self.shaper, (&self.images[task.images()], data), (&first, &of.txn));
+                    continue;
+                }
+                let images = self.images[task.images()].iter().map(|image| image.of(data));
+                if to.failed.is_none()
+                    && let Err(e) = to.lines.push_images(&mut to.encoder, images, &first)
+                {
+                    to.failed = Some((of.txn.clone(), e));
+                }
             }
         }
         self.buffers.clear();

@@ -12,7 +12,7 @@ use millstream_binlog::{RowLayout, TableSchema};
 use millstream_doris_sink::{ImageEncoder, RowEncoder};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::sink::encoder_job::{Change, Job, ShapePlan, Shaping, Written};
+use crate::sink::encoder_job::{Change, FEW_TARGETS, Job, ShapePlan, Shaping, Written};
 use crate::sink::mapping::RowMapping;
 
 /// Bytes of row images that are worth another thread.
@@ -28,6 +28,10 @@ pub(crate) const LARGE_EVENT: usize = 256 * 1024;
 const MOST_AHEAD: usize = 16;
 /// The dispatching thread cannot keep more helpers busy, and each takes a few MiB.
 const MOST_HELPERS: usize = 8;
+/// No more jobs of the largest size exist at a time.
+const SPARE_COPIES: usize = 3;
+/// A new layout is compared with about this many earlier ones.
+const RECENT_LAYOUTS: usize = 64;
 
 /// Jobs that wait, and those that are done.
 #[derive(Debug, Default)]
@@ -92,6 +96,30 @@ fn cached<T>(list: &mut Vec<Option<T>>, at: usize, fits: impl FnOnce(&T) -> bool
     list[at].get_or_insert_with(make)
 }
 
+/// How to split the rows of a table's schema.
+#[derive(Debug)]
+struct TableLayout {
+    schema: Arc<TableSchema>,
+    columns: usize,
+    layout: Option<Arc<RowLayout>>,
+}
+
+impl TableLayout {
+    /// Shards share one layout, which then stays in the CPU cache.
+    #[cold]
+    fn new(schema: &Arc<TableSchema>, recent: &mut VecDeque<Arc<RowLayout>>) -> Self {
+        let layout = RowLayout::new(schema).map(|layout| {
+            recent.iter().find(|known| ***known == layout).cloned().unwrap_or_else(|| {
+                let layout = Arc::new(layout);
+                recent.truncate(RECENT_LAYOUTS);
+                recent.push_front(Arc::clone(&layout));
+                layout
+            })
+        });
+        Self { schema: Arc::clone(schema), columns: schema.columns.len(), layout }
+    }
+}
+
 /// What is kept of a target from one job to the next.
 #[derive(Debug)]
 struct LastJob {
@@ -108,8 +136,14 @@ pub(crate) struct Encoding {
     shared: Arc<Shared>,
     filling: Job,
     spare: Vec<Job>,
+    /// Empty buffers for [`Job::copies`].
+    copies: Vec<Vec<u8>>,
+    /// Empty.
+    list: Vec<Written>,
     /// By table, for the schema of its last event.
-    layouts: Vec<Option<(Arc<TableSchema>, Option<RowLayout>)>>,
+    layouts: Vec<Option<TableLayout>>,
+    /// The layouts that were made last, which equal tables share.
+    recent: VecDeque<Arc<RowLayout>>,
     targets: Vec<Option<LastJob>>,
     /// Of the next job.
     number: usize,
@@ -139,7 +173,10 @@ impl Encoding {
             shared: Arc::default(),
             filling: Job::default(),
             spare: Vec::new(),
+            copies: Vec::new(),
+            list: Vec::new(),
             layouts: Vec::new(),
+            recent: VecDeque::new(),
             targets: Vec::new(),
             number: 0,
             taken: 0,
@@ -179,9 +216,9 @@ impl Encoding {
         schema: &Arc<TableSchema>,
         row_end: Option<usize>,
     ) -> Result<u32, millstream_binlog::Error> {
-        let make = || (Arc::clone(schema), RowLayout::new(schema));
-        let (_, layout) = cached(&mut self.layouts, table, |(of, _)| Arc::ptr_eq(of, schema), make);
-        self.filling.read(rows, schema, layout.as_ref(), row_end)
+        let make = || TableLayout::new(schema, &mut self.recent);
+        let of = cached(&mut self.layouts, table, |of| Arc::ptr_eq(&of.schema, schema), make);
+        self.filling.read(rows, schema, of.layout.as_deref().filter(|_| rows.columns == of.columns), row_end)
     }
 
     /// Takes the rows that were read last, for these targets.
@@ -205,6 +242,10 @@ impl Encoding {
                 *place = written.len();
 
                 written.push(Written::new(target, encoder.clone(), *growth, shape.as_ref().map(Shaping::new)));
+                if *place == FEW_TARGETS {
+                    let size = self.largest_job.saturating_add(LARGE_EVENT);
+                    self.filling.copies = self.copies.pop().unwrap_or_else(|| Vec::with_capacity(size));
+                }
             }
             self.filling.assign(&task, *place);
         });
@@ -212,10 +253,17 @@ impl Encoding {
             return;
         }
         let limit = self.filling.written.len().saturating_mul(BYTES_PER_TARGET).min(self.largest_job);
-        let holds_much = self.filling.held >= JOB_HELD.max(limit) && self.filling.has_several_buffers();
+        let holds_much = self.filling.held >= JOB_HELD && self.filling.has_several_buffers();
         if self.filling.bytes >= limit.max(JOB_BYTES) || holds_much {
             self.submit(true);
         }
+    }
+
+    /// Reads the same memory as [`read`](Self::read) and [`push`](Self::push). The result means nothing.
+    #[inline]
+    pub(crate) fn probe(&self, table: usize, target: usize, rows: &RowEncoder) -> Option<(bool, usize)> {
+        let (of, last) = (self.layouts.get(table)?.as_ref()?, self.targets.get(target)?.as_ref()?);
+        Some((last.encoder.is_of(rows, &of.schema), self.filling.written.get(last.place).map_or(0, |to| to.target)))
     }
 
     /// Lets whoever is free encode what was gathered. The judging `helps` if too much waits.
@@ -271,12 +319,18 @@ impl Encoding {
 
     /// What is done of that which was pushed, in order, as far as nothing before it is on its way.
     pub(crate) fn take_done(&mut self) -> Vec<Written> {
-        let mut all = Vec::new();
+        let mut all = core::mem::take(&mut self.list);
         loop {
             let Some(job) = self.shared.lock().done.remove(&self.taken) else { return all };
             self.taken = self.taken.saturating_add(1);
             self.take(job, &mut all);
         }
+    }
+
+    /// Takes back a list that was drained, to use its memory again.
+    pub(crate) fn reuse(&mut self, mut list: Vec<Written>) {
+        list.clear();
+        self.list = list;
     }
 
     fn take(&mut self, mut job: Job, all: &mut Vec<Written>) {
@@ -289,6 +343,11 @@ impl Encoding {
             }
         }
         all.append(&mut job.written);
+        let mut copies = core::mem::take(&mut job.copies);
+        if copies.capacity() > 0 && self.copies.len() < SPARE_COPIES {
+            copies.clear();
+            self.copies.push(copies);
+        }
         self.spare.push(job.emptied());
     }
 
@@ -452,6 +511,30 @@ mod tests {
         };
         let ((small, one), (large, many)) = (run(1), run(64));
         assert!(large < small && one == many, "{small} and {large} jobs");
+    }
+
+    #[test]
+    fn each_of_many_tables_gets_its_own_rows_in_order_and_their_buffers_are_not_kept() {
+        const TABLES: usize = 100;
+        let (schema, mut encoding, mut rng) = (schema(), Encoding::new(), fastrand::Rng::with_seed(1));
+        let (encoder, mapping) = (encoder(&schema, Mode::Upsert), RowMapping::new(&schema, &[]));
+        let origin = Origin { txn: TxnId::At(Position::new("b", 70)), gtid: None, ts_micros: None };
+        let (mut expected, at) = (vec![String::new(); TABLES], Position::new("b", 4));
+        for seq in 1..2000 {
+            let (table, raw) = (rng.usize(..TABLES), event(30, &[(seq, -seq)]));
+            let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
+            let EventBody::Rows(rows) = EventDecoder::new(options).decode(&raw).unwrap().body else { panic!() };
+            encoding.read(&rows, table, &schema, None).unwrap();
+            let (data, schema, origin) = (rows.data(), &schema, &origin);
+            let change = Change { data, buffer: &raw, schema, origin, at: &at, seq: seq.into(), row: 0 };
+            encoding.push(&change, [(table, &encoder, &mapping)].into_iter());
+            expected[table] += &format!("0\x01{seq}\x01-{seq}\x01{seq}\x02");
+            assert!(seq < 100 || raw.is_unique());
+        }
+        let mut batches: Vec<_> = (0..TABLES).map(|_| Batch::new(Mode::Upsert)).collect();
+        encoding.finish().unwrap().into_iter().for_each(|written| batches[written.target].append(written.lines));
+        let text = |batch: Batch| String::from_utf8(batch.seal().unwrap().parts.concat()).unwrap();
+        assert_eq!(batches.into_iter().map(text).collect::<Vec<_>>(), expected);
     }
 
     #[test]

@@ -51,6 +51,9 @@ impl Upload {
 
     /// The format of its body.
     pub(crate) fn format(&self) -> Result<Format, RunError> {
+        if let LoadBody::Memory(parts) = &self.body {
+            return Ok(Format::of(parts.first().map_or(&[], |first| first)));
+        }
         Ok(Format::of(&self.body.parts().next().transpose().map_err(lost)?.unwrap_or_default()))
     }
 }
@@ -61,9 +64,10 @@ pub(crate) fn rows_name((database, table): (&str, &str), shard: Option<&str>) ->
 }
 
 /// A target's own part.
+#[allow(clippy::large_enum_variant, reason = "a box would cost a cache miss for each event")]
 pub(crate) enum Writer {
     /// Rows for Stream Load.
-    Doris { encoder: Box<RowEncoder>, batch: Batch, plan: Box<TargetTable> },
+    Doris { encoder: RowEncoder, batch: Batch, plan: Box<TargetTable> },
     /// Change events, all tables in one buffer ([`Batcher::lines`](crate::sink::batcher::Outputs::lines)).
     Jsonl { encoder: Box<EventEncoder> },
 }

@@ -39,6 +39,8 @@ thread_local! {
 pub struct ImageEncoder {
     rows: RowEncoder,
     table: Arc<Table>,
+    /// The address of the table's schema. Comparing it takes no cache miss.
+    schema_at: usize,
 }
 
 #[derive(Debug)]
@@ -65,14 +67,15 @@ impl ImageEncoder {
     pub fn new(rows: &RowEncoder, schema: &Arc<TableSchema>, ordinals: Option<&[Option<usize>]>) -> Self {
         let shown = ordinals.map_or_else(|| (0..schema.columns.len()).map(Some).collect(), <[_]>::to_vec);
         let line = LinePlan::new(schema, &rows.plan, |ordinal| *shown.get(ordinal)?);
-        Self { rows: rows.clone(), table: Arc::new(Table { schema: Arc::clone(schema), shown, line }) }
+        let table = Arc::new(Table { schema: Arc::clone(schema), shown, line });
+        Self { rows: rows.clone(), table, schema_at: Arc::as_ptr(schema).addr() }
     }
 
     /// Whether this encoder was created from the same `Arc` of the schema, and from `rows` or a clone of it.
     #[inline]
     #[must_use]
     pub fn is_of(&self, rows: &RowEncoder, schema: &Arc<TableSchema>) -> bool {
-        Arc::ptr_eq(&self.rows.plan, &rows.plan) && Arc::ptr_eq(&self.table.schema, schema)
+        Arc::ptr_eq(&self.rows.plan, &rows.plan) && self.schema_at == Arc::as_ptr(schema).addr()
     }
 
     /// The underlying row encoder.

@@ -63,6 +63,7 @@ impl<B: Backend> Driver<'_, B> {
                 self.heard();
                 self.stream.backoff.reset();
                 self.stream.lost_at = None;
+                self.dispatcher.prefetch(&events);
                 // Nothing is left of the one before.
                 (self.stream.backlog, self.stream.memory) = (events, Some(memory));
                 Ok(())
