@@ -1,11 +1,10 @@
 //! What a table costs among few and among many, and what a sweep of `verify` costs: `cargo bench -p millstream-tests --bench tables -- 200 10000`.
-//! `-- shards` measures the same changes in one table and in 1,000 shards of a merged table.
 //! The engine is the `millstream` binary with its default settings; times of the processor are its own.
 
 use std::time::{Duration, Instant};
 
 use millstream_tests::engine::Engine;
-use millstream_tests::lab::measure::peak_memory;
+use millstream_tests::lab::measure::Usage;
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{Server, ServerOptions};
@@ -15,18 +14,12 @@ const IDLE: Duration = Duration::from_secs(5);
 
 /// Milliseconds that the engine's threads have run.
 fn cpu(engine: &Engine) -> f64 {
-    let threads = std::fs::read_dir(format!("/proc/{}/task", engine.pid())).unwrap().flatten();
-    let ran = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok());
-    ran.map(|text| text.split(' ').next().unwrap().parse::<f64>().unwrap() / 1e6).sum()
+    Usage::of(engine.pid()).unwrap().time.as_secs_f64() * 1e3
 }
 
 /// Starts an engine with one upsert target for each table, and waits for its loop.
 fn start(rig: &Rig) -> Engine {
     let config = rig.config().replace("[[route]]\nmatch = \"*.*\"\nto = \"log_{db}.{table}\"\nmode = \"append\"\n", "");
-    let is_merged = rig.tables == ["merged.*"];
-    let config =
-        if is_merged { config.replace("up_{db}.{table}\"", "up_{db}.t0\"\nshard = \"{table}\"") } else { config };
-
     let mut engine = rig.home.spawn(Some(&config), &["run"]).unwrap();
     engine.wait_for_log("the loop", LIMIT, |log| log.contains(" running "));
     engine
@@ -125,82 +118,6 @@ fn sweep(server: &Server) {
     }
 }
 
-/// Transactions of ten inserts in a backlog, and in one round of following the source.
-const BACKLOG: u32 = 60_000;
-const FOLLOWED: u32 = 5000;
-
-fn median(mut values: [f64; 3]) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values[1]
-}
-
-/// The engine's CPU microseconds per row of ten columns, spread evenly over `count` tables: when it catches up, and when it
-/// follows 500 transactions per second. Both are medians of three rounds. The third value is its peak memory in MiB.
-fn inserts(server: &Server, database: &str, count: u32) -> [f64; 3] {
-    let columns = "(id INT PRIMARY KEY, a BIGINT, b INT, c DECIMAL(12,2), d DOUBLE, e DATETIME(6), f DATE, g VARCHAR(40), \
-                   h VARCHAR(80), i TINYINT)";
-    let mut session = server.session().unwrap();
-    session.sql(&format!("CREATE DATABASE {database}; USE {database}")).unwrap();
-    (0..count).for_each(|n| drop(session.sql(&format!("CREATE TABLE t{n} {columns}")).unwrap()));
-    let mut write = |first: u32, transactions: u32, pause: Duration| {
-        let insert = |n: u32| {
-            let row = |i| {
-                format!(
-                    "({n}{i}, RAND() * 1e15, {i}, RAND() * 1e6, RAND(), NOW(6), CURDATE(), UUID(), SHA2(RAND(), 256), 1)"
-                )
-            };
-            format!("INSERT INTO t{} VALUES {};", n * 7 % count, (0..10).map(row).collect::<Vec<_>>().join(","))
-        };
-        let began = Instant::now();
-        for done in (0..transactions).step_by(10) {
-            std::thread::sleep((pause * done).saturating_sub(began.elapsed()));
-            session.sql(&(first + done..first + done + 10).map(insert).collect::<String>()).unwrap();
-        }
-        f64::from(transactions) / began.elapsed().as_secs_f64()
-    };
-    let per_row = |(rig, engine): &(Rig, Engine), before: f64, transactions: u32, total: u32| {
-        let began = Instant::now();
-        while rig.sim().row_count(&format!("up_{database}"), "t0") != u64::from(total) * 10 {
-            assert!(began.elapsed() < LIMIT, "{}", engine.stderr());
-            std::thread::sleep(Duration::from_millis(200));
-        }
-        (cpu(engine) - before) * 100.0 / f64::from(transactions)
-    };
-    // Three pipelines read the same backlog, one after the other. The last one then follows the source.
-    let suspended = [(); 3].map(|()| {
-        let rig = Rig::new(server, &[&format!("{database}.*")]);
-        let rig = Rig { snapshot: String::new(), flush: "{}".to_owned(), ..rig };
-        let mut engine = start(&rig);
-        engine.wait_for_log("live tables", LIMIT, |log| log.contains("every table is live"));
-        engine.signal("STOP").unwrap();
-        (rig, engine)
-    });
-    write(0, BACKLOG, Duration::ZERO);
-    let mut last = None;
-    let catching_up = suspended.map(|pipeline| {
-        let (_, engine) = last.insert(pipeline);
-        let before = cpu(engine);
-        engine.signal("CONT").unwrap();
-        per_row(last.as_ref().unwrap(), before, BACKLOG, BACKLOG)
-    });
-    let pipeline = last.unwrap();
-    let following = [0, 1, 2].map(|round| {
-        let (before, first) = (cpu(&pipeline.1), BACKLOG + round * FOLLOWED);
-        println!("{database}: wrote {:.0} transactions per second", write(first, FOLLOWED, Duration::from_millis(2)));
-        per_row(&pipeline, before, FOLLOWED, first + FOLLOWED)
-    });
-    println!("{database}: catching up {catching_up:.2?}, following {following:.2?}");
-    [median(catching_up), median(following), (peak_memory(pipeline.1.pid()).unwrap() >> 20) as f64]
-}
-
-fn shards(server: &Server) {
-    let [one, many] = [inserts(server, "single", 1), inserts(server, "merged", 1000)];
-    for (i, name) in ["catching up, CPU µs per row", "following, CPU µs per row", "peak memory, MiB"].iter().enumerate()
-    {
-        println!("{name}: one table {:.2}, 1,000 shards {:.2}, ratio {:.2}", one[i], many[i], many[i] / one[i]);
-    }
-}
-
 fn main() {
     let counts: Vec<u32> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
     let flags = [
@@ -211,9 +128,6 @@ fn main() {
     ];
     let server =
         Server::start(flags.into_iter().fold(ServerOptions::new().durable(false), ServerOptions::flag)).unwrap();
-    if std::env::args().any(|argument| argument == "shards") {
-        return shards(&server);
-    }
     for count in if counts.is_empty() { vec![200, 10_000] } else { counts } {
         tables(&server, count);
     }
