@@ -12,7 +12,9 @@ use hyper::body::{Frame, SizeHint};
 /// What is read at a time of bytes that are not in memory.
 const PART: usize = 256 * 1024;
 /// Chunks in memory below this size are joined, because hyper sends at most 16 chunks with one system call.
-const SMALL_PART: usize = 16 * 1024;
+/// For larger ones, copying costs as much as it saves.
+const SMALL_PART: usize = 4 * 1024;
+const JOINED_PART: usize = 64 * 1024;
 
 /// Immutable bytes that are stored outside memory, such as in a file.
 pub trait Stored: fmt::Debug + Send + Sync {
@@ -156,7 +158,7 @@ impl Iterator for Parts {
                 let (rest, mut bytes) = (parts.get(self.next..).unwrap_or_default(), 0_usize);
                 let joins = |part: &&Bytes| {
                     bytes = bytes.saturating_add(part.len());
-                    part.len() < SMALL_PART && bytes <= PART
+                    part.len() < SMALL_PART && bytes <= JOINED_PART
                 };
                 let count = rest.iter().take_while(joins).count().max(1);
                 self.next = self.next.saturating_add(count);
@@ -236,11 +238,14 @@ mod tests {
 
     #[test]
     fn small_chunks_in_memory_are_joined_and_large_ones_are_not_copied() {
-        let sizes = [vec![1024; 300], vec![SMALL_PART, 7, PART + 1, 0, 2]].concat();
+        let sizes = [vec![256; 300], vec![SMALL_PART, 7, PART + 1, 0, 2]].concat();
         let chunks: Vec<Bytes> =
             sizes.into_iter().zip((0..251).cycle()).map(|(size, byte)| vec![byte; size].into()).collect();
         let parts: Vec<Bytes> = LoadBody::from(chunks.clone()).parts().map(Result::unwrap).collect();
-        assert_eq!(parts.iter().map(Bytes::len).collect::<Vec<_>>(), [PART, 44 * 1024, SMALL_PART, 7, PART + 1, 2]);
+        assert_eq!(
+            parts.iter().map(Bytes::len).collect::<Vec<_>>(),
+            [JOINED_PART, 44 * 256, SMALL_PART, 7, PART + 1, 2]
+        );
         assert!(parts.concat() == chunks.concat() && parts[2].as_ptr() == chunks[300].as_ptr());
     }
 
