@@ -402,7 +402,7 @@ impl<B: Backend> Store<B> {
         let of_target = |(key, text): (&String, &String)| {
             let target: StoredTarget = decode(key, text)?;
             let last = decode::<Reached>(key, text)?.last;
-            let last = last.max(last.and(postponed.get(&target.target).copied()));
+            let last = last.map(|last| postponed.get(&target.target).map_or(last, |later| last.max(*later)));
             let reach = Reach { number: last.unwrap_or(before).max(before), rows: last.is_some() };
             Ok((target.target, reach))
         };

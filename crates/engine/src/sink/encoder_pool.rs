@@ -520,16 +520,21 @@ mod tests {
         let (encoder, mapping) = (encoder(&schema, Mode::Upsert), RowMapping::new(&schema, &[]));
         let origin = Origin { txn: TxnId::At(Position::new("b", 70)), gtid: None, ts_micros: None };
         let (mut expected, at) = (vec![String::new(); TABLES], Position::new("b", 4));
-        for seq in 1..2000 {
-            let (table, raw) = (rng.usize(..TABLES), event(30, &[(seq, -seq)]));
+        let events: Vec<Bytes> = (1..2000).map(|seq| event(30, &[(seq, -seq)])).collect();
+        let first = Bytes::from(events[..100].concat());
+        for (seq, (number, own)) in (1..).zip(events.iter().enumerate()) {
+            // The job has many targets before the first buffer ends.
+            let in_first = || first.slice(number * own.len()..(number + 1) * own.len());
+            let (table, raw) =
+                (rng.usize(..TABLES), if number < 100 { in_first() } else { Bytes::copy_from_slice(own) });
             let options = DecoderOptions { stream_checksum: Some(Checksum::None), ..DecoderOptions::default() };
             let EventBody::Rows(rows) = EventDecoder::new(options).decode(&raw).unwrap().body else { panic!() };
             encoding.read(&rows, table, &schema, None).unwrap();
             let (data, schema, origin) = (rows.data(), &schema, &origin);
-            let change = Change { data, buffer: &raw, schema, origin, at: &at, seq: seq.into(), row: 0 };
+            let change = Change { data, buffer: &raw, schema, origin, at: &at, seq, row: 0 };
             encoding.push(&change, [(table, &encoder, &mapping)].into_iter());
             expected[table] += &format!("0\x01{seq}\x01-{seq}\x01{seq}\x02");
-            assert!(seq < 100 || raw.is_unique());
+            assert!(number < 100 || raw.is_unique());
         }
         let mut batches: Vec<_> = (0..TABLES).map(|_| Batch::new(Mode::Upsert)).collect();
         encoding.finish().unwrap().into_iter().for_each(|written| batches[written.target].append(written.lines));

@@ -83,7 +83,8 @@ impl Delivery {
 
     /// Applies `change` to each of a load's [parts](Self::parts).
     pub(super) fn change_parts(&mut self, id: LoadId, mut change: impl FnMut(&mut Load)) {
-        for part in self.lanes.parts.get(&id).map_or(core::slice::from_ref(&id), Vec::as_slice) {
+        let alone = core::slice::from_ref(&id);
+        for part in self.lanes.parts.get(&id).map_or(alone, Vec::as_slice) {
             self.loads.get_mut(part).into_iter().for_each(&mut change);
         }
     }
