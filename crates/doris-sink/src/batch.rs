@@ -29,6 +29,9 @@ const LEAST_MOVED: usize = 1024;
 /// The largest page that is made before it is known what it will hold.
 const PAGE: usize = 256 << 10;
 
+/// An empty range of sequence numbers.
+const NO_SEQS: (i64, i64) = (i64::MAX, i64::MIN);
+
 #[derive(Clone, Copy, Debug)]
 struct Line {
     start: usize,
@@ -79,6 +82,10 @@ fn index(n: u32) -> usize {
     usize::try_from(n).unwrap_or(usize::MAX)
 }
 
+fn widened((least, most): (i64, i64), seq: i64) -> (i64, i64) {
+    (least.min(seq), most.max(seq))
+}
+
 /// How a row was added to a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "whoever pushes rows that lack columns must know which")]
@@ -108,6 +115,9 @@ pub struct Batch {
     bytes: usize,
     room: usize,
     lines: LineList,
+    /// The lowest and highest sequence number of all lines, including replaced ones.
+    seqs: (i64, i64),
+
     /// Upsert: the live line of each key.
     by_key: HashTable<Slot>,
     /// Upsert: sets of columns that rows have, where they do not have all.
@@ -175,6 +185,8 @@ impl Batch {
             bytes: 0,
             room: 0,
             lines: LineList::default(),
+            seqs: NO_SEQS,
+
             by_key: HashTable::new(),
             shapes: Vec::new(),
             creates: false,
@@ -323,8 +335,9 @@ impl Batch {
     }
 
     fn add(&mut self, line: Line) {
-        let at = self.lines.len();
-        self.lines.push(line);
+        let at = self.lines.push(line);
+        self.seqs = widened(self.seqs, line.seq);
+
         if self.mode == Mode::Upsert {
             self.collapse(at, &line);
         }
@@ -344,7 +357,7 @@ impl Batch {
         self.creates |= rows.creates;
         self.sums = self.sums.plus(rows.encoded.sums.finish());
         self.to_json = self.to_json.take().or(rows.encoded.to_json);
-        let (mut buf, mut lines, first) = (rows.encoded.text, rows.lines, self.lines.len());
+        let (mut buf, mut lines) = (rows.encoded.text, rows.lines);
         let is_tight = buf.capacity() <= buf.len().saturating_add(buf.len() / 4);
         let (page, offset) = if buf.len() >= SMALL || is_tight && buf.len() >= LEAST_MOVED {
             if !is_tight {
@@ -359,6 +372,7 @@ impl Batch {
         for line in &mut lines {
             let places = [line.start, line.end, line.key_start, line.key_end].map(|place| place.saturating_add(offset));
             ([line.start, line.end, line.key_start, line.key_end], line.page) = (places, page);
+            self.seqs = widened(self.seqs, line.seq);
         }
         if self.mode != Mode::Upsert {
             self.lines.extend(lines);
@@ -368,8 +382,7 @@ impl Batch {
         let known = |line: &&Line| self.by_key.find(spread(line.hash), |slot| slot.hash == line.hash).is_some();
         let new = lines.len().saturating_sub(lines.iter().filter(known).count());
         self.by_key.reserve(new, Slot::spread);
-        self.lines.extend(lines);
-        for at in first..self.lines.len() {
+        for at in self.lines.extend(lines) {
             if let Some(line) = self.lines.get(at).copied() {
                 self.collapse(at, &line);
             }
@@ -532,8 +545,8 @@ impl Batch {
     /// first, followed by one body for each set of columns in partial rows. Each key appears in exactly one body. An
     /// empty batch returns no bodies, because an empty load must never be sent.
     #[must_use]
-    pub fn bodies(mut self) -> Vec<Body> {
-        let shapes = core::mem::take(&mut self.shapes);
+    pub fn bodies(self) -> Vec<Body> {
+        let shapes = self.shapes.clone();
         let mut bodies = Vec::with_capacity(shapes.len());
         for (shape, columns) in (1..).zip(shapes) {
             let mut bytes = Vec::new();
@@ -555,10 +568,14 @@ impl Batch {
 
     /// Live rows of a shape, and their least and greatest sequence numbers.
     fn extent(&self, shape: u32) -> Option<(u64, (i64, i64))> {
-        let live = self.lines.iter().filter(|line| line.live && line.shape == shape);
-        let extent = live.fold((0_u64, (i64::MAX, i64::MIN)), |(rows, (least, most)), line| {
-            (rows.wrapping_add(1), (least.min(line.seq), most.max(line.seq)))
-        });
+        let extent = if self.dead == 0 && self.shapes.is_empty() {
+            // The lines have left the CPU cache by now.
+            (u64::try_from(self.lines.len()).unwrap_or(u64::MAX), self.seqs)
+        } else {
+            let live = self.lines.iter().filter(|line| line.live && line.shape == shape);
+            live.fold((0_u64, NO_SEQS), |(rows, seqs), line| (rows.wrapping_add(1), widened(seqs, line.seq)))
+        };
+
         (extent.0 > 0).then_some(extent)
     }
 

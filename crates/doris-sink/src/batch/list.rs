@@ -1,56 +1,83 @@
 //! The list of a batch's lines, stored in blocks so that it grows without copying.
 
+use core::ops::Range;
+
 use super::Line;
 
 /// Lines of a block. The first block grows by copying, which is costly for thousands of batches if blocks are large.
 const BLOCK: usize = 128;
 
+/// A list of at least this many lines becomes a block of its own instead of being copied.
+const LEAST_MOVED: usize = 16;
+
 /// The lines of a batch in the order in which they came. They lie in blocks, so that a long list grows without being copied.
+///
+/// Each block takes [`BLOCK`] indexes, even if it has fewer lines.
 #[derive(Debug, Default)]
 pub(super) struct LineList {
-    /// All but the last have [`BLOCK`] lines.
     blocks: Vec<Vec<Line>>,
+    len: usize,
+    capacity: usize,
 }
 
 impl LineList {
-    pub(super) fn push(&mut self, line: Line) {
+    /// Returns the line's index.
+    pub(super) fn push(&mut self, line: Line) -> usize {
+        let at = self.end();
         match self.blocks.last_mut() {
             Some(last) if last.len() < last.capacity().min(BLOCK) => last.push(line),
             _ => self.room_for(1).into_iter().for_each(|last| last.push(line)),
         }
+        self.len = self.len.saturating_add(1);
+        at
     }
 
-    pub(super) fn extend(&mut self, lines: Vec<Line>) {
-        if self.blocks.is_empty() && (1..=BLOCK).contains(&lines.len()) && lines.capacity() <= BLOCK {
-            self.blocks = vec![lines];
-            return;
+    /// Returns the indexes of the lines.
+    pub(super) fn extend(&mut self, lines: Vec<Line>) -> Range<usize> {
+        self.len = self.len.saturating_add(lines.len());
+        let least = if self.blocks.is_empty() { 1 } else { LEAST_MOVED };
+        if lines.len() >= least && lines.capacity() <= BLOCK {
+            let first = self.blocks.len().saturating_mul(BLOCK);
+            self.capacity = self.capacity.saturating_add(lines.capacity());
+            self.blocks.push(lines);
+            return first..self.end();
         }
-        let mut rest = &*lines;
+        let (first, mut rest) = (self.end(), &*lines);
         while !rest.is_empty() {
-            let Some(block) = self.room_for(rest.len()) else { return };
+            let Some(block) = self.room_for(rest.len()) else { break };
             let fitting;
             (fitting, rest) = rest.split_at(rest.len().min(BLOCK.saturating_sub(block.len())));
             block.extend_from_slice(fitting);
         }
+        first..self.end()
     }
 
     /// The last block, with room for as many of `more` lines as belong into it.
     fn room_for(&mut self, more: usize) -> Option<&mut Vec<Line>> {
-        if self.blocks.last().is_none_or(|last| last.len() >= BLOCK) {
-            // Of thousands of batches most have a few rows.
-            self.blocks.push(Vec::with_capacity(if self.blocks.is_empty() { 0 } else { BLOCK }));
+        let is_first = self.blocks.is_empty();
+        let is_full = self.blocks.last().is_some_and(|last| last.len() >= BLOCK);
+        if is_first || is_full {
+            self.blocks.push(Vec::new());
         }
         let last = self.blocks.last_mut()?;
-        let wanted = last.len().saturating_add(more).min(BLOCK);
-        if wanted > last.capacity() {
+        // Of thousands of batches most have a few rows.
+        let wanted = if is_full { BLOCK } else { last.len().saturating_add(more).min(BLOCK) };
+        let before = last.capacity();
+        if wanted > before {
             last.reserve_exact(wanted.next_power_of_two().saturating_sub(last.len()));
+            self.capacity = self.capacity.saturating_sub(before).saturating_add(last.capacity());
         }
         Some(last)
     }
 
-    pub(super) fn len(&self) -> usize {
-        let whole = self.blocks.len().saturating_sub(1).saturating_mul(BLOCK);
-        self.blocks.last().map_or(0, |last| whole.saturating_add(last.len()))
+    /// The index after the last line.
+    fn end(&self) -> usize {
+        let before = self.blocks.len().saturating_sub(1).saturating_mul(BLOCK);
+        self.blocks.last().map_or(0, |last| before.saturating_add(last.len()))
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.len
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -75,8 +102,8 @@ impl LineList {
     }
 
     /// Lines that there is room for.
-    pub(super) fn capacity(&self) -> usize {
-        if let [only] = &*self.blocks { only.capacity() } else { self.blocks.len().saturating_mul(BLOCK) }
+    pub(super) const fn capacity(&self) -> usize {
+        self.capacity
     }
 }
 
@@ -101,7 +128,7 @@ mod tests {
         let mut list = LineList::default();
         assert!(list.is_empty() && list.last().is_none());
         for n in 0..3 * BLOCK {
-            list.push(line(i64::try_from(n).unwrap()));
+            assert_eq!(list.push(line(i64::try_from(n).unwrap())), n);
             assert_eq!(list.len(), n + 1);
             let seq = |line: Option<&Line>| line.and_then(|line| usize::try_from(line.seq).ok());
             assert_eq!((seq(list.last()), seq(list.get(n)), seq(list.get(n + 1))), (Some(n), Some(n), None));
@@ -111,15 +138,20 @@ mod tests {
         assert_eq!(list.iter().position(|line| !line.live), Some(BLOCK));
         assert_eq!(list.capacity(), 3 * BLOCK);
 
-        for size in [1, 35, BLOCK, BLOCK + 1, 3 * BLOCK] {
-            let mut list = LineList::default();
-            for first in (0..7 * size).step_by(size) {
-                list.extend((first..first + size).map(|n| line(i64::try_from(n).unwrap())).collect());
+        let sizes = [0, 1, LEAST_MOVED - 1, LEAST_MOVED, 35, BLOCK, BLOCK + 1, 3 * BLOCK];
+        for pair in sizes.into_iter().flat_map(|first| sizes.map(|second| [first, second])) {
+            let (mut list, mut indexes) = (LineList::default(), Vec::new());
+            for size in pair.repeat(3) {
+                let numbers = indexes.len()..indexes.len() + size;
+                indexes.extend(list.extend(numbers.map(|n| line(i64::try_from(n).unwrap())).collect()));
+                if size % 2 == 1 {
+                    indexes.push(list.push(line(i64::try_from(indexes.len()).unwrap())));
+                }
                 assert_eq!(list.capacity(), list.blocks.iter().map(Vec::capacity).sum::<usize>());
             }
-            assert!(
-                (0..7 * size).all(|n| usize::try_from(list.get(n).unwrap().seq) == Ok(n)) && list.len() == 7 * size
-            );
+            let all = 0..i64::try_from(list.len()).unwrap();
+            assert!(indexes.iter().map(|at| list.get(*at).unwrap().seq).eq(all.clone()), "{pair:?}");
+            assert!(list.iter().map(|line| line.seq).eq(all) && list.is_empty() == indexes.is_empty(), "{pair:?}");
         }
     }
 }
