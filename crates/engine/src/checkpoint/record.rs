@@ -10,9 +10,10 @@ use crate::delivery::{CommitPermit, EpochRecord, TargetChange, TargetNo, TargetS
 use crate::offset::TargetOffset;
 use crate::offset::history::History;
 
-/// The last sequence numbers of the shards in the checkpoint whose state did not change. Their own values are updated only
-/// when a checkpoint no longer has them, so that busy shards cost one write together.
+/// The last sequence numbers of shards whose state did not change, so that busy shards cost one write together.
 pub(super) const SHARDS_LAST: &str = "shards_last";
+/// [`SHARDS_LAST`] keeps up to this many other shards for each one in the checkpoint. With more, their own values are updated.
+const IDLE_PER_BUSY: usize = 4;
 
 /// Splits a target's stored `text` into its last sequence number and what comes before that.
 fn split_last(text: &str) -> Option<(&str, i64)> {
@@ -115,6 +116,9 @@ impl<B: Backend> Store<B> {
                     _ => batch.push(self.target_with(target, &change.next, last)?),
                 }
             }
+        }
+        if postponed.len() <= postpone.len().saturating_mul(IDLE_PER_BUSY) {
+            postpone.extend(postponed.drain());
         }
         let (keys, lasts): (Vec<_>, Vec<_>) =
             postponed.into_iter().map(|(no, last)| (state::target_key(no), last)).unzip();

@@ -210,17 +210,19 @@ mod tests {
         // Only the first shard has a change that no other one repeats.
         assert_eq!(write(&mut store, record(2, 60, 1)), 1);
         assert_eq!(write(&mut store, EpochRecord { loads: Vec::new(), ..record(3, 60, 1) }), 0);
-        assert_eq!(write(&mut store, record(4, 40, 1)), 21);
+        assert_eq!(write(&mut store, record(4, 40, 1)), 1);
+        assert_eq!(write(&mut store, record(5, 10, 1)), 51);
+        assert_eq!(write(&mut store, record(6, 40, 1)), 1);
 
-        let why = crate::checkpoint::Quarantine { at: at(4), reason: String::new(), since: 0 };
+        let why = crate::checkpoint::Quarantine { at: at(6), reason: String::new(), since: 0 };
         store.quarantine(0, TargetNo(5), TargetState::default(), why).unwrap();
-        let mut moved = record(5, 30, 1);
+        let mut moved = record(7, 30, 1);
         moved.loads.retain(|load| load.id.target != TargetNo(9));
         moved.targets[9].next.may_hold_more = true;
         moved.loads.remove(5);
         moved.targets.remove(5);
         write(&mut store, moved);
-        write(&mut store, record(6, 0, 1));
+        write(&mut store, record(8, 0, 1));
         assert_eq!(store.backend.value(super::super::record::SHARDS_LAST).unwrap().as_deref(), Some("[]"));
     }
 
