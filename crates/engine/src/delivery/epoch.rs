@@ -90,6 +90,8 @@ struct Closed {
     targets: Vec<TargetChange>,
     extra: Extra,
     phase: Phase,
+    /// The load that [`Delivery::gather`] last found in flight. It is checked first, since there can be thousands.
+    awaited: Option<LoadId>,
 }
 
 /// Milliseconds from the first PRECOMMITTED load of an epoch to its commit: well below Doris' hour.
@@ -375,7 +377,7 @@ impl Delivery {
                 false
             });
         }
-        self.closed = Some(Closed { epoch, previous, next, targets, extra, phase: Phase::Uploading });
+        self.closed = Some(Closed { epoch, previous, next, targets, extra, phase: Phase::Uploading, awaited: None });
         true
     }
 
@@ -393,9 +395,14 @@ impl Delivery {
         if self.unmarked.as_ref().is_some_and(|last| last.marking) {
             return None;
         }
-        for (_, load) in self.of_closed(epoch) {
-            load.precommitted?;
+        let is_in_flight = |load: &Load| load.epoch == Some(epoch) && load.precommitted.is_none();
+        let same = closed.awaited.filter(|id| self.loads.get(id).is_some_and(is_in_flight));
+        let awaited = same.or_else(|| self.loads.iter().find(|(_, load)| is_in_flight(load)).map(|(id, _)| *id));
+        if awaited.is_some() {
+            self.closed.as_mut()?.awaited = awaited;
+            return None;
         }
+
         self.join(epoch);
         self.enter(Phase::Gathered);
         let mut targets: Vec<TargetNo> = self.of_closed(epoch).map(|(id, _)| id.target).collect();
