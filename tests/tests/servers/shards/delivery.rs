@@ -50,7 +50,7 @@ fn kills(bed: &Shards, times: usize) {
 
 #[test]
 fn shards_with_the_same_ids_are_exact_through_kills_and_share_one_load() {
-    let (shards, times) = if is_long() { (1000, 20) } else { (30, 4) };
+    let (shards, times) = if is_long() { (1000, 20) } else { (40, 4) };
     let Some(mut bed) = Shards::new("many", shards) else { return };
     assert_says(
         &bed.command(&["check"]).stdout,
