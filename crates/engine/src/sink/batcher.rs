@@ -321,6 +321,12 @@ impl Batcher {
         core::mem::take(&mut self.uploads)
     }
 
+    /// Takes back the drained list of [`take_uploads`](Self::take_uploads), to use its memory again.
+    pub(crate) fn reuse_uploads(&mut self, mut list: Vec<Upload>) {
+        list.append(&mut self.uploads);
+        self.uploads = list;
+    }
+
     pub(crate) const fn has_uploads(&self) -> bool {
         !self.uploads.is_empty()
     }

@@ -88,7 +88,7 @@ impl Written {
         match self.expected {
             Some(growth) => {
                 // A thirtieth more, or an eighth for a few rows. The limit is for rows that are quite unlike the last ones.
-                let divisor = if self.rows < 64 { 57 } else { 62 };
+                let divisor = if self.rows < 32 { 57 } else { 62 };
                 self.lines.reserve(self.rows, self.bytes.saturating_mul(growth.min(16 * 64)).div_euclid(divisor));
             }
             None => self.lines.make_room(self.encoder.rows(), self.rows, self.bytes),

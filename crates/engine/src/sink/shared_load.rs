@@ -76,12 +76,14 @@ fn stored(body: LoadBody, file: &mut SpillFile) -> Result<Arc<dyn Stored>, RunEr
 
 /// The parts of one shared load so far.
 struct Open {
-    lane: TargetNo,
-    epoch: u64,
+    first: Upload,
     columns: String,
     format: Format,
     bytes: u64,
-    parts: Vec<Upload>,
+    huge: usize,
+    parts: Vec<Part>,
+    bodies: Vec<LoadBody>,
+
     /// Further parts may join.
     is_open: bool,
 }
@@ -101,54 +103,53 @@ impl Sharing {
         let (lane, format, bytes) = (part.lane, part.format()?, part.body.size());
         // A load has each key once, and a shard's loads keep their order.
         if !part.follows && !self.present.insert((lane, part.id.target)) {
-            self.loads.iter_mut().filter(|load| load.lane == lane).for_each(|load| load.is_open = false);
+            self.loads.iter_mut().filter(|load| load.first.lane == lane).for_each(|load| load.is_open = false);
             self.present.retain(|(of, shard)| *of != lane || *shard == part.id.target);
         }
         let columns = part.columns.as_deref().unwrap_or(columns);
         let has_room = |load: &Open| usize::try_from(load.bytes.saturating_add(bytes)).is_ok_and(|sum| sum <= limit);
-        let fits = |load: &&mut Open| {
-            load.is_open
-                && (load.lane, load.epoch, load.format, &*load.columns) == (lane, part.id.epoch, format, columns)
-                && load.parts.first().is_some_and(|first| first.columns.is_some() == part.columns.is_some())
+        let fits = |load: &Open| {
+            let Open { first, is_open, .. } = load;
+            *is_open
+                && (first.lane, first.id.epoch, load.format, &*load.columns) == (lane, part.id.epoch, format, columns)
+                && first.columns.is_some() == part.columns.is_some()
                 && has_room(load)
         };
-        if let Some(load) = self.loads.iter_mut().rev().find(fits) {
-            load.bytes = load.bytes.saturating_add(bytes);
-            load.parts.push(part);
-        } else {
-            let (epoch, columns) = (part.id.epoch, columns.to_owned());
-            self.loads.push(Open { lane, epoch, columns, format, bytes, parts: vec![part], is_open: true });
+        let at = self.loads.iter().rposition(fits).unwrap_or_else(|| {
+            let (first, columns, (parts, bodies)) = (part.clone(), columns.to_owned(), Default::default());
+            self.loads.push(Open { first, columns, format, bytes: 0, huge: 0, parts, bodies, is_open: true });
+            self.loads.len().saturating_sub(1)
+        });
+        if let Some(load) = self.loads.get_mut(at) {
+            (load.bytes, load.huge) = (load.bytes.saturating_add(bytes), load.huge.saturating_add(part.huge));
+            load.parts.push(Part { id: part.id, label: part.label, bytes, rows: part.rows });
+            load.bodies.push(part.body);
         }
         Ok(())
     }
 
     /// The shared loads, in the order in which they must be committed.
     pub(crate) fn finish(self, file: &mut SpillFile) -> Result<Vec<Upload>, RunError> {
-        self.loads.into_iter().filter_map(|load| joined(load, file).transpose()).collect()
+        self.loads.into_iter().map(|load| joined(load, file)).collect()
     }
 }
 
-fn joined(Open { columns, parts: uploads, .. }: Open, file: &mut SpillFile) -> Result<Option<Upload>, RunError> {
-    let Some(first) = uploads.first().cloned() else { return Ok(None) };
-    let part =
-        |upload: &Upload| Part { id: upload.id, label: upload.label, bytes: upload.body.size(), rows: upload.rows };
-    let parts: Vec<Part> = uploads.iter().map(part).collect();
-    let huge = uploads.iter().fold(0_usize, |sum, upload| sum.saturating_add(upload.huge));
-    let body = if uploads.iter().all(|upload| matches!(upload.body, LoadBody::Memory(_))) {
-        let chunks = uploads.iter().flat_map(|upload| match &upload.body {
+fn joined(Open { first, columns, huge, parts, bodies, .. }: Open, file: &mut SpillFile) -> Result<Upload, RunError> {
+    let body = if bodies.iter().all(|body| matches!(body, LoadBody::Memory(_))) {
+        let chunks = bodies.iter().flat_map(|body| match body {
             LoadBody::Memory(chunks) => &**chunks,
             LoadBody::Stored(_) => &[],
         });
         LoadBody::Memory(chunks.cloned().collect())
     } else {
         let mut joined = Joined::default();
-        for Upload { body, .. } in uploads {
+        for body in bodies {
             let body = stored(body, file)?;
             joined.push(&body, 0, body.size());
         }
         LoadBody::Stored(Arc::new(joined))
     };
-    Ok(Some(Upload { huge, ..with_parts(&first, body, Shared { columns, parts }) }))
+    Ok(Upload { huge, ..with_parts(&first, body, Shared { columns, parts }) })
 }
 
 /// A load like `like`, of these parts.

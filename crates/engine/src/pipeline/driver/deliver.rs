@@ -91,7 +91,8 @@ impl CommitState {
         verifier: &mut Verifier,
     ) -> Result<(), RunError> {
         let (mut new, mut sharing) = (Vec::new(), Sharing::default());
-        for upload in dispatcher.outputs_mut().take_uploads() {
+        let mut uploads = dispatcher.outputs_mut().take_uploads();
+        for upload in uploads.drain(..) {
             let Some(target) = dispatcher.target(upload.target) else { continue };
             verifier.sealed(target, &upload);
             if target.shared_lane.is_some() {
@@ -101,6 +102,7 @@ impl CommitState {
                 new.push(upload);
             }
         }
+        dispatcher.outputs_mut().reuse_uploads(uploads);
         new.extend(sharing.finish(dispatcher.outputs_mut().spill_file())?);
         self.send(new, dispatcher, sink);
         Ok(())
