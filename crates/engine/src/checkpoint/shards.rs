@@ -211,7 +211,8 @@ mod tests {
         assert_eq!(write(&mut store, record(2, 60, 1)), 1);
         assert_eq!(write(&mut store, EpochRecord { loads: Vec::new(), ..record(3, 60, 1) }), 0);
         assert_eq!(write(&mut store, record(4, 40, 1)), 1);
-        assert_eq!(write(&mut store, record(5, 10, 1)), 51);
+        // Too many are idle now. Shard 7 has no twin among ten either.
+        assert_eq!(write(&mut store, record(5, 10, 1)), 50 + 2);
         assert_eq!(write(&mut store, record(6, 40, 1)), 1);
 
         let why = crate::checkpoint::Quarantine { at: at(6), reason: String::new(), since: 0 };
