@@ -56,12 +56,20 @@ impl<'r> Neighbor<'r> {
             0 => self.engines.signal(0, "KILL"),
             1 => {
                 self.trace.note("TRUNCATE neighbor.t");
-                self.server.sql("TRUNCATE neighbor.t");
+                self.write("TRUNCATE neighbor.t");
             }
             _ => {
                 self.last_id += 1;
-                self.server.sql(&format!("INSERT INTO neighbor.t VALUES ({})", self.last_id));
+                self.write(&format!("INSERT INTO neighbor.t VALUES ({})", self.last_id));
             }
+        }
+    }
+
+    /// The statement may fail, because the workload restarts the source.
+    fn write(&self, statement: &str) {
+        match self.server.try_sql(statement) {
+            Ok(_) => self.trace.count("writes of the neighbor", 1),
+            Err(error) => self.trace.note(format!("rejected: {statement}: {error}")),
         }
     }
 

@@ -84,6 +84,7 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
     println!("seed {seed} ({settings}) in {:.0?}: {verdict}\n  {}", began.elapsed(), trace.summary());
     result.map_err(|failure| format!("{failure}\n{}", trace.excerpt()))?;
     assert!(trace.counted("row changes") > 1000, "the workload has hardly run\n{}", trace.excerpt());
+    assert!(trace.counted("writes of the neighbor") > 0, "the neighbor has not written\n{}", trace.excerpt());
     drop(source);
     trace.discard();
     Ok(())
