@@ -73,7 +73,8 @@ fn shards_with_the_same_ids_are_exact_through_kills_and_share_one_load() {
     let mut engine = bed.start();
     engine.wait_for_log("the endpoint", PATIENCE, |log| log.contains("status page"));
     let status = bed.command(&["status"]).stdout;
-    assert!(!status.contains("many.t_") && status.contains(&format!("shards: {shards} live")), "{status}");
+    let live = if is_long() { "shards: 1,000 live" } else { "shards: 40 live" };
+    assert!(!status.contains("many.t_") && status.contains(live), "{status}");
     bed.sql("UPDATE t_0 SET v = 10 WHERE id = 9; UPDATE t_1 SET v = 10 WHERE id = 9");
     wait_until(&mut engine, "metric", || {
         let metrics = request(at, "GET /metrics").1;
