@@ -187,6 +187,24 @@ fn the_owners_of_a_merged_table_have_the_same_settings() {
     expect(first.command(&["status"]), 0, &["warning", "zone_b", "their rows are not comparable"]);
 }
 
+#[test]
+fn an_old_copy_of_the_state_does_not_rejoin_with_other_settings() {
+    let Some(site) = Site::new() else { return };
+    let [mut first, second] = ["rejoin_a", "rejoin_b"].map(|name| site.merging(site.server, name, "{db}", false));
+    first.config += "[schema]\ndrops = \"follow\"\n";
+    first.run();
+    let state = first.home.path().join("state/millstream.redb");
+    let copy = std::fs::read(&state).unwrap();
+    site.server.sql("DROP TABLE rejoin_a.t");
+    first.run();
+    expect(second.try_run(&second.with("[sink]", "time_zone = \"+08:00\"")), 0, &[]);
+
+    site.create("rejoin_a", "t");
+    std::fs::write(&state, copy).unwrap();
+    expect(first.try_run(&first.config), 2, &["pipeline \"rejoin_b\"", "other settings", "time_zone +08:00"]);
+    assert_eq!(site.claims("merged"), ["rejoin_a released", "rejoin_b owned"]);
+}
+
 /// Every pipeline has a change in every second. The long variant measures for two minutes, and prints the results.
 #[test]
 fn pipelines_share_the_loads_of_a_merged_table() {

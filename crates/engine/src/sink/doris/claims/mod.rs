@@ -261,12 +261,12 @@ impl Ledger {
                         blocked.insert(&wanted.source);
                         acquired.refused.push((wanted.clone(), obstacle));
                     }
-                    plan => plans.push((wanted, plan)),
+                    plan => plans.push((wanted, plan, view.holds(&wanted.claim))),
                 }
             }
-            plans.retain(|(wanted, _)| !blocked.contains(&wanted.source));
+            plans.retain(|(wanted, ..)| !blocked.contains(&wanted.source));
             let stamp = |wanted: &Wanted, state| self.book().stamp(database, &wanted.claim, state);
-            let first = |(wanted, plan): &(&Wanted, Plan)| match plan {
+            let first = |(wanted, plan, _): &(&Wanted, Plan, bool)| match plan {
                 Plan::Contest => Some(stamp(wanted, ClaimState::Pending)),
                 Plan::Confirm => Some(stamp(wanted, ClaimState::Owned)),
                 _ => None,
@@ -280,15 +280,22 @@ impl Ledger {
                 claims = self.publish(database, &first).await?;
             }
             let (view, mut second, mut won) = (View::new(&claims, pipeline), Vec::new(), Vec::new());
-            for (one, plan) in plans {
+            let mut loses_held = false;
+            for (one, plan, held) in plans {
                 let obstacle = (plan == Plan::Contest).then(|| view.obstacle(&one.claim, one.history));
                 let state = |lost: bool| if lost { ClaimState::Released } else { ClaimState::Owned };
                 second.extend(obstacle.as_ref().map(|obstacle| stamp(one, state(obstacle.is_some()))));
+                loses_held |= held && matches!(obstacle, Some(Some(_)));
                 match obstacle.flatten() {
                     None => won.push(one),
                     Some(obstacle) if contest == CONTESTS => acquired.refused.push((one.clone(), obstacle)),
                     Some(_) => wanted.push(one),
                 }
+            }
+            if loses_held {
+                let late =
+                    |_| RunError::away(format!("Doris has not yet published this pipeline's loads in {database}"));
+                timeout(VISIBLE_WITHIN, self.await_loads(database, &[])).await.map_err(late)??;
             }
             if !second.is_empty() {
                 self.publish(database, &second).await?;
@@ -380,14 +387,19 @@ impl Ledger {
         writes
     }
 
+    /// Waits until the pipeline's committed loads in a database are visible: those that Doris lists, and the `unseen` ones.
+    async fn await_loads(&self, database: &str, unseen: &[(String, Label)]) -> Result<(), RunError> {
+        let earlier = retire::committed(&self.client, database, self.claimant.pipeline).await?;
+        let loads = unseen.iter().filter(|(of, _)| of == database).cloned().chain(earlier);
+        wait_published(&self.client, loads).await
+    }
+
     /// Releases claims once the pipeline's loads are visible, of which it knows the `unseen` ones. After a failure, the
     /// next [`give_up`](Self::give_up) returns them again.
     pub(crate) async fn release(&self, writes: BTreeMap<String, Vec<Claim>>, unseen: Vec<(String, Label)>) {
         for (database, claims) in writes {
             let release = async {
-                let earlier = retire::committed(&self.client, &database, self.claimant.pipeline).await?;
-                let loads = unseen.iter().filter(|(of, _)| *of == database).cloned().chain(earlier);
-                wait_published(&self.client, loads).await?;
+                self.await_loads(&database, &unseen).await?;
                 self.publish(&database, &claims).await
             };
             let reason = match timeout(PATIENCE, release).await {

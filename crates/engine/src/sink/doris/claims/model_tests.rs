@@ -9,7 +9,7 @@ use millstream_doris_sink::client::ClaimState::{self, Owned, Pending, Released, 
 
 use super::rules::{History, Obstacle, Plan, View};
 
-const MUTANTS: [&str; 17] = [
+const MUTANTS: [&str; 19] = [
     "no_second_read",
     "any_read_will_do",
     "pending_is_ignored",
@@ -21,8 +21,10 @@ const MUTANTS: [&str; 17] = [
     "old_copy_is_trusted",
     "release_before_forget",
     "release_before_visible",
+    "lose_before_visible",
     "any_era",
     "any_fingerprint",
+    "old_copy_fingerprint",
     "retire_without_mark",
     "retire_without_abort",
     "retire_before_visible",
@@ -34,7 +36,8 @@ enum Phase {
     #[default]
     Down,
     Planning(History),
-    Contesting(History, Claim),
+    /// With whether it [held](View::holds) the rows before.
+    Contesting(History, Claim, bool),
     Confirming(History, Claim, u32),
     Running,
     /// The state no longer has the target.
@@ -104,7 +107,8 @@ impl World {
                 || (self.rule("pending_is_ignored") || c.state != Pending)
                     && (self.rule("whole_table_is_a_shard") || c.shard == wanted.shard)
         });
-        for claim in claims.iter_mut().filter(|c| c.pipeline != wanted.pipeline && !self.rule("any_fingerprint")) {
+        let is_blind = !self.rule("any_fingerprint") || self.pipelines[p].behind && !self.rule("old_copy_fingerprint");
+        for claim in claims.iter_mut().filter(|c| c.pipeline != wanted.pipeline && is_blind) {
             claim.fingerprint.clone_from(&wanted.fingerprint);
         }
         claims
@@ -169,7 +173,9 @@ impl World {
             Plan::Contest if !self.rule("no_second_read") => {
                 self.pipelines[p].phase = Phase::Confirming(history, self.write(p, Owned), view.least_era(&wanted));
             }
-            Plan::Contest => self.pipelines[p].phase = Phase::Contesting(history, self.write(p, Pending)),
+            Plan::Contest => {
+                self.pipelines[p].phase = Phase::Contesting(history, self.write(p, Pending), view.holds(&wanted))
+            }
             Plan::Refuse(obstacle) => return self.lose(p, &obstacle),
         }
         Ok(())
@@ -191,13 +197,13 @@ impl World {
             self.pipelines[p].phase = Phase::Down;
             return Ok(());
         }
-        if history == History::New {
+        if history != History::Loaded {
             let own = &self.pipelines[p].wanted;
             let is_owner = |q: &&Pipeline| q.has && !q.behind && q.retirement.0 == 0;
             if self.pipelines.iter().filter(is_owner).any(|q| q.wanted.fingerprint != own.fingerprint) {
                 return Err("two owners have different settings".to_owned());
             }
-            let is_handover = self.rivals(p).any(|q| q.loaded > 0);
+            let is_handover = history == History::New && self.rivals(p).any(|q| q.loaded > 0);
             self.handovers += u32::from(is_handover);
         }
         let pipeline = &mut self.pipelines[p];
@@ -213,11 +219,14 @@ impl World {
         match self.pipelines[p].phase.clone() {
             Phase::Down => self.start(p),
             Phase::Planning(history) => self.plan(p, history)?,
-            Phase::Contesting(history, claim) => {
+            Phase::Contesting(history, claim, held) => {
                 let claims = self.read(p, true);
                 let view = View::new(&claims, claim.pipeline);
                 if view.shows(&claim) || !self.rule("any_read_will_do") {
                     if let Some(obstacle) = view.obstacle(&claim, history) {
+                        if held && self.pipelines[p].load.is_some() && self.rule("lose_before_visible") {
+                            return Ok(());
+                        }
                         self.write(p, Released);
                         return self.lose(p, &obstacle);
                     }
@@ -303,6 +312,8 @@ fn history(broken: &'static str, seed: u64) -> Result<u32, String> {
     };
     let pipelines = (0..3).map(&mut pipeline).collect();
     let (lag, retires) = (rng.u8(5..40), rng.bool());
+    // Doris may publish nothing for most of a history.
+    let publishes_from = if rng.u8(..4) == 0 { 250 } else { 0 };
     let mut world =
         World { broken, rng, now: 0, pipelines, versions: vec![Vec::new()], in_flight: Vec::new(), handovers: 0 };
     let mut p = 0;
@@ -316,6 +327,7 @@ fn history(broken: &'static str, seed: u64) -> Result<u32, String> {
         match world.rng.u8(..100) {
             n if n < lag => world.arrive(),
             0..80 => world.step(p)?,
+            80..88 if now < publishes_from => {}
             80..88 => world.publish(other)?,
             88..92 => world.pipelines[p].phase = Phase::Down,
             92 if world.pipelines[p].had && world.pipelines[p].load.is_none() => {

@@ -94,6 +94,11 @@ impl<'c> View<'c> {
         self.own(written).is_some_and(|own| own.version >= written.version)
     }
 
+    /// Whether the pipeline has a live claim on these rows. Loads from an earlier ownership may then be invisible yet.
+    pub(crate) fn holds(&self, wanted: &Claim) -> bool {
+        self.own(wanted).is_some_and(|own| own.state.is_live())
+    }
+
     /// Another pipeline that writes the same rows, because both did before there were claims.
     pub(crate) fn sharer(&self, wanted: &Claim) -> Option<&'c Claim> {
         self.others(wanted).into_iter().find(|other| other.state == ClaimState::Owned)
@@ -134,7 +139,9 @@ impl<'c> View<'c> {
         if let Some(owner) = self.sharer(wanted).or_else(live) {
             return Some(Obstacle::Owner(owner.clone()));
         }
-        let is_first = |target: &&OfTarget<'_>| history == History::New && !target.owners.contains_key(&self.pipeline);
+        // The rows of an old copy may have been released, and the table may have owners with other settings since.
+        let joins = matches!(history, History::New | History::OldCopy);
+        let is_first = |target: &&OfTarget<'_>| joins && !target.owners.contains_key(&self.pipeline);
         let target = self.targets.get(&*wanted.target).filter(is_first)?;
         // Owners may differ during a rolling change, and then either setting will do.
         if target.fingerprints.contains_key(&(true, &*wanted.fingerprint)) {
