@@ -214,8 +214,9 @@ fn run(seed: u64, mut delivery: Delivery) -> Result<usize, String> {
 
 #[test]
 fn every_shard_has_its_rows_once_after_a_crash_at_any_step() {
-    let committed: usize = (0..SEEDS).map(|seed| run(seed, Delivery::new(1, 1)).unwrap()).sum();
-    assert!(committed as u64 > 3 * SEEDS, "only {committed} loads were committed");
+    let seeds = if std::env::var_os("MILLSTREAM_LONG").is_some() { 20 * SEEDS } else { SEEDS };
+    let committed: usize = (0..seeds).map(|seed| run(seed, Delivery::new(1, 1)).unwrap()).sum();
+    assert!(committed as u64 > 3 * seeds, "only {committed} loads were committed");
 }
 
 #[cfg(feature = "mutants")]
