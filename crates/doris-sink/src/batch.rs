@@ -117,7 +117,6 @@ pub struct Batch {
     lines: LineList,
     /// The lowest and highest sequence number of all lines, including replaced ones.
     seqs: (i64, i64),
-
     /// Upsert: the live line of each key.
     by_key: HashTable<Slot>,
     /// Upsert: sets of columns that rows have, where they do not have all.
@@ -186,7 +185,6 @@ impl Batch {
             room: 0,
             lines: LineList::default(),
             seqs: NO_SEQS,
-
             by_key: HashTable::new(),
             shapes: Vec::new(),
             creates: false,
@@ -337,7 +335,6 @@ impl Batch {
     fn add(&mut self, line: Line) {
         let at = self.lines.push(line);
         self.seqs = widened(self.seqs, line.seq);
-
         if self.mode == Mode::Upsert {
             self.collapse(at, &line);
         }
@@ -575,7 +572,6 @@ impl Batch {
             let live = self.lines.iter().filter(|line| line.live && line.shape == shape);
             live.fold((0_u64, NO_SEQS), |(rows, seqs), line| (rows.wrapping_add(1), widened(seqs, line.seq)))
         };
-
         (extent.0 > 0).then_some(extent)
     }
 

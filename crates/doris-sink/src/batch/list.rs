@@ -6,7 +6,6 @@ use super::Line;
 
 /// Lines of a block. The first block grows by copying, which is costly for thousands of batches if blocks are large.
 const BLOCK: usize = 128;
-
 /// A list of at least this many lines becomes a block of its own instead of being copied.
 const LEAST_MOVED: usize = 16;
 

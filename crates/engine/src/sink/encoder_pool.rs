@@ -182,7 +182,6 @@ impl Encoding {
             taken: 0,
             largest_job: JOB_BYTES,
             pending: 0,
-
             helpers,
             dedicated: false,
             beside: 0,
@@ -240,7 +239,6 @@ impl Encoding {
             let written = &mut self.filling.written;
             if written.get(*place).is_none_or(|to| to.target != target) {
                 *place = written.len();
-
                 written.push(Written::new(target, encoder.clone(), *growth, shape.as_ref().map(Shaping::new)));
                 if *place == FEW_TARGETS {
                     let size = self.largest_job.saturating_add(LARGE_EVENT);

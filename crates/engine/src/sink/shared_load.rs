@@ -83,7 +83,6 @@ struct Open {
     huge: usize,
     parts: Vec<Part>,
     bodies: Vec<LoadBody>,
-
     /// Further parts may join.
     is_open: bool,
 }
