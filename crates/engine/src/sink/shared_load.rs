@@ -87,6 +87,14 @@ struct Open {
     is_open: bool,
 }
 
+impl Open {
+    fn push(&mut self, part: Upload, bytes: u64) {
+        (self.bytes, self.huge) = (self.bytes.saturating_add(bytes), self.huge.saturating_add(part.huge));
+        self.parts.push(Part { id: part.id, label: part.label, bytes, rows: part.rows });
+        self.bodies.push(part.body);
+    }
+}
+
 /// Collects the loads that were cut since the last time.
 #[derive(Default)]
 pub(crate) struct Sharing {
@@ -107,22 +115,20 @@ impl Sharing {
         }
         let columns = part.columns.as_deref().unwrap_or(columns);
         let has_room = |load: &Open| usize::try_from(load.bytes.saturating_add(bytes)).is_ok_and(|sum| sum <= limit);
-        let fits = |load: &Open| {
-            let Open { first, is_open, .. } = load;
-            *is_open
+        let fits = |load: &&mut Open| {
+            let first = &load.first;
+            load.is_open
                 && (first.lane, first.id.epoch, load.format, &*load.columns) == (lane, part.id.epoch, format, columns)
                 && first.columns.is_some() == part.columns.is_some()
                 && has_room(load)
         };
-        let at = self.loads.iter().rposition(fits).unwrap_or_else(|| {
+        if let Some(load) = self.loads.iter_mut().rev().find(fits) {
+            load.push(part, bytes);
+        } else {
             let (first, columns, (parts, bodies)) = (part.clone(), columns.to_owned(), Default::default());
-            self.loads.push(Open { first, columns, format, bytes: 0, huge: 0, parts, bodies, is_open: true });
-            self.loads.len().saturating_sub(1)
-        });
-        if let Some(load) = self.loads.get_mut(at) {
-            (load.bytes, load.huge) = (load.bytes.saturating_add(bytes), load.huge.saturating_add(part.huge));
-            load.parts.push(Part { id: part.id, label: part.label, bytes, rows: part.rows });
-            load.bodies.push(part.body);
+            let mut load = Open { first, columns, format, bytes: 0, huge: 0, parts, bodies, is_open: true };
+            load.push(part, bytes);
+            self.loads.push(load);
         }
         Ok(())
     }
