@@ -94,7 +94,7 @@ impl<'c> View<'c> {
         self.own(written).is_some_and(|own| own.version >= written.version)
     }
 
-    /// Whether the pipeline has a live claim on these rows. Loads from an earlier ownership may then be invisible yet.
+    /// Whether the pipeline has a live claim on these rows. If so, its earlier loads may not be visible yet.
     pub(crate) fn holds(&self, wanted: &Claim) -> bool {
         self.own(wanted).is_some_and(|own| own.state.is_live())
     }
