@@ -2,7 +2,7 @@
 //! or TLS.
 //!
 //! ```sh
-//! MYSQL_PWD=secret cargo run -p millstream-wire --no-default-features --features auth --example handshake -- 127.0.0.1:3306 user
+//! MYSQL_PWD=secret cargo run -p millstream-wire --no-default-features --example handshake -- 127.0.0.1:3306 user
 //! ```
 
 #![allow(clippy::print_stdout, reason = "an example prints")]

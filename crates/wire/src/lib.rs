@@ -13,7 +13,7 @@
 //! * [`codec`]: the reader, writer and error types that all parsers here and in `millstream-binlog` use;
 //! * [`packet`]: packet framing, with splitting and joining at 16 MiB;
 //! * [`compress`]: the compressed protocol (features `zlib`, `zstd`);
-//! * [`flags`], [`handshake`], `auth`, `connect`: the connection phase (the last two need the `auth` feature);
+//! * [`flags`], [`handshake`], [`auth`], [`connect`]: the connection phase;
 //! * [`command`] and [`response`]: client commands and server responses;
 //! * [`query`], [`prepare`], [`dump`]: state machines that parse those responses;
 //! * [`statements`]: SQL whose syntax depends on the server version and flavor;
@@ -21,14 +21,11 @@
 //!
 //! The `client` feature, enabled by default, adds `Connection`, `Rows` and `BinlogStream`, built on tokio and rustls.
 #![forbid(unsafe_code)]
-#![cfg_attr(not(feature = "auth"), allow(dead_code, reason = "logins alone need some of it"))]
 
-#[cfg(feature = "auth")]
 pub mod auth;
 pub mod codec;
 pub mod command;
 pub mod compress;
-#[cfg(feature = "auth")]
 pub mod connect;
 pub mod dump;
 mod error;

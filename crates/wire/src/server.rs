@@ -11,7 +11,6 @@ use crate::flags::{CapabilityFlags, StatusFlags};
 use crate::handshake::{HandshakeV10, NONCE_LEN};
 use crate::response::{ColumnDefinition, EofPacket, OkPacket};
 
-#[cfg(feature = "auth")]
 pub use crate::auth::check_native_password;
 pub use crate::handshake::HandshakeResponse41;
 pub use crate::response::{encode_err as err, encode_text_row as text_row};
@@ -91,7 +90,7 @@ where
     packets
 }
 
-#[cfg(all(test, feature = "auth"))]
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::connect::{Action, Connect, Login};
