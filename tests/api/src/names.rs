@@ -129,6 +129,7 @@ impl<'a> Names<'a> {
             return id.and_then(|id: u64| ours.public.get(&id)).map(|paths| paths[0].clone()).unwrap_or_default();
         }
         let path: &[&str] = match first.as_str() {
+            "core" if last.starts_with("Atomic") => &["std", "sync", "atomic", last],
             // Public modules of std have private ones inside.
             "alloc" | "core" | "std" => &["std", &defined[1], last],
             "bitflags" | "tokio" => &[first, &defined[1], last],

@@ -121,7 +121,14 @@ impl Types<'_> {
 
     /// A path to a type or a trait, with its arguments.
     pub(crate) fn path(&mut self, path: &Value, place: &Place) -> String {
-        format!("{}{}", self.name(&path["id"]), self.arguments(&path["args"], place, &[]))
+        let name = match text(&path["path"]) {
+            // rustdoc omits the hidden module that has these.
+            name @ ("Layout" | "SinkKey") if self.from.name == "millstream_doris_sink" => {
+                format!("millstream_doris_sink::verify::{name}")
+            }
+            _ => self.name(&path["id"]),
+        };
+        format!("{name}{}", self.arguments(&path["args"], place, &[]))
     }
 
     pub(crate) fn arguments(&mut self, args: &Value, place: &Place, more: &[String]) -> String {

@@ -8,6 +8,7 @@
 #![allow(dead_code, deprecated, unused_imports, unused_variables, non_snake_case, missing_docs)]
 #![allow(clippy::all, clippy::restriction, reason = "generated code that mirrors the signatures")]
 
+mod at_24aeca15;
 mod at_44d15e7;
 mod at_afdbf27;
 
