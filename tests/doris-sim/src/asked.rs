@@ -119,7 +119,7 @@ pub(crate) fn group_commit(head: &Head, release: Release) -> Result<GroupCommit,
         "sync_mode" | "async_mode" if given(head, "label").is_some() && !head.chunked() => {
             refuse("INVALID_ARGUMENT", "label and group_commit can't be set at the same time")
         }
-        "async_mode" if !head.chunked() => Ok(GroupCommit::Async),
+        "async_mode" if !head.chunked() || release >= Release::V4_0 => Ok(GroupCommit::Async),
         "sync_mode" | "async_mode" => Ok(GroupCommit::Sync),
         _ => refuse("INVALID_ARGUMENT", "group_commit can only be [async_mode, sync_mode, off_mode]"),
     }

@@ -19,6 +19,9 @@ pub(crate) enum After {
 pub(crate) async fn serve(stream: Socket, shared: Arc<Shared>, index: usize) {
     let mut conn = Conn::new(stream);
     while let Ok(Some(head)) = conn.read_head().await {
+        if !shared.backends.is_alive(index) {
+            return conn.reset();
+        }
         let head = shared.misread_head(head);
         conn.exchange = shared.is_journaling().then(Default::default);
         let after = Box::pin(request(&mut conn, &head, &shared, index)).await;

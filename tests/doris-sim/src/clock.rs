@@ -14,12 +14,15 @@ pub(crate) struct Clock {
 
 impl Default for Clock {
     fn default() -> Self {
-        let real = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self { began: (real, Instant::now()), offset_ms: AtomicI64::new(0) }
+        Self::starting_at(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
     }
 }
 
 impl Clock {
+    pub(crate) fn starting_at(time: Duration) -> Self {
+        Self { began: (time, Instant::now()), offset_ms: AtomicI64::new(0) }
+    }
+
     /// Now, in milliseconds since 1970.
     pub(crate) fn now_ms(&self) -> i64 {
         let (real, began) = self.began;

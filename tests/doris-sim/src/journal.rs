@@ -20,7 +20,7 @@ const TRANSPORT_HEADERS: [&str; 6] =
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum JournalEntry {
-    /// A DDL statement.
+    /// A statement that changes tables or rows.
     Statement {
         /// Its text.
         sql: String,
@@ -59,7 +59,7 @@ impl Shared {
     pub(crate) fn journal_statement(&self, sql: &str) {
         if let Some(journal) = &mut *lock(&self.journal) {
             let verb = sql.split_whitespace().next().unwrap_or_default().to_uppercase();
-            if ["CREATE", "ALTER", "DROP", "TRUNCATE"].contains(&verb.as_str()) {
+            if ["CREATE", "ALTER", "DROP", "TRUNCATE", "INSERT", "DELETE"].contains(&verb.as_str()) {
                 journal.push(JournalEntry::Statement { sql: sql.to_owned() });
             }
         }
@@ -79,7 +79,7 @@ impl Shared {
 }
 
 impl DorisSim {
-    /// Starts to record DDL statements and Stream Loads. SQL transactions (atomic databases) are not recorded.
+    /// Starts to record statements and Stream Loads. SQL transactions (atomic databases) cannot be replayed.
     pub fn start_journal(&self) {
         *lock(&self.shared.journal) = Some(Vec::new());
     }
@@ -91,20 +91,23 @@ impl DorisSim {
 
     /// Applies a journal; loads get their recorded transaction IDs. It blocks, so the simulator must run on another thread.
     pub fn replay(&self, journal: &[JournalEntry]) -> io::Result<()> {
-        let mut next_txn = 0;
+        // Statements get transaction IDs that no recorded load has.
+        let ids =
+            journal.iter().filter_map(|entry| if let JournalEntry::Request { txn, .. } = entry { *txn } else { None });
+        let mut next_txn = ids.max().unwrap_or(0) + 1;
+        self.next_transaction(next_txn);
         for entry in journal {
             match entry {
                 JournalEntry::Statement { sql } => drop(self.sql(sql).map_err(io::Error::other)?),
                 JournalEntry::Request { path, headers, txn, body } => {
+                    next_txn = lock(&self.shared.world).last_txn + 1;
                     if let Some(txn) = *txn {
                         self.next_transaction(txn);
-                        next_txn = next_txn.max(txn + 1);
                     }
                     let reply = self.put(path, headers, body)?;
                     if success(reply.as_bytes()).is_none_or(|reply| reply["TxnId"].as_i64() != *txn) {
                         return Err(io::Error::other(format!("replaying {path} with {headers:?}: {reply}")));
                     }
-                    // Concurrent loads are recorded in the order in which they ended.
                     self.next_transaction(next_txn);
                 }
             }

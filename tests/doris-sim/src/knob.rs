@@ -339,6 +339,25 @@ pub enum Fault {
         /// `Message` of the reply.
         message: String,
     },
+    /// The workload group has no free slot and no queue: statements that scan a table fail. Scans of `information_schema`
+    /// do not queue. The knob's `table` is matched with the scanned `db.table`, which may be `ms_claims`.
+    #[serde(rename = "query_queue_full")]
+    QueryQueueFull,
+    /// The FE caches versions: a table stays as it was first read, even after SYNC. Only sessions that have set
+    /// `cloud_partition_version_cache_ttl_ms = 0` read fresh rows. It is never spent.
+    #[serde(rename = "stale_version_cache")]
+    StaleVersionCache,
+    /// A statement on the SQL port fails with error 1105. All statements whose text contains the knob's `table` count.
+    /// The knob's `times` is the number of failures.
+    #[serde(rename = "nth_statement_fails")]
+    NthStatementFails {
+        /// How many statements pass first.
+        skip: u32,
+        /// The text of the error.
+        message: String,
+        /// Whether the statement takes effect before it fails.
+        applied: bool,
+    },
     /// A statement fails with this message. The knob's `table` is looked for in the statement's text.
     #[serde(rename = "statement_fails")]
     StatementFails {
@@ -447,7 +466,13 @@ impl Knobs {
         let is_claims = table.split_once('.').is_some_and(|(_, table)| table == CLAIMS);
         let is_meant = |knob: &Knob| {
             !is_claims
-                || knob.fault == Fault::FollowerBehind
+                || matches!(
+                    knob.fault,
+                    Fault::FollowerBehind
+                        | Fault::StaleVersionCache
+                        | Fault::QueryQueueFull
+                        | Fault::NthStatementFails { .. }
+                )
                 || knob.table.as_ref().is_some_and(|name| name.contains(CLAIMS))
         };
         self.set.retain(|(_, ends)| ends.is_none_or(|at| now < at));
@@ -477,6 +502,22 @@ impl Knobs {
             }
         }
         Some(found)
+    }
+
+    /// Counts a statement for [`Fault::NthStatementFails`]. Returns its `message` and `applied` if this one fails.
+    pub(crate) fn count_statement(&mut self, text: &str, now: i64) -> Option<(String, bool)> {
+        let failure = self.take(text, "", now, |fault| match fault {
+            Fault::NthStatementFails { skip: 0, message, applied } => Some((message.clone(), *applied)),
+            _ => None,
+        });
+        for (knob, _) in &mut self.set {
+            if let Fault::NthStatementFails { skip, .. } = &mut knob.fault
+                && knob.table.as_ref().is_none_or(|part| text.contains(part))
+            {
+                *skip = skip.saturating_sub(1);
+            }
+        }
+        failure
     }
 
     /// The first knob that fits, which stays as it is: it says how the cluster is.

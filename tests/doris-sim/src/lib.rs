@@ -21,20 +21,26 @@ mod accounts;
 mod admin;
 mod alter;
 mod asked;
+mod backends;
 mod be;
+mod be_port;
 mod clock;
 mod columns;
+mod compaction;
 mod compression;
 mod csv;
 mod damage;
 mod expr;
 mod fe;
+mod flexible;
 mod forward;
+mod group_commit;
 mod http1;
 mod journal;
 mod json;
 mod knob;
 mod load;
+mod load_errors;
 mod loads;
 mod misread;
 mod options;
@@ -43,9 +49,11 @@ mod partial;
 mod plan;
 mod redirect;
 mod refusal;
+mod replicas;
 mod reply;
 mod reserved;
 mod rest;
+mod retention;
 mod row;
 mod scan;
 mod second_phase;
@@ -58,6 +66,7 @@ mod txn;
 #[cfg(test)]
 mod txn_table;
 mod types;
+mod variant;
 mod words;
 mod world;
 
@@ -65,13 +74,15 @@ pub use damage::Damage;
 pub use journal::JournalEntry;
 pub use knob::{Fault, Garbage, Knob, LostAt, Op, Part, Side};
 pub use load::sum;
-pub use options::{Dialect, Profile, Release, Role, SimOptions};
+pub use options::{BeHosts, Dialect, Profile, Release, Role, SimOptions};
 pub use scan::{Row, Visible};
 pub use table::{Column, DELETE_SIGN, Model, SEQUENCE_COL, Schema, VERSION_COL};
 pub use table_case::TableCase;
 pub use txn::{Begin, BeginError, Limits, Selector, Step, Txn, TxnError, TxnManager, TxnState};
 pub use types::{ColType, Nested};
 
+use backends::Backends;
+use be_port::BePort;
 use clock::Clock;
 use knob::Knobs;
 use socket::{Bell, Door, Socket};
@@ -79,6 +90,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll};
 use std::time::Duration;
 use table::Data;
 use tokio::io::DuplexStream;
@@ -125,6 +137,8 @@ pub(crate) struct Shared {
     world: Mutex<World>,
     knobs: Mutex<Knobs>,
     log: Mutex<Vec<SeenRequest>>,
+    /// Statements received over the SQL port; None until a test asks for them.
+    statements: Mutex<Option<Vec<String>>>,
     journal: Mutex<Option<Vec<JournalEntry>>>,
     error_pages: Mutex<HashMap<String, String>>,
     row_counts: Mutex<rest::RowCounts>,
@@ -135,6 +149,8 @@ pub(crate) struct Shared {
     master_addr: Option<SocketAddr>,
     sql_addr: SocketAddr,
     be_addrs: Vec<SocketAddr>,
+    be_ports: Vec<BePort>,
+    backends: Arc<Backends>,
     /// An address that refuses connections: it is bound, and nobody listens.
     dead_addr: SocketAddr,
     _dead: Option<TcpSocket>,
@@ -236,19 +252,23 @@ impl Shared {
         });
     }
 
-    /// A committed transaction becomes visible after so many milliseconds, or as a knob says.
-    fn schedule_publish(&self, db: &str, table: &str, label: &str, id: i64, after: i64) {
+    /// Milliseconds until a committed transaction is visible: `after`, unless a fault delays it.
+    fn publish_delay(&self, db: &str, table: &str, label: &str, after: i64) -> i64 {
         let delay = self.knob(&format!("{db}.{table}"), label, |f| match f {
             Fault::PublishDelay { ms } => Some(ms.map(|ms| i64::try_from(ms).unwrap_or(i64::MAX))),
             _ => None,
         });
-        let now = self.clock.now_ms();
-        let at = match delay {
-            Some(Some(ms)) => now.saturating_add(ms),
-            Some(None) => i64::MAX,
+        match delay {
+            Some(ms) => ms.unwrap_or(i64::MAX),
             None if self.publish_held.load(Ordering::SeqCst) && table != knob::CLAIMS => i64::MAX,
-            None => now.saturating_add(after),
-        };
+            None => after,
+        }
+    }
+
+    /// A committed transaction becomes visible after so many milliseconds, or as a knob says.
+    fn schedule_publish(&self, db: &str, table: &str, label: &str, id: i64, after: i64) {
+        let now = self.clock.now_ms();
+        let at = now.saturating_add(self.publish_delay(db, table, label, after));
         let mut world = lock(&self.world);
         if let Some(db) = world.dbs.get_mut(db) {
             db.txns.publish_at(id, at);
@@ -319,16 +339,18 @@ impl Drop for DorisSim {
 impl DorisSim {
     /// Opens the ports and serves them from tasks of the current tokio runtime.
     pub async fn start(opts: SimOptions) -> std::io::Result<Self> {
-        let bind = async |port: u16| {
-            let listener = TcpListener::bind((opts.host.as_str(), port)).await?;
+        let bind_at = async |host: String, port: u16| {
+            let listener = TcpListener::bind((host, port)).await?;
             std::io::Result::Ok((listener.local_addr()?, Door::Port(listener)))
         };
+        let bind = |port| bind_at(opts.host.clone(), port);
         let fe = bind(opts.fe_port).await?;
         let sql = bind(opts.sql_port).await?;
         let master = if opts.fe_role == Role::Master { None } else { Some(bind(0).await?) };
         let mut bes = Vec::new();
-        for port in &opts.be_ports {
-            bes.push(bind(*port).await?);
+        for (n, port) in (1..).zip(&opts.be_ports) {
+            let host = if opts.be_hosts == BeHosts::Distinct { format!("127.0.0.{n}") } else { opts.host.clone() };
+            bes.push(bind_at(host, *port).await?);
         }
         let ip = fe.0.ip();
         let dead = if ip.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
@@ -348,7 +370,9 @@ impl DorisSim {
         };
         let (fe, sql) = (door(1, 8030), door(1, 9030));
         let master = (opts.fe_role != Role::Master).then(|| door(1, 8031));
-        let bes = (2..).zip(&opts.be_ports).map(|(host, _)| door(host, 8040)).collect();
+        let is_strict = opts.be_hosts == BeHosts::SharedStrict;
+        let be = |(n, _): (u8, _)| if is_strict { door(2, 8040 + u16::from(n)) } else { door(2 + n, 8040) };
+        let bes = (0..).zip(&opts.be_ports).map(be).collect();
         let dead = SocketAddr::from(([10, 0, 1, 1], 8040));
         let mut sim = Self::serve(opts, (fe, master), sql, bes, (dead, None));
         sim.bells = bells;
@@ -357,7 +381,8 @@ impl DorisSim {
 
     /// A connection to one of the addresses of a cluster [`in_memory`](Self::in_memory).
     pub fn connect(&self, address: SocketAddr) -> std::io::Result<DuplexStream> {
-        let bell = self.bells.iter().find(|bell| bell.address == address);
+        let is_stopped = self.shared.backends.all().iter().any(|be| be.address == address && !be.is_alive());
+        let bell = self.bells.iter().find(|bell| bell.address == address && !is_stopped);
         bell.ok_or(std::io::ErrorKind::ConnectionRefused)?.ring()
     }
 
@@ -369,11 +394,18 @@ impl DorisSim {
         bes: Vec<(SocketAddr, Door)>,
         (dead_addr, dead): (SocketAddr, Option<TcpSocket>),
     ) -> Self {
+        let backends = Arc::new(Backends::new(&opts, bes.iter().map(|(address, _)| *address)));
+        let mut world = World::new(opts.limits).with_account(&opts);
+        world.backends = backends.clone();
+        let clock = opts.start_time.map_or_else(Clock::default, Clock::starting_at);
+        world.next_retention_ms = clock.now_ms() + retention::INTERVAL_MS;
         let shared = Arc::new(Shared {
-            clock: Clock::default(),
-            world: Mutex::new(World::new(opts.limits).with_account(&opts)),
+            clock,
+            world: Mutex::new(world),
+            backends,
             knobs: Mutex::default(),
             log: Mutex::default(),
+            statements: Mutex::default(),
             journal: Mutex::default(),
             error_pages: Mutex::default(),
             row_counts: Mutex::default(),
@@ -387,17 +419,19 @@ impl DorisSim {
             _dead: dead,
             fe_restart: tokio::sync::Notify::new(),
             be_restart: bes.iter().map(|_| tokio::sync::Notify::new()).collect(),
+            be_ports: bes.into_iter().map(BePort::new).collect(),
             publish_held: AtomicBool::new(false),
             opts,
         });
         let mut tasks = Vec::new();
-        for (i, (_, mut door)) in bes.into_iter().enumerate() {
+        for i in 0..shared.be_ports.len() {
             let shared = shared.clone();
             tasks.push(tokio::spawn(async move {
                 loop {
                     tokio::select! {
-                        () = accept(&mut door, |s| be::serve(s, shared.clone(), i)) => {}
+                        biased;
                         () = shared.be_restart[i].notified() => {}
+                        () = accept(|cx| shared.be_ports[i].poll_accept(cx), |s| be::serve(s, shared.clone(), i)) => {}
                     }
                 }
             }));
@@ -405,19 +439,20 @@ impl DorisSim {
         let front = shared.clone();
         tasks.push(tokio::spawn(async move {
             loop {
-                // A restart drops every connection of the front end: the futures that own them end here.
+                // A restart drops the futures that own the FE's connections. It comes first, so that it spares later ones.
                 tokio::select! {
-                    () = accept(&mut fe, |s| fe::serve(s, front.clone(), front.opts.fe_role)) => {}
-                    () = accept(&mut sql, |s| sql::serve(s, front.clone())) => {}
+                    biased;
                     () = front.fe_restart.notified() => {}
+                    () = accept(|cx| fe.poll_accept(cx), |s| fe::serve(s, front.clone(), front.opts.fe_role)) => {}
+                    () = accept(|cx| sql.poll_accept(cx), |s| sql::serve(s, front.clone())) => {}
                 }
             }
         }));
         if let Some((_, mut door)) = master {
             let shared = shared.clone();
-            tasks.push(tokio::spawn(
-                async move { accept(&mut door, |s| fe::serve(s, shared.clone(), Role::Master)).await },
-            ));
+            tasks.push(tokio::spawn(async move {
+                accept(|cx| door.poll_accept(cx), |s| fe::serve(s, shared.clone(), Role::Master)).await
+            }));
         }
         let cleaner = shared.clone();
         tasks.push(tokio::spawn(async move {
@@ -480,6 +515,7 @@ impl DorisSim {
     /// Removes all knobs; loads that are held from being published stay so.
     pub fn clear_faults(&self) {
         lock(&self.shared.knobs).clear();
+        lock(&self.shared.world).cached.clear();
     }
 
     /// How often a fault acted.
@@ -497,6 +533,7 @@ impl DorisSim {
         self.shared.publish_held.store(false, Ordering::SeqCst);
         for db in lock(&self.shared.world).dbs.values_mut() {
             db.txns.release_publish();
+            db.groups.iter_mut().for_each(group_commit::Group::release_publish);
         }
         drop(self.shared.world());
     }
@@ -597,6 +634,11 @@ impl DorisSim {
         data.iter(false).map(|(row, _)| row::Values(row).take(width).map(text).collect()).collect()
     }
 
+    /// The statements received over the SQL port since the last call. Recording starts with the first call.
+    pub fn take_statements(&self) -> Vec<String> {
+        lock(&self.shared.statements).replace(Vec::new()).unwrap_or_default()
+    }
+
     /// The requests seen so far.
     pub fn requests(&self) -> Vec<SeenRequest> {
         lock(&self.shared.log).clone()
@@ -627,10 +669,13 @@ impl Data {
     }
 }
 
-async fn accept<F: Future<Output = ()> + Send + 'static>(door: &mut Door, serve: impl Fn(Socket) -> F) {
+async fn accept<F: Future<Output = ()> + Send + 'static>(
+    mut poll: impl FnMut(&mut Context<'_>) -> Poll<std::io::Result<Socket>>,
+    serve: impl Fn(Socket) -> F,
+) {
     let mut connections = JoinSet::new();
     loop {
-        match door.accept().await {
+        match std::future::poll_fn(&mut poll).await {
             Ok(socket) => {
                 connections.spawn(serve(socket));
             }

@@ -1,11 +1,14 @@
 //! The body of a Stream Load: lines in, checked rows out (doris.md 6.6, 7.1, 7.2).
 
+use super::flexible::skipped_columns;
 use super::json::{ObjectReader, Slot, parse_error, skip_ws};
+use super::load_errors::{NO_PARTITION, no_partition};
 use super::partial::{Found, NewKey};
 use super::plan::{Plan, Source, cast_refused, default_of, null_refused, too_long};
 use super::row::{Batch, Mark, put_value};
 use super::table::{Data, Model, Schema};
 use super::types::{ColType, Reject};
+use super::variant::Subcolumns;
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
@@ -80,8 +83,13 @@ pub(crate) struct Loader {
     pub(crate) errors: Vec<String>,
     /// The message of an error that ends the whole load.
     pub(crate) failure: Option<String>,
+    /// The same for an error of the tablet writer.
+    pub(crate) tablet_error: Option<String>,
+    /// `FirstErrorMsg` of the reply.
+    pub(crate) first_error: Option<String>,
     /// The load has some columns only.
     found: Option<Found>,
+    pub(crate) subcolumns: Subcolumns,
 }
 
 impl Loader {
@@ -115,7 +123,10 @@ impl Loader {
             skip,
             errors: Vec::new(),
             failure: None,
+            tablet_error: None,
+            first_error: None,
             found: None,
+            subcolumns: Subcolumns::default(),
         }
     }
 
@@ -185,7 +196,10 @@ impl Loader {
     fn filter(&mut self, reason: &str, line: &[u8]) {
         self.filtered += 1;
         if self.errors.len() < ERROR_LINES {
+            // Partitions are looked up after parsing, when the source line is gone.
+            let line = if reason.starts_with(NO_PARTITION) { &[] } else { line };
             let shown = super::reply::escaped(&line[..line.len().min(1024)]);
+            self.first_error.get_or_insert_with(|| format!("{reason}. Src line: {shown}"));
             self.errors.push(format!("Reason: {reason}. src line [{shown}]; "));
         }
     }
@@ -339,9 +353,15 @@ impl Loader {
             self.unselected += 1;
             return Ok(());
         }
+        let skipped =
+            self.plan.is_flexible.then(|| skipped_columns(&self.schema, |i| field(i).is_none())).transpose()?;
+        if let (Some(skipped), Some(found)) = (&skipped, &mut self.found) {
+            found.partial.stored = skipped.clone();
+            self.plan.partial = Some(found.partial.clone());
+        }
         let mut made = self.values(field);
         if made.is_ok() && !self.schema.has_place(self.batch.unfinished()) {
-            made = Err("no partition for this tuple. tuple= (the simulator does not show it)".into());
+            made = Err(no_partition(&self.schema, self.batch.unfinished()));
         }
         if let (Ok(mark), Some(found)) = (&made, &self.found) {
             let mut key = Vec::new();
@@ -349,12 +369,13 @@ impl Loader {
             match found.check(&self.schema, (&key, self.batch.unfinished()), mark.deleted) {
                 Ok(()) => {}
                 Err(NewKey::Filtered(reason)) => made = Err(reason),
-                Err(NewKey::Failed(message)) => drop(self.failure.get_or_insert(message)),
+                Err(NewKey::Failed(message)) => drop(self.tablet_error.get_or_insert(message)),
             }
         }
         match made {
             Ok(mark) if self.schema.model == Model::Unique => {
                 let schema = &self.schema;
+                self.batch.stored_by_row.extend(skipped);
                 self.batch.end_keyed_row(mark, |row, out| schema.key_of(row, out));
             }
             Ok(_) => self.batch.end_row(),
@@ -374,7 +395,9 @@ impl Loader {
             if let Source::Field(i) = source {
                 given = field(*i);
                 if given.is_none() {
-                    source = self.fallbacks[c].as_ref().ok_or_else(|| null_refused(&column.name, &column.ty))?;
+                    let fallback =
+                        self.fallbacks[c].as_ref().or_else(|| self.plan.is_flexible.then_some(&Source::Constant(None)));
+                    source = fallback.ok_or_else(|| null_refused(&column.name, &column.ty))?;
                 }
             }
             let value: Option<&[u8]> = match (given, source) {
@@ -389,6 +412,10 @@ impl Loader {
             };
             let mut value = match value {
                 None => None,
+                Some(v) if column.ty == ColType::Variant => {
+                    self.cell = self.subcolumns.add(column, v);
+                    Some(self.cell.as_slice())
+                }
                 Some(v) => {
                     self.cell.clear();
                     let max = self.plan.string_limit;
@@ -406,7 +433,7 @@ impl Loader {
                             Some(self.cell.as_slice())
                         }
                         Err(Reject::Cast) if self.plan.strict || !column.nullable => {
-                            return Err(cast_refused(&column.name, &column.ty, v)
+                            return Err(cast_refused(&column.name, v)
                                 .replace("{}", if self.plan.strict { "true" } else { "false" }));
                         }
                         Err(Reject::Cast) => None,

@@ -1,7 +1,7 @@
 //! The steps of a load or of a SQL transaction that change a table's database and its transactions together.
 
 use super::accounts::{Identity, On, Rights};
-use super::parted::MAX_AUTO_PARTITIONS;
+use super::alter::not_normal;
 use super::row::Batch;
 use super::table::Schema;
 use super::txn::{Begin, Selector, Step, Txn, TxnError, TxnState};
@@ -22,6 +22,20 @@ pub(crate) struct NewLoad<'a> {
     pub(crate) full: Option<Quota>,
 }
 
+impl NewLoad<'_> {
+    pub(crate) fn transaction(self, id: i64, table: &str, table_id: i64) -> Begin {
+        Begin {
+            id,
+            label: self.label.to_owned(),
+            table: table.to_owned(),
+            table_id,
+            two_phase: self.two_phase,
+            coordinator: self.coordinator.to_owned(),
+            timeout_ms: self.timeout_ms,
+        }
+    }
+}
+
 /// What a database has only so much of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Quota {
@@ -34,7 +48,35 @@ pub(crate) fn is_of_the_system(db: &str) -> bool {
     matches!(db, "information_schema" | "mysql" | "__internal_schema")
 }
 
+impl Db {
+    /// Creates the partitions that a transaction's rows need, and checks that enough replicas can store them.
+    pub(crate) fn write(&mut self, name: &str, txn: i64, rows: &Batch) -> Result<(), TxnError> {
+        let is_changing = self.tables.get(name).is_some_and(|table| self.is_changing(table.id));
+        let Some(table) = self.tables.get_mut(name) else { return Ok(()) };
+        let before = table.schema.clone();
+        if let Some(count) = table.make_partitions(rows) {
+            let after = std::mem::replace(&mut table.schema, before);
+            let limit = self.txns.limits.auto_partitions;
+            let check_limit = || if count > limit { Err(TxnError::TooManyPartitions(count, limit)) } else { Ok(()) };
+            if self.txns.limits.counts_partitions_first {
+                check_limit()?;
+            }
+            let placed = if is_changing { Err(not_normal(name)) } else { self.backends.place(&after) };
+            table.tablets.extend(placed.map_err(TxnError::PartitionNotCreated)?);
+            table.schema = after;
+            check_limit()?;
+        }
+        self.backends.missing_quorum(table).map_or(Ok(()), |tablet| Err(TxnError::NoQuorum(tablet.at_commit(txn))))
+    }
+}
+
 impl World {
+    /// The planner rejects a load if any tablet of the table lacks a quorum.
+    pub(crate) fn check_quorum(&self, db: &str, table: &str) -> Result<(), String> {
+        let tablet = self.table(db, table).and_then(|table| self.backends.missing_quorum(table));
+        tablet.map_or(Ok(()), |tablet| Err(tablet.at_plan()))
+    }
+
     /// Begins a load: database, table, timeout, data quota, label rule, duplicate label, limits.
     pub(crate) fn begin(
         &mut self,
@@ -60,15 +102,7 @@ impl World {
             return Err(LoadRefused::LabelFormat(load.label.to_owned()));
         }
         let schema = found.schema.clone();
-        let begin = Begin {
-            id,
-            label: load.label.to_owned(),
-            table: table.to_owned(),
-            table_id: found.id,
-            two_phase: load.two_phase,
-            coordinator: load.coordinator.to_owned(),
-            timeout_ms: load.timeout_ms,
-        };
+        let begin = load.transaction(id, table, found.id);
         let db_id = entry.id;
         let limits = entry.txns.limits;
         if load.full == Some(Quota::Running) {
@@ -131,11 +165,8 @@ impl World {
         if let Some(txn) = db.txns.txn(id).filter(|txn| !db.tables.contains_key(&txn.table)) {
             return Err(TxnError::TableName(txn.table.clone()));
         }
-        let table = db.txns.txn(id).map(|txn| txn.table.clone());
-        if let Some(table) = table.and_then(|name| db.tables.get_mut(&name))
-            && let Some(count) = table.make_partitions(&data).filter(|count| *count > MAX_AUTO_PARTITIONS)
-        {
-            return Err(TxnError::TooManyPartitions(count));
+        if let Some(table) = db.txns.txn(id).map(|txn| txn.table.clone()) {
+            db.write(&table, id, &data)?;
         }
         db.txns.finish_body(id, two_phase, Arc::new(data), now)
     }

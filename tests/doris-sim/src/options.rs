@@ -42,6 +42,18 @@ pub enum Role {
     Observer,
 }
 
+/// The hosts of the BEs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum BeHosts {
+    /// One address, with `allow_replica_on_same_host = true`.
+    #[default]
+    Shared,
+    /// One address, with Doris' default setting: a tablet can have only one replica per tag.
+    SharedStrict,
+    /// 127.0.0.1, 127.0.0.2 and so on.
+    Distinct,
+}
+
 /// What a cluster can be like.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
@@ -117,6 +129,8 @@ pub struct SimOptions {
     pub sql_port: u16,
     /// The back ends' HTTP ports, one per back end.
     pub be_ports: Vec<u16>,
+    /// Whether the BEs share a host.
+    pub be_hosts: BeHosts,
     /// The SQL port offers TLS (`enable_ssl`), with a certificate and its key in these PEM files.
     pub sql_tls: Option<(PathBuf, PathBuf)>,
     /// The release line whose front end and back ends these are.
@@ -134,12 +148,14 @@ pub struct SimOptions {
     pub sums: bool,
     /// Transaction limits.
     pub limits: Limits,
+    /// The time since 1970 at which the cluster's clock starts; by default the real time.
+    pub start_time: Option<Duration>,
     /// How long a one-phase load waits to become visible before it answers `Publish Timeout`.
     pub publish_wait: Duration,
     /// How long a committed load takes to become visible.
     pub publish_delay: Duration,
-    /// How long an asynchronous group commit gathers before it is visible.
-    pub group_commit_interval: Duration,
+    /// The `group_commit_interval_ms` of tables that do not set it.
+    pub group_commit_interval_ms: u64,
     /// Whether the back end rolls a load back at once when its client is gone, or leaves it PREPARE.
     pub rollback_on_client_gone: bool,
 }
@@ -152,6 +168,10 @@ impl Default for SimOptions {
 }
 
 impl SimOptions {
+    pub(crate) fn default_group_interval_ms(&self) -> i64 {
+        crate::clock::millis(Duration::from_millis(self.group_commit_interval_ms))
+    }
+
     /// The defaults of a version.
     pub fn profile(profile: Profile) -> Self {
         let release = profile.release();
@@ -159,6 +179,7 @@ impl SimOptions {
         let (running, publishing) = if release < Release::V4_0 { (1000, usize::MAX) } else { (10_000, 500) };
         let txns_before = if release < Release::V3_1 { 1 } else { 1001 };
         let mut limits = Limits { txns_before, running, publishing, ..Limits::default() };
+        limits.counts_partitions_first = release <= Release::V3_0;
         if cloud {
             // The meta-service keeps labels by time alone, and counts the aborts of each.
             limits = Limits {
@@ -178,6 +199,7 @@ impl SimOptions {
             fe_role: Role::Master,
             sql_port: 0,
             be_ports: vec![0],
+            be_hosts: BeHosts::Shared,
             sql_tls: None,
             release,
             cloud,
@@ -191,11 +213,12 @@ impl SimOptions {
             .into(),
             counting: false,
             sums: false,
+            start_time: None,
             limits,
             // Half of what a back end gives a commit.
             publish_wait: Duration::from_secs(if release < Release::V4_0 { 30 } else { 90 }),
             publish_delay: Duration::ZERO,
-            group_commit_interval: Duration::from_secs(10),
+            group_commit_interval_ms: 10_000,
             rollback_on_client_gone: true,
         }
     }

@@ -8,8 +8,6 @@ use super::types::ColType;
 use std::sync::Arc;
 
 const DAY: i64 = 86_400;
-/// `max_auto_partition_num`. The FE counts after it has made the partitions, so they stay.
-pub(crate) const MAX_AUTO_PARTITIONS: usize = 2000;
 
 /// The least value of a column. The first partition begins there, and has what is NULL.
 pub(crate) fn least(column: &Column) -> String {
@@ -146,6 +144,11 @@ fn list_name(columns: &[&Column], values: &[Option<String>]) -> String {
 type Place<'a, 'r> = (&'a Partitioning, Vec<&'a Column>, Vec<Option<&'r [u8]>>);
 
 impl Schema {
+    /// Whether the table has tablets. An unpartitioned table has one partition.
+    pub(crate) fn has_partitions(&self) -> bool {
+        self.partitioning.as_ref().is_none_or(|p| !p.parts.is_empty())
+    }
+
     /// Where a row belongs.
     fn place<'a, 'r>(&'a self, row: &'r [u8]) -> Option<Place<'a, 'r>> {
         let p = self.partitioning.as_ref()?;
@@ -159,6 +162,15 @@ impl Schema {
         self.place(row).is_none_or(|(p, columns, values)| {
             p.auto || p.parts.iter().any(|part| Partitioning::holds(&columns, &part.rows, &values))
         })
+    }
+
+    /// The partition that holds a row.
+    pub(crate) fn partition_of(&self, row: &[u8]) -> Option<&Partition> {
+        let (p, columns, values) = self.place(row)?;
+        // Comparing names is much faster than comparing bounds.
+        let automatic = p.auto.then(|| p.made(&columns, &values)).flatten();
+        let found = automatic.and_then(|made| p.parts.iter().find(|part| **part == made));
+        found.or_else(|| p.parts.iter().find(|part| Partitioning::holds(&columns, &part.rows, &values)))
     }
 
     fn wanted(&self, parts: &[Partition], row: &[u8]) -> Option<Partition> {

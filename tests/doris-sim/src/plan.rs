@@ -43,6 +43,8 @@ pub(crate) struct Plan {
     pub(crate) selected: Option<Expr<usize>>,
     /// The load has some columns only.
     pub(crate) partial: Option<Partial>,
+    /// Each row has its own columns. The source fields are then the columns of the schema.
+    pub(crate) is_flexible: bool,
 }
 
 impl Plan {
@@ -59,6 +61,7 @@ impl Plan {
             max_filter_ratio: 0.0,
             selected: None,
             partial: None,
+            is_flexible: false,
         }
     }
 }
@@ -82,6 +85,9 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
     sequence_is_there(asked, &described, schema)?;
     partitions(asked, schema)?;
     let mut names = Names::new(asked, &described, schema, release)?;
+    if update == Update::Flexible {
+        names.fields = schema.columns.iter().map(|column| column.name.clone()).collect();
+    }
     if let Some(name) = mapped_sequence(schema) {
         // Columns that are not named are all there; the delete sign alone does not count as one that is.
         let all = match described.as_slice() {
@@ -111,7 +117,7 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
         let described = column.on_update || described.iter().any(|d| d.name == column.name);
         described || column.name == SEQUENCE_COL && (asked.sequence().is_some() || mapped_sequence(schema).is_some())
     };
-    let partial = (update == Update::Fixed).then(|| some_columns(schema, asked.new_keys, named));
+    let partial = (update != Update::Whole).then(|| some_columns(schema, asked.new_keys, named));
     let mut sources = Vec::with_capacity(schema.columns.len());
     for (i, column) in schema.columns.iter().enumerate() {
         let stored = partial.as_ref().is_some_and(|p| p.stored[i]);
@@ -147,6 +153,7 @@ pub(crate) fn plan(asked: &Asked<'_>, schema: &Schema, release: Release) -> Resu
         max_filter_ratio: given(asked.head, "max_filter_ratio").and_then(|v| v.parse().ok()).unwrap_or(0.0),
         selected,
         partial,
+        is_flexible: update == Update::Flexible,
         fields: names.fields,
     })
 }
@@ -203,13 +210,7 @@ fn update(asked: &Asked<'_>, described: &[Described], schema: &Schema, release: 
             return Err(Refusal::front_end(text));
         }
         Update::Fixed => {}
-        Update::Flexible => {
-            let name = &schema.name;
-            return Err(Refusal::front_end(format!(
-                "Flexible partial update can only support table with skip bitmap hidden column. But table {name} doesn't have it. \
-                 You can use `ALTER TABLE {name} ENABLE FEATURE \"UPDATE_FLEXIBLE_COLUMNS\";` to add it to the table."
-            )));
-        }
+        Update::Flexible => return super::flexible::check_table(schema).map(|()| Update::Flexible),
     }
     let mut missing = false;
     for column in &schema.columns {
@@ -361,7 +362,7 @@ pub(crate) fn null_refused(column: &str, ty: &ColType) -> String {
     format!("column_name[{column}], null value for not null column, type={}", ty.base_name().to_uppercase())
 }
 
-pub(crate) fn cast_refused(column: &str, ty: &ColType, value: &[u8]) -> String {
+pub(crate) fn cast_refused(column: &str, value: &[u8]) -> String {
     let shown = String::from_utf8_lossy(&value[..value.len().min(64)]).into_owned();
-    format!("column({column}) value is incorrect while strict mode is {{}}, src value is {shown}, type={}", ty.name())
+    format!("column({column}) value is incorrect while strict mode is {{}}, src value is {shown}")
 }

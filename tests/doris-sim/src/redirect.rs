@@ -12,6 +12,9 @@ use base64::Engine as _;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::sync::atomic::Ordering;
 
+const NO_BACKEND: &str = "errCode = 2, detailMessage = No backend available for load, please check the status of your \
+    backends., policy: computeNode=false | query=false | load=true | schedule=false | tags= | medium=null";
+
 /// What stays as it is in the user and password of a URL.
 const USERINFO: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -83,7 +86,7 @@ pub(crate) async fn load(shared: &Shared, head: &Head, host: &str, db: &str, tab
     if let Some(refusal) = compute_group(shared, head, &who).or_else(|| policy(shared, head)) {
         return refused(refusal.words(Dialect::ErrCode));
     }
-    redirect(shared, head, &format!("{db}.{table}")).await
+    redirect(shared, head, &format!("{db}.{table}"), grouped && shared.release() >= Release::V3_0).await
 }
 
 /// `PUT /api/{db}/_stream_load_2pc`, with a table or without. Nobody looks for the database.
@@ -103,7 +106,7 @@ pub(crate) async fn second_phase(shared: &Shared, head: &Head, host: &str) -> An
     };
     match missing {
         Some(text) => Answer::Json(rest_base_failure(&text)),
-        None => redirect(shared, head, "").await,
+        None => redirect(shared, head, "", false).await,
     }
 }
 
@@ -160,7 +163,8 @@ pub(crate) fn userinfo(head: &Head) -> Option<String> {
     Some(utf8_percent_encode(&format!("{user}:{password}"), USERINFO).to_string())
 }
 
-async fn redirect(shared: &Shared, head: &Head, table: &str) -> Answer {
+/// With `is_sticky`, all loads of the table go to one BE, so that they can share a group commit.
+async fn redirect(shared: &Shared, head: &Head, table: &str, is_sticky: bool) -> Answer {
     let label = head.header("label").unwrap_or("").to_owned();
     let wait = shared.knob(table, &label, |f| if let Fault::SlowRedirect { ms } = f { Some(*ms) } else { None });
     if let Some(ms) = wait {
@@ -176,10 +180,15 @@ async fn redirect(shared: &Shared, head: &Head, table: &str) -> Answer {
     let userinfo = other_userinfo.or_else(|| userinfo(head)).unwrap_or_default();
     let again = shared.knob(table, &label, |f| (*f == Fault::RedirectAgain { at: Side::Fe }).then_some(()));
     let dead = shared.knob(table, &label, |f| (*f == Fault::DeadBackend).then_some(()));
+    let live = shared.backends.live_addresses();
+    if live.is_empty() {
+        return Answer::Json(rest_base_failure(NO_BACKEND));
+    }
     let be = match (again, dead) {
         (Some(()), _) => shared.fe_addr,
         (None, Some(())) => shared.dead_addr,
-        (None, None) => shared.be_addrs[shared.next_be.fetch_add(1, Ordering::SeqCst) % shared.be_addrs.len()],
+        (None, None) if is_sticky => live[crc32fast::hash(table.as_bytes()) as usize % live.len()],
+        (None, None) => live[shared.next_be.fetch_add(1, Ordering::SeqCst) % live.len()],
     };
     let be = host.unwrap_or_else(|| be.to_string());
     let at = if userinfo.is_empty() { "" } else { "@" };

@@ -68,6 +68,11 @@ impl Refusal {
         Self { code: "INTERNAL_ERROR", by: By::Thrown, text: text.into() }
     }
 
+    /// An error of the FE while a load is running.
+    pub(crate) fn runtime(text: String) -> Self {
+        Self::thrown(text).with_code("RUNTIME_ERROR")
+    }
+
     /// The same under another status.
     pub(crate) fn with_code(self, code: &'static str) -> Self {
         Self { code, ..self }

@@ -84,7 +84,7 @@ pub(crate) async fn answer(
         Err(answer) => return Ok(answer),
     };
     Ok(match segments {
-        ["api", "backends"] => backends(shared),
+        ["api", "backends"] => backends(shared, head),
         ["api", db, "get_load_state"] => label_state(shared, head, db),
         ["api", "enable_light_schema_change", db, table] => {
             let body = conn.whole_body().await?;
@@ -185,7 +185,8 @@ fn public(shared: &Shared, head: &Head, what: &str) -> Answer {
     let given = |name: &str| head.param(name).is_some_and(|v| !v.is_empty());
     if what == "health" {
         let all = shared.be_addrs.len().to_string();
-        return success(object([("online_backend_num", all.clone()), ("total_backend_num", all)]));
+        let alive = shared.backends.live_addresses().len().to_string();
+        return success(object([("online_backend_num", alive), ("total_backend_num", all)]));
     }
     if given("cluster_id") && given("token") {
         return error("the simulator does not know a cluster's token");
@@ -194,14 +195,16 @@ fn public(shared: &Shared, head: &Head, what: &str) -> Answer {
     success(object(ports.into_iter().chain([("version", quoted(""))])))
 }
 
-fn backends(shared: &Shared) -> Answer {
+fn backends(shared: &Shared, head: &Head) -> Answer {
     let one = |a: &SocketAddr, alive: bool| {
         let ip = quoted(&a.ip().to_string());
         object([("ip", ip), ("http_port", a.port().to_string()), ("is_alive", alive.to_string())])
     };
     // F4: one that is dead is taken for alive. Without the fault there is none.
     let dead = shared.standing("", |f| (*f == Fault::DeadBackend).then_some(())).map(|()| one(&shared.dead_addr, true));
-    let all = dead.into_iter().chain(shared.be_addrs.iter().map(|a| one(a, true)));
+    let only_alive = head.param("is_alive").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let listed = shared.backends.all().into_iter().filter(|be| be.is_alive() || !only_alive);
+    let all = dead.into_iter().chain(listed.map(|be| one(&be.address, be.is_alive())));
     success(object([("backends", list(all))]))
 }
 

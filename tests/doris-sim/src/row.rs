@@ -58,6 +58,8 @@ pub(crate) struct Batch {
     marks: Vec<Mark>,
     /// A load of some columns: which columns are the stored row's.
     pub(crate) stored: Option<std::sync::Arc<[bool]>>,
+    /// The same for each row of a flexible partial update.
+    pub(crate) stored_by_row: Vec<std::sync::Arc<[bool]>>,
     /// The table as it was when the load began.
     pub(crate) planned_for: Option<std::sync::Arc<super::table::Schema>>,
     /// Rows counted without being kept (counting mode).

@@ -91,16 +91,15 @@ pub(crate) enum Door {
 }
 
 impl Door {
-    pub(crate) async fn accept(&mut self) -> io::Result<Socket> {
+    pub(crate) fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Socket>> {
         match self {
-            Self::Port(listener) => {
-                let (stream, _) = listener.accept().await?;
+            Self::Port(listener) => listener.poll_accept(cx).map_ok(|(stream, _)| {
                 stream.set_nodelay(true).ok();
-                Ok(Socket::Tcp(stream))
-            }
-            Self::Pipes(pipes) => match pipes.recv().await {
-                Some(pipe) => Ok(Socket::Pipe(pipe)),
-                None => std::future::pending().await,
+                Socket::Tcp(stream)
+            }),
+            Self::Pipes(pipes) => match pipes.poll_recv(cx) {
+                Poll::Ready(Some(pipe)) => Poll::Ready(Ok(Socket::Pipe(pipe))),
+                _ => Poll::Pending,
             },
         }
     }

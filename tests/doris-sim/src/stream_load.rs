@@ -1,5 +1,7 @@
 //! One Stream Load at a back end (E2), in the order of doris.md 12.2.
 
+mod grouped;
+
 use super::accounts::{Identity, On, Rights};
 use super::asked::{Asked, Format, GroupCommit, before_begin, group_commit, two_phase};
 use super::be::{After, proxy, proxy_page};
@@ -7,6 +9,7 @@ use super::compression::{Codec, codec};
 use super::http1::{Conn, Head};
 use super::knob::{Fault, Garbage, LostAt, Op, Side};
 use super::load::{Keep, Loader};
+use super::load_errors::write_failed;
 use super::loads::{NewLoad, Quota};
 use super::options::Release;
 use super::plan::plan;
@@ -15,7 +18,7 @@ use super::refusal::Refusal;
 use super::reply::{LoadReply, Record, unescaped};
 use super::row::Batch;
 use super::table::Schema;
-use super::txn::{BeginError, Selector, TxnState};
+use super::txn::{BeginError, Selector, TxnError, TxnState};
 use super::words::{LoadRefused, Speaker, TIMEOUTS, job_status};
 use super::{Shared, clock, lock};
 use std::io;
@@ -105,6 +108,16 @@ impl Stream<'_> {
         drop(self.shared.world().abort(self.db, &Selector::Id(id), reason, now));
     }
 
+    fn check_quorum(&self) -> Result<(), Refusal> {
+        self.shared.world().check_quorum(self.db, self.table).map_err(|text| {
+            if self.shared.release() >= Release::V4_0 {
+                Refusal::thrown(format!("AnalysisException: {text}"))
+            } else {
+                Refusal::thrown(text).with_code("ANALYSIS_ERROR")
+            }
+        })
+    }
+
     fn client_is_gone(&self, id: i64) {
         if self.shared.opts.rollback_on_client_gone {
             self.abort(id, "client is gone");
@@ -148,6 +161,7 @@ impl Stream<'_> {
         let planned = Asked::read(self.head, begun.format, release)
             .and_then(|asked| group_refused().and_then(|()| plan(&asked, &begun.schema, release)))
             .and_then(|plan| found_by_planner(release, self.db, self.table).map(|()| plan))
+            .and_then(|plan| self.check_quorum().map(|()| plan))
             .and_then(|plan| if self.refused_in_cloud(&begun.schema) { Err(cloud_refusal()) } else { Ok(plan) });
         let plan = match planned {
             Ok(plan) => plan,
@@ -266,11 +280,12 @@ impl Stream<'_> {
             let url = error_page(shared, self.index, &loader.errors, id);
             reply.error_url = Some(url);
             if shared.release() >= Release::V4_0 {
-                reply.first_error = loader.errors.first().cloned();
+                reply.first_error = loader.first_error.take();
             }
         }
         let set = || self.knob(|f| if let Fault::LoadFails { message } = f { Some(message.clone()) } else { None });
-        if let Some(message) = loader.failure.take().or_else(set) {
+        let of_tablet = loader.tablet_error.as_ref().map(|error| self.tablet_message(error));
+        if let Some(message) = loader.failure.take().or(of_tablet).or_else(set) {
             reply.message = message;
             self.abort(id, &reply.message);
             return self.refused(conn, reply).await;
@@ -284,7 +299,17 @@ impl Stream<'_> {
         }
         if let Some(err) = self.tablet_error(loader.total) {
             reply.message =
-                format!("[INTERNAL_ERROR]tablet writer write failed, tablet_id=10{id}, txn_id={id}, err={err}");
+                self.tablet_message(&write_failed(shared.release(), id, err, shared.opts.limits.max_versions));
+            self.abort(id, &reply.message);
+            return self.refused(conn, reply).await;
+        }
+        let flushed = loader.subcolumns.flush(&mut shared.world(), (self.db, self.table), shared.release());
+        if group != GroupCommit::Off {
+            reply.loaded = selected - loader.filtered;
+            return self.finish_grouped(conn, loader.batch, flushed.err(), group, reply).await;
+        }
+        if let Err(error) = flushed {
+            reply.message = self.tablet_message(&error);
             self.abort(id, &reply.message);
             return self.refused(conn, reply).await;
         }
@@ -299,19 +324,34 @@ impl Stream<'_> {
             Ok(state) => state,
             Err(error) => {
                 reply.message = self.message(&self.speaker().failed(&error));
-                reply.loaded = 0;
+                match error {
+                    TxnError::NoQuorum(_) => {}
+                    TxnError::TooManyPartitions(..) | TxnError::PartitionNotCreated(_) => {
+                        (reply.total, reply.loaded) = (0, 0)
+                    }
+                    _ => reply.loaded = 0,
+                }
                 self.abort(id, &reply.message);
                 return self.answer(conn, reply).await;
             }
         };
-        let reached = if state == TxnState::PreCommitted { LostAt::PreCommitted } else { LostAt::Committed };
+
         if state == TxnState::Committed {
-            let gathering =
-                if group == GroupCommit::Async { shared.opts.group_commit_interval } else { Duration::ZERO };
-            let delay = shared.opts.publish_delay.max(gathering);
-            shared.schedule_publish(self.db, self.table, &self.label, id, clock::millis(delay));
+            shared.schedule_publish(self.db, self.table, &self.label, id, clock::millis(shared.opts.publish_delay));
         }
-        if self.reached(reached) {
+        self.acknowledge(conn, state == TxnState::Committed, committing, reply).await
+    }
+
+    /// Answers a load whose rows are durable. With `waits`, it first waits for them to be visible.
+    async fn acknowledge(
+        &self,
+        conn: &mut Conn,
+        waits: bool,
+        committing: Instant,
+        mut reply: LoadReply,
+    ) -> io::Result<After> {
+        let (shared, id) = (self.shared, reply.txn_id);
+        if self.reached(if reply.two_phase { LostAt::PreCommitted } else { LostAt::Committed }) {
             return Ok(After::Reset);
         }
         if shared.false_fail(&self.name, &self.label, Op::Load) {
@@ -319,8 +359,8 @@ impl Stream<'_> {
             reply.loaded = 0;
             return self.answer(conn, reply).await;
         }
-        let waits = state == TxnState::Committed && group != GroupCommit::Async;
-        if waits && !wait_visible(shared, self.db, id).await {
+        // A group commit reports a publish timeout as success.
+        if waits && !wait_visible(shared, self.db, id).await && !reply.group_commit {
             reply.status = "Publish Timeout";
             reply.message =
                 "[PUBLISH_TIMEOUT]TStatus: transaction commit successfully, BUT data will be visible later".into();
@@ -333,6 +373,11 @@ impl Stream<'_> {
         }
         reply.commit_ms = ms_since(committing);
         self.answer(conn, reply).await
+    }
+
+    /// The message of a load whose tablet writer failed.
+    fn tablet_message(&self, error: &str) -> String {
+        format!("[INTERNAL_ERROR]tablet error: {error}, host: {}", self.shared.be_addrs[self.index].ip())
     }
 
     /// F13, or a table that really has too many versions.
@@ -352,7 +397,7 @@ impl Stream<'_> {
 
     /// The header phase up to the begin, in the order of 12.2. On an error the reply is complete.
     fn begin(&self, conn: &Conn, reply: &mut LoadReply) -> Result<Begun, ()> {
-        let refused = match self.try_begin(conn, reply.two_phase) {
+        let refused = match self.try_begin(conn, reply) {
             Ok(begun) => return Ok(begun),
             Err(refused) => refused,
         };
@@ -365,7 +410,7 @@ impl Stream<'_> {
     }
 
     /// The state is that of the transaction that has the label.
-    fn try_begin(&self, conn: &Conn, two_phase: bool) -> Result<Begun, (Refusal, Option<TxnState>)> {
+    fn try_begin(&self, conn: &Conn, reply: &LoadReply) -> Result<Begun, (Refusal, Option<TxnState>)> {
         let (shared, head) = (self.shared, self.head);
         let no = |refusal| (refusal, None);
         let who = shared.account(head, &conn.peer()).ok_or_else(|| no(Refusal::not_authorized()))?;
@@ -388,14 +433,20 @@ impl Stream<'_> {
         let coordinator = shared.be_addrs[self.index].to_string();
         let load = NewLoad {
             label: &self.label,
-            two_phase,
+            two_phase: reply.two_phase,
             coordinator: &coordinator,
             timeout_ms: timeout_s.unwrap_or(*TIMEOUTS.end()) * 1000,
             speaker: self.speaker(),
             full,
         };
         let now = shared.clock.now_ms();
-        let begun = shared.world().begin(self.db, self.table, load, now);
+        let mut world = shared.world();
+        let begun = match world.table(self.db, self.table) {
+            // It has no transaction until it joins a group.
+            Some(table) if reply.group_commit && full.is_none() => Ok((-1, table.schema.clone())),
+            _ => world.begin(self.db, self.table, load, now),
+        };
+        drop(world);
         begun.map(|(id, schema)| Begun { id, schema, format, codec, who }).map_err(|refused| {
             let state = match &refused {
                 LoadRefused::Begin(BeginError::LabelUsed { state, .. }, ..) => Some(*state),

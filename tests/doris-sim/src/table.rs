@@ -3,9 +3,10 @@
 use super::alter::{History, Origin, current};
 use super::damage::drop_copy;
 use super::partial::completed as completed_row;
+use super::replicas::Tablets;
 use super::row::{Batch, Mark, Values, put_value};
 use super::types::ColType;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Hidden column that marks a row deleted.
@@ -256,10 +257,15 @@ pub(crate) struct Table {
     /// Loads made visible so far; also the version of the next one minus one.
     pub(crate) version: u32,
     /// Versions that compaction has not merged yet, and the time that is of.
-    uncompacted: (u64, i64),
+    pub(crate) uncompacted: (u64, i64),
+    /// Whether retention has ever dropped a partition.
+    pub(crate) has_expired_partitions: bool,
     /// Rows that came with the sequence of a live row of other content (conformance check T22).
     pub(crate) sequence_conflicts: u64,
     pub(crate) history: History,
+    pub(crate) tablets: Tablets,
+    /// Subcolumns of VARIANT columns, by column ID, in releases that limit them.
+    pub(crate) variant_paths: BTreeSet<(u32, String)>,
     /// Whether a key was ever doubled.
     pub(crate) doubled: bool,
     /// The rows of SHOW CONSTRAINTS.
@@ -277,8 +283,11 @@ impl Table {
             rows: 0,
             version: 1,
             uncompacted: (0, 0),
+            has_expired_partitions: false,
             sequence_conflicts: 0,
             history,
+            tablets: Tablets::new(),
+            variant_paths: BTreeSet::new(),
             doubled: false,
             constraints: Vec::new(),
         }
@@ -305,6 +314,7 @@ impl Table {
     /// Gives it new partitions.
     pub(crate) fn truncate(&mut self) {
         self.data = Self::empty(self.schema.model);
+        self.variant_paths.clear();
         (self.rows, self.version, self.uncompacted.0) = (0, 1, 0);
         Arc::make_mut(&mut self.schema).truncated += 1;
     }
@@ -380,7 +390,7 @@ impl Table {
                 let map = Arc::make_mut(map);
                 let has_sequence = self.schema.sequence.is_some();
                 for i in 0..batch.len() {
-                    let (key, mark) = batch.keyed(i);
+                    let (key, mut mark) = batch.keyed(i);
                     let row = batch.row(i);
                     self.rows -= u64::from(self.doubled && drop_copy(map, key, mark.sequence, version));
                     let Some(old) = map.get_mut(key) else {
@@ -388,10 +398,18 @@ impl Table {
                         map.insert(key.into(), Entry { mark, version, row: row.into(), older: None });
                         continue;
                     };
+                    let skipped = batch.stored_by_row.get(i);
+                    // A flexible update without a sequence number takes that of the stored row.
+                    let keeps_sequence = skipped.zip(self.schema.sequence).is_some_and(|(skipped, at)| skipped[at]);
+                    if keeps_sequence {
+                        mark.sequence = old.mark.sequence;
+                    }
+                    let has_sequence = has_sequence && !keeps_sequence;
                     if has_sequence && !wins(mark, old.mark) {
                         continue;
                     }
-                    let completed = batch.stored.as_ref().filter(|_| !old.mark.deleted && !mark.deleted);
+                    let fixed = batch.stored.as_ref().filter(|_| !mark.deleted);
+                    let completed = skipped.or(fixed).filter(|_| !old.mark.deleted);
                     let completed = completed.map(|stored| completed_row(stored, row, &old.row));
                     let row = completed.as_deref().unwrap_or(row);
                     if has_sequence && mark == old.mark && *old.row != *row {

@@ -105,6 +105,10 @@ pub struct Limits {
     pub sub_transactions: usize,
     /// Compaction takes a deleted row away, with its sequence, as soon as it is visible that it is deleted.
     pub forgets_deletes: bool,
+    /// `max_auto_partition_num`.
+    pub auto_partitions: usize,
+    /// Whether the FE checks that limit before it creates partitions, as 2.1 and 3.0 do. Otherwise they stay.
+    pub counts_partitions_first: bool,
 }
 
 impl Default for Limits {
@@ -121,6 +125,8 @@ impl Default for Limits {
             compaction_per_second: 100,
             sub_transactions: 100,
             forgets_deletes: false,
+            auto_partitions: 2000,
+            counts_partitions_first: false,
         }
     }
 }
@@ -192,8 +198,12 @@ pub enum TxnError {
     TableId(i64),
     /// There is no table of that name any more.
     TableName(String),
-    /// Its table now has so many automatic partitions, which is more than the FE allows.
-    TooManyPartitions(usize),
+    /// The load needs the first number of partitions, and the FE allows the second.
+    TooManyPartitions(usize, usize),
+    /// The FE could not create an automatic partition, for this reason.
+    PartitionNotCreated(String),
+    /// Too few replicas were written. Contains the FE's message.
+    NoQuorum(String),
     /// Whoever asked may not load the table. With the text that refuses his login, if it is that.
     Denied(Option<String>),
 }
@@ -387,9 +397,8 @@ impl TxnManager {
     }
 
     /// The rows, by table, of the next committed transaction whose publish is due; it is VISIBLE from now on. Commit order is
-    /// kept per table.
-    pub(crate) fn take_due(&mut self, now: i64) -> Option<Vec<(i64, Arc<Batch>)>> {
-        let mut blocked: Vec<i64> = Vec::new();
+    /// kept per table. Nothing is published to the `blocked` tables.
+    pub(crate) fn take_due(&mut self, now: i64, mut blocked: Vec<i64>) -> Option<Vec<(i64, Arc<Batch>)>> {
         let at = self.committed.iter().position(|id| {
             let Some(txn) = self.txns.get(id) else { return true };
             let tables = || txn.data.iter().map(|(table, _)| *table);
@@ -476,15 +485,17 @@ impl TxnManager {
 
     /// A back end restarts: its PREPARE transactions are aborted (4.1), and others know of it.
     pub fn be_restart(&mut self, coordinator: &str, now: i64) {
-        let mut lost = Vec::new();
         for txn in self.txns.values_mut().filter(|t| t.coordinator == coordinator) {
             txn.coordinator_restarted = true;
-            if txn.state == TxnState::Prepare {
-                lost.push(txn.id);
-            }
         }
-        for id in lost {
-            self.set_aborted(id, "coordinate BE restart", now);
+        self.abort_unfinished(coordinator, "coordinate BE restart", now);
+    }
+
+    /// Aborts a coordinator's transactions that are in PREPARE.
+    pub(crate) fn abort_unfinished(&mut self, coordinator: &str, reason: &str, now: i64) {
+        let unfinished = self.txns().filter(|t| t.coordinator == coordinator && t.state == TxnState::Prepare);
+        for id in unfinished.map(|t| t.id).collect::<Vec<_>>() {
+            self.set_aborted(id, reason, now);
         }
     }
 

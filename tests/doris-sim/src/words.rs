@@ -126,17 +126,28 @@ impl Speaker {
         })
     }
 
-    /// Every refusal of a commit or an abort has the status `ANALYSIS_ERROR`.
+    /// The error of a commit or an abort. Its status is `ANALYSIS_ERROR` unless a partition could not be created.
     pub(crate) fn failed(self, error: &TxnError) -> Refusal {
         let text = match error {
             TxnError::Denied(None) => return self.denied_to_load(),
             TxnError::Denied(Some(text)) => text.clone(),
             TxnError::UnknownDb(db) => format!("unknown database, database={db}"),
             TxnError::TableId(id) => return self.no_table(&format!("tableId={id}")).with_code("ANALYSIS_ERROR"),
-            TxnError::TooManyPartitions(count) => format!(
-                "partition numbers {count} exceeded limit of variable max_auto_partition_num {}",
-                crate::parted::MAX_AUTO_PARTITIONS
-            ),
+            TxnError::TooManyPartitions(count, limit) if self.release <= Release::V3_0 => {
+                return Refusal::runtime(format!(
+                    "create partition failed. partition numbers {count} will exceed limit variable \
+                     max_auto_partition_num {limit}"
+                ));
+            }
+            TxnError::TooManyPartitions(count, limit) => {
+                return Refusal::runtime(format!(
+                    "partition numbers {count} exceeded limit of variable max_auto_partition_num {limit}"
+                ));
+            }
+            TxnError::PartitionNotCreated(why) => {
+                return Refusal::runtime(format!("create partition failed. error:errCode = 2, detailMessage = {why}"));
+            }
+            TxnError::NoQuorum(text) => text.clone(),
             TxnError::TableName(name) => {
                 return self.no_table(&format!("tableName={name}")).with_code("ANALYSIS_ERROR");
             }

@@ -3,6 +3,8 @@
 
 use super::accounts::{Accounts, COMPUTE_GROUP, Identity, Place, Privilege, Rights};
 use super::alter::Job;
+use super::backends::Backends;
+use super::group_commit::Group;
 use super::options::SimOptions;
 use super::sql::{Connections, Globals, View};
 use super::table::{Data, Schema, Table};
@@ -16,6 +18,7 @@ pub(crate) struct Db {
     pub(crate) id: i64,
     pub(crate) tables: BTreeMap<String, Table>,
     pub(crate) txns: TxnManager,
+    pub(crate) groups: Vec<Group>,
     /// Bytes loads may hold; a load begins only below it.
     pub(crate) quota_full: bool,
     /// Changes of columns, oldest first.
@@ -23,6 +26,8 @@ pub(crate) struct Db {
     /// Tables that were dropped and can be got back, oldest first.
     pub(crate) bin: Vec<Table>,
     pub(crate) views: BTreeMap<String, View>,
+    pub(crate) properties: BTreeMap<String, String>,
+    pub(crate) backends: Arc<Backends>,
 }
 
 impl Db {
@@ -30,14 +35,27 @@ impl Db {
         self.tables.values_mut().find(|t| t.id == id)
     }
 
+    fn tables_without_quorum(&self) -> Vec<i64> {
+        if self.backends.all().iter().all(|be| be.is_alive()) {
+            return Vec::new();
+        }
+        self.tables
+            .values()
+            .filter(|table| self.backends.missing_quorum(table).is_some())
+            .map(|table| table.id)
+            .collect()
+    }
+
     /// Publishes what is due.
     pub(crate) fn tick(&mut self, now: i64) {
-        while let Some(data) = self.txns.take_due(now) {
+        let blocked = self.tables_without_quorum();
+        while let Some(data) = self.txns.take_due(now, blocked.clone()) {
             for (table_id, data) in data {
                 // A dropped table's load has nowhere to go.
                 let forgets = self.txns.limits.forgets_deletes;
                 if let Some(table) = self.table_by_id(table_id) {
                     table.apply(&data);
+                    table.remove_expired_rows();
                     if forgets {
                         table.forget_deletes(&data);
                     }
@@ -52,14 +70,18 @@ impl Db {
 pub(crate) struct World {
     pub(crate) dbs: BTreeMap<String, Db>,
     pub(crate) accounts: Accounts,
+    pub(crate) backends: Arc<Backends>,
     /// System variables that were set for all sessions to come.
     pub(crate) globals: Globals,
     /// Of the SQL port.
     pub(crate) connections: Connections,
     /// Tables by `db.table`, as a follower that is behind shows them.
     pub(crate) replayed: BTreeMap<String, (Arc<Schema>, Data, u64)>,
+    /// Tables by ID, at the version in the FE's cache.
+    pub(crate) cached: BTreeMap<i64, (Arc<Schema>, Data, u64)>,
     /// How often scans of `information_schema.columns` have described each `db.table`.
     pub(crate) described: BTreeMap<String, u64>,
+    pub(crate) next_retention_ms: i64,
     next_id: i64,
     /// The newest transaction's number. They are counted by themselves.
     pub(crate) last_txn: i64,
@@ -71,10 +93,13 @@ impl World {
         Self {
             dbs: BTreeMap::new(),
             accounts: Accounts::default(),
+            backends: Arc::default(),
             globals: Globals::default(),
             connections: Connections::default(),
             replayed: BTreeMap::new(),
+            cached: BTreeMap::new(),
             described: BTreeMap::new(),
+            next_retention_ms: 0,
             next_id: 10_000,
             last_txn: limits.txns_before,
             limits,
@@ -113,10 +138,13 @@ impl World {
             id,
             tables: BTreeMap::new(),
             txns,
+            groups: Vec::new(),
             quota_full: false,
             jobs: Vec::new(),
             bin: Vec::new(),
             views: BTreeMap::new(),
+            properties: BTreeMap::new(),
+            backends: self.backends.clone(),
         };
         self.dbs.insert(name.to_owned(), db);
         true
@@ -129,6 +157,7 @@ impl World {
     /// Publishes what is due, everywhere.
     pub(crate) fn tick(&mut self, now: i64) {
         for db in self.dbs.values_mut() {
+            db.tick_groups(now, &mut self.last_txn);
             if db.txns.has_committed() {
                 db.tick(now);
             }
@@ -139,8 +168,12 @@ impl World {
     /// Timeouts and retention, everywhere.
     pub(crate) fn clean(&mut self, now: i64) {
         self.tick(now);
+        self.apply_retention(now);
         for db in self.dbs.values_mut() {
             db.txns.clean(now);
+            for be in self.backends.all().iter().filter(|be| be.is_lost(now)) {
+                db.txns.abort_unfinished(&be.address.to_string(), "coordinate BE is down", now);
+            }
         }
     }
 

@@ -4,12 +4,15 @@
 use super::{Origin, types};
 use crate::Release;
 use crate::clock::format_ms;
+use crate::flexible;
 use crate::table::{Column, Model, Schema, Table};
 use crate::types::ColType;
 
 /// A clause.
 #[derive(Clone, Debug)]
 pub(crate) enum Clause {
+    /// Adds the hidden column of flexible partial updates. Only its property is stored.
+    AddSkipBitmap,
     Add(Column, Position),
     Drop(String),
     Modify(Column, Position),
@@ -58,6 +61,11 @@ pub(super) fn change(
     let mut draft = Draft { release, old, new: old.clone(), hidden: Vec::new(), light: true, next_column, now };
     for clause in clauses {
         draft.light &= match clause {
+            Clause::AddSkipBitmap => {
+                draft.new.properties.retain(|(key, _)| key != flexible::PROPERTY);
+                draft.new.properties.push((flexible::PROPERTY.into(), "true".into()));
+                return Ok(Changed { schema: draft.new, light, next_column });
+            }
             Clause::Add(column, position) => draft.add(column, &position)? && light,
             Clause::Drop(name) => draft.drop(&name)? && light,
             Clause::Modify(column, position) => draft.modify(column, &position)? && light,

@@ -88,9 +88,7 @@ impl Db {
     pub(crate) fn check_normal(&self, table: &str) -> Result<i64, Refused> {
         let found = self.tables.get(table).ok_or_else(|| unknown(table))?;
         if self.is_changing(found.id) {
-            return Err(
-                format!("Table[{table}]'s state(SCHEMA_CHANGE) is not NORMAL. Do not allow doing ALTER ops").into()
-            );
+            return Err(not_normal(table).into());
         }
         Ok(found.id)
     }
@@ -163,10 +161,14 @@ impl Db {
             return job.end(JobState::Cancelled, &text, now);
         };
         match job.state {
+            JobState::Pending if !self.backends.is_stable(table) => {
+                (job.reason, job.next) = ("table is unstable".into(), now.saturating_add(ROUND_MS));
+            }
             JobState::Pending if job.release >= Release::V3_0 && table.schema.name != job.table => {
                 job.end(JobState::Cancelled, NO_INDEX, now);
             }
             JobState::Pending => {
+                job.reason.clear();
                 *last_txn += 1;
                 (job.watershed, job.state, job.next) = (Some(*last_txn), JobState::WaitingTxn, job.next + ROUND_MS);
             }
@@ -210,6 +212,11 @@ impl Job {
     fn end(&mut self, state: JobState, reason: &str, now: i64) {
         (self.state, self.reason, self.finished) = (state, reason.to_owned(), Some(now));
     }
+}
+
+/// The error of a statement that conflicts with a running schema change.
+pub(crate) fn not_normal(table: &str) -> String {
+    format!("Table[{table}]'s state(SCHEMA_CHANGE) is not NORMAL. Do not allow doing ALTER ops")
 }
 
 pub(super) fn unknown(table: &str) -> Refused {

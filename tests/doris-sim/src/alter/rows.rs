@@ -119,6 +119,7 @@ impl<'a> Translation<'a> {
             };
             self.columns.iter().map(stored).collect()
         };
+        new.stored_by_row = batch.stored_by_row.iter().map(was).collect();
         new.stored = batch.stored.as_ref().map(was);
         Some(new)
     }

@@ -110,6 +110,9 @@ impl Db {
         self.check_normal(name)?;
         let table = self.tables.get_mut(name).ok_or_else(|| unknown(name))?;
         if table.version > 1 || release >= Release::V4_0 && !force {
+            if table.schema.has_partitions() {
+                table.tablets = self.backends.place(&table.schema)?;
+            }
             table.truncate();
         }
         Ok(())

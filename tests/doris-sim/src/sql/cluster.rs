@@ -4,6 +4,7 @@ use super::errors::{Planner, told};
 use super::settings::{Setting, configuration as settings};
 use super::show::{fits_any_case, some, table, texts};
 use super::{Fail, Outcome};
+use crate::backends::{Backend, location};
 use crate::clock::format_ms;
 use crate::txn::Limits;
 use crate::{Release, Shared};
@@ -38,21 +39,21 @@ pub(super) fn backends(shared: &Shared) -> Outcome {
         "{{\"lastSuccessReportTabletsTime\":\"N/A\",\"lastStreamLoadTime\":-1,\"isQueryDisabled\":false,\
          \"isLoadDisabled\":false{status}}}"
     );
-    let row = |(i, address): (usize, &std::net::SocketAddr)| {
+    let row = |be: &Backend| {
         let cell = |name, value: &str| (name, Some(value.to_owned()), V2_1);
         let later = |name, value: &str, since| (name, Some(value.to_owned()), since);
         let now = now(shared);
         vec![
-            cell("BackendId", &(10_001 + i).to_string()),
-            cell("Host", &address.ip().to_string()),
+            cell("BackendId", &be.id.to_string()),
+            cell("Host", &be.address.ip().to_string()),
             cell("HeartbeatPort", "9050"),
             cell("BePort", "9060"),
-            cell("HttpPort", &address.port().to_string()),
+            cell("HttpPort", &be.address.port().to_string()),
             cell("BrpcPort", "8060"),
             cell("ArrowFlightSqlPort", "-1"),
             cell("LastStartTime", &now),
             cell("LastHeartbeat", &now),
-            cell("Alive", "true"),
+            cell("Alive", &be.is_alive().to_string()),
             cell("SystemDecommissioned", "false"),
             cell("TabletNum", &tablets),
             cell("DataUsedCapacity", "1024.000 MB"),
@@ -62,7 +63,7 @@ pub(super) fn backends(shared: &Shared) -> Outcome {
             cell("UsedPct", "0.02 %"),
             cell("MaxDiskUsedPct", "0.02 %"),
             cell("RemoteUsedCapacity", "0.000 "),
-            cell("Tag", "{\"location\" : \"default\"}"),
+            cell("Tag", &location(&be.tag)),
             cell("ErrMsg", ""),
             cell("Version", &format!("{}-sim", shared.opts.version)),
             cell("Status", &status),
@@ -74,7 +75,7 @@ pub(super) fn backends(shared: &Shared) -> Outcome {
             later("RunningTasks", "0", V4_0),
         ]
     };
-    let all: Vec<_> = shared.be_addrs.iter().enumerate().map(row).collect();
+    let all: Vec<_> = shared.backends.all().iter().map(row).collect();
     let names: Vec<_> = all.iter().take(1).flatten().filter(|c| release >= c.2).map(|c| c.0).collect();
     rows(release, all, &names)
 }
@@ -193,6 +194,8 @@ fn configured(shared: &Shared, setting: &Setting) -> String {
         "max_running_txn_num_per_db" => limits.running.to_string(),
         "stream_load_default_precommit_timeout_second" => (limits.precommit_timeout_ms / 1000).to_string(),
         "streaming_label_keep_max_second" => (limits.keep_ms / 1000).to_string(),
+        "max_auto_partition_num" => limits.auto_partitions.to_string(),
+        "allow_replica_on_same_host" if shared.be_addrs.len() > 1 => shared.backends.allows_same_host.to_string(),
         "deploy_mode" if shared.is_cloud("") => "cloud".into(),
         _ => setting.default.to_owned(),
     }

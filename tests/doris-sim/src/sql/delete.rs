@@ -55,6 +55,10 @@ pub(super) fn run(shared: &Shared, session: &Session, name: &Name, filter: Vec<E
             ),
         ));
     }
+    if schema.merge_on_write() && release >= Release::V3_0 {
+        super::planner::check_scan(shared, session, table, &all.filter)?;
+    }
+    shared.world().check_quorum(&db, &name.table).map_err(detail)?;
     let id = {
         let mut world = shared.world();
         world.last_txn += 1;

@@ -29,6 +29,7 @@ fn columns(schema: &Schema, hidden: bool) -> Vec<Column> {
     if schema.model == Model::Unique {
         columns.push(added(VERSION_COL, ColType::BigInt, "0"));
     }
+    columns.extend(schema.has_skip_bitmap().then(|| added("__DORIS_SKIP_BITMAP_COL__", ColType::Bitmap, "")));
     columns.extend(stored(true));
     columns
 }
@@ -200,7 +201,7 @@ pub(super) fn create_table(shared: &Shared, session: &Session, s: &Schema) -> St
     } else {
         out.push_str(&format!("DISTRIBUTED BY HASH({}) BUCKETS {buckets}\n", quoted(&s.distribution)));
     }
-    let properties: Vec<_> = properties(release, s).iter().map(|(k, v)| format!("\"{k}\" = \"{v}\"")).collect();
+    let properties: Vec<_> = properties(shared, s).iter().map(|(k, v)| format!("\"{k}\" = \"{v}\"")).collect();
     out.push_str(&format!("PROPERTIES (\n{}\n);", properties.join(",\n")));
     out
 }
@@ -272,10 +273,11 @@ pub(super) fn key(values: &[Option<String>], types: &[ColType]) -> String {
 }
 
 /// The properties in force, not only those given.
-fn properties(release: Release, s: &Schema) -> Vec<(&str, String)> {
+fn properties<'a>(shared: &Shared, s: &'a Schema) -> Vec<(&'a str, String)> {
+    let release = shared.release();
     let mut out: Vec<(&str, String)> = Vec::new();
     let given = |name: &str| s.property(name);
-    out.push(("replication_allocation", format!("tag.location.default: {}", given("replication_num").unwrap_or("3"))));
+    out.push(("replication_allocation", s.allocation()));
     out.push(("min_load_replica_num", given("min_load_replica_num").unwrap_or("-1").to_owned()));
     let as_given = |out: &mut Vec<(&str, String)>, name: &'static str| {
         if let Some(value) = given(name) {
@@ -286,6 +288,7 @@ fn properties(release: Release, s: &Schema) -> Vec<(&str, String)> {
     out.push(("is_being_synced", given("is_being_synced").unwrap_or("false").to_owned()));
     as_given(&mut out, "colocate_with");
     out.extend(dynamic(s));
+    as_given(&mut out, "partition.retention_count");
     out.push(("storage_medium", given("storage_medium").unwrap_or("hdd").to_ascii_lowercase()));
     out.push(("storage_format", "V2".into()));
     if release >= Release::V3_0 {
@@ -297,6 +300,9 @@ fn properties(release: Release, s: &Schema) -> Vec<(&str, String)> {
     as_given(&mut out, "estimate_partition_size");
     if s.model == Model::Unique {
         out.push(("enable_unique_key_merge_on_write", s.merge_on_write().to_string()));
+    }
+    if s.has_skip_bitmap() {
+        as_given(&mut out, crate::flexible::PROPERTY);
     }
     if given("light_schema_change") != Some("false") {
         out.push(("light_schema_change", "true".into()));
@@ -336,7 +342,7 @@ fn properties(release: Release, s: &Schema) -> Vec<(&str, String)> {
     for (name, usual) in [
         ("disable_auto_compaction", "false"),
         ("enable_single_replica_compaction", "false"),
-        ("group_commit_interval_ms", "10000"),
+        ("group_commit_interval_ms", &shared.opts.default_group_interval_ms().to_string()),
         ("group_commit_data_bytes", "134217728"),
     ] {
         out.push((name, given(name).unwrap_or(usual).to_owned()));
@@ -362,8 +368,7 @@ fn dynamic(s: &Schema) -> Vec<(&str, String)> {
     if given("time_unit").is_none() {
         return Vec::new();
     }
-    let replicas = s.property("replication_num").unwrap_or("3");
-    let allocation = format!("tag.location.default: {}", given("replication_num").unwrap_or(replicas));
+    let allocation = given("replication_num").map_or_else(|| s.allocation(), |n| format!("tag.location.default: {n}"));
     let unit = given("time_unit").unwrap_or("").to_ascii_uppercase();
     let day = match unit.as_str() {
         "WEEK" => Some(("dynamic_partition.start_day_of_week", given("start_day_of_week"))),

@@ -104,8 +104,8 @@ fn execute(shared: &Shared, session: &mut Session, statement: Statement) -> Resu
             delete::run(shared, session, &table, filter)
         }
         Statement::Own(statement) => own::run(shared, session, statement),
-        Statement::CreateDatabase { name, if_not_exists } => {
-            ddl::create_database(shared, session, &name, if_not_exists)
+        Statement::CreateDatabase { name, if_not_exists, properties } => {
+            ddl::create_database(shared, session, &name, if_not_exists, properties)
         }
         Statement::DropDatabase { name, if_exists } => ddl::drop_database(shared, session, &name, if_exists),
         Statement::CreateTable(definition) => ddl::create_table(shared, session, &definition),

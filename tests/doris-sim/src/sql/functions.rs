@@ -21,6 +21,8 @@ pub(super) enum Function {
     Conv,
     Lower,
     Upper,
+    /// Removes trailing spaces, but no other white space.
+    Rtrim,
     Murmur32,
     Crc32,
     /// One of `+ - * %` over whole numbers.
@@ -57,6 +59,7 @@ pub(super) fn function(name: &str, arguments: &[Bound]) -> Option<(Function, Col
         ("lower" | "lcase", [_]) => (Function::Lower, TEXT),
         ("upper" | "ucase", [_]) => (Function::Upper, TEXT),
         ("murmur_hash3_32", [_, ..]) => (Function::Murmur32, ColType::Int),
+        ("rtrim", [_]) => (Function::Rtrim, TEXT),
         ("crc32", [_]) => (Function::Crc32, ColType::BigInt),
         ("negative", [of]) if whole(of.ty) || of.ty.is_floating() => (Function::Negative, of.ty),
         ("+" | "-" | "*" | "%", [a, b]) if whole(a.ty) && whole(b.ty) => {
@@ -105,6 +108,7 @@ impl Function {
             Self::CharLength => text(&of[0])?.chars().count().to_string().into(),
             Self::Lower => text(&of[0])?.to_lowercase().into(),
             Self::Upper => text(&of[0])?.to_uppercase().into(),
+            Self::Rtrim => text(&of[0])?.trim_end_matches(' ').into(),
             Self::Substr => substr(&text(&of[0])?, number(&of[1])?, of.get(2).map(number))?.into(),
             Self::Conv => conv(&text(&of[0])?, number(&of[1])?, number(&of[2])?)?.into(),
             Self::Murmur32 => of

@@ -3,6 +3,7 @@
 mod alter;
 mod cluster;
 mod connections;
+mod database_properties;
 mod ddl;
 mod delete;
 mod describe;
@@ -18,6 +19,7 @@ mod names;
 mod own;
 mod parse;
 mod partitions;
+mod planner;
 mod proto;
 mod query;
 mod rights;
@@ -71,6 +73,8 @@ pub(crate) struct Session {
     who: Identity,
     db: Option<String>,
     show_hidden: bool,
+    /// The test itself is reading, through `DorisSim::sql`: queues, caches and dead BEs do not affect it.
+    is_direct: bool,
     variables: HashMap<String, String>,
     /// BEGIN was said.
     txn: Option<transaction::Open>,
@@ -85,6 +89,7 @@ impl Session {
             who,
             db: None,
             show_hidden: false,
+            is_direct: false,
             variables: HashMap::new(),
             txn: None,
             deleted_keys: None,
@@ -166,7 +171,7 @@ async fn commands(wire: &mut Wire, shared: &Arc<Shared>, session: &mut Session) 
                 Ok(()) => wire.ok(0).await?,
                 Err(e) => wire.err(e.code, e.state, &e.text).await?,
             },
-            3 => match answered(shared, session, &text).await {
+            3 => match received(shared, session, &text).await {
                 Ok(Outcome::Lost) => return Ok(()),
                 Ok(Outcome::Later(ms, truncate)) => {
                     let done = truncate.late(shared.clone(), ms).await.map(|()| Outcome::Ok(0));
@@ -219,6 +224,20 @@ async fn commands(wire: &mut Wire, shared: &Arc<Shared>, session: &mut Session) 
         }
     }
     Ok(())
+}
+
+/// Records a statement from the SQL port, and runs it unless `NthStatementFails` prevents that.
+async fn received(shared: &Shared, session: &mut Session, text: &str) -> Result<Outcome, Fail> {
+    if let Some(statements) = crate::lock(&shared.statements).as_mut() {
+        statements.push(text.to_owned());
+    }
+    let failure = crate::lock(&shared.knobs).count_statement(text, shared.clock.now_ms());
+    let Some((message, applied)) = failure else { return answered(shared, session, text).await };
+    if applied && let Ok(Outcome::Later(ms, truncate)) = answered(shared, session, text).await {
+        shared.clock.sleep(ms).await;
+        connections::answered(shared, session, &truncate.run(shared).map(|()| Outcome::Ok(0)));
+    }
+    Err(exec::detail(message))
 }
 
 /// Runs a statement, which others can see meanwhile.
@@ -375,7 +394,8 @@ async fn answer(wire: &mut Wire, outcome: Outcome, binary: bool) -> io::Result<(
 
 /// Runs a statement as `root`, without a connection.
 pub(crate) fn run_local(shared: &Shared, statement: &str) -> Result<Vec<Vec<Option<String>>>, String> {
-    let outcome = exec::run(shared, &mut Session::new(Identity::anywhere("root")), statement).map_err(|e| e.text)?;
+    let mut session = Session { is_direct: true, ..Session::new(Identity::anywhere("root")) };
+    let outcome = exec::run(shared, &mut session, statement).map_err(|e| e.text)?;
     let text = |v: &[u8]| String::from_utf8_lossy(v).into_owned();
     Ok(match outcome {
         Outcome::Ok(_) | Outcome::Remark(..) | Outcome::Committed(..) | Outcome::Lost | Outcome::Later(..) => {

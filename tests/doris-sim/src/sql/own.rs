@@ -1,7 +1,7 @@
 //! Statements about accounts, whole tables, views and connections: each kind reads its own.
 
 use super::parse::Parser;
-use super::{Fail, Outcome, Session, connections, grant, tables, view};
+use super::{Fail, Outcome, Session, connections, database_properties, grant, tables, view};
 use crate::Shared;
 
 /// One of them.
@@ -10,6 +10,7 @@ pub(crate) enum Own {
     Accounts(grant::Grant),
     Tables(tables::Tables),
     Views(view::Views),
+    Database(database_properties::Statement),
     Connections(connections::Asked),
 }
 
@@ -24,6 +25,9 @@ pub(super) fn statement(p: &mut Parser) -> Result<Option<Own>, String> {
     if let Some(statement) = view::statement(p)? {
         return Ok(Some(Own::Views(statement)));
     }
+    if let Some(statement) = database_properties::statement(p)? {
+        return Ok(Some(Own::Database(statement)));
+    }
     Ok(connections::statement(p)?.map(Own::Connections))
 }
 
@@ -32,6 +36,7 @@ pub(super) fn run(shared: &Shared, session: &Session, statement: Own) -> Result<
         Own::Accounts(statement) => grant::run(shared, session, statement),
         Own::Tables(statement) => tables::run(shared, session, &statement),
         Own::Views(statement) => view::run(shared, session, statement),
+        Own::Database(statement) => database_properties::run(shared, session, statement),
         Own::Connections(asked) => connections::run(shared, session, &asked),
     }
 }

@@ -21,6 +21,7 @@ pub(crate) enum Statement {
     CreateDatabase {
         name: String,
         if_not_exists: bool,
+        properties: Vec<(String, String)>,
     },
     DropDatabase {
         name: String,
@@ -285,7 +286,9 @@ impl Parser {
         }
         if self.words("CREATE DATABASE") || self.words("CREATE SCHEMA") {
             let if_not_exists = self.words("IF NOT EXISTS");
-            return Ok(Statement::CreateDatabase { name: self.name()?, if_not_exists });
+            let name = self.name()?;
+            let properties = if self.word("PROPERTIES") { super::ddl::properties(self)? } else { Vec::new() };
+            return Ok(Statement::CreateDatabase { name, if_not_exists, properties });
         }
         if self.words("DROP DATABASE") || self.words("DROP SCHEMA") {
             let if_exists = self.words("IF EXISTS");

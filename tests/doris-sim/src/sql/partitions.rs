@@ -1,17 +1,17 @@
 //! SHOW PARTITIONS and SHOW DATA.
 
-use super::errors::{Planner, told};
+use super::Outcome;
 use super::show::{some, table};
-use super::{Fail, Outcome};
 use crate::clock::format_ms;
 use crate::table::{PartitionRows, Schema, Table};
 use crate::types::Form;
 use crate::{Release, Shared};
+use std::collections::BTreeSet;
 
 const SIZE: &str = "0.000 ";
 
 /// SHOW PARTITIONS.
-pub(super) fn list(shared: &Shared, t: &Table) -> Result<Outcome, Fail> {
+pub(super) fn list(shared: &Shared, t: &Table) -> Outcome {
     let release = shared.release();
     let mut names = vec![
         "PartitionId",
@@ -41,20 +41,24 @@ pub(super) fn list(shared: &Shared, t: &Table) -> Result<Outcome, Fail> {
     let s = &t.schema;
     let parts: Vec<(&str, String)> = match &s.partitioning {
         None => vec![(s.name.as_str(), String::new())],
-        Some(_) if t.version > 1 => {
-            let text = "the simulator does not count the versions of single partitions";
-            return Err(told(release, Planner::Commands, 1105, text));
-        }
+
         Some(p) => p.parts.iter().map(|part| (part.name.as_str(), range(s, &p.columns, &part.rows))).collect(),
     };
     let by = s.partitioning.as_ref().map_or_else(String::new, |p| p.columns.join(", "));
     let time = format_ms(shared.clock.now_ms());
     let replicas = s.property("replication_num").unwrap_or("3");
+    // A partition's version counts the loads that still have a row in it, so it can be lower than in Doris.
+    let loads: BTreeSet<_> =
+        t.data.iter(true).filter_map(|(row, load)| Some((s.partition_of(row)?.name.as_str(), load))).collect();
+    let version = |name| match s.partitioning {
+        Some(_) => 1 + loads.range((name, 0)..=(name, u32::MAX)).count(),
+        None => t.version as usize,
+    };
     let rows = parts.into_iter().enumerate().map(|(i, (name, range))| {
         let mut row = vec![
             Some((t.id + i64::try_from(i).unwrap_or(0) + 1).to_string()),
             some(name),
-            Some(t.version.to_string()),
+            Some(version(name).to_string()),
             time.split('.').next().map(str::to_owned),
             some("NORMAL"),
             some(&by),
@@ -68,18 +72,18 @@ pub(super) fn list(shared: &Shared, t: &Table) -> Result<Outcome, Fail> {
             None,
             some(SIZE),
             some("false"),
-            Some(format!("tag.location.default: {replicas}")),
+            Some(s.allocation()),
             some("true"),
             some("true"),
             None,
-            Some(t.version.to_string()),
+            Some(version(name).to_string()),
             some("0"),
         ];
         row.truncate(names.len());
         row
     });
     let rows = rows.collect();
-    Ok(table(&names, rows))
+    table(&names, rows)
 }
 
 /// What a partition holds, as it is written there.

@@ -88,7 +88,7 @@ pub(super) fn needs_on(
     Err(told(shared.release(), Planner::Commands, 1142, text))
 }
 
-fn names(rights: Rights) -> String {
+pub(super) fn names(rights: Rights) -> String {
     rights.list().map(|right| right.name()).collect::<Vec<_>>().join(",")
 }
 

@@ -7,7 +7,7 @@ use super::proto::ColumnDef;
 use super::query::{From, Select, SelectItem};
 use super::rights::needs_select;
 use super::value::{Aggregate, Bound, Node, Row, Scope, heading};
-use super::{Fail, Outcome, Session, schemata};
+use super::{Fail, Outcome, Session, planner, schemata};
 use crate::row::{Batch, Values, put_value};
 use crate::table::{Column, Data, Model, Schema, VERSION_COL};
 use crate::types::ColType;
@@ -94,7 +94,10 @@ pub(super) fn explain(shared: &Shared, session: &Session, s: &Select) -> Fail {
 fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail> {
     let source = match &s.from {
         From::Nothing => one_row(),
-        From::Numbers(count) => numbers(*count),
+        From::Numbers(count) => {
+            planner::enqueue(shared, session, "numbers")?;
+            numbers(*count)
+        }
         From::Select(inner) => made(read(shared, session, inner)?),
         From::Table { name, at, version } => {
             if *version && shared.release() < Release::V3_0 {
@@ -112,13 +115,13 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
             let found = if db.eq_ignore_ascii_case("information_schema") {
                 schemata::table(shared, session, &name.table, &schemata::Pushed::of(shared, &s.filter)?)
             } else {
-                shown(shared, &db, &name.table)
+                planner::cached(shared, session, &db, &name.table).or_else(|| shown(shared, &db, &name.table))
             };
             let table = (db.as_str(), name.table.as_str());
             let view = shared.world().dbs.get(&db).and_then(|db| db.views.get(&name.table)).cloned();
             if let Some(view) = view {
                 needs_select(shared, session, table, &s.columns())?;
-                let source = made(read(shared, &view.reader(), &view.select(shared)?)?);
+                let source = made(read(shared, &view.reader(session), &view.select(shared)?)?);
                 return select(shared, session, s, source, false);
             }
             let Some(found) = found else { return Err(no_table(shared, s, &db, &name.table, *at)) };
@@ -128,6 +131,7 @@ fn read(shared: &Shared, session: &Session, s: &Select) -> Result<Selected, Fail
             let selected =
                 select(shared, session, s, found, shared.opts.counting && name.table != crate::knob::CLAIMS)?;
             needs_select(shared, session, table, &s.columns())?;
+            planner::check_scan(shared, session, table, &s.filter)?;
             return Ok(selected);
         }
     };

@@ -175,7 +175,7 @@ pub(super) fn run(shared: &Shared, session: &Session, show: &Show) -> Result<Out
             let text = describe::create_table(shared, session, t);
             table(&["Table", "Create Table"], vec![vec![some(&t.name), Some(text)]])
         }),
-        Show::Partitions(name) => with(shared, session, "SHOW PARTITIONS", name, |t| partitions::list(shared, t))?,
+        Show::Partitions(name) => with(shared, session, "SHOW PARTITIONS", name, |t| partitions::list(shared, t)),
         Show::Constraints(name) => with(shared, session, "SHOW CONSTRAINTS", name, |t| {
             table(&["Name", "Type", "Definition"], t.constraints.iter().map(|c| c.clone().map(Some).into()).collect())
         }),

@@ -12,6 +12,7 @@ use super::{Fail, Outcome, Session};
 use crate::accounts::Rights;
 use crate::knob::{Fault, LostAt, Op};
 use crate::load::{Keep, Loader};
+use crate::load_errors::write_failed;
 use crate::loads::NewLoad;
 use crate::options::Release;
 use crate::plan::{Plan, Source, default_of};
@@ -107,6 +108,7 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
             values(session, &insert.table, rows)?
         }
     };
+    shared.world().check_quorum(&db, table).map_err(detail)?;
     let mut loader = loader(shared, session, &schema, insert, &rows)?;
     let label = match &session.txn {
         Some(open) => open.label.clone(),
@@ -134,11 +136,19 @@ pub(super) fn insert(shared: &Shared, session: &mut Session, insert: &Insert) ->
         _ => None,
     });
     if let Some(err) = err.or_else(|| shared.world().too_many_versions(&db, table, now).then_some(-235)) {
-        return fail(format!("tablet writer write failed, tablet_id=10{id}, txn_id={id}, err={err}"));
+        return fail(write_failed(shared.release(), id, err, shared.opts.limits.max_versions));
+    }
+    let flushed = loader.subcolumns.flush(&mut shared.world(), (&db, table), shared.release());
+    if let Err(error) = flushed {
+        return fail(error);
     }
     let affected = loader.total;
     let batch = std::mem::take(&mut loader.batch);
     if let Some(begun) = session.txn.as_mut().and_then(|open| open.begun.as_mut()) {
+        let written = shared.world().dbs.get_mut(&db).map(|db| db.write(table, id, &batch));
+        if let Some(Err(error)) = written {
+            return fail(shared.speaker(&name).failed(&error).text);
+        }
         begun.parts.push((table.clone(), table_id, Arc::new(batch)));
         if shared.lost(&name, &label, Op::Load, LostAt::Prepare) {
             return Ok(Outcome::Lost);

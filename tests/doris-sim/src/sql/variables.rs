@@ -83,7 +83,7 @@ fn find(release: Release, name: &str) -> Option<&'static Setting> {
 fn unknown(release: Release, name: &str) -> Fail {
     let text = format!("Unknown system variable '{name}'");
     if release == Release::V3_1 && find(Release::V4_0, name).is_some() {
-        return told(release, Planner::Tables, 1105, format!("the simulator does not know whether 3.1 has {name}"));
+        return told(release, Planner::Tables, 1105, format!("{text}: the simulator does not know whether 3.1 has it"));
     }
     if release < Release::V3_0 {
         return told(release, Planner::Tables, 1228, text);
@@ -166,6 +166,9 @@ pub(super) fn variable(shared: &Shared, session: &Session, name: &str) -> Result
 /// A session begins, with what was set for all.
 pub(super) fn begin(shared: &Shared, session: &mut Session) {
     session.variables = shared.world().globals.clone();
+    if shared.standing("", |fault| (*fault == crate::Fault::StaleVersionCache).then_some(())).is_some() {
+        session.variables.entry("cloud_partition_version_cache_ttl_ms".into()).or_insert_with(|| i64::MAX.to_string());
+    }
     session.show_hidden = is_on(shared.release(), session, "show_hidden_columns");
 }
 

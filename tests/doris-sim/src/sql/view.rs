@@ -102,7 +102,7 @@ impl View {
     }
 
     /// The session that reads for everybody.
-    pub(super) fn reader(&self) -> Session {
-        Session::new(Identity::anywhere("root"))
+    pub(super) fn reader(&self, of: &Session) -> Session {
+        Session { is_direct: of.is_direct, variables: of.variables.clone(), ..Session::new(Identity::anywhere("root")) }
     }
 }

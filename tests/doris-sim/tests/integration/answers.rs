@@ -144,11 +144,11 @@ async fn f13_too_many_versions_and_too_many_segments() {
     tables(&sim);
     let refused = |r: &Response, err: i32| {
         let id = r.field("TxnId");
-        let want = format!("[INTERNAL_ERROR]tablet writer write failed, tablet_id=10{id}, txn_id={id}, err={err}");
-        assert_eq!(
-            (r.field("Status"), r.field("Message"), r.field("NumberLoadedRows")),
-            ("Fail".into(), want, "0".into())
-        );
+        let want =
+            format!("[INTERNAL_ERROR]tablet error: tablet writer write failed, tablet_id=10{id}, txn_id={id}, err=");
+        let message = r.field("Message");
+        assert!(message.strip_prefix(&want).is_some_and(|rest| rest.contains(&err.to_string())), "{message}");
+        assert_eq!((r.field("Status"), r.field("NumberLoadedRows")), ("Fail".into(), "0".into()));
     };
     sim.set(Knob::once(Fault::TabletError { err: -235, above_rows: 0 }).table("d.a"));
     refused(&load(&sim, "d.a", &[("label", "v")], ROW).await, -235);
@@ -379,11 +379,15 @@ async fn f30_a_transaction_that_begins_when_its_client_has_given_up() {
 async fn group_commits_say_so_and_have_labels_of_their_own() {
     let sim = bed().await;
     let group = |mode| [("label", ""), ("group_commit", mode)];
+    let set_interval =
+        |ms: u32| sim.sql(&format!("ALTER TABLE d.a SET ('group_commit_interval_ms' = '{ms}')")).unwrap();
+    set_interval(10);
     let r = load(&sim, "d.a", &group("sync_mode"), ROW).await;
     assert_eq!((r.field("Status"), r.field("GroupCommit")), ("Success".into(), "true".into()), "{}", r.body);
     assert!(r.field("Label").starts_with("group_commit_") && r.json().get("TwoPhaseCommit").is_none(), "{}", r.body);
     assert!(r.json().get("BeginTxnTimeMs").is_none());
     assert_eq!(sim.row_count("d", "a"), 1);
+    set_interval(10_000);
     // Acknowledged before it is visible.
     let r = load(&sim, "d.a", &group("async_mode"), ROW).await;
     assert_eq!((r.field("GroupCommit"), sim.row_count("d", "a")), ("true".into(), 1));

@@ -244,3 +244,15 @@ pub(crate) fn line(k: i64, v: &str, seq: i64, deleted: bool) -> String {
         i32::from(deleted)
     )
 }
+
+/// Creates `d.NAME (k INT, v TYPE)` with one bucket. `properties` may be empty.
+pub(crate) fn create(sim: &DorisSim, name: &str, ty: &str, properties: &str) -> Result<(), String> {
+    let properties = if properties.is_empty() { String::new() } else { format!("PROPERTIES ({properties})") };
+    let layout = "UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1";
+    sim.sql(&format!("CREATE TABLE d.{name} (k INT, v {ty}) {layout} {properties}")).map(drop)
+}
+
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "expected {part:?} in {text:?}");
+}

@@ -9,14 +9,18 @@ mod alter;
 mod answers;
 mod apart;
 mod back_end;
+mod busy;
 mod client;
 mod damage;
 mod definitions;
+mod degraded;
 mod faults;
 mod first;
 mod flink;
 mod followers;
 mod front_door;
+mod group_commit;
+mod layout;
 mod profiles;
 mod quality;
 mod recorded;
@@ -25,7 +29,9 @@ mod semantics;
 mod sql;
 mod states;
 mod sums;
+mod three_bes;
 mod transactions;
+mod variant;
 
 fn main() -> std::process::ExitCode {
     millstream_test_runner::run(1, &[])

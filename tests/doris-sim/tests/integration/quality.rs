@@ -98,7 +98,10 @@ async fn an_error_page_names_the_reason_and_the_line() {
         assert!(line.starts_with(&format!("Reason: {want}")), "{line}");
     }
     assert_eq!(lines.len(), 5);
-    assert_eq!(r.field("FirstErrorMsg"), lines[0]);
+    assert_eq!(
+        r.field("FirstErrorMsg"),
+        r#"column_name[k], null value for not null column, type=INT. Src line: {"k":null}"#
+    );
     // A ratio lets the rest through, and the page is named all the same.
     let r = load(&sim, "d.t", &[("max_filter_ratio", "0.9")], body).await;
     assert_eq!((r.field("Status"), r.field("NumberLoadedRows")), ("Success".into(), "1".into()), "{}", r.body);

@@ -156,7 +156,7 @@ async fn some_columns() {
     assert_eq!(rows(), ["1,1,y,-"]);
     // A key without a row.
     let r = send(partial("4", "ERROR", &some), line(2, "\"b\":\"y\",", 4, 0)).await;
-    assert!(r.field("Message").ends_with("Row with key=[2] is not in table."), "{}", r.body);
+    assert!(r.field("Message").ends_with("Row with key=[2] is not in table., host: 127.0.0.1"), "{}", r.body);
     let r = send(partial("5", "APPEND", &some), line(2, "\"b\":\"y\",", 4, 0)).await;
     assert!(r.field("Message").contains("too many filtered rows"), "{}", r.body);
     let url = r.field("ErrorURL");

@@ -113,12 +113,21 @@ impl Check<'_> {
                 }
                 self.rules.column_name(new)?;
             }
+            Written::Distribution => {
+                return Err(self.said(match self.schema(shared)?.partitioning {
+                    None => "Only support change partitioned table's distribution.",
+                    Some(_) => "the simulator does not change the buckets of future partitions",
+                }));
+            }
             Written::Rename(new) => self.rules.table_name(new)?,
             Written::Replace { properties, .. } => {
                 let _ = swaps(properties).map_err(|text| self.said(text))?;
             }
             Written::Set(properties) => super::properties::check(self.release, properties).map_err(|e| self.said(e))?,
-            Written::Comment(_) | Written::ColumnComment(..) | Written::Constraint(_) => {}
+            Written::Comment(_)
+            | Written::ColumnComment(..)
+            | Written::Constraint(_)
+            | Written::EnableFlexibleUpdates => {}
         }
         Ok(())
     }

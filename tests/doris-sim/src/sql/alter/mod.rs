@@ -48,6 +48,8 @@ pub(crate) enum Written {
     Set(Vec<(String, String)>),
     /// ADD CONSTRAINT: its name, kind and definition.
     Constraint([String; 3]),
+    Distribution,
+    EnableFlexibleUpdates,
 }
 
 impl Written {
@@ -61,6 +63,8 @@ impl Written {
             Self::ColumnComment(..) => "MODIFY_COLUMN_COMMENT",
             Self::Set(_) => "MODIFY_TABLE_PROPERTY",
             Self::Constraint(_) => "ADD_CONSTRAINT",
+            Self::Distribution => "MODIFY_DISTRIBUTION",
+            Self::EnableFlexibleUpdates => "ENABLE_FEATURE",
         }
     }
 }
@@ -114,6 +118,16 @@ fn clause(p: &mut Parser) -> Result<Written, String> {
         let kind = ["PRIMARY KEY", "UNIQUE"].into_iter().find(|kind| p.words(kind));
         let kind = kind.ok_or("the simulator does not have foreign keys")?;
         return Ok(Written::Constraint([name, kind.to_owned(), format!("{kind} ({})", names(p)?.join(", "))]));
+    }
+    if p.release >= Release::V3_1 && p.words("ENABLE FEATURE") {
+        return match p.text()?.to_ascii_uppercase().as_str() {
+            "UPDATE_FLEXIBLE_COLUMNS" => Ok(Written::EnableFlexibleUpdates),
+            other => Err(format!("the simulator does not have the feature {other}")),
+        };
+    }
+    if p.words("MODIFY DISTRIBUTION") {
+        p.at = p.tokens.len();
+        return Ok(Written::Distribution);
     }
     if p.words("DROP COLUMN") {
         return Ok(Written::Drop(p.name()?));
@@ -266,6 +280,7 @@ fn change_table(shared: &Shared, session: &Session, name: &Name, clauses: Vec<Wr
         }
         Written::Constraint(constraint) => db.add_constraint(table.1, constraint),
         Written::Set(properties) => properties::set(db, asked, properties),
+        Written::EnableFlexibleUpdates => db.enable_flexible_updates(asked, ids),
         _ => db.alter(checked, asked, ids),
     })
 }

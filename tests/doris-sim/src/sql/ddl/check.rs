@@ -73,8 +73,8 @@ impl Rules {
         Ok(types)
     }
 
-    /// The table, and how many copies of it there are to be.
-    pub(super) fn table(self, d: &Definition) -> Result<(Schema, usize), Fail> {
+    /// Checks a definition and returns its schema.
+    pub(super) fn table(self, d: &Definition) -> Result<Schema, Fail> {
         let types = self.named(d)?;
         if !self.is_old() {
             self.reserved(d, &types)?;
@@ -111,7 +111,7 @@ impl Rules {
         }
         self.indexes(d, &columns)?;
         self.auto_increment(&columns)?;
-        let replicas = properties.replicas()?;
+        properties.replicas()?;
         if partitioning.is_none() && d.properties.iter().any(|(k, _)| k.starts_with("dynamic_partition.")) {
             return Err(self.refused("Only support dynamic partition properties on range partition table"));
         }
@@ -126,6 +126,10 @@ impl Rules {
             columns.push(delete_sign());
         }
         let sequence = properties.sequence(model, &mut columns, self.types)?;
+        let is_auto_range = partitioning.as_ref().is_some_and(|p| p.auto && !p.expression.is_empty());
+        if properties.taken("partition.retention_count").is_some() && !is_auto_range {
+            return Err(self.refused("Only AUTO RANGE PARTITION table could set partition.retention_count"));
+        }
         properties.end(partitioning.is_some())?;
         let name_of =
             |name: &String| columns.iter().find(|c| c.name.eq_ignore_ascii_case(name)).map(|c| c.name.clone());
@@ -144,7 +148,7 @@ impl Rules {
             properties: properties.taken,
             columns,
         };
-        Ok((schema, replicas))
+        Ok(schema)
     }
 
     /// Names and types that a table may not have at all.

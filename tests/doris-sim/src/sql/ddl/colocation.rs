@@ -12,6 +12,12 @@ fn distribution(schema: &Schema) -> Vec<&Column> {
 /// Checks a new table against the `others` of its database.
 pub(super) fn check<'s>(rules: Rules, new: &Schema, mut others: impl Iterator<Item = &'s Schema>) -> Result<(), Fail> {
     let Some(group) = new.property("colocate_with") else { return Ok(()) };
+    if new.distribution.is_empty() {
+        return Err(rules.refused("Random distribution for colocate table is unsupported"));
+    }
+    if new.buckets.is_none() {
+        return Err(rules.refused("Auto buckets for colocate table is unsupported"));
+    }
     let Some(member) = others.find(|other| other.property("colocate_with") == Some(group)) else { return Ok(()) };
     let (ours, theirs) = (distribution(new), distribution(member));
     let is_text = |c: &Column| matches!(c.ty, ColType::Varchar(_) | ColType::String);

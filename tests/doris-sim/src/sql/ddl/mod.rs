@@ -24,11 +24,17 @@ pub(super) fn create_database(
     session: &Session,
     name: &str,
     if_not_exists: bool,
+    properties: Vec<(String, String)>,
 ) -> Result<Outcome, Fail> {
     let release = shared.release();
     Rules::new(release, session).names.database(name)?;
     needs_database(shared, session, Rights::CREATE, name)?;
-    if !lock(&shared.world).create_db(name) && !if_not_exists {
+    let mut world = lock(&shared.world);
+    if world.create_db(name)
+        && let Some(db) = world.dbs.get_mut(name)
+    {
+        db.properties.extend(properties);
+    } else if !if_not_exists {
         let text = format!("Can't create database '{name}'; database exists");
         return Err(told(release, Planner::Commands, 1007, text));
     }
@@ -54,34 +60,33 @@ pub(super) fn create_table(shared: &Shared, session: &Session, d: &Definition) -
     rules.named(d)?;
     let on = On::Table(&db, &d.table.table);
     needs(shared, session, Planner::Tables, (Rights::CREATE, "CREATE"), on)?;
-    let checked = rules.table(d);
+    let mut d = d.clone();
+    super::database_properties::inherit(shared, &db, &mut d.properties);
+    let checked = rules.table(&d);
     let mut world = shared.world();
     let id = world.next_id();
     // A table that is there already is known before its properties are looked at, and after all else.
     let known = world.dbs.get(&db).map(|db| db.has(&d.table.table));
-    let (mut schema, replicas) = match (checked, known) {
+    let mut schema = match (checked, known) {
         (Err(e), _) => return Err(e),
         (_, None) => return refused(1049, format!("Unknown database '{db}'")),
         (_, Some(true)) if d.if_not_exists => return Ok(Outcome::Ok(0)),
         (_, Some(true)) => return refused(1050, format!("Table '{}' already exists", d.table.table)),
         (Ok(made), Some(false)) => made,
     };
-    let backends = shared.be_addrs.len();
-    if replicas > backends {
-        return refused(
-            1105,
-            format!(
-                "replication num should be less than the number of available backends. replication num is {replicas}, \
-                 available backend num is {backends}"
-            ),
-        );
+    if d.properties.iter().any(|(key, _)| key == "replication_allocation") {
+        shared.backends.check_allocation(&schema).map_err(|text| rules.refused(text))?;
     }
     if let Some(db) = world.dbs.get(&db) {
         colocation::check(rules, &schema, db.tables.values().map(|table| &*table.schema))?;
     }
     dynamic::begin(rules, &mut schema, shared.clock.now_ms())?;
+    let mut table = Table::new(id, schema);
+    if table.schema.has_partitions() {
+        table.tablets = shared.backends.place(&table.schema).map_err(|text| rules.refused(text))?;
+    }
     if let Some(db) = world.dbs.get_mut(&db) {
-        db.tables.insert(schema.name.clone(), Table::new(id, schema));
+        db.tables.insert(table.schema.name.clone(), table);
     }
     Ok(Outcome::Ok(0))
 }
@@ -92,5 +97,5 @@ pub(super) fn table_of(id: i64, d: &Definition) -> Table {
     use crate::Release;
     use crate::accounts::Identity;
     let rules = Rules::new(Release::V4_0, &Session::new(Identity::anywhere("root")));
-    Table::new(id, rules.table(d).unwrap().0)
+    Table::new(id, rules.table(d).unwrap())
 }

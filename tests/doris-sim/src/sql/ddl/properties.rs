@@ -3,6 +3,7 @@
 use super::check::Rules;
 use super::types::{Types, of_property};
 use crate::Release;
+use crate::flexible;
 use crate::sql::Fail;
 use crate::table::{Column, DELETE_SIGN, Model, SEQUENCE_COL};
 use crate::types::ColType;
@@ -27,7 +28,6 @@ const FLAGS: [Flag; 4] = [
 
 /// Numbers with their least and largest value.
 const NUMBERS: [(&str, Release, i64, i64); 6] = [
-    // The simulator never drops a partition.
     ("partition.retention_count", Release::V4_0, 1, i32::MAX as i64),
     ("row_store_page_size", Release::V3_0, 1, i64::MAX),
     ("storage_page_size", Release::V4_0, 4096, 10_485_760),
@@ -82,8 +82,8 @@ impl Properties {
         Ok(Some(flag))
     }
 
-    /// How many copies there are to be.
-    pub(super) fn replicas(&mut self) -> Result<usize, Fail> {
+    /// Reads `replication_num` or `replication_allocation`.
+    pub(super) fn replicas(&mut self) -> Result<(), Fail> {
         let number =
             |text: &str| text.parse::<i16>().map_err(|_| self.rules.refused(format!("For input string: \"{text}\"")));
         if self.has("replication_num") {
@@ -94,13 +94,14 @@ impl Properties {
                 return self.refuse("Replication num should between 1 and 32767");
             }
             self.keep("replication_num", replicas.to_string());
-            return Ok(replicas.unsigned_abs().into());
+            return Ok(());
         }
         let Some(allocation) = self.left.iter().find(|(k, _)| k == "replication_allocation") else {
             self.keep("replication_num", "3");
-            return Ok(3);
+            return Ok(());
         };
         let (mut total, text) = (0, allocation.1.replace(' ', ""));
+        let mut tags = std::collections::BTreeMap::new();
         for location in text.split(',') {
             let invalid =
                 |what: &str| self.rules.refused(format!("Invalid replication allocation {what}property: {location}"));
@@ -108,8 +109,11 @@ impl Properties {
             match tag.strip_prefix("tag.location") {
                 None => return Err(invalid("tag ")),
                 Some(name) if name.replace('.', "").is_empty() => return Err(invalid("location tag ")),
-                Some(".default") => total += number(replicas)?,
-                Some(_) => return self.refuse("the simulator does not have back ends of other locations"),
+                Some(name) => {
+                    let count = number(replicas)?;
+                    total += i32::from(count);
+                    tags.insert(name.replace('.', ""), count);
+                }
             }
         }
         if total < 1 {
@@ -117,7 +121,11 @@ impl Properties {
         }
         let _ = self.take("replication_allocation");
         self.keep("replication_num", total.to_string());
-        Ok(total.unsigned_abs().into())
+        if tags.keys().any(|tag| tag != "default") {
+            let tags: Vec<_> = tags.iter().map(|(tag, count)| format!("tag.location.{tag}: {count}")).collect();
+            self.keep("replication_allocation", tags.join(", "));
+        }
+        Ok(())
     }
 
     /// All the others but those of sequence columns, in the order in which their errors come.
@@ -150,6 +158,12 @@ impl Properties {
         if merge_on_write && self.taken("enable_single_replica_compaction") == Some("true") {
             let text = "enable_single_replica_compaction property is not supported for merge-on-write table";
             return self.refuse(text);
+        }
+        if release >= Release::V3_1 && self.flag(flexible::PROPERTY, true)?.is_some() && !merge_on_write {
+            return self.refuse(format!(
+                "table property {} canonly be set in merge-on-write unique table.",
+                flexible::PROPERTY
+            ));
         }
         self.bloom_filter(columns)?;
         let _ = self.take("_auto_bucket");

@@ -169,7 +169,11 @@ impl Asker {
         }
         let address =
             if at_front { self.sim.fe_url().replace("http://", "").parse().ok()? } else { self.sim.be_addrs()[0] };
-        let answered = tokio::time::timeout(PATIENCE, Box::pin(answer(address, &format!("{head}\r\n{body}")))).await;
+        let text = format!("{head}\r\n{body}");
+        let answered = tokio::select! {
+            answered = tokio::time::timeout(PATIENCE, Box::pin(answer(address, &text))) => answered,
+            never = skip_group_interval(&self.sim), if head.contains(": sync_mode") => match never {},
+        };
         let (got_status, got_location, got) = answered.ok().flatten().unwrap_or_default();
         self.remember(&real, &got);
         let (want, got) = (same::http(status, location, &real), same::http(&got_status, &got_location, &got));
@@ -251,5 +255,13 @@ async fn answer(address: SocketAddr, request: &str) -> Option<(String, String, S
             Ok(n) if n > 0 => seen.extend_from_slice(&buffer[..n]),
             _ => return None,
         }
+    }
+}
+
+/// Speeds up the clock while a synchronous group commit waits for its interval.
+async fn skip_group_interval(sim: &DorisSim) -> std::convert::Infallible {
+    loop {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        sim.advance(Duration::from_secs(2));
     }
 }
