@@ -1,4 +1,5 @@
 # MySQL, Doris and millstream on one machine, for trying millstream. See docs/getting-started.md.
+# Give Docker 12 GiB of memory: the FE's heap alone is 8 GiB.
 # Not for production: the root users have no password, and `docker compose down` deletes all data.
 name: millstream
 
@@ -23,6 +24,12 @@ services:
     environment:
       FE_SERVERS: fe1:172.20.80.2:9010
       FE_ID: "1"
+    restart: on-failure
+    healthcheck:
+      # The FE opens its SQL port when it is ready.
+      test: [CMD, bash, -c, "exec 3<>/dev/tcp/127.0.0.1/9030"]
+      interval: 3s
+      retries: 200
     ports:
       - 127.0.0.1:8030:8030
       - 127.0.0.1:9030:9030
@@ -36,7 +43,11 @@ services:
     environment:
       FE_SERVERS: fe1:172.20.80.2:9010
       BE_ADDR: 172.20.80.3:9050
-    depends_on: [fe]
+    # The image exits unless the BE has joined the cluster within a minute.
+    restart: on-failure
+    depends_on:
+      fe:
+        condition: service_healthy
     networks:
       default:
         ipv4_address: 172.20.80.3

@@ -69,6 +69,8 @@ pub enum FatalCause {
     ColumnNames,
     /// The table has more automatic partitions than the FE allows.
     TooManyPartitions,
+    /// A VARIANT column cannot store the paths of the documents.
+    VariantPaths,
 }
 
 /// The outcome of a load attempt.
@@ -191,7 +193,11 @@ impl fmt::Display for FatalCause {
                 "the table has too many automatic partitions; choose a longer period (partition.every), correct \
                  outlying dates in the source, or raise max_auto_partition_num on the FEs"
             }
-            Self::TooManySegments => "the load has too many segments (-238); reduce sink.flush.bytes",
+            Self::VariantPaths => {
+                "a VARIANT column cannot store these documents, because they have too many or conflicting member names; \
+                 set json = \"json\" in \"types\""
+}
+Self::TooManySegments => "the load has too many segments (-238); reduce sink.flush.bytes",
             Self::TooLarge => {
                 "the load exceeds the BE's size limit; reduce sink.flush.bytes or increase streaming_load_max_mb on \
                  the BEs"
@@ -239,6 +245,9 @@ enum Verdict {
 /// Texts of a failed load, in order: the first that is contained decides.
 #[rustfmt::skip]
 const LOAD_TEXTS: &[(&str, Verdict)] = &[
+    ("reached max column size limit", Verdict::Fatal(FatalCause::VariantPaths)),
+    ("may contains duplicated entry", Verdict::Fatal(FatalCause::VariantPaths)),
+    ("key length exceeds maximum", Verdict::Fatal(FatalCause::VariantPaths)),
     // What follows these may describe a row.
     ("data_quality_error", Verdict::Fatal(FatalCause::DataQuality)),
     ("too many filtered rows", Verdict::Fatal(FatalCause::DataQuality)),
@@ -256,7 +265,7 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("does not exist in database", Verdict::Fatal(FatalCause::UnknownTable)),
     ("column has no default value", Verdict::Fatal(FatalCause::UnknownColumn)),
     ("has sequence column", Verdict::Fatal(FatalCause::UnknownColumn)),
-    ("limit of variable max_auto_partition_num", Verdict::Fatal(FatalCause::TooManyPartitions)),
+    ("max_auto_partition_num", Verdict::Fatal(FatalCause::TooManyPartitions)),
     ("there is no sequence column", Verdict::Fatal(FatalCause::UnknownColumn)),
     ("partial update should include all key columns", Verdict::Fatal(FatalCause::UnknownColumn)),
     ("unique table with cluster keys", Verdict::Fatal(FatalCause::WholeRowsOnly)),
@@ -268,6 +277,7 @@ const LOAD_TEXTS: &[(&str, Verdict)] = &[
     ("compute group … not exist", Verdict::Fatal(FatalCause::NoComputeGroup)),
     ("no backend nodes in the current compute group", Verdict::Retry(RetryCause::Busy)),
     ("backend nodes in the current compute group … abnormal state", Verdict::Retry(RetryCause::Busy)),
+    ("is not normal", Verdict::Retry(RetryCause::Busy)),
     ("cancel by schema change", Verdict::Retry(RetryCause::RolledBack)),
     ("err=-238", Verdict::Fatal(FatalCause::TooManySegments)),
     ("[e-238]", Verdict::Fatal(FatalCause::TooManySegments)),

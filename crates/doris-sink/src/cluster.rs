@@ -64,6 +64,12 @@ impl Cluster {
         self.release.is_some_and(|release| release <= (2, 1, 0))
     }
 
+    /// Whether this is an early 2.1 release, which has known bugs in loads into automatic partitions.
+    #[must_use]
+    pub fn has_partition_bugs(self) -> bool {
+        self.release.is_some_and(|release| release < (2, 1, 5))
+    }
+
     /// The default maximum length of a STRING value on this cluster's BEs, in bytes. For an unknown version, it is the
     /// lower limit that applies before 4.0.
     #[must_use]

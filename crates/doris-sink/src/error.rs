@@ -3,6 +3,7 @@
 use core::fmt;
 
 use crate::classify::FatalCause;
+use crate::sql_error::{SqlFailure, advice, can_never_place, lacks_backends};
 
 /// Who has to act on an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -34,7 +35,7 @@ pub(crate) enum Kind {
     /// The label has been aborted too often; a new one is needed.
     LabelWornOut { what: String },
     /// The SQL port.
-    Sql { what: String, retryable: bool, source: Source },
+    Sql { what: String, failure: SqlFailure, source: Source },
     /// A reply over the SQL port that cannot be read.
     Unexpected { what: String, text: String },
 }
@@ -54,10 +55,27 @@ impl SinkError {
         Self::new(Kind::Config { text: text.into() })
     }
 
-    /// Makes an unrecognized error of the SQL port retryable, for a statement that is known to be valid.
-    pub(crate) fn into_retryable(mut self) -> Self {
-        if let Kind::Sql { retryable, .. } = &mut *self.0 {
-            *retryable = true;
+    /// The class of an error of the SQL port.
+    pub(crate) fn sql_failure(&self) -> Option<SqlFailure> {
+        if let Kind::Sql { failure, .. } = &*self.0 { Some(*failure) } else { None }
+    }
+
+    /// Whether the error is known to be temporary. For a statement that is expected to fail, an unrecognized error is an
+    /// answer, and must not be retried without end.
+    pub(crate) fn is_outage(&self) -> bool {
+        self.is_retryable() && self.sql_failure() != Some(SqlFailure::Unknown)
+    }
+
+    /// For the CREATE TABLE of a new table with these configured `properties`. An error that names one of them, and
+    /// replicas that the cluster can never hold, are mistakes in the configuration.
+    pub(crate) fn for_new_table(mut self, properties: &[(String, String)]) -> Self {
+        if let Kind::Sql { failure, source, .. } = &mut *self.0 {
+            let text = source.to_string();
+            if can_never_place(&text)
+                || *failure == SqlFailure::Unknown && properties.iter().any(|(key, _)| text.contains(key))
+            {
+                *failure = SqlFailure::Rejected;
+            }
         }
         self
     }
@@ -73,14 +91,8 @@ impl SinkError {
             },
             Kind::RowCount { .. } => Domain::User,
             Kind::Transport { .. } | Kind::GaveUp { .. } | Kind::Unexpected { .. } => Domain::External,
-            Kind::Sql { retryable, .. } => {
-                if *retryable {
-                    Domain::External
-                } else {
-                    Domain::User
-                }
-            }
-            Kind::LabelWornOut { .. } => Domain::External,
+            Kind::Sql { failure: SqlFailure::Rejected, .. } => Domain::User,
+            Kind::Sql { .. } | Kind::LabelWornOut { .. } => Domain::External,
         }
     }
 
@@ -90,9 +102,21 @@ impl SinkError {
     pub fn is_retryable(&self) -> bool {
         match &*self.0 {
             Kind::Transport { .. } | Kind::GaveUp { .. } | Kind::LabelWornOut { .. } => true,
-            Kind::Sql { retryable, .. } => *retryable,
+            Kind::Sql { failure, .. } => *failure != SqlFailure::Rejected,
             _ => false,
         }
+    }
+
+    /// Whether a table was not created or emptied because too few BEs can take its replicas.
+    #[must_use]
+    pub fn lacks_backends(&self) -> bool {
+        matches!(&*self.0, Kind::Sql { source, .. } if lacks_backends(&source.to_string()))
+    }
+
+    /// Whether the request failed because a schema change job is running on its table.
+    #[must_use]
+    pub fn waits_for_schema_change(&self) -> bool {
+        self.is_retryable() && self.to_string().contains("is not NORMAL")
     }
 
     /// Whether the load must be sent again with a new label, which means in a new epoch.
@@ -129,6 +153,7 @@ impl SinkError {
                         | FatalCause::WholeRowsOnly
                         | FatalCause::ColumnNames
                         | FatalCause::TooManyPartitions
+                        | FatalCause::VariantPaths
                 )
             )
     }
@@ -155,7 +180,10 @@ impl fmt::Display for SinkError {
             Kind::RowCount { what, text } => write!(f, "{what} did not load every row: {text}"),
             Kind::GaveUp { what, text } => write!(f, "{what} did not succeed: {text}"),
             Kind::LabelWornOut { what } => write!(f, "{what} was aborted too many times with the same label"),
-            Kind::Sql { what, .. } => write!(f, "{what} failed on the Doris SQL port"),
+            Kind::Sql { what, source, .. } => {
+                write!(f, "{what} failed on the Doris SQL port: {source}")?;
+                advice(&source.to_string()).map_or(Ok(()), |advice| write!(f, "; {advice}"))
+            }
             Kind::Unexpected { what, text } => write!(f, "{what}: unexpected reply: {text}"),
         }
     }

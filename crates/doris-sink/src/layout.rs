@@ -1,9 +1,10 @@
 //! The layout of a new table: partitions, distribution, indexes, properties and comments. Does no I/O.
 
 use crate::cluster::Cluster;
-use crate::definition::{comment_clause, escaped};
 use crate::merged::SHARD;
-use crate::table::{Mode, TargetTable, quote_name};
+use crate::replication::Replication;
+use crate::table::{Mode, TargetTable, comment_clause, escaped, quote_name};
+use crate::types::DorisType;
 
 const ESTIMATE: &str = "estimate_partition_size";
 
@@ -106,6 +107,19 @@ pub fn index_parts(definition: &str) -> Option<(String, Vec<String>)> {
     Some((unquoted(name)?, rest.split_once(')')?.0.split(',').map(unquoted).collect::<Option<_>>()?))
 }
 
+/// Whether Doris can build the index with this definition on a column of this type.
+fn can_index(definition: &str, ty: DorisType) -> bool {
+    let options = definition.split_once(')').map(|(_, options)| options.to_ascii_lowercase()).unwrap_or_default();
+    let words = options.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
+    let words: Vec<&str> = words.take_while(|word| *word != "comment").collect();
+    let has_parser = words.windows(2).any(|pair| matches!(pair, ["parser", parser] if *parser != "none"));
+    match ty {
+        DorisType::Char(_) | DorisType::VarChar(_) | DorisType::String => true,
+        DorisType::Json => false,
+        _ => !words.contains(&"ngram_bf") && (ty == DorisType::Variant || !has_parser),
+    }
+}
+
 /// Whether millstream depends on the value of a table property, so that it cannot be configured.
 #[must_use]
 pub fn is_reserved_property(key: &str) -> bool {
@@ -128,6 +142,17 @@ impl TableLayout {
     #[must_use]
     pub fn new(replicas: Option<u16>, buckets: Option<u32>) -> Self {
         Self { replicas, buckets, ..Self::default() }
+    }
+
+    /// Sets the replicas, unless the properties already do.
+    #[must_use]
+    pub fn replicated(mut self, replication: &Replication) -> Self {
+        match replication {
+            _ if Replication::of(&self.properties).is_some() => {}
+            Replication::Count(count) => self.replicas = Some(*count),
+            Replication::Allocation(_) => self.properties.push(replication.property()),
+        }
+        self
     }
 
     fn is_partitioned_by(&self, name: &str) -> bool {
@@ -156,8 +181,18 @@ impl TableLayout {
         if self.partition.is_none() && self.properties.iter().any(|(key, _)| key == "partition.retention_count") {
             problems.push("properties: partition.retention_count needs the setting \"partition\"".to_owned());
         }
-        let indexed = self.indexes.iter().filter_map(|index| index_parts(index)).flat_map(|(_, columns)| columns);
-        problems.extend(indexed.filter(|name| position(name).is_none()).map(|name| missing("indexes", &name)));
+        if self.buckets.is_none() && self.properties.iter().any(|(key, _)| key == "colocate_with") {
+            problems.push("properties: colocate_with needs a number in the setting \"buckets\"".to_owned());
+        }
+        for index in &self.indexes {
+            for name in index_parts(index).into_iter().flat_map(|(_, columns)| columns) {
+                match position(&name).and_then(|at| table.columns.get(at)).map(|column| column.doris_type) {
+   None => problems.push(missing("indexes", &name)),
+   Some(ty) if !can_index(index, ty) => problems.push(format!("indexes: {index} does not support the {ty} column \"{name}\"; choose another column or index type")),
+   Some(_) => {}
+  }
+            }
+        }
         problems
     }
 

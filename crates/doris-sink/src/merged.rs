@@ -3,7 +3,7 @@
 //! A merged table only grows: it gets columns and wider types. Statements of different pipelines therefore commute, and
 //! one that Doris runs late or twice does no harm.
 
-use crate::client::SchemaStep;
+use crate::schema_step::SchemaStep;
 use crate::table::{ExistingColumn, FoundTable, Mode, Source, TargetColumn, TargetTable};
 use crate::types::{DorisType, VARCHAR_MAX};
 

@@ -252,7 +252,11 @@ pub fn txn_headers(credentials: &Credentials, operation: TxnOperation, txn: TxnR
 /// The FE request path that returns a label's state.
 #[must_use]
 pub fn load_state_path(database: &str, label: Label) -> String {
-    format!("/api/{}/get_load_state?label={label}", name_in_path(database))
+    label_state_path(database, &label.to_string())
+}
+
+pub(crate) fn label_state_path(database: &str, label: &str) -> String {
+    format!("/api/{}/get_load_state?label={}", name_in_path(database), name_in_path(label))
 }
 
 /// Path of the FE's list of BEs.

@@ -15,6 +15,8 @@ use crate::classify::FatalCause;
 use crate::definition::{Column, DefaultValue};
 use crate::error::{Kind, SinkError};
 use crate::retry::Backoff;
+use crate::schema_step::SchemaStep;
+use crate::sql_error::SqlFailure;
 use crate::table::{ExistingColumn, ExistingTable, quote_name};
 use crate::txn::TxnStatus;
 use crate::types::DorisType;
@@ -68,42 +70,6 @@ impl ColumnChange {
     pub fn is_light(&self, table: &ExistingTable) -> bool {
         SchemaStep::from(self).is_light(table)
     }
-}
-
-/// One step of a schema change. The table's current definition shows whether the step has been applied.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum SchemaStep {
-    /// Adds a column at the end.
-    Add {
-        /// Its name.
-        name: String,
-        /// Its type.
-        doris_type: DorisType,
-        /// The default, which existing rows get. `None` means NULL.
-        default: Option<String>,
-    },
-    /// Drops the column and its data.
-    Drop {
-        /// Its name.
-        name: String,
-    },
-    /// Renames the column.
-    Rename {
-        /// Its name.
-        name: String,
-        /// The new name. No other column may have it.
-        to: String,
-    },
-    /// Changes the column's type. Doris must be able to cast the existing values to it.
-    Modify {
-        /// Its name.
-        name: String,
-        /// The new type.
-        doris_type: DorisType,
-        /// If true, the column becomes nullable. If false, its nullability is unchanged.
-        nullable: bool,
-    },
 }
 
 impl SchemaStep {
@@ -180,10 +146,10 @@ fn find<'t>(table: &'t ExistingTable, name: &str) -> Option<&'t ExistingColumn> 
     table.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name))
 }
 
-/// Whether the front end met a fault of its own.
-fn has_thrown(error: &(dyn core::error::Error + 'static)) -> bool {
-    core::iter::successors(Some(error), |error| error.source())
-        .any(|error| error.to_string().contains("Unexpected exception"))
+/// Whether the FE threw an exception in the middle of RENAME COLUMN, as Doris 2.1 and 3.0 do before 2025. The table then
+/// shows the new name, but the FE has not logged it.
+fn is_half_renamed(step: &SchemaStep, error: &SinkError) -> bool {
+    matches!(step, SchemaStep::Rename { .. }) && error.to_string().contains("Unexpected exception")
 }
 
 /// How a schema change was applied.
@@ -231,7 +197,7 @@ impl DorisClient {
     ///
     /// # Errors
     /// Returns an `is_retryable` error if such a transaction is open, the job times out, or the SQL port is
-    /// unreachable. Returns a permanent error if Doris rejects the change or cancels the job.
+    /// unreachable. Returns a permanent error if Doris rejects the change or a user cancels the job.
     pub async fn alter_column(
         &self,
         (database, table): (&str, &str),
@@ -320,10 +286,11 @@ impl DorisClient {
             let now = self.newest_job(database, table).await?;
             how = match (now.filter(|now| before.is_none_or(|before| before.id != now.id)), answer) {
                 (None, Ok(_)) => Altered::AtOnce,
-                // Doris 2.1 and 3.0 before 2025 throw in the middle of RENAME COLUMN: the table shows the new name, and nothing says that it lasts.
-                (None, Err(error)) if has_thrown(&error) => return Err(error),
                 // The statement may have been done before its answer was lost.
                 (None, Err(error)) => match self.describe_table(database, table).await? {
+                    Some(now) if change.is_done(&now) && is_half_renamed(change, &error) => {
+                        return Err(refused(FatalCause::Unknown, error.to_string()));
+                    }
                     Some(now) if change.is_done(&now) => Altered::AtOnce,
                     _ => return Err(error),
                 },
@@ -381,14 +348,19 @@ impl DorisClient {
             match now {
                 Some(now) if now.runs() => {
                     if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                        let text = format!("schema change job {} is still in state {}", now.id, now.state);
+                        let reason = if now.message.is_empty() { String::new() } else { format!(": {}", now.message) };
+                        let text = format!("schema change job {} is still in state {}{reason}", now.id, now.state);
                         return Err(SinkError::new(Kind::GaveUp { what: what.to_owned(), text }));
                     }
                 }
                 Some(now) if now.state.eq_ignore_ascii_case("CANCELLED") => {
                     let text = format!("schema change job {} was cancelled: {}", now.id, now.message);
                     let (what, cause) = (what.to_owned(), FatalCause::Unknown);
-                    return Err(SinkError::new(Kind::Refused { what, cause, text }));
+                    // Doris also cancels a job when a BE dies or runs out of memory.
+                    return Err(SinkError::new(match SqlFailure::of(&now.message) {
+                        SqlFailure::Rejected => Kind::Refused { what, cause, text },
+                        _ => Kind::GaveUp { what, text },
+                    }));
                 }
                 _ => return Ok(()),
             }

@@ -3,6 +3,7 @@
 use millstream_wire::ResultSet;
 
 use super::DorisClient;
+use super::fresh::Rows;
 use super::sql::{described, literal, read_create_table};
 use crate::cluster::{Cluster, needs_unicode};
 use crate::definition::{Definition, Described};
@@ -57,6 +58,20 @@ impl DorisClient {
     pub async fn ensure_database(&self, database: &str) -> Result<(), SinkError> {
         let sql = format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(database));
         self.sql.create("creating a database", &sql, !database.is_ascii()).await
+    }
+
+    /// The tables of a database whose names start with `prefix`.
+    ///
+    /// # Errors
+    /// Fails if the SQL statement fails.
+    pub async fn tables(&self, database: &str, prefix: &str) -> Result<Vec<String>, SinkError> {
+        let what = format!("listing the tables {database}.{prefix}*");
+        // `_` stands for any character.
+        let like = literal(&format!("{}%", prefix.replace('_', "\\_")));
+        let found = self.sql.query(&what, &format!("SHOW TABLES FROM {} LIKE {like}", quote_name(database))).await?;
+        let column = format!("Tables_in_{database}");
+        let names = (0..found.len()).filter_map(|row| found.text(row, &column));
+        Ok(names.filter(|name| name.starts_with(prefix)).map(str::to_owned).collect())
     }
 
     /// The table's current definition, or `None` if it does not exist.
@@ -134,7 +149,8 @@ impl DorisClient {
         }
         let unicode = needs_unicode(target)
             || layout.indexes.iter().filter_map(|index| index_parts(index)).any(|(name, _)| !name.is_ascii());
-        self.sql.create(&what, &layout.create_sql(target, cluster), unicode).await?;
+        let created = self.sql.create(&what, &layout.create_sql(target, cluster), unicode).await;
+        created.map_err(|error| error.for_new_table(&layout.properties))?;
         self.restore_backslashes((&target.database, &target.table), &layout.comments).await;
         Ok(())
     }
@@ -158,7 +174,20 @@ impl DorisClient {
     }
 
     pub(super) async fn counted(&self, what: &str, sql: &str) -> Result<u64, SinkError> {
-        Self::row_count(what, &self.sql.query(what, sql).await?)
+        Self::row_count(what, &self.sql.read(what, Rows::Live, sql).await?)
+    }
+
+    /// Whether `FROM rows` has a row. Unlike a count, this ends at the first one.
+    pub(super) async fn exists(&self, what: &str, rows: &str) -> Result<bool, SinkError> {
+        Ok(!self.sql.read(what, Rows::Live, &format!("SELECT 1 FROM {rows} LIMIT 1")).await?.is_empty())
+    }
+
+    /// Whether a table has a visible row.
+    ///
+    /// # Errors
+    /// Fails if the SQL statement fails.
+    pub async fn has_rows(&self, database: &str, table: &str) -> Result<bool, SinkError> {
+        self.exists(&format!("checking for rows in {database}.{table}"), &name(database, table)).await
     }
 
     pub(super) fn row_count(what: &str, result: &ResultSet) -> Result<u64, SinkError> {
@@ -188,9 +217,8 @@ impl DorisClient {
         let what = "reading the highest sequence number";
         let max = |column| format!("SELECT MAX({}) FROM {}", quote_name(column), name(database, table));
         let result = match mode {
-            // With hidden columns shown, deleted rows are rows too: right here, wrong for every other statement.
-            Mode::Upsert => self.sql.query_with(what, "SET show_hidden_columns = true", &max(SEQUENCE_COL)).await?,
-            Mode::Append => self.sql.query(what, &max(APPEND_SEQ)).await?,
+            Mode::Upsert => self.sql.read(what, Rows::WithDeleted, &max(SEQUENCE_COL)).await?,
+            Mode::Append => self.sql.read(what, Rows::Live, &max(APPEND_SEQ)).await?,
         };
         Self::number(what, &result)
     }
@@ -208,8 +236,8 @@ impl DorisClient {
         high: i64,
     ) -> Result<bool, SinkError> {
         let (name, seq) = (name(database, table), quote_name(APPEND_SEQ));
-        let sql = format!("SELECT COUNT(*) FROM {name} WHERE {seq} >= {low} AND {seq} <= {high}");
-        Ok(self.counted("checking for the rows of a load", &sql).await? > 0)
+        self.exists("checking for the rows of a load", &format!("{name} WHERE {seq} >= {low} AND {seq} <= {high}"))
+            .await
     }
 
     /// Whether any row of a table has a value other than NULL in one of these columns.
@@ -221,8 +249,18 @@ impl DorisClient {
             return Ok(false);
         }
         let any: Vec<String> = columns.iter().map(|column| format!("{} IS NOT NULL", quote_name(column))).collect();
-        let sql = format!("SELECT COUNT(*) FROM {} WHERE {}", name(database, table), any.join(" OR "));
-        Ok(self.counted(&format!("checking for non-NULL values in {database}.{table}"), &sql).await? > 0)
+        let rows = format!("{} WHERE {}", name(database, table), any.join(" OR "));
+        self.exists(&format!("checking for non-NULL values in {database}.{table}"), &rows).await
+    }
+
+    /// The number of buckets in each partition of a table.
+    ///
+    /// # Errors
+    /// Fails if the SQL statement fails.
+    pub async fn partition_buckets(&self, database: &str, table: &str) -> Result<Vec<u64>, SinkError> {
+        let all =
+            self.sql.query("listing partitions", &format!("SHOW PARTITIONS FROM {}", name(database, table))).await?;
+        Ok((0..all.len()).map(|row| all.text(row, "Buckets").and_then(|n| n.parse().ok()).unwrap_or(1)).collect())
     }
 
     /// Reads FE settings by name. Omits settings that the FE does not have or that this account may not read.
@@ -239,7 +277,7 @@ impl DorisClient {
                     (pair.0 == *name).then_some(pair)
                 })),
                 // Needs the ADMIN privilege, which a replication account mostly lacks.
-                Err(error) if !error.is_retryable() => {}
+                Err(error) if !error.is_outage() => {}
                 Err(error) => return Err(error),
             }
         }

@@ -6,9 +6,10 @@ use millstream_wire::ResultSet;
 
 use super::DorisClient;
 use super::catalog::name;
-use super::sql::{is_missing, literal};
+use super::sql::literal;
 use crate::classify::{StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
+use crate::replication::Replication;
 
 /// The name of that table in each target database.
 pub const CLAIMS: &str = "ms_claims";
@@ -18,9 +19,6 @@ const ROWS_AT_ONCE: usize = 1000;
 
 /// With more targets than this, the whole table is read.
 const NAMED_TARGETS: usize = 200;
-
-/// Overrides a global `sql_select_limit`.
-const LIMIT: &str = "LIMIT 1000000000";
 
 /// The longest that a statement may take.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -152,19 +150,20 @@ impl<'a> ClaimTable<'a> {
     ///
     /// # Errors
     /// Fails if the SQL statement fails.
-    pub async fn create(self, replication_num: u16) -> Result<(), SinkError> {
+    pub async fn create(self, replication: impl Into<Replication>) -> Result<(), SinkError> {
+        let replication = replication.into();
         let sql = format!(
             "CREATE TABLE IF NOT EXISTS {} (\n  `target` VARCHAR(1024) NOT NULL,\n  `shard` VARCHAR(255) NOT NULL,\n  \
              `pipeline` VARCHAR(16) NOT NULL,\n  `state` VARCHAR(16) NOT NULL,\n  `name` VARCHAR(65533) NOT NULL,\n  \
              `server` VARCHAR(1024) NOT NULL,\n  `source` VARCHAR(1024) NOT NULL,\n  `fingerprint` VARCHAR(65533) NOT \
              NULL,\n  `era` BIGINT NOT NULL,\n  `version` BIGINT NOT NULL\n) UNIQUE KEY(`target`, `shard`, `pipeline`)\n\
              COMMENT 'Which millstream pipeline writes to which table or shard'\nDISTRIBUTED BY HASH(`target`) BUCKETS 1\n\
-             PROPERTIES (\n  \"replication_num\" = \"{replication_num}\",\n  \"enable_unique_key_merge_on_write\" = \
+             PROPERTIES (\n  {replication},\n  \"enable_unique_key_merge_on_write\" = \
              \"true\",\n  \"function_column.sequence_col\" = \"version\"\n)",
             name(self.database, self.table)
         );
         let what = format!("creating {}.{}", self.database, self.table);
-        self.client.sql.create(&what, &sql, !self.database.is_ascii()).await
+        self.client.sql.create(&what, &sql, !self.database.is_ascii()).await.map_err(|error| error.for_new_table(&[]))
     }
 
     /// All claims on `targets`, and all claims of `pipeline`; possibly more. `None` if there is no such table.
@@ -198,16 +197,8 @@ impl<'a> ClaimTable<'a> {
 
     async fn select(self, columns: &str, rest: &str) -> Result<Option<Vec<Claim>>, SinkError> {
         let what = format!("reading {}.{}", self.database, self.table);
-        let sql = format!("SELECT {columns} FROM {} {rest} {LIMIT}", name(self.database, self.table));
-        let failed = |error| self.client.sql.refused(&sql, &what, error);
-        let mut session = self.client.sql.session(&what, TIMEOUT).await?;
-        session.execute("SYNC").await.map_err(failed)?;
-        let result = session.query_all(&sql).await;
-        session.close().await;
-        let result = match result {
-            Err(error) if is_missing(&error) => return Ok(None),
-            other => other.map_err(failed)?,
-        };
+        let sql = format!("SELECT {columns} FROM {} {rest}", name(self.database, self.table));
+        let Some(result) = self.client.sql.read_if_there(&what, &sql).await? else { return Ok(None) };
         let claims = (0..result.len()).map(|row| Claim::read(&result, row)).collect::<Option<_>>();
         let text = "a row has an invalid pipeline ID".to_owned();
         claims.map(Some).ok_or_else(|| SinkError::new(Kind::Unexpected { what, text }))

@@ -6,10 +6,10 @@
 use super::DorisClient;
 use super::catalog::name;
 use crate::cluster::Cluster;
-use crate::definition::{escaped, verbatim};
+use crate::definition::verbatim;
 use crate::error::SinkError;
 use crate::layout::Comments;
-use crate::table::quote_name;
+use crate::table::{escaped, quote_name};
 
 impl Cluster {
     /// The text nearest to `comment` that [`DorisClient::set_comments`] can store. From Doris 4.0 on, a comment with both

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::DorisClient;
 use crate::error::{Kind, SinkError};
+use crate::sql_error::SqlFailure;
 
 /// The decision of a [`Fence`]. An error explains why the request must not be sent now.
 pub type Admission<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
@@ -43,7 +44,7 @@ pub trait Fence: core::fmt::Debug + Send + Sync {
     /// this call.
     fn admit<'a>(&'a self, statement: &'a TableStatement) -> Admission<'a>;
 
-    /// Called when Doris has run the statement or permanently rejected it.
+    /// Called when Doris has run the statement or rejected it.
     fn answered(&self, statement: &TableStatement);
 }
 
@@ -82,7 +83,7 @@ impl DorisClient {
         let admitted = fence.admit(statement).await;
         admitted.map_err(|text| SinkError::new(Kind::GaveUp { what: what.to_owned(), text }))?;
         let answer = session.execute(&statement.sql).await.map(drop).map_err(failed);
-        if !answer.as_ref().is_err_and(SinkError::is_retryable) {
+        if !answer.as_ref().is_err_and(|error| error.sql_failure() == Some(SqlFailure::Interrupted)) {
             fence.answered(statement);
         }
         session.close().await;

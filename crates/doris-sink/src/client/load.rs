@@ -157,6 +157,17 @@ impl DorisClient {
         compression: Compression,
         tell: &(dyn Fn(&str) + Send + Sync),
     ) -> Result<Loaded, SinkError> {
+        Ok(self.run_load(load, style, compression, tell).await?.0)
+    }
+
+    /// Also returns the label that Doris chose for a load with group commit.
+    pub(super) async fn run_load(
+        &self,
+        load: &Load<'_>,
+        style: LoadStyle,
+        compression: Compression,
+        tell: &(dyn Fn(&str) + Send + Sync),
+    ) -> Result<(Loaded, Option<String>), SinkError> {
         let what = || format!("load {} into {}.{}", load.label, load.database, load.table);
         if load.body.size() == 0 || load.rows == 0 {
             return Err(SinkError::config(format!("{} is empty", what())));
@@ -182,7 +193,7 @@ impl DorisClient {
         };
         let mut machine = LoadMachine::new(load.two_phase, limits, self.rng());
         let started = Instant::now();
-        let mut last = String::new();
+        let (mut last, mut group) = (String::new(), None);
         let (mut wait, mut step) = (Duration::ZERO, Step::Send);
         loop {
             if wait > Duration::ZERO {
@@ -195,7 +206,7 @@ impl DorisClient {
             }
             self.fence_holds().await?;
             (wait, step) = match step {
-                Step::Send => self.send(load, style, compression, &mut machine, &mut last).await?,
+                Step::Send => self.send(load, style, compression, &mut machine, &mut last, &mut group).await?,
                 Step::Inspect => {
                     let fact = self.transaction(load.database, TxnRef::Label(load.label)).await;
                     if let Err(error) = &fact {
@@ -215,7 +226,7 @@ impl DorisClient {
                         self.remember(load.label, txn_id);
                     }
                     let too_many_versions = machine.too_many_versions();
-                    return Ok(Loaded { txn_id, label: load.label, too_many_versions });
+                    return Ok((Loaded { txn_id, label: load.label, too_many_versions }, group));
                 }
                 Step::Fail(failure) => return Err(self.failure(what(), load.database, failure).await),
             };
@@ -235,6 +246,7 @@ impl DorisClient {
         compression: Compression,
         machine: &mut LoadMachine,
         last: &mut String,
+        group: &mut Option<String>,
     ) -> Result<(Duration, Step), SinkError> {
         let whole = self.whole_names.load(Ordering::Relaxed);
         // Without an answer it is tried in parts, which a version that reads whole names refuses.
@@ -311,6 +323,7 @@ impl DorisClient {
                 if let (Ok(parsed), true) = (&mut parsed, style.group_commit != GroupCommit::Off) {
                     // As asked.
                     parsed.group_commit = false;
+                    group.clone_from(&parsed.label);
                 }
                 if matches!(columns, Cow::Owned(_)) && parsed.as_ref().is_ok_and(refuses_parts) {
                     self.whole_names.store(true, Ordering::Relaxed);

@@ -9,8 +9,10 @@ use core::time::Duration;
 
 use super::DorisClient;
 use super::catalog::name;
+use super::fresh::Rows;
 use super::sql::{described, literal};
 use crate::error::SinkError;
+use crate::replication::Replication;
 use crate::table::{APPEND_SEQ, Mode, SEQUENCE_COL, quote_name};
 
 /// The first column of a mark. With it alone Doris could not rename anything: it wants columns numbered above 0.
@@ -61,11 +63,11 @@ pub const fn mark_columns(mark: &str) -> [&str; 2] {
     [KEY, mark]
 }
 
-fn create(database: &str, table: &str, mark: &str, replication_num: u16) -> String {
+fn create(database: &str, table: &str, mark: &str, replication: impl Into<Replication>) -> String {
+    let replication = replication.into();
     format!(
         "CREATE TABLE {} (\n  {} TINYINT NOT NULL,\n  {} TINYINT NULL\n) DUPLICATE KEY({})\nCOMMENT 'Which start of a millstream \
-         pipeline owns its tables here'\nDISTRIBUTED BY HASH({}) BUCKETS 1\nPROPERTIES (\n  \"replication_num\" = \
-         \"{replication_num}\",\n  \"light_schema_change\" = \"true\"\n)",
+         pipeline owns its tables here'\nDISTRIBUTED BY HASH({}) BUCKETS 1\nPROPERTIES (\n  {replication},\n  \"light_schema_change\" = \"true\"\n)",
         name(database, table),
         quote_name(KEY),
         quote_name(mark),
@@ -124,12 +126,11 @@ impl DorisClient {
         let what = "checking which source server the rows came from";
         for server in servers {
             let from = literal(&format!("{server}:%"));
-            let sql = format!("SELECT COUNT(*) FROM {name} WHERE {within} AND {gtid} LIKE {from}");
-            if self.counted(what, &sql).await? > 0 {
+            if self.exists(what, &format!("{name} WHERE {within} AND {gtid} LIKE {from}")).await? {
                 return Ok(Some(true));
             }
         }
-        let any = self.counted(what, &format!("SELECT COUNT({gtid}) FROM {name} WHERE {within}")).await? > 0;
+        let any = self.exists(what, &format!("{name} WHERE {within} AND {gtid} IS NOT NULL")).await?;
         Ok(any.then_some(false))
     }
 
@@ -154,10 +155,11 @@ impl DorisClient {
         database: &str,
         table: &str,
         mark: &str,
-        replication_num: u16,
+        replication: impl Into<Replication>,
     ) -> Result<(), SinkError> {
         let what = format!("creating {database}.{table}");
-        self.sql.query(&what, &create(database, table, mark, replication_num)).await.map(drop)
+        let created = self.sql.query(&what, &create(database, table, mark, replication)).await;
+        created.map(drop).map_err(|error| error.for_new_table(&[]))
     }
 
     /// Replaces the mark `seen` with `mark`. If several processes try to replace the same mark, only one succeeds.
@@ -194,9 +196,7 @@ impl DorisClient {
             return Ok(found);
         }
         let what = "checking for rows newer than the checkpoint";
-        let mut session = self.sql.session(what, PATIENCE).await?;
-        // With hidden columns shown, deleted rows are rows too.
-        session.execute("SET show_hidden_columns = true").await.map_err(|error| self.sql.error(what, error))?;
+        let mut session = self.sql.fresh_session(what, Rows::WithDeleted, PATIENCE).await?;
         let all: Vec<String> = ranges.iter().enumerate().map(|(no, (range, shard))| range.select(no, *shard)).collect();
         let mut left: Vec<&[String]> = all.chunks(TABLES_AT_ONCE).rev().collect();
         while let Some(some) = left.pop() {

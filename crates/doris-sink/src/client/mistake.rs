@@ -80,6 +80,22 @@ impl DorisClient {
         }
     }
 
+    /// Fails if `sink.sql` is a MySQL or MariaDB server, which would execute our DDL. A proxy may hide Doris' `version`
+    /// text, so the server must also have InnoDB's settings.
+    pub(super) async fn reject_mysql(&self, version: Option<&str>) -> Result<(), SinkError> {
+        if version.is_some_and(|text| text.to_ascii_lowercase().contains("doris")) {
+            return Ok(());
+        }
+        match self.sql.query("identifying the SQL server", "SHOW VARIABLES LIKE 'innodb_buffer_pool_size'").await {
+            Ok(found) if !found.is_empty() => Err(SinkError::config(format!(
+                "sink.sql: {} is a MySQL or MariaDB server, not Doris; use the FE's SQL port (query_port, 9030 by default)",
+                self.options.sql
+            ))),
+            Err(error) if error.is_outage() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// What is wrong with `sink.sql`, if all of its entries are: one SQL port among them is enough.
     pub(super) async fn mistake_in_sql(&self) -> Option<String> {
         let mut found = Vec::new();

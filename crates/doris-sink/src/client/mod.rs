@@ -8,6 +8,8 @@ mod comments;
 mod compression;
 mod endpoint;
 mod fence;
+pub(crate) mod fresh;
+mod group_commit;
 mod http;
 mod load;
 mod marks;
@@ -18,6 +20,7 @@ mod pool;
 mod probe;
 mod proof;
 mod replace;
+mod replicas;
 mod shards;
 mod spelling;
 mod sql;
@@ -32,7 +35,8 @@ use std::sync::{Arc, Mutex};
 
 pub use crate::cluster::Cluster;
 pub use crate::definition::Carried;
-pub use alter::{Altered, ColumnChange, SchemaStep};
+pub use crate::schema_step::SchemaStep;
+pub use alter::{Altered, ColumnChange};
 pub use body::{LoadBody, Parts, Stored};
 pub use claims::{CLAIMS, Claim, ClaimState, ClaimTable};
 pub use compression::Compression;
@@ -55,6 +59,7 @@ use millstream_wire::ClientCertificate;
 
 use crate::error::SinkError;
 use crate::label::Label;
+use crate::replication::Replication;
 use crate::request::Credentials;
 
 /// A client for one Doris cluster. Calls can run concurrently. Cancelling a call can at worst leave a load in an
@@ -73,6 +78,7 @@ pub struct DorisClient {
     /// The compute group that does the work, where storage and compute are apart.
     compute_group: Option<HeaderValue>,
     compression: Compression,
+    replication: Option<Replication>,
     /// Column names with a dot are written whole: the FE has refused them in parts.
     whole_names: AtomicBool,
     /// The name of the position table.
@@ -147,6 +153,7 @@ impl DorisClient {
             options,
             compute_group: None,
             compression: Compression::None,
+            replication: None,
             positions: POSITIONS.to_owned(),
             quotes_rows: true,
             whole_names: AtomicBool::new(false),

@@ -28,16 +28,16 @@ impl DorisClient {
     /// Fails if the FE is unreachable or rejects the account. The next call then uses the next FE.
     pub async fn backends(&self) -> Result<Vec<Backend>, SinkError> {
         let frontend = self.frontend()?;
-        let found = self.backends_of(frontend).await;
+        let found = self.backends_of(frontend, BACKENDS_PATH).await;
         if found.is_err() {
             self.leave_frontend(frontend);
         }
         found
     }
 
-    async fn backends_of(&self, frontend: &Endpoint) -> Result<Vec<Backend>, SinkError> {
+    pub(super) async fn backends_of(&self, frontend: &Endpoint, path: &str) -> Result<Vec<Backend>, SinkError> {
         let headers = self.credentials.headers();
-        let asked = self.transport.request(frontend, Method::GET, BACKENDS_PATH, headers, self.options.reply_timeout);
+        let asked = self.transport.request(frontend, Method::GET, path, headers, self.options.reply_timeout);
         let what = || format!("asking the FE {frontend} for its BEs");
         let reply = asked.await.map_err(|error| match error.is_other_protocol() {
             true => SinkError::config(format!(
@@ -81,6 +81,7 @@ impl DorisClient {
         warnings.extend(self.plain_backend());
         warnings.extend(self.unlisted_backend(&listed));
         let version = mistake::unless(self.version(), self.mistake_in_sql()).await?;
+        self.reject_mysql(version.as_deref()).await?;
         let kept = self.frontend_config(&["label_num_threshold", "streaming_label_keep_max_second"]).await?;
         for (name, value) in kept {
             let least = if name == "label_num_threshold" { 2000 } else { 3600 };
@@ -98,7 +99,9 @@ impl DorisClient {
     async fn probe_frontends(&self, warnings: &mut Vec<String>) -> Result<Vec<Backend>, SinkError> {
         let (mut listed, mut errors) = (None, Vec::new());
         for frontend in &self.frontends {
-            match mistake::unless(self.backends_of(frontend), self.mistake_in(frontend, Role::Frontend)).await {
+            match mistake::unless(self.backends_of(frontend, BACKENDS_PATH), self.mistake_in(frontend, Role::Frontend))
+                .await
+            {
                 Ok(found) => listed = listed.or(Some(found)),
                 Err(error) if error.is_retryable() => errors.push(mistake::of_tls(error)),
                 Err(error) => return Err(error),

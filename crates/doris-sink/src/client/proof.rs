@@ -70,7 +70,9 @@ impl DorisClient {
                 // Copying a table needs the right to make one, too.
                 Some(found) if found.right == right.name() => missing.push(right.name()),
                 Some(_) => {}
-                None if error.is_auth() || error.is_retryable() => return Err(error),
+                // Doris checks privileges before it places replicas.
+                None if error.lacks_backends() => {}
+                None if error.is_auth() || error.is_outage() => return Err(error),
                 None => {}
             }
         }

@@ -5,7 +5,6 @@
 //! name and has no effect.
 
 use super::catalog::name;
-use super::sql::literal;
 use super::{DorisClient, Scope, TableStatement};
 use crate::definition::{Carried, Caution};
 use crate::error::SinkError;
@@ -177,19 +176,14 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL port is unreachable or the tables cannot be listed.
     pub async fn drop_leftovers(&self, database: &str, mark: &str, but: &str) -> Result<Vec<String>, SinkError> {
-        let what = format!("listing the tables {database}.{mark}*");
-        // `_` stands for any character.
-        let like = literal(&format!("{}%", mark.replace('_', "\\_")));
-        let left = self.sql.query(&what, &format!("SHOW TABLES FROM {} LIKE {like}", quote_name(database))).await?;
-        let column = format!("Tables_in_{database}");
-        let names = (0..left.len()).filter_map(|row| left.text(row, &column));
-        let names: Vec<&str> = names.filter(|old| !mark.is_empty() && old.starts_with(mark) && *old != but).collect();
+        let mut names = self.tables(database, mark).await?;
+        names.retain(|old| !mark.is_empty() && old != but);
         let mut stay = Vec::new();
         for old in names {
-            match self.drop_table(database, old).await {
+            match self.drop_table(database, &old).await {
                 Ok(()) => {}
                 Err(error) if error.is_retryable() => return Err(error),
-                Err(_) => stay.push(old.to_owned()),
+                Err(_) => stay.push(old),
             }
         }
         Ok(stay)

@@ -3,15 +3,13 @@
 use core::time::Duration;
 
 use super::catalog::name;
+use super::fresh::{Rows, SCAN_TIMEOUT};
 use super::sql::literal;
 use super::{DorisClient, SchemaStep};
 use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
 use crate::merged::SHARD;
 use crate::table::{APPEND_SEQ, Mode, SEQUENCE_COL, TargetTable, quote_name};
-
-/// The timeout of a statement that reads a shard.
-const TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// One shard of a merged table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,17 +47,6 @@ pub(crate) fn is_shard(name: &str) -> String {
 }
 
 impl DorisClient {
-    /// Runs a query for one number on an FE that knows of the latest loads.
-    async fn synced_number(&self, what: &str, shows_deleted: bool, sql: &str) -> Result<Option<i64>, SinkError> {
-        let failed = |error| self.sql.refused(sql, what, error);
-        let mut session = self.sql.session(what, TIMEOUT).await?;
-        session.execute(&format!("SET show_hidden_columns = {shows_deleted}")).await.map_err(failed)?;
-        session.execute("SYNC").await.map_err(failed)?;
-        let result = session.query_all(sql).await.map_err(failed)?;
-        session.close().await;
-        Self::number(what, &result)
-    }
-
     /// Counts the visible rows of a shard.
     ///
     /// # Errors
@@ -74,7 +61,7 @@ impl DorisClient {
     /// As for [`count_shard`](Self::count_shard).
     pub async fn count_shard_history(&self, shard: Shard<'_>, numbers: (i64, i64)) -> Result<u64, SinkError> {
         let sql = format!("SELECT COUNT(*) {}", shard.history(numbers));
-        Ok(self.synced_number("counting the rows of a shard", false, &sql).await?.map_or(0, i64::unsigned_abs))
+        self.counted("counting the rows of a shard", &sql).await
     }
 
     /// The highest sequence number of a shard, including that of deleted rows which Doris still stores.
@@ -84,7 +71,8 @@ impl DorisClient {
     pub async fn max_shard_sequence(&self, shard: Shard<'_>, mode: Mode) -> Result<Option<i64>, SinkError> {
         let column = quote_name(if mode == Mode::Upsert { SEQUENCE_COL } else { APPEND_SEQ });
         let sql = format!("SELECT MAX({column}) {}", shard.rows());
-        self.synced_number("reading the highest sequence number of a shard", mode == Mode::Upsert, &sql).await
+        let what = "reading the highest sequence number of a shard";
+        Self::number(what, &self.sql.read(what, Rows::WithDeleted, &sql).await?)
     }
 
     /// Deletes the rows of an append shard in an inclusive range of sequence numbers, and returns how many there were.
@@ -99,7 +87,7 @@ impl DorisClient {
             return Ok(0);
         }
         let what = format!("removing the rows of a shard from {}.{}", shard.database, shard.table);
-        let mut session = self.sql.session(&what, TIMEOUT).await?;
+        let mut session = self.sql.session(&what, SCAN_TIMEOUT).await?;
         // Only some versions need this for a partitioned table. A lost connection shows in the next statement.
         session.execute("SET delete_without_partition = true").await.ok();
         self.fence_holds().await?;

@@ -66,7 +66,7 @@ impl DorisClient {
         }
         self.catch_up().await?;
         let found = self.sql.query_if_there("describing a table", &format!("DESC {table}")).await;
-        let Some(found) = found.map_err(SinkError::into_retryable)? else { return Ok(Arc::default()) };
+        let Some(found) = found? else { return Ok(Arc::default()) };
         let names: Arc<[String]> = described(&found).into_iter().map(|(column, _)| column.name).collect();
         self.spellings.lock().insert(table, Arc::clone(&names));
         Ok(names)

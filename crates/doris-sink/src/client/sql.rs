@@ -15,12 +15,12 @@ use crate::error::{Kind, SinkError};
 use crate::response::Message;
 use crate::rights;
 use crate::secrets::Secrets;
+use crate::sql_error::{SqlFailure, says_missing};
 use crate::table::{ExistingColumn, ExistingTable, FoundTable, Model, Partitions, quote_name};
 use crate::txn::{TxnRow, TxnStatus};
-use crate::words::OwnWords;
 
 /// The longest a statement may keep silent.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) const UNICODE_NAMES: &str = "SET enable_unicode_name_support = true";
 
@@ -46,26 +46,9 @@ pub(crate) struct SqlPort {
     pub(crate) compute_group: Option<String>,
     /// What the FE of the session says of its version, once it was asked: `None` inside if it tells nothing.
     version: Mutex<Option<Option<String>>>,
+    /// The settings for fresh reads that the FE supports, once they are known.
+    pub(super) read_settings: Mutex<Option<String>>,
 }
-
-/// Parts of refusals that pass.
-const PASSING: [&str; 15] = [
-    "not master",
-    "not_master",
-    "lock timeout",
-    "not ready",
-    "rpc",
-    "no backend available",
-    "no available backend",
-    "scannode backend available",
-    "no queryable replica",
-    "forward to master",
-    "master client",
-    "ttransportexception",
-    "exceed limit usage",
-    "mem_limit_exceeded",
-    "mem_alloc_failed",
-];
 
 /// What a statement came to.
 pub(crate) type SqlResult<T> = Result<T, SinkError>;
@@ -73,21 +56,6 @@ pub(crate) type SqlResult<T> = Result<T, SinkError>;
 pub(super) fn is_missing(error: &Error) -> bool {
     let error = error.server_error().filter(|error| !rights::is_denied(&error.message));
     error.is_some_and(|error| matches!(error.code, 1049 | 1051 | 1109 | 1146) || says_missing(&error.message))
-}
-
-/// Whether a message says that what a statement names does not exist. A part of a table's storage that is missing does not count.
-fn says_missing(message: &str) -> bool {
-    const MISSING: [&str; 7] = [
-        "unknown table",
-        "unknown database",
-        "unknown databases",
-        "doesn't exist",
-        "not exist",
-        "not exists",
-        "no such",
-    ];
-    let words = OwnWords::of(&Message::parse(message));
-    words.has_any(&MISSING) && !words.has_any(&["tablet", "tablet_id", "replica", "rowset", "file", "backend"])
 }
 
 impl SqlPort {
@@ -123,6 +91,7 @@ impl SqlPort {
             secrets: Arc::new(Secrets::new(&options.user, &options.password)),
             compute_group: None,
             version: Mutex::default(),
+            read_settings: Mutex::default(),
         })
     }
 
@@ -177,7 +146,7 @@ impl SqlPort {
     /// The same for a statement, whose database some refusals do not name.
     pub(super) fn refused(&self, sql: &str, what: &str, source: Error) -> SinkError {
         let what = format!("{what} ({})", self.server().0);
-        let mut passes = false;
+        let mut failure = SqlFailure::Rejected;
         if let Some(error) = source.server_error() {
             let text = Message::parse(&error.message).to_string();
             let lower = text.to_lowercase();
@@ -190,10 +159,12 @@ impl SqlPort {
             if lower.contains("not supported in cloud mode") {
                 return refused(FatalCause::TransactionUnsupported, self.secrets.hide(&text));
             }
-            passes = PASSING.iter().any(|part| lower.contains(part));
+            failure = SqlFailure::of(&error.message);
         }
-        let retryable = passes || source.is_retryable() || source.is_transport();
-        SinkError::new(Kind::Sql { what, retryable, source: self.secrets.hide_in_error(source) })
+        if source.is_retryable() {
+            failure = SqlFailure::Interrupted;
+        }
+        SinkError::new(Kind::Sql { what, failure, source: self.secrets.hide_in_error(source) })
     }
 
     /// Runs a statement. A session that was found broken is replaced once, so every statement sent here may be run twice.
@@ -250,14 +221,13 @@ impl SqlPort {
         if let Ok(mut known) = self.version.lock() {
             *known = None;
         }
+        if let Ok(mut known) = self.read_settings.lock() {
+            *known = None;
+        }
     }
 
     pub(crate) async fn query(&self, what: &str, sql: &str) -> SqlResult<ResultSet> {
         self.run(sql).await.map_err(|error| self.refused(sql, what, error))
-    }
-
-    pub(crate) async fn query_with(&self, what: &str, setting: &str, sql: &str) -> SqlResult<ResultSet> {
-        self.run_with(setting, sql).await.map_err(|error| self.refused(sql, what, error))
     }
 
     /// `None` when what it names is not there.
@@ -358,18 +328,6 @@ pub(crate) fn read_create_table(sql: &str, described: Vec<(ExistingColumn, bool)
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn missing_storage_is_not_a_missing_table() {
-        for text in
-            ["Unknown table 'file'", "Table [tablet] does not exist in database [d]", "unknown databases, dbName=d"]
-        {
-            assert!(says_missing(text), "{text}");
-        }
-        for text in ["unknown tablet 7", "tablet 7 does not exist", "[IO_ERROR]a.dat: No such file or directory"] {
-            assert!(!says_missing(text), "{text}");
-        }
-    }
 
     #[test]
     fn literals_are_quoted() {

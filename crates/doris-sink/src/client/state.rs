@@ -19,7 +19,7 @@ use super::{DorisClient, Endpoint};
 use crate::classify::FatalCause;
 use crate::error::{Kind, SinkError};
 use crate::label::Label;
-use crate::request::{TxnRef, load_state_path};
+use crate::request::{TxnRef, label_state_path};
 use crate::response::{NoReply, parse_frontend};
 use crate::retry::Backoff;
 use crate::table::quote_name;
@@ -143,8 +143,13 @@ impl DorisClient {
     /// # Errors
     /// Returns an `is_retryable` error if no FE is reachable, and a permanent error if the FE rejects the account.
     pub async fn label_status(&self, database: &str, label: Label) -> Result<TxnStatus, SinkError> {
+        self.status_of(database, &label.to_string()).await
+    }
+
+    /// The same for any label.
+    pub(super) async fn status_of(&self, database: &str, label: &str) -> Result<TxnStatus, SinkError> {
         let what = || format!("looking up the label {label} in {database}");
-        let path = load_state_path(database, label);
+        let path = label_state_path(database, label);
         let mut failed = SinkError::config("no FE");
         // Each lookup asks every FE once, whatever concurrent lookups do.
         let first = self.frontend()?;

@@ -3,9 +3,8 @@
 //! It inserts delete markers that carry a sequence number, so a statement that Doris repeats or runs late loses against
 //! every newer row. `DELETE` would not do: Doris runs it without the sequence column, and it wins against any row.
 
-use core::time::Duration;
-
 use super::catalog::name;
+use super::fresh::{Rows, SCAN_TIMEOUT};
 use super::sql::literal;
 use super::{DorisClient, Shard, is_shard};
 use crate::classify::{FatalCause, StatementRefusal, classify_statement};
@@ -15,8 +14,6 @@ use crate::verify::{Layout, SinkKey};
 
 /// The most rows that one statement removes.
 const ROWS_PER_STATEMENT: u64 = 1_000_000;
-/// The timeout of each statement. It may have to scan the whole table.
-const TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// What a sweep does with a stale row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,18 +110,15 @@ impl DorisClient {
         };
         let [count, insert] = statements(&name(database, table), &found, rows, stale);
         let failed = |error| self.sql.refused(&count, &what, error);
-        let mut session = self.sql.session(&what, TIMEOUT).await?;
-        let seconds = TIMEOUT.as_secs();
+        let mut session = self.sql.fresh_session(&what, Rows::Live, SCAN_TIMEOUT).await?;
+        let seconds = SCAN_TIMEOUT.as_secs();
         // Any of these may have another global value.
         let settings = format!(
-            "SET enable_insert_strict = true, enable_unique_key_partial_update = false, show_hidden_columns = false, \
-             insert_timeout = {seconds}, query_timeout = {seconds}"
+            "SET enable_insert_strict = true, enable_unique_key_partial_update = false, insert_timeout = {seconds}"
         );
         session.execute(&settings).await.map_err(failed)?;
         let (mut first, mut before) = (None, None);
         loop {
-            // A follower FE may not know of the latest loads yet.
-            session.execute("SYNC").await.map_err(failed)?;
             let left = Self::row_count(&what, &session.query_all(&count).await.map_err(failed)?)?;
             let total = *first.get_or_insert(left);
             if left == 0 {
@@ -135,14 +129,16 @@ impl DorisClient {
                 let text = format!("{left} of them are still visible");
                 return Err(SinkError::new(Kind::GaveUp { what, text }));
             }
-            self.fence_holds().await?;
-            if let Err(error) = session.execute(&insert).await
-                && !error
-                    .server_error()
-                    .is_some_and(|e| matches!(classify_statement(&e.message), StatementRefusal::VisibleLater))
-            {
-                return Err(self.statement_failed(what, error));
+            for _ in 0..left.div_ceil(ROWS_PER_STATEMENT) {
+                self.fence_holds().await?;
+                let Err(error) = session.execute(&insert).await else { continue };
+                match error.server_error().map(|e| classify_statement(&e.message)) {
+                    // The next statement would select the same rows.
+                    Some(StatementRefusal::VisibleLater) => break,
+                    _ => return Err(self.statement_failed(what, error)),
+                }
             }
+            session.execute("SYNC").await.map_err(failed)?;
         }
     }
 }

@@ -15,7 +15,11 @@ use super::sql::{described, literal};
 use crate::classify::{FatalCause, StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
 use crate::label::Label;
+use crate::layout::TableLayout;
+use crate::replication::Replication;
+use crate::response::Message;
 use crate::secrets::Secrets;
+use crate::sql_error::SqlFailure;
 use crate::table::{APPEND_SEQ, DELETE_SIGN, Mode, SEQUENCE_COL, STAGED_DELETE, TargetTable, quote_name};
 
 /// The name of the position table. It records the database's visible epoch for each pipeline that uses multi-table
@@ -133,19 +137,23 @@ fn insert_position(database: &str, positions: &str, row: &PositionRow<'_>, last:
 
 /// A session that broke, or a temporary error: the transaction may be tried again.
 fn broken(secrets: &Secrets, what: String, error: Error) -> SinkError {
-    SinkError::new(Kind::Sql { what, retryable: true, source: secrets.hide_in_error(error) })
+    SinkError::new(Kind::Sql { what, failure: SqlFailure::Interrupted, source: secrets.hide_in_error(error) })
 }
 
 impl DorisClient {
-    /// The error of a statement in a transaction.
+    /// The error of a statement that writes rows. Doris may quote one.
     pub(super) fn statement_failed(&self, what: String, error: Error) -> SinkError {
-        match error.server_error().map(|e| classify_statement(&e.message)) {
-            Some(StatementRefusal::Fatal { cause, message }) => {
-                let text = self.shown(self.sql.secrets.hide(&message.to_string()), "");
-                SinkError::new(Kind::Refused { what, cause, text })
+        let Some(message) = error.server_error().map(|e| e.message.as_str()) else {
+            return broken(&self.sql.secrets, what, error);
+        };
+        let text = self.shown(self.sql.secrets.hide(&Message::parse(message).to_string()), "");
+        let is_rejected = SqlFailure::of(message) == SqlFailure::Rejected;
+        SinkError::new(match classify_statement(message) {
+            StatementRefusal::Fatal { cause, .. } if cause != FatalCause::Unknown || is_rejected => {
+                Kind::Refused { what, cause, text }
             }
-            _ => broken(&self.sql.secrets, what, error),
-        }
+            _ => Kind::GaveUp { what, text },
+        })
     }
 
     /// Starts a transaction with `label` in `database` and writes its row to [`POSITIONS`]. `last` must be the staged
@@ -201,7 +209,7 @@ impl DorisClient {
     pub async fn shown_epoch(&self, database: &str, pipeline: u64) -> Result<Option<u64>, SinkError> {
         let positions = name(database, &self.positions);
         let sql = format!("SELECT MAX(`epoch`) FROM {positions} WHERE `pipeline` = '{pipeline:016x}'");
-        let result = self.sql.query_if_there("reading the last committed epoch", &sql).await?;
+        let result = self.sql.read_if_there("reading the last committed epoch", &sql).await?;
         Ok(result.and_then(|result| result.scalar()?.parse().ok()))
     }
 
@@ -209,11 +217,12 @@ impl DorisClient {
     ///
     /// # Errors
     /// Fails if the SQL statement fails.
-    pub async fn create_positions(&self, database: &str, replication_num: u16) -> Result<(), SinkError> {
+    pub async fn create_positions(&self, database: &str, replication: impl Into<Replication>) -> Result<(), SinkError> {
+        let replication = replication.into();
         let sql = format!(
             "CREATE TABLE IF NOT EXISTS {} (\n  `pipeline` VARCHAR(16) NOT NULL,\n  `epoch` BIGINT NOT NULL,\n  `place` STRING \
              NULL,\n  `seq` BIGINT NULL\n) UNIQUE KEY(`pipeline`)\nDISTRIBUTED BY HASH(`pipeline`) BUCKETS 1\nPROPERTIES (\n  \
-             \"replication_num\" = \"{replication_num}\",\n  \"enable_unique_key_merge_on_write\" = \"true\"\n)",
+             {replication},\n  \"enable_unique_key_merge_on_write\" = \"true\"\n)",
             name(database, &self.positions)
         );
         self.sql.query(&format!("creating {database}.{}", self.positions), &sql).await.map(drop)
@@ -226,19 +235,20 @@ impl DorisClient {
     pub async fn create_staging(
         &self,
         table: &TargetTable,
-        replication_num: u16,
+        replication: impl Into<Replication>,
         buckets: Option<u32>,
     ) -> Result<(), SinkError> {
+        let layout = TableLayout::new(None, buckets).replicated(&replication.into());
         if self.is_fenced() {
             // A DROP by its own name could meet the table of a successor.
             let mark = format!("{}_", table.table);
             let empty = TargetTable { table: format!("{mark}{:08x}", self.rng().u32(..)), ..table.clone() };
-            self.create_table(&empty, Some(replication_num), buckets).await?;
+            self.create_table_with(&empty, &layout).await?;
             return self.swap_in(&table.database, &table.table, &mark, &empty.table).await;
         }
         let sql = format!("DROP TABLE IF EXISTS {} FORCE", name(&table.database, &table.table));
         self.sql.query(&format!("dropping {}.{}", table.database, table.table), &sql).await?;
-        self.create_table(table, Some(replication_num), buckets).await
+        self.create_table_with(table, &layout).await
     }
 
     /// Deletes the rows in the inclusive sequence number range `seq` from a staging table.

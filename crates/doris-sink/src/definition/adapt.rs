@@ -306,6 +306,10 @@ impl Definition {
         }
         draft.prune_indexes();
         let Draft { mut table, mut lost, .. } = draft;
+        // Doris creates these again as rows arrive. Empty copies would count towards its limit, and take long to create.
+        if let Some(partitioning) = table.partitioning.as_mut().filter(|p| p.is_automatic()) {
+            partitioning.partitions.retain(|partition| !partition.is_generated());
+        }
         if let Some(partitioning) = table.partitioning.as_mut().filter(|p| caution == Caution::High && p.is_automatic())
             && !core::mem::take(&mut partitioning.partitions).is_empty()
         {

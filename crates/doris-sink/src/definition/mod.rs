@@ -13,7 +13,7 @@ mod write;
 pub use adapt::Carried;
 pub(crate) use adapt::Caution;
 pub(crate) use parse::Described;
-pub(crate) use write::{comment_clause, escaped, verbatim};
+pub(crate) use write::verbatim;
 
 use crate::layout::{Comments, Period};
 use crate::table::{Mode, Source, TargetColumn, TargetTable};
@@ -83,6 +83,14 @@ struct Partition {
     name: String,
     /// The rest of its definition as valid SQL: its values and its storage policy.
     values: String,
+}
+
+impl Partition {
+    /// Whether it is an automatic range partition, such as `p20260101000000`, without settings of its own.
+    fn is_generated(&self) -> bool {
+        let is_time = |digits: &str| digits.len() == 14 && digits.bytes().all(|byte| byte.is_ascii_digit());
+        self.name.strip_prefix('p').is_some_and(is_time) && !self.values.contains("storage_policy")
+    }
 }
 
 impl Partitioning {

@@ -6,12 +6,7 @@
 use core::fmt;
 
 use super::{Clause, Column, DefaultValue, Definition, Index, Partitioning};
-use crate::table::quote_name;
-
-/// A string for comments and properties, where backslash escapes work.
-pub(crate) fn escaped(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
-}
+use crate::table::{comment_clause, escaped, quote_name};
 
 /// `text` unchanged, between quotes that it does not end early. `None` if neither kind of quote works.
 pub(crate) fn verbatim(text: &str) -> Option<String> {
@@ -36,11 +31,6 @@ fn names(names: &[String]) -> String {
 fn properties(pairs: &[(String, String)], separator: &str) -> String {
     let pairs = pairs.iter().map(|(key, value)| format!("{} = {}", escaped(key), escaped(value)));
     pairs.collect::<Vec<_>>().join(separator)
-}
-
-/// The COMMENT clause after the character `before`, or nothing for an empty text.
-pub(crate) fn comment_clause(before: char, text: &str) -> String {
-    if text.is_empty() { String::new() } else { format!("{before}COMMENT {}", escaped(text)) }
 }
 
 impl fmt::Display for DefaultValue {

@@ -19,6 +19,10 @@ pub(crate) enum Fault {
     OutOfRange { max: u64 },
     /// A document that Doris' JSON and VARIANT cannot hold.
     JsonLimit,
+    /// A document with a number that VARIANT would change.
+    VariantNumber,
+    /// A document in which two values have the same VARIANT path.
+    VariantPath,
     /// The character set cannot be decoded.
     UnknownCharset,
     /// Longer than the target column, in bytes.
@@ -56,10 +60,18 @@ impl fmt::Display for Fault {
                  value, or remove the entry from \"types\""
             ),
             Self::JsonLimit => f.write_str(
-                "the document has a member name of more than 255 bytes or more than 100 levels, which Doris' JSON \
-                 and VARIANT cannot store; correct the value, or remove json from \"types\"",
+                "the document has a member name of more than 255 bytes (254 for VARIANT) or more than 100 levels, which \
+                 Doris cannot store; correct the value, or remove json from \"types\"",
             ),
-            Self::UnknownCharset => f.write_str("the column's character set is not supported"),
+            Self::VariantNumber => f.write_str(
+                "the document has a number that VARIANT would change, because it fits neither BIGINT nor DOUBLE; store \
+                 the number as a string, or remove json from \"types\"",
+),
+Self::VariantPath => f.write_str(
+                "the document has two values with the same path, as in {\"a.b\": 1, \"a\": {\"b\": 2}}, which VARIANT \
+                 rejects; rename one of them, or set json = \"json\" in \"types\"",
+),
+Self::UnknownCharset => f.write_str("the column's character set is not supported"),
             Self::TooLong { len, limit } => write!(
                 f,
                 "the value is {len} bytes long, but the limit is {limit}; for a STRING column, increase both \

@@ -41,6 +41,9 @@ pub(crate) use value::{Quoting, ValuePlan};
 /// The default of [`EncodeOptions::string_limit`]: Doris' `string_type_length_soft_limit_bytes`.
 pub const STRING_LIMIT: u32 = 1024 * 1024;
 
+/// Bytes of a value that are written at a time. A multiple of three, for base64.
+const PIECE: usize = 3 << 10;
+
 /// How to handle a date that Doris does not support, such as `0000-00-00`, a zero month or day, or February 30.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[allow(clippy::exhaustive_enums, reason = "the three values of on_invalid_date")]

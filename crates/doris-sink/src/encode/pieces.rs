@@ -7,8 +7,8 @@ use super::auto::{ABSENT, put_placeholders};
 use super::escape::push_escaped;
 use super::json::{ColumnPlan, RowPlan, write_meta_csv};
 use super::reference::{LONG, push_reference};
-use super::value_pieces::{PIECE, Piece};
-use super::{EncodeError, Extent, Fault, KeySpan, Op, RowEncoder, RowMeta, ToJson, csv};
+use super::value_pieces::Piece;
+use super::{EncodeError, Extent, Fault, KeySpan, Op, PIECE, RowEncoder, RowMeta, ToJson, csv};
 use crate::table::Mode;
 use crate::verify::{LineHasher, LoadSums, plain_decimal};
 

@@ -98,7 +98,7 @@ pub(crate) struct ValuePlan {
     /// Bytes as base64.
     pub(super) base64: bool,
     /// Documents go to a JSON or VARIANT column.
-    pub(super) is_parsed: bool,
+    pub(super) parsed_as: Option<Conversion>,
 }
 
 /// Binary values are a VARCHAR only in a key, and keys are always hex.
@@ -194,7 +194,7 @@ impl ValuePlan {
             None => u32::MAX,
         };
         let base64 = is_base64(options.binary, target);
-        Self { kind, nullable, limit, invalid_date: options.invalid_date, zero_dates: None, base64, is_parsed: false }
+        Self { kind, nullable, limit, invalid_date: options.invalid_date, zero_dates: None, base64, parsed_as: None }
     }
 
     /// Applies the table's rules to the plan of `column`. `is_key`: it is part of the source's key.
@@ -214,7 +214,7 @@ impl ValuePlan {
         match rules.conversion(&column.name) {
             None | Some(Conversion::Decimal) => {}
             Some(Conversion::Uuid) => self.kind = Kind::Address,
-            Some(Conversion::Json | Conversion::Variant) => self.is_parsed = true,
+            parsed @ Some(Conversion::Json | Conversion::Variant) => self.parsed_as = parsed,
             Some(Conversion::BigInt) => self.kind = Kind::Bounded { max: i64::MAX.unsigned_abs() },
             Some(Conversion::Boolean) => self.kind = Kind::Bounded { max: 1 },
             Some(Conversion::Text) => self.kind = Kind::Utf8 { padded: matches!(column.ty, ColumnType::Binary { .. }) },
@@ -306,8 +306,8 @@ impl ValuePlan {
             (Kind::Bounded { max }, ColumnValue::UInt(n)) => push_bounded(out, Some(n), *max),
             (Kind::Bounded { max }, ColumnValue::Int(n)) => push_bounded(out, n.try_into().ok(), *max),
             (Kind::Json, _)
-                if self.is_parsed
-                    && let Err(fault) = json_limits::check(value) =>
+                if let Some(stored_as) = self.parsed_as
+                    && let Err(fault) = json_limits::check(value, stored_as) =>
             {
                 Err(fault)
             }
@@ -439,7 +439,7 @@ impl ValuePlan {
             _ if self.nullable => return push_null::<CSV>(out),
             Kind::Int { quoted } | Kind::Bit { quoted } => ("0", *quoted),
             Kind::Bounded { .. } | Kind::Year | Kind::Float | Kind::Double => ("0", false),
-            Kind::Json if self.is_parsed => ("{}", true),
+            Kind::Json if self.parsed_as.is_some() => ("{}", true),
             Kind::Decimal => ("0", true),
             Kind::Date => ("1970-01-01", true),
             Kind::DateTime { .. } | Kind::Timestamp { .. } | Kind::Zoned { .. } => ("1970-01-01 00:00:00", true),

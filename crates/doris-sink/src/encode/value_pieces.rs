@@ -4,10 +4,8 @@ use millstream_binlog::{Charset, ColumnValue};
 
 use super::escape::push_escaped;
 use super::value::{Kind, ValuePlan};
-use super::{Fault, csv, json_limits};
+use super::{Fault, PIECE, csv, json_limits};
 
-/// Bytes of a value that are written at a time. A multiple of three, for base64.
-pub(super) const PIECE: usize = 3 << 10;
 /// No piece is so short that it could be taken for `\N`, in any character set.
 const LEAST: usize = 9;
 
@@ -60,11 +58,11 @@ impl ValuePlan {
         value: ColumnValue<'_>,
         take: &mut dyn FnMut(Piece<'_>) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        if self.is_parsed {
+        if let Some(stored_as) = self.parsed_as {
             // The limits apply to the whole document, not to its pieces.
-            json_limits::check(value)?;
+            json_limits::check(value, stored_as)?;
             let mut unchecked = self.clone();
-            unchecked.is_parsed = false;
+            unchecked.parsed_as = None;
             return unchecked.pieces(value, take);
         }
         let mut length = 0_usize;

@@ -3,7 +3,7 @@
 
 use core::mem::{Discriminant, discriminant};
 
-use super::{Session, line_hash};
+use super::line_hash;
 use crate::error::SinkError;
 use crate::types::DorisType;
 
@@ -97,6 +97,12 @@ fn unfolded(text: &str, ty: DorisType) -> String {
     printed(&format!("CAST(CONCAT('{text}',REPEAT('0',CAST(number AS INT))) AS {ty})"), ty)
 }
 
+/// Evaluates SQL expressions on a BE.
+pub(super) trait Evaluate {
+    /// Returns the value of each expression as text. The expressions can use the column `number`, which is 0.
+    async fn evaluate(&mut self, expressions: &[String]) -> Result<Vec<Option<String>>, SinkError>;
+}
+
 /// The detected text formats of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Dialect {
@@ -110,7 +116,7 @@ pub struct Dialect {
 }
 
 impl Dialect {
-    pub(super) async fn ask(session: &mut Session) -> Result<Self, SinkError> {
+    pub(super) async fn ask(session: &mut impl Evaluate) -> Result<Self, SinkError> {
         let mut dialect = Self::default();
         for (ty, texts) in PLAIN {
             let expressions: Vec<String> = texts.iter().map(|text| unfolded(text, ty)).collect();

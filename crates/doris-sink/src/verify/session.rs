@@ -1,36 +1,20 @@
 //! A session in which every SELECT sees all loads that were visible before it began.
 
-use core::time::Duration;
 use std::sync::Arc;
 
 use millstream_wire::Connection;
 use tokio::time::Instant;
 
-use super::dialect::printed;
+use super::dialect::{Evaluate, printed};
 use super::line_hash::LoadSums;
 use super::{Dialect, Layout, RowHash, RowText, SinkKey, SinkRange, Sums};
+use crate::client::fresh::{Rows, SCAN_TIMEOUT};
 use crate::client::{DorisClient, IDLE, is_shard};
 use crate::error::{Kind, SinkError};
 use crate::table::{APPEND_SEQ, SEQUENCE_COL, TargetTable, quote_name};
 use crate::types::DorisType;
 
 const WHAT: &str = "comparing rows";
-/// The longest statement scans the key of a whole table.
-const SILENCE: Duration = Duration::from_secs(1800);
-/// No answer from a cache or an old version, and one thread of each back end. A version that lacks one refuses it.
-const SETTINGS: [&str; 11] = [
-    "enable_sql_cache = false",
-    "enable_query_cache = false",
-    "query_freshness_tolerance_ms = -1",
-    "enable_prefer_cached_rowset = false",
-    "cloud_partition_version_cache_ttl_ms = 0",
-    "skip_missing_version = false",
-    "show_hidden_columns = false",
-    "enable_strict_cast = false",
-    "sql_select_limit = 9223372036854775807",
-    "parallel_pipeline_task_num = 1",
-    "query_timeout = 1800",
-];
 
 /// A row of an upsert target.
 #[derive(Clone, Debug)]
@@ -74,6 +58,13 @@ fn unreadable() -> SinkError {
     })
 }
 
+impl Evaluate for Session {
+    async fn evaluate(&mut self, expressions: &[String]) -> Result<Vec<Option<String>>, SinkError> {
+        let sql = format!("SELECT {} FROM numbers(\"number\"=\"1\")", expressions.join(", "));
+        self.texts(&sql).await?.pop().ok_or_else(unreadable)
+    }
+}
+
 impl Session {
     /// Creates a session. It does not connect yet.
     #[must_use]
@@ -103,14 +94,9 @@ impl Session {
         }
         self.dialect = None;
         let port = &self.client.sql;
-        let mut connection = port.session(WHAT, SILENCE).await?;
-        for setting in SETTINGS {
-            match connection.execute(&format!("SET {setting}")).await {
-                Err(e) if e.server_error().is_none() => return Err(port.error(WHAT, e)),
-                _ => {}
-            }
-        }
-        connection.execute("SYNC").await.map_err(|e| port.error(WHAT, e))?;
+        let mut connection = port.fresh_session(WHAT, Rows::Live, SCAN_TIMEOUT).await?;
+        // A comparison uses one thread of each BE.
+        connection.execute("SET parallel_pipeline_task_num = 1").await.map_err(|e| port.error(WHAT, e))?;
         Ok(connection)
     }
 
@@ -130,12 +116,6 @@ impl Session {
         drop(rows);
         self.connection = Some((connection, Instant::now()));
         Ok(all)
-    }
-
-    /// What a back end makes of expressions over a `number` that is 0.
-    pub(super) async fn evaluate(&mut self, expressions: &[String]) -> Result<Vec<Option<String>>, SinkError> {
-        let sql = format!("SELECT {} FROM numbers(\"number\"=\"1\")", expressions.join(", "));
-        self.texts(&sql).await?.pop().ok_or_else(unreadable)
     }
 
     /// Runs any statement, and returns its rows as text.

@@ -134,7 +134,7 @@ impl Field {
             (T::Timestamp { fsp }, Kind::Zoned { fsp: shown, zone }) if fsp == shown => {
                 Self::Zoned(Fraction::new(*fsp)?, zone.clone())
             }
-            (T::Json, Kind::Json) if !plan.is_parsed => {
+            (T::Json, Kind::Json) if plan.parsed_as.is_none() => {
                 Self::Json { counted: Counted::of(&column.ty, u32::MAX)?, limit }
             }
             (T::Enum { bytes: bytes @ 1..=2, .. }, Kind::Enum { labels }) => {

@@ -1,41 +1,53 @@
 //! Builds conditions that find rows by the values of any columns.
 
+use std::collections::BTreeMap;
+
 use millstream_binlog::{ColumnType, ColumnValue};
 
-use super::Layout;
+use super::{Compared, Layout};
 use crate::table::quote_name;
 use crate::verify::KeyPart;
 
+/// A condition for the rows whose `column` has one of `values`.
+fn is_among(column: &Compared, values: &[String]) -> Option<String> {
+    let name = quote_name(&column.name);
+    let literal = |text: String| if column.is_number() { KeyPart::Number(text) } else { KeyPart::Text(text) }.literal();
+    let is_text = matches!(column.printer.source, ColumnType::Char { .. } | ColumnType::VarChar { .. });
+    let values = values.iter().map(|text| if is_text { text.trim_end_matches(' ') } else { text }.to_owned());
+    let list = values.clone().map(literal).collect::<Option<Vec<_>>>()?.join(", ");
+    if !is_text {
+        return Some(format!("{name} IN ({list})"));
+    }
+    // The range lets Doris skip data by its indexes. "!" is the character after the space.
+    let (from, to) = (literal(values.clone().min()?)?, literal(values.map(|text| format!("{text}!")).max()?)?);
+    Some(format!("{name} >= {from} AND {name} < {to} AND RTRIM({name}) IN ({list})"))
+}
+
 impl Layout {
     /// A condition for the rows that have one of `rows` in the source columns with these ordinals. Text matches with any
-    /// trailing spaces, and a few other rows may match too.
+    /// trailing spaces. The planner takes seconds for a hundred ORed terms, so the last column has an IN list.
     ///
     /// Returns `None` if Doris does not have one of the columns, or cannot store one of the values.
     pub fn has_values(&mut self, ordinals: &[usize], rows: &[Vec<ColumnValue<'_>>]) -> Option<String> {
         let find = |ordinal: &usize| self.columns.iter().find(|column| column.ordinal == *ordinal);
         let columns: Vec<_> = ordinals.iter().map(find).collect::<Option<_>>()?;
-        let (mut alternatives, mut listed) = (Vec::new(), Vec::new());
+        let mut lists: BTreeMap<Vec<String>, Vec<String>> = BTreeMap::new();
         for row in rows {
-            let mut terms = Vec::new();
+            let mut texts = Vec::new();
             for (column, value) in columns.iter().zip(row) {
                 column.printer.print(*value, &self.dialect, &mut self.scratch)?;
-                let (name, text) = (quote_name(&column.name), String::from_utf8(self.scratch.clone()).ok()?);
-                if matches!(column.printer.source, ColumnType::Char { .. } | ColumnType::VarChar { .. }) {
-                    let text = text.trim_end_matches(' ');
-                    // "!" is the character after the space.
-                    let [from, to] = [text.to_owned(), format!("{text}!")].map(|text| KeyPart::Text(text).literal());
-                    terms.push(format!("{name} >= {} AND {name} < {}", from?, to?));
-                    continue;
-                }
-                let literal = if column.is_number() { KeyPart::Number(text) } else { KeyPart::Text(text) }.literal()?;
-                terms.push(format!("{name} = {literal}"));
-                listed.push(literal);
+                texts.push(String::from_utf8(self.scratch.clone()).ok()?);
             }
-            alternatives.push(format!("({})", terms.join(" AND ")));
+            let last = texts.pop()?;
+            lists.entry(texts).or_default().push(last);
         }
-        Some(match columns.as_slice() {
-            [column] if !listed.is_empty() => format!("{} IN ({})", quote_name(&column.name), listed.join(", ")),
-            _ => alternatives.join(" OR "),
-        })
+        let alternatives = lists.iter().map(|(leading, list)| {
+            let terms = columns
+                .iter()
+                .zip(leading.chunks(1).chain([list.as_slice()]))
+                .map(|(column, values)| is_among(column, values));
+            Some(format!("({})", terms.collect::<Option<Vec<_>>>()?.join(" AND ")))
+        });
+        Some(alternatives.collect::<Option<Vec<_>>>()?.join(" OR "))
     }
 }

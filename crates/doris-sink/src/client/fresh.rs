@@ -1,0 +1,92 @@
+//! Sessions for reads that decide something. They see every load that was visible before they began.
+
+use core::time::Duration;
+
+use millstream_wire::{Connection, Error, ResultSet};
+
+use super::sql::{SqlPort, SqlResult, is_missing};
+use crate::sql_error::SqlFailure;
+
+/// The timeout of a statement that may scan a whole table.
+pub(crate) const SCAN_TIMEOUT: Duration = Duration::from_secs(1800);
+
+/// No answer from a cache or an old version, and no effect of global settings on the result. `SYNC` alone does not
+/// refresh the version caches of decoupled mode.
+const SETTINGS: [&str; 10] = [
+    "enable_sql_cache = false",
+    "enable_query_cache = false",
+    "query_freshness_tolerance_ms = -1",
+    "enable_prefer_cached_rowset = false",
+    "cloud_partition_version_cache_ttl_ms = 0",
+    "cloud_table_version_cache_ttl_ms = 0",
+    "skip_missing_version = false",
+    "enable_strict_cast = false",
+    "sql_select_limit = 9223372036854775807",
+    "show_hidden_columns = false",
+];
+
+/// Which rows of a merge-on-write table a query sees.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rows {
+    Live,
+    /// Also the delete markers that compaction has not removed yet.
+    WithDeleted,
+}
+
+/// Applies session settings. Returns `false` if the FE does not have one of them.
+async fn set(session: &mut Connection, settings: &str) -> Result<bool, Error> {
+    match session.execute(&format!("SET {settings}")).await {
+        Err(e) if e.server_error().is_some_and(|e| SqlFailure::of(&e.message) == SqlFailure::Rejected) => Ok(false),
+        result => result.map(|_| true),
+    }
+}
+
+impl SqlPort {
+    /// Opens such a session. To use it again later, send `SYNC` first.
+    pub(crate) async fn fresh_session(&self, what: &str, rows: Rows, timeout: Duration) -> SqlResult<Connection> {
+        let failed = |error| self.error(what, error);
+        let mut session = self.session(what, timeout).await?;
+        self.disable_caches(&mut session).await.map_err(failed)?;
+        let hidden = if rows == Rows::WithDeleted { ", show_hidden_columns = true" } else { "" };
+        session.execute(&format!("SET query_timeout = {}{hidden}", timeout.as_secs())).await.map_err(failed)?;
+        session.execute("SYNC").await.map_err(failed)?;
+        Ok(session)
+    }
+
+    /// One unknown variable fails a whole SET, so the first session finds out which ones this version has.
+    async fn disable_caches(&self, session: &mut Connection) -> Result<(), Error> {
+        let known = self.read_settings.lock().ok().and_then(|known| known.clone());
+        if let Some(known) = known
+            && set(session, &known).await?
+        {
+            return Ok(());
+        }
+        let mut supported = Vec::new();
+        for setting in SETTINGS {
+            supported.extend(set(session, setting).await?.then_some(setting));
+        }
+        if let Ok(mut known) = self.read_settings.lock() {
+            *known = Some(supported.join(", "));
+        }
+        Ok(())
+    }
+
+    /// Runs one query that may scan a table.
+    pub(super) async fn read(&self, what: &str, rows: Rows, sql: &str) -> SqlResult<ResultSet> {
+        let mut session = self.fresh_session(what, rows, SCAN_TIMEOUT).await?;
+        let result = session.query_all(sql).await;
+        session.close().await;
+        result.map_err(|error| self.refused(sql, what, error))
+    }
+
+    /// Runs one query on a small table. Returns `None` if the table does not exist.
+    pub(super) async fn read_if_there(&self, what: &str, sql: &str) -> SqlResult<Option<ResultSet>> {
+        let mut session = self.fresh_session(what, Rows::Live, super::sql::READ_TIMEOUT).await?;
+        let result = session.query_all(sql).await;
+        session.close().await;
+        match result {
+            Err(error) if is_missing(&error) => Ok(None),
+            result => result.map(Some).map_err(|error| self.refused(sql, what, error)),
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Loads with group commit, and the wait until their rows are visible.
+//!
+//! The reply to such a load proves little. An asynchronous one is visible up to `group_commit_interval_ms` later, and a
+//! synchronous one succeeds even if the commit of its group fails. Only the state of the group's label is reliable.
+
+use core::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::{DorisClient, Load, LoadStyle, Loaded};
+use crate::error::{Kind, SinkError};
+use crate::request::GroupCommit;
+use crate::retry::Backoff;
+use crate::txn::TxnStatus;
+
+impl DorisClient {
+    /// Like [`load_telling`](Self::load_telling), but a load with group commit returns only when its rows are visible.
+    /// `accepted` is called when that wait begins.
+    ///
+    /// # Errors
+    /// Same as [`load`](Self::load). The error is `is_retryable` if the group was aborted.
+    pub async fn load_awaiting_group(
+        &self,
+        load: &Load<'_>,
+        style: LoadStyle,
+        tell: &(dyn Fn(&str) + Send + Sync),
+        accepted: &(dyn Fn() + Send + Sync),
+    ) -> Result<Loaded, SinkError> {
+        let (loaded, group) = self.run_load(load, style, self.compression, tell).await?;
+        let Some(group) = group else { return Ok(loaded) };
+        accepted();
+        let (started, mut rng) = (Instant::now(), self.rng());
+        let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
+        loop {
+            let (problem, is_lost) = match self.status_of(load.database, &group).await {
+                Ok(TxnStatus::Visible) => return Ok(loaded),
+                // A BE replays an asynchronous group from its WAL, with the same label.
+                Ok(TxnStatus::Aborted | TxnStatus::Unknown) => {
+                    (Some(format!("the group commit {group} was aborted")), style.group_commit == GroupCommit::Sync)
+                }
+                Ok(_) => (None, false),
+                Err(error) if error.is_retryable() => (Some(error.to_string()), false),
+                Err(error) => return Err(error),
+            };
+            if is_lost || started.elapsed() > self.options.give_up {
+                let what = format!("loading into {}.{}", load.database, load.table);
+                let text = problem.unwrap_or_else(|| format!("the group commit {group} is not visible"));
+                return Err(SinkError::new(Kind::GaveUp { what, text }));
+            }
+            problem.iter().for_each(|problem| tell(problem));
+            sleep(backoff.next(&mut rng)).await;
+        }
+    }
+}
