@@ -25,6 +25,7 @@ pub(crate) mod metrics;
 pub(crate) mod mutants;
 pub mod offset;
 pub mod pipeline;
+mod planner;
 pub mod preflight;
 pub(crate) mod random;
 pub mod reason;

@@ -111,13 +111,14 @@ reasons! {
         "Run the GRANT that the message names, then start millstream again. docs/sink-doris.md lists the required \
          privileges.";
     TargetChanged "E0202" "a target table is missing or incompatible"
-        "The Doris table was dropped, its columns or its mode do not match what the source table needs, or no route \
-         leads to it any more."
+        "The Doris table was dropped, or its columns or its mode do not match what the source table needs."
         "For a quarantined target, run the command that `millstream status` shows. If the run has stopped, alter the \
          table as the message says, or run `millstream resync -c FILE --truncate DB.TABLE`.";
     TargetHasRows "E0203" "a target table of a new pipeline already has rows"
         "The configuration does not say what to do with the existing rows."
-        "Set `sink.on_existing = \"truncate\"` to empty such tables, or `\"keep\"` to write over the existing rows.";
+        "If the pipeline has run before, look for its state first. Otherwise start once with `millstream run \
+         --on-existing MODE`: `replace` swaps in new tables when they are full, `truncate` empties the tables, and \
+         `keep` writes over their rows.";
     LoadRefused "E0204" "Doris rejects the loads of a table"
         "Doris repeatedly rejected rows or the whole table, or accepted no load for this table for 15 minutes while \
          it accepted loads for other tables."
@@ -162,8 +163,8 @@ reasons! {
          No data is lost.";
     StateDamaged "E0305" "the state is damaged"
         "The disk lost data, or a file in the state directory was edited."
-        "Restore the latest copy of the state directory. Or delete the directory and start with `sink.on_existing = \
-         \"truncate\"`, which copies every table again.";
+        "Restore the latest copy of the state directory. Or delete the directory and start once with `millstream run \
+         --on-existing truncate`, which copies every table again.";
     OutputFile "E0306" "the JSON Lines output cannot be used"
         "Standard output was closed, the disk is full, or the output file is not the one that the pipeline wrote \
          before."

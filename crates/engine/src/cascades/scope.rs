@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use millstream_doris_sink::GroupCommit;
-
 use crate::cascades::catalog::Definition;
 use crate::cascades::graph::Graph;
 use crate::config::{Config, NameCase, Sink, TableMode};
@@ -29,7 +27,6 @@ enum Reason {
     OlderPipeline,
     Ignored,
     Append,
-    AsyncCommit,
     /// The user cannot read the definition of these tables.
     Hidden(QualifiedName),
 }
@@ -61,12 +58,12 @@ impl Scope {
 
     /// Why no target of a captured table is repaired.
     fn refusal(&self, name: &QualifiedName) -> Option<Reason> {
-        let Sink::Doris(doris) = &self.config.sink else { return Some(Reason::Lines) };
+        let Sink::Doris(_) = &self.config.sink else { return Some(Reason::Lines) };
         match self.config.table_rules.cascades(&name.database, &name.table, self.case) {
             _ if !self.has_target(name, TableMode::Upsert) => Some(Reason::Append),
             Some(false) => Some(Reason::Ignored),
             None if !self.by_default => Some(Reason::OlderPipeline),
-            _ => (doris.group_commit == GroupCommit::Async).then_some(Reason::AsyncCommit),
+            _ => None,
         }
     }
 
@@ -127,7 +124,6 @@ impl Unfollowed {
                 }
                 Reason::Ignored => "cascades = \"ignore\" is set",
                 Reason::Append => "append targets contain only the changes in the binlog",
-                Reason::AsyncCommit => "sink.group_commit = \"async\" does not report when a load is visible",
                 Reason::Hidden(parent) => {
                     hidden.push(format!("{}.{}", quoted(&parent.database), quoted(&parent.table)));
                     ""

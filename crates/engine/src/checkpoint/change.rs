@@ -11,7 +11,7 @@ use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{Renewal, Request};
 use crate::checkpoint::{
     Backend, NotFollowed, ResyncRequest, Store, StoreError, StoredState, StoredTable, StoredTarget, decode, encode,
-    kept, schema, state,
+    schema, state,
 };
 use crate::delivery::{SourceOffset, TargetNo, TargetOffset, TxnId};
 use crate::schema::ident::QualifiedName;
@@ -166,6 +166,11 @@ impl PendingChanges {
         self.notes.get(&(database.to_owned(), table.to_owned())).cloned().unwrap_or_default()
     }
 
+    /// The table that the readers of a target see.
+    pub(crate) fn visible(&self, target: &StoredTarget) -> (String, String) {
+        (target.sink.0.clone(), self.beside.get(&target.target).unwrap_or(&target.sink.1).clone())
+    }
+
     /// A target's shard name, if it is in a merged table.
     pub(crate) fn shard(&self, target: &StoredTarget) -> Option<&str> {
         self.notes.get(&target.source)?.shard((&target.sink.0, &target.sink.1))
@@ -193,6 +198,16 @@ impl PendingChanges {
 struct Before {
     txn: TxnId,
     table: schema::StoredSchema,
+}
+
+/// A table at the start position.
+#[derive(Clone, Debug)]
+pub(crate) struct Rewind {
+    pub(crate) name: QualifiedName,
+    /// Its schema there, if that is not the last one that was stored.
+    pub(crate) table: Option<StoredTable>,
+    /// The position from which that schema holds, if a statement is in front of it.
+    pub(crate) since: Option<SourceOffset>,
 }
 
 pub(super) fn numbered(kind: &str, target: TargetNo) -> String {
@@ -270,44 +285,19 @@ impl<B: Backend> Store<B> {
         (database, table): (&str, &str),
         change: impl FnOnce(&mut TableNotes),
     ) -> Result<(), StoreError> {
-        self.note_all(era, [((database, table), change)])
-    }
-
-    /// The same for many tables, in one write.
-    pub(crate) fn note_all<'n>(
-        &mut self,
-        era: u32,
-        changes: impl IntoIterator<Item = ((&'n str, &'n str), impl FnOnce(&mut TableNotes))>,
-    ) -> Result<(), StoreError> {
-        let mut batch = Vec::new();
-        for ((database, table), change) in changes {
-            let before = self.notes((database, table))?;
-            let mut notes = before.clone();
-            change(&mut notes);
-            if notes != before {
-                batch.push(encode(&named(NOTES, database, table), &notes)?);
-            }
+        let before = self.notes((database, table))?;
+        let mut notes = before.clone();
+        change(&mut notes);
+        if notes == before {
+            return Ok(());
         }
-        if !batch.is_empty() {
-            self.own(era)?;
-        }
-        self.apply(&batch, &[])
+        self.own(era)?;
+        self.apply(&[encode(&named(NOTES, database, table), &notes)?], &[])
     }
 
     /// Those of a table that may not be stored yet.
     pub(crate) fn notes(&self, (database, table): (&str, &str)) -> Result<TableNotes, StoreError> {
         Ok(self.decoded(&named(NOTES, database, table))?.unwrap_or_default())
-    }
-
-    /// Forgets the places of earlier statements: the pipeline begins anew, perhaps in another log.
-    pub(crate) fn forget_statements(&mut self, era: u32) -> Result<(), StoreError> {
-        let mut gone = Vec::new();
-        for (database, table) in self.pending_changes()?.notes.keys() {
-            self.note(era, (database, table), |notes| (notes.since, notes.from_catalog) = (None, None))?;
-            gone.push(named(BEFORE, database, table));
-        }
-        self.own(era)?;
-        self.apply(&[], &gone)
     }
 
     /// What is under way.
@@ -385,46 +375,14 @@ impl<B: Backend> Store<B> {
         Ok(true)
     }
 
-    /// What a table is for whoever begins at `place`, if that is not what it was last; and it is so from now on.
-    pub(crate) fn as_of(
-        &mut self,
-        era: u32,
-        (database, table): (&str, &str),
-        place: &SourceOffset,
-    ) -> Result<Option<StoredTable>, StoreError> {
-        let key = named(BEFORE, database, table);
-        let Some(text) = self.backend.value(&key)? else { return Ok(None) };
-        let all: Vec<Before> = decode(&key, &text)?;
-        self.own(era)?;
-        if all.iter().any(|before| place.contains(&before.txn)) {
-            // Rows in front of that one may come again for another table's sake.
-            self.note(era, (database, table), |notes| notes.since.get_or_insert_with(|| place.clone()).union(place))?;
-        }
-        let Some(before) = all.into_iter().find(|before| !place.contains(&before.txn)) else {
-            self.apply(&[], &[key])?;
-            return Ok(None);
-        };
-        let before = schema::from_stored(before.table, &key)?;
-        self.apply(&[encode(&state::table_key(database, table), &schema::to_stored(&before))?], &[key])?;
-        Ok(Some(before))
-    }
-
-    /// Gives a target's change up: its table is the one that readers see, as it is.
-    pub(crate) fn give_up_change(&mut self, era: u32, target: TargetNo) -> Result<(), StoreError> {
-        match self.decoded::<String>(&numbered(BESIDE, target))? {
-            Some(place) => self.replaced(era, target, &place),
-            None => {
-                self.own(era)?;
-                self.apply(&[], &keys_of(target))
-            }
-        }
-    }
-
-    /// A target has taken the place of this table, and its name.
-    pub(crate) fn replaced(&mut self, era: u32, target: TargetNo, table: &str) -> Result<(), StoreError> {
-        self.own(era)?;
-        let (stored, last) = self.target(target)?;
-        let sink = (stored.sink.0.clone(), table.to_owned());
-        self.apply(&[kept(&StoredTarget { sink, ..stored }, last)?], &keys_of(target))
+    /// What a start at `place` has to know of a table's earlier schemas, if it has any.
+    pub(crate) fn as_of(&self, name: &QualifiedName, place: &SourceOffset) -> Result<Option<Rewind>, StoreError> {
+        let key = named(BEFORE, &name.database, &name.table);
+        let Some(all) = self.decoded::<Vec<Before>>(&key)? else { return Ok(None) };
+        // Rows in front of a statement may come again for another table's sake.
+        let since = all.iter().any(|before| place.contains(&before.txn)).then(|| place.clone());
+        let before = all.into_iter().find(|before| !place.contains(&before.txn));
+        let table = before.map(|before| schema::from_stored(before.table, &key)).transpose()?;
+        Ok(Some(Rewind { name: name.clone(), table, since }))
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use millstream_binlog::{Gtid, GtidSet};
 
-use crate::checkpoint::state::{FORMAT, WITH_BASES};
+use crate::checkpoint::format::{FORMAT, WITH_BASES};
 use crate::checkpoint::{Backend, StoreError, StoredState, decode, encode};
 use crate::delivery::{EpochRecord, SourceOffset, TargetOffset};
 

@@ -8,6 +8,7 @@ mod change;
 mod claim;
 mod comments;
 mod file;
+mod format;
 mod gtid_base;
 mod memory;
 pub(crate) mod moving;
@@ -27,7 +28,7 @@ mod table_write;
 
 use std::collections::BTreeMap;
 
-pub(crate) use change::{Altering, PendingChanges, Rebuild, Step, Sweep};
+pub(crate) use change::{Altering, PendingChanges, Rebuild, Rewind, Step, Sweep};
 pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub(crate) use comments::CopiedComments;
 pub use file::FileBackend;
@@ -278,6 +279,11 @@ impl<B: Backend> Store<B> {
         let mut state = state::read(&values)?;
         gtid_base::expand(&mut state, &values)?;
         Ok(Some(state))
+    }
+
+    /// Every stored key with its value.
+    pub(crate) fn values(&self) -> Result<Vec<(String, String)>, StoreError> {
+        Ok(self.backend.read()?.into_iter().collect())
     }
 
     /// Writes the initial state. This must be the first write.

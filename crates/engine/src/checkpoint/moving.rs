@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::checkpoint::format::FORMAT;
 use crate::checkpoint::{Backend, MOVED, StoreError, state};
 
 /// The id of the last move, in both places.
@@ -47,8 +48,8 @@ pub(crate) fn carry(
     } else if !was_begun || there.get(MOVE) != values.get(MOVE) {
         return Err(MoveError::Taken);
     }
-    values.remove(state::FORMAT);
-    Ok(from.apply(&[pair(state::FORMAT, LEFT_BEHIND)], &Vec::from_iter(values.into_keys()))?)
+    values.remove(FORMAT);
+    Ok(from.apply(&[pair(FORMAT, LEFT_BEHIND)], &Vec::from_iter(values.into_keys()))?)
 }
 
 #[cfg(test)]

@@ -188,6 +188,14 @@ impl TableNotes {
         self.replaces.contains(&target.sink) && target.state.done.is_empty()
     }
 
+    /// The existing table `sink` is to be replaced by one with these columns. They include all of its own, and the
+    /// source may rename or drop them before the swap.
+    pub(crate) fn replace(&mut self, sink: (String, String), columns: impl IntoIterator<Item = String>) {
+        self.replaces.retain(|name| *name != sink);
+        self.replaces.push(sink);
+        self.supersede(columns);
+    }
+
     /// Asks for the upsert targets to be compared with the source.
     pub(crate) fn request_check(&mut self) {
         self.unchecked = Some(fastrand::u64(..));

@@ -1,4 +1,4 @@
-//! Optional values in the state, which inform users or avoid repeated work. The state is valid without them.
+//! Small values of the state that have their own keys. Any of them may be absent.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -41,6 +41,14 @@ pub(crate) enum RebuildWhen {
 }
 
 impl Remark {
+    /// Whether it only informs users or avoids repeated work, so that losing it is harmless.
+    const fn is_expendable(self) -> bool {
+        match self {
+            Self::LastStop | Self::SnapshotRows | Self::CheckedTargets | Self::Worker | Self::ProtectedTables => true,
+            Self::History | Self::Accepted | Self::LeastEra | Self::ClaimDatabases | Self::Rebuild => false,
+        }
+    }
+
     pub(super) const fn key(self) -> &'static str {
         match self {
             Self::History => "remark/history",
@@ -58,9 +66,12 @@ impl Remark {
 }
 
 impl<B: Backend> Store<B> {
-    /// One that cannot be read counts as none.
-    pub(crate) fn remark<T: DeserializeOwned>(&self, remark: Remark) -> Option<T> {
-        serde_json::from_str(&self.backend.value(remark.key()).ok()??).ok()
+    /// An unreadable value is an error, unless it is expendable.
+    pub(crate) fn remark<T: DeserializeOwned>(&self, remark: Remark) -> Result<Option<T>, StoreError> {
+        match self.decoded(remark.key()) {
+            Err(_) if remark.is_expendable() => Ok(None),
+            read => read,
+        }
     }
 
     pub(crate) fn set_remark<T: Serialize>(&mut self, remark: Remark, value: &T) -> Result<(), StoreError> {
@@ -77,5 +88,27 @@ impl<B: Backend> Store<B> {
             return Ok(());
         }
         self.backend.apply(&[], &[remark.key().to_owned()])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checkpoint::MemoryBackend;
+
+    fn read_damaged(remark: Remark) -> Result<Option<serde_json::Value>, StoreError> {
+        let mut backend = MemoryBackend::default();
+        backend.write(&[(remark.key().to_owned(), "{".to_owned())]).unwrap();
+        Store::new(backend).remark(remark)
+    }
+
+    #[test]
+    fn only_expendable_values_may_be_damaged() {
+        for remark in [Remark::History, Remark::Accepted, Remark::LeastEra, Remark::ClaimDatabases, Remark::Rebuild] {
+            assert!(matches!(read_damaged(remark), Err(StoreError::Corrupt { key, .. }) if key == remark.key()));
+        }
+        for remark in [Remark::LastStop, Remark::SnapshotRows, Remark::CheckedTargets] {
+            assert!(matches!(read_damaged(remark), Ok(None)), "{remark:?}");
+        }
     }
 }

@@ -2,11 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::state::{FORMAT, WITH_SHAPES};
+use super::format::{FORMAT, WITH_SHAPES};
 use super::{Backend, Store, StoreError, TableWrite, encode};
 use crate::config::Shaping;
 
 const SHAPING: &str = "shaping";
+/// The settings include `exclude`. Earlier releases did not store it.
+const WITH_EXCLUDES: &str = "remark/with_excludes";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredShaping {
@@ -16,15 +18,26 @@ pub(crate) struct StoredShaping {
 }
 
 impl<B: Backend> Store<B> {
-    /// A state without them is of a pipeline that copies its tables.
-    pub(crate) fn shaping(&self) -> Result<StoredShaping, StoreError> {
-        Ok(self.decoded(SHAPING)?.unwrap_or_default())
+    /// A state without them is of a pipeline that copies its tables. What it does not know is as in `present`.
+    pub(crate) fn shaping(&self, present: &Shaping) -> Result<StoredShaping, StoreError> {
+        let mut stored: StoredShaping = self.decoded(SHAPING)?.unwrap_or_default();
+        if self.backend.value(WITH_EXCLUDES)?.is_none() {
+            stored.settings.complete(present);
+        }
+        Ok(stored)
     }
 
-    /// Atomically stores other settings and the transitions that they need. From then on, versions that would ignore
-    /// the settings cannot open the state.
+    /// Atomically stores the settings of a start and its transitions. Versions that would ignore such settings cannot
+    /// open the state from then on.
     pub(crate) fn reshape(&mut self, era: u32, settings: &Shaping, writes: &[TableWrite]) -> Result<(), StoreError> {
-        let stored = StoredShaping { version: self.shaping()?.version.saturating_add(1), settings: settings.clone() };
-        self.write_tables(era, writes, vec![encode(SHAPING, &stored)?, encode(FORMAT, &WITH_SHAPES)?])
+        let (stored, mut values) = (self.decoded::<StoredShaping>(SHAPING)?.unwrap_or_default(), Vec::new());
+        if stored.settings != *settings {
+            let new = StoredShaping { version: stored.version.saturating_add(1), settings: settings.clone() };
+            values.extend([encode(SHAPING, &new)?, encode(FORMAT, &WITH_SHAPES)?]);
+        }
+        if self.backend.value(WITH_EXCLUDES)?.is_none() {
+            values.push(encode(WITH_EXCLUDES, &true)?);
+        }
+        self.write_tables(era, writes, values)
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::state::{FORMAT, WITH_SHAPES};
+use super::format::{FORMAT, WITH_SHAPES};
 use super::{Backend, RECORD, Store, StoreError, decode, encode};
 use crate::delivery::{EpochRecord, LoadId, LoadRecord, TargetChange, TargetNo};
 

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_binlog::Position;
 use serde::{Deserialize, Serialize};
 
+use crate::checkpoint::format::{CURRENT, FORMAT, WITH_SHAPES};
 use crate::checkpoint::schema::{self, StoredTable};
 use crate::checkpoint::{RECORD, StoreError, decode, encode};
 use crate::delivery::{EpochRecord, SourceOffset, TableMode, TargetNo, TargetOffset, TargetState};
 use crate::merge::XaCheckpoint;
 
-pub(crate) const FORMAT: &str = "format";
 /// There in states whose default for `sink.format` is `auto`.
 pub(crate) const AUTO_FORMAT: &str = "auto_format";
 /// There in states whose zero dates become NULL by default.
@@ -26,14 +26,6 @@ pub(crate) const XA: &str = "xa";
 const TARGET: &str = "target/";
 const TABLE: &str = "table/";
 pub(super) const RESYNC: &str = "resync/";
-
-/// The format of a new state.
-const CURRENT: u32 = 1;
-/// That of one with large GTID sets (`gtid_base`).
-pub(super) const WITH_BASES: u32 = 2;
-/// That of one with shape settings (`shaping`) or shared loads (`shards`), which may also have large GTID sets. It is the latest
-/// that this version reads.
-pub(super) const WITH_SHAPES: u32 = 3;
 
 /// The source server, and the position at which reading started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checkpoint::change::{
-    ALTERING, Altering, BESIDE, LEFTOVER, NOTES, REBUILD, RECOVER, RENEWAL, Rebuild, SWEEP, SWEEP_REQUEST, Sweep,
-    keys_of, keys_of_table, named, numbered, written,
+    ALTERING, Altering, BEFORE, BESIDE, LEFTOVER, NOTES, REBUILD, RECOVER, RENEWAL, Rebuild, SWEEP, SWEEP_REQUEST,
+    Sweep, keys_of, keys_of_table, named, numbered, written,
 };
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTarget, Renewal, Request};
 use crate::checkpoint::{
-    Backend, NotFollowed, Quarantine, ResyncRequest, Store, StoreError, StoredState, StoredTable, StoredTarget, encode,
-    kept, state,
+    Backend, NOT_FOLLOWED, NotFollowed, Quarantine, ResyncRequest, Store, StoreError, StoredState, StoredTable,
+    StoredTarget, encode, kept, state,
 };
 use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::schema::ident::QualifiedName;
@@ -30,6 +30,16 @@ pub(crate) enum TableWrite {
     /// All tables that cannot be captured.
     Refusals(Vec<NotFollowed>),
     LeftoverDropped(QualifiedName),
+    /// These tables, with their requests, and these targets leave the state. Their tables in Doris stay.
+    Forgotten {
+        tables: Vec<QualifiedName>,
+        targets: Vec<TargetNo>,
+        leftovers: Vec<QualifiedName>,
+    },
+    /// A table goes back to the schema that it had at the start position, and its earlier schemas are removed.
+    Rewound(Box<TableUpdate>),
+    /// The requests for these tables are carried out.
+    RequestsDone(Vec<QualifiedName>),
 }
 
 /// A captured table, and some of its targets.
@@ -100,9 +110,55 @@ impl<B: Backend> Store<B> {
     /// step in Doris, so that many tables share one write.
     pub(crate) fn write_table(&mut self, era: u32, write: &TableWrite) -> Result<(), StoreError> {
         self.own(era)?;
+        if let TableWrite::Refusals(tables) = write {
+            return self.set_not_followed(era, tables);
+        }
+        let batch = self.batch(write, &BTreeSet::new())?;
+        // A user is told that a request is stored.
+        if matches!(write, TableWrite::Requests(_)) {
+            self.apply(&batch.values, &batch.removed)
+        } else {
+            self.stage(&batch.values, &batch.removed)
+        }
+    }
+
+    /// Makes several transitions durable in one write, together with `values`. Where they write the same key, the last
+    /// one counts.
+    pub(crate) fn write_tables(
+        &mut self,
+        era: u32,
+        writes: &[TableWrite],
+        values: Vec<(String, String)>,
+    ) -> Result<(), StoreError> {
+        self.own(era)?;
+        let mut all: BTreeMap<String, Option<String>> =
+            values.into_iter().map(|(key, text)| (key, Some(text))).collect();
+        let mut forgotten = BTreeSet::new();
+        for write in writes {
+            let batch = self.batch(write, &forgotten)?;
+            if let TableWrite::Forgotten { targets, .. } = write {
+                forgotten.extend(targets);
+            }
+            all.extend(batch.removed.into_iter().map(|key| (key, None)));
+            all.extend(batch.values.into_iter().map(|(key, text)| (key, Some(text))));
+        }
+        // Most keys that an update removes do not exist, and a first start has thousands of updates.
+        let removed: Vec<String> = all.iter().filter(|(_, text)| text.is_none()).map(|(key, _)| key.clone()).collect();
+        let stored = self.backend.values(&removed)?;
+        let removed: Vec<String> =
+            removed.into_iter().zip(stored).filter_map(|(key, text)| text.map(|_| key)).collect();
+        self.apply(&Vec::from_iter(all.into_iter().filter_map(|(key, text)| Some((key, text?)))), &removed)
+    }
+
+    /// `forgotten`: the targets that earlier transitions of the same write remove.
+    fn batch(&self, write: &TableWrite, forgotten: &BTreeSet<TargetNo>) -> Result<Batch, StoreError> {
         let mut batch = Batch::default();
         match write {
-            TableWrite::Update(update) => self.update(update, &mut batch)?,
+            TableWrite::Update(update) => self.update(update, forgotten, &mut batch)?,
+            TableWrite::Rewound(update) => {
+                self.update(update, forgotten, &mut batch)?;
+                batch.removed.push(key(BEFORE, &update.name));
+            }
             TableWrite::Released { renewal, leftovers } => {
                 self.release_table((**renewal).clone(), &mut batch)?;
                 batch.leftovers(leftovers)?;
@@ -115,47 +171,31 @@ impl<B: Backend> Store<B> {
             TableWrite::Requests(requests) => {
                 requests.iter().try_for_each(|(name, request)| self.add_request(name, *request, &mut batch))?;
             }
-            TableWrite::Refusals(tables) => return self.set_not_followed(era, tables),
+            TableWrite::RequestsDone(tables) => {
+                tables.iter().try_for_each(|name| batch.request(name, Request::default()))?;
+            }
+            TableWrite::Forgotten { tables, targets, leftovers } => {
+                for name in tables {
+                    batch.removed.push(state::table_key(&name.database, &name.table));
+                    batch.removed.extend(keys_of_table(&name.database, &name.table));
+                    batch.request(name, Request::default())?;
+                }
+                batch.removed.extend(targets.iter().map(|no| state::target_key(*no)));
+                batch.removed.extend(targets.iter().flat_map(|no| keys_of(*no)));
+                batch.leftovers(leftovers)?;
+            }
+            TableWrite::Refusals(tables) => batch.set(NOT_FOLLOWED.to_owned(), Some(tables))?,
             TableWrite::LeftoverDropped(name) => batch.removed.push(key(LEFTOVER, name)),
         }
-        // A user is told that a request is stored.
-        if matches!(write, TableWrite::Requests(_)) {
-            self.apply(&batch.values, &batch.removed)
-        } else {
-            self.stage(&batch.values, &batch.removed)
-        }
+        Ok(batch)
     }
 
-    /// Makes several updates and renewals durable together with `values`. Where they write the same key, the last one counts.
-    pub(super) fn write_tables(
-        &mut self,
-        era: u32,
-        writes: &[TableWrite],
-        values: Vec<(String, String)>,
+    fn update(
+        &self,
+        update: &TableUpdate,
+        forgotten: &BTreeSet<TargetNo>,
+        batch: &mut Batch,
     ) -> Result<(), StoreError> {
-        self.own(era)?;
-        let mut all: BTreeMap<String, Option<String>> =
-            values.into_iter().map(|(key, text)| (key, Some(text))).collect();
-        for write in writes {
-            let mut batch = Batch::default();
-            match write {
-                TableWrite::Update(update) => self.update(update, &mut batch)?,
-                TableWrite::Released { renewal, .. } => self.release_table((**renewal).clone(), &mut batch)?,
-                other => {
-                    return Err(StoreError::Corrupt {
-                        key: format!("{other:?}"),
-                        reason: "it cannot be part of a batch".to_owned(),
-                    });
-                }
-            }
-            all.extend(batch.removed.into_iter().map(|key| (key, None)));
-            all.extend(batch.values.into_iter().map(|(key, text)| (key, Some(text))));
-        }
-        let removed: Vec<String> = all.iter().filter(|(_, text)| text.is_none()).map(|(key, _)| key.clone()).collect();
-        self.apply(&Vec::from_iter(all.into_iter().filter_map(|(key, text)| Some((key, text?)))), &removed)
-    }
-
-    fn update(&self, update: &TableUpdate, batch: &mut Batch) -> Result<(), StoreError> {
         let TableUpdate { name, table, notes, request, targets, leftovers } = update;
         if let Some(table) = table {
             (batch.values, batch.removed) = written(table, notes)?;
@@ -167,7 +207,8 @@ impl<B: Backend> Store<B> {
         batch.request(name, *request)?;
         batch.leftovers(leftovers)?;
         for target in targets {
-            let is_stored = self.backend.value(&state::target_key(target.no))?.is_some();
+            let is_stored =
+                !forgotten.contains(&target.no) && self.backend.value(&state::target_key(target.no))?.is_some();
             let (state, last) = match &target.state {
                 Some(state) if !is_stored => (state.clone(), None),
                 state => self.target(target.no).map(|(stored, last)| (state.clone().unwrap_or(stored.state), last))?,
@@ -217,14 +258,6 @@ impl<B: Backend> Store<B> {
             request.join(Request::recover(discard));
         }
         batch.request(name, request)
-    }
-
-    /// Removes the requests for these tables.
-    pub(crate) fn forget_requests(&mut self, era: u32, tables: &[QualifiedName]) -> Result<(), StoreError> {
-        self.own(era)?;
-        let mut batch = Batch::default();
-        tables.iter().try_for_each(|name| batch.request(name, Request::default()))?;
-        self.apply(&batch.values, &batch.removed)
     }
 
     /// Earlier releases left a quarantined target in the state when its table was replaced or dropped. Moves each into its table's

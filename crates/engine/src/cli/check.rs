@@ -4,13 +4,25 @@ use std::io::{self, Write as _};
 
 use crate::cli::{CheckArgs, FAILED, Failure, VERDICT, file, ignore_closed, log, runtime};
 use crate::config::Sink;
+use crate::config::on_existing::ExistingRows;
+use crate::preflight::{Checked, Refused};
 use crate::text::advice::with_file;
 use crate::text::{one_line, plural};
 
-/// With `ddl`, standard output is an SQL script: the report becomes comments around the statements.
-pub(super) fn check(args: &CheckArgs, ddl: bool) -> Result<(), Failure> {
+#[derive(Clone, Copy, Default)]
+pub(super) struct Options {
+    /// Standard output is an SQL script: the report becomes comments around the statements.
+    pub(super) ddl: bool,
+    pub(super) json: bool,
+    pub(super) on_existing: Option<ExistingRows>,
+}
+
+pub(super) fn check(args: &CheckArgs, Options { ddl, json, on_existing }: Options) -> Result<(), Failure> {
     log::to_stderr(args.log_format);
-    let config = file::load(&args.config)?;
+    let mut config = file::load(&args.config)?;
+    on_existing
+        .map_or(Ok(()), |mode| config.set_existing_rows(mode))
+        .map_err(|why| Failure::refused(why.to_owned()))?;
     if ddl && !matches!(config.sink, Sink::Doris(_)) {
         return Err(Failure::refused("--ddl needs sink.type = \"doris\"; JSON Lines output has no tables".to_owned()));
     }
@@ -20,7 +32,12 @@ pub(super) fn check(args: &CheckArgs, ddl: bool) -> Result<(), Failure> {
         with_file(text, file::name().as_deref()).lines().map(|line| format!("{prefix}{line}\n")).collect()
     };
     let print = |text: &str| ignore_closed(write!(io::stdout().lock(), "{text}")).map_err(|e| Failure::new(FAILED, &e));
-    match runtime()?.block_on(crate::pipeline::check(&config)) {
+    let result = runtime()?.block_on(crate::pipeline::check(&config));
+    if json {
+        print(&format!("{}\n", as_json(&result)))?;
+    }
+    match result {
+        Ok(_) if json => Ok(()),
         Ok(checked) => {
             let warnings = match checked.warnings().len() {
                 0 => String::new(),
@@ -36,6 +53,19 @@ pub(super) fn check(args: &CheckArgs, ddl: bool) -> Result<(), Failure> {
             Err(Failure::refused(format!("{refused}\n{VERDICT}the pipeline cannot run until you fix {problems}.")))
         }
     }
+}
+
+fn as_json(result: &Result<Checked, Refused>) -> serde_json::Value {
+    let texts = |texts: &[String]| -> Vec<String> {
+        texts.iter().map(|text| with_file(text, file::name().as_deref()).to_string()).collect()
+    };
+    let checked = result.as_ref().ok();
+    serde_json::json!({
+        "ok": result.is_ok(),
+        "problems": texts(result.as_ref().err().map_or(&[], Refused::problems)),
+        "warnings": texts(checked.map_or(&[], Checked::warnings)),
+        "targets": checked.iter().flat_map(|checked| checked.predictions.all()).collect::<Vec<_>>(),
+    })
 }
 
 fn above(n: usize, noun: &str) -> String {

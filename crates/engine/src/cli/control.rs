@@ -186,7 +186,7 @@ fn stored_overview(pipeline: &Locator, store: &Store<impl Backend>) -> Result<Ov
     let detail = stored_tables(store, &stored(pipeline, store)?).map_err(|e| e.to_string())?;
     Ok(Overview {
         pipeline: pipeline.name.clone(),
-        stop: store.remark(Remark::LastStop),
+        stop: store.remark(Remark::LastStop).unwrap_or_default(),
         detail,
         ..Overview::default()
     })

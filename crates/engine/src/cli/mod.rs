@@ -22,6 +22,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::config::Until;
+use crate::config::on_existing::ExistingRows;
 use crate::control::protocol::Resync;
 use crate::control::resync::Options as ResyncOptions;
 use crate::reason::StopReason;
@@ -75,6 +76,9 @@ enum Commands {
         /// `verify`
         #[arg(long, requires = "until")]
         verify: bool,
+        /// Override sink.on_existing: what to do with rows that a new target already has
+        #[arg(long, value_name = "MODE")]
+        on_existing: Option<ExistingRows>,
     },
     /// Check settings, privileges and tables, and show what a run will do. Changes nothing
     #[command(after_help = "Examples:
@@ -86,6 +90,12 @@ enum Commands {
         /// Also print the CREATE TABLE statements of the targets. The rest of the output becomes SQL comments
         #[arg(long)]
         ddl: bool,
+        /// Print the result as JSON, with what the next start does with each target
+        #[arg(long, conflicts_with = "ddl")]
+        json: bool,
+        /// Override sink.on_existing: what to do with rows that a new target already has
+        #[arg(long, value_name = "MODE")]
+        on_existing: Option<ExistingRows>,
     },
     /// Show connections, lag and table states, or why the pipeline stopped
     #[command(after_help = "Examples:
@@ -153,10 +163,12 @@ impl Program {
     /// Returns the message to print and the exit code.
     pub fn execute(self) -> Result<(), Failure> {
         let command = match self.command {
-            Commands::Run { args, verify } => return run::run(&args, verify),
+            Commands::Run { args, verify, on_existing } => return run::run(&args, verify, on_existing),
             Commands::Init(args) => return init::init(&args),
             Commands::Verify(args) => return verify::verify(&args),
-            Commands::Check { args, ddl } => return check::check(&args, ddl),
+            Commands::Check { args, ddl, json, on_existing } => {
+                return check::check(&args, check::Options { ddl, json, on_existing });
+            }
             Commands::Set(args) => Command::Set(args),
             Commands::Resync { args, rebuild: true, .. } => {
                 return print_reply(recovery::rebuild_all(&locate(&args.config)?));
@@ -383,8 +395,8 @@ impl Failure {
 /// Returns the message to print and the exit code.
 pub fn execute(cli: &Cli) -> Result<(), Failure> {
     match &cli.command {
-        Command::Run(args) => run::run(args, false),
-        Command::Check(args) => check::check(args, false),
+        Command::Run(args) => run::run(args, false, None),
+        Command::Check(args) => check::check(args, check::Options::default()),
         Command::Status(args) => status::show(args, &status::Options::default()),
         Command::Set(args) => print_reply(control::set_speed(&locate(&args.config)?, &args.settings)),
         Command::Resync(args) => resync(args, ResyncOptions::default()),

@@ -8,7 +8,7 @@ use millstream_doris_sink::DorisClient;
 
 use super::file::DEFAULT;
 use super::{FAILED, Failure, REFUSED, print_reply, runtime};
-use crate::config::{Config, Sink};
+use crate::config::Config;
 use crate::error::{RunError, RunErrorKind};
 use crate::sink::doris::claims;
 use crate::sink::unanswered;
@@ -54,16 +54,14 @@ fn choose<'o>(owners: &'o BTreeSet<(String, u64)>, wanted: &str) -> Result<&'o (
 
 pub(super) fn retire(args: &RetireArgs) -> Result<(), Failure> {
     let config = super::file::read(&args.config, Config::load_sink_only)?;
-    let (Sink::Doris(doris), Some(client)) =
-        (&config.sink, config.doris_client().map_err(|e| Failure::new(REFUSED, &e))?)
-    else {
+    let Some(client) = config.doris_client().map_err(|e| Failure::new(REFUSED, &e))? else {
         return Err(Failure::refused("retire needs sink.type = \"doris\"".to_owned()));
     };
     let failed = |e: RunError| Failure::new(if e.kind() == RunErrorKind::Away { FAILED } else { REFUSED }, &e);
     let runtime = runtime()?;
     let owners = runtime.block_on(owners(&client)).map_err(failed)?;
     let (name, id) = choose(&owners, &args.pipeline).map_err(Failure::refused)?;
-    let done = runtime.block_on(Box::pin(claims::retire(&client, *id, doris.replication_num))).map_err(failed)?;
+    let done = runtime.block_on(Box::pin(claims::retire(&client, *id))).map_err(failed)?;
     done.warnings.iter().try_for_each(|warning| print_reply(Ok(format!("warning: {warning}"))))?;
     print_reply(Ok(format!(
         "Pipeline {name:?} ({id:016x}) is retired, with {}. Its rows stay in Doris.",

@@ -9,6 +9,7 @@ use crate::checkpoint::{Backend, FileBackend, NotFollowed, Store};
 use crate::cli::{
     FAILED, Failure, LogFormat, NEEDS_A_PERSON, REFUSED, RunArgs, ignore_closed, load, log, runtime, verify,
 };
+use crate::config::on_existing::ExistingRows;
 use crate::config::{Config, Sink};
 use crate::pipeline::signals::{Signals, survive_hangups};
 use crate::pipeline::{self, Report, RunError, RunErrorKind, RunOptions};
@@ -49,9 +50,12 @@ fn read_state(config: &Config) -> (Vec<Skipped>, Option<usize>) {
     (tables.into_iter().map(skipped).collect(), targets.filter(|_| matches!(config.sink, Sink::Doris(_))))
 }
 
-pub(super) fn run(args: &RunArgs, verifies: bool) -> Result<(), Failure> {
+pub(super) fn run(args: &RunArgs, verifies: bool, on_existing: Option<ExistingRows>) -> Result<(), Failure> {
     log::to_stderr(args.log_format);
     let mut config = load(&args.config)?;
+    on_existing
+        .map_or(Ok(()), |mode| config.set_existing_rows(mode))
+        .map_err(|why| Failure::refused(why.to_owned()))?;
     let sweep = verifies.then(|| verify::end_run_with_sweep(&mut config, args.until.as_ref())).transpose()?;
     let options = RunOptions { until: args.until.clone(), ..RunOptions::default() };
     let stdout_is_sink = matches!(&config.sink, Sink::Jsonl(jsonl) if jsonl.path.is_none());

@@ -1,7 +1,8 @@
 //! The settings for tables that cannot be captured by default: `sink.keyless`, `sink.on_existing = "replace"`,
 //! and `trust_key` and `allow_read_lock` in `[[table]]`.
 
-use crate::config::pattern::{NameCase, Pattern};
+use crate::config::name_case::NameCase;
+use crate::config::pattern::Pattern;
 use crate::config::section::{Reading, Section};
 
 /// `sink.keyless`: what to do with a table whose rows cannot be identified, if it would have an upsert target.

@@ -1,7 +1,7 @@
 //! Converts the configuration into connection options for the MySQL and Doris clients.
 
 use millstream_doris_sink::encode::STRING_LIMIT;
-use millstream_doris_sink::{ClientOptions, Cluster, DorisClient, SinkError};
+use millstream_doris_sink::{ClientOptions, Cluster, DorisClient, Replication, SinkError};
 use millstream_wire::ConnectOptions;
 
 use crate::config::{Address, Config, Doris, Sink, Source, SslMode};
@@ -75,6 +75,8 @@ impl Config {
         }
         let client =
             client.quoting_rows(self.operation().log_values).with_compression(self.routes.added.load_compression);
+        let in_properties = Replication::of(&self.routes.added.layouts.sink_properties);
+        let client = client.with_replication(in_properties.or_else(|| doris.replication_num.map(Replication::from)));
         match self.routes.compute_group() {
             Some(group) => client.in_compute_group(group),
             None => Ok(client),

@@ -134,7 +134,11 @@ impl Config {
         layout.distribute = sections.iter().find_map(|s| s.distribute.clone()).unwrap_or_default();
         layout.indexes = sections.iter().find_map(|s| s.indexes.clone()).unwrap_or_default();
         for property in sections.iter().flat_map(|s| &s.properties).chain(&all.sink_properties) {
-            if layout.properties.iter().all(|(key, _)| *key != property.0) {
+            // Doris rejects replication_num together with replication_allocation.
+            let is_same = |key: &String| {
+                *key == property.0 || [key, &property.0].iter().all(|key| key.starts_with("replication_"))
+            };
+            if !layout.properties.iter().any(|(key, _)| is_same(key)) {
                 layout.properties.push(property.clone());
             }
         }

@@ -72,13 +72,22 @@ impl Locator {
         self.state_dir.is_relative() && !has_state(&self.state_dir)
     }
 
+    /// The configuration file's directory, if a relative `state.dir` has its state there and not here.
+    fn directory_with_state(&self) -> Option<PathBuf> {
+        let dir = absolute(&self.file).parent()?.to_owned();
+        (self.is_missing_here() && has_state(&state_dir::working_folder(&dir.join(&self.state_dir)))).then_some(dir)
+    }
+
+    /// Fails if a start would begin a new pipeline only because it runs in the wrong directory.
+    pub(crate) fn require_own_state(&self) -> Result<(), String> {
+        if self.remote.is_none() && self.directory_with_state().is_some() { Err(self.no_state()) } else { Ok(()) }
+    }
+
     fn other_directory(&self) -> Option<String> {
         if !self.is_missing_here() {
             return None;
         }
-        let file = absolute(&self.file);
-        let beside = file.parent().filter(|dir| has_state(&state_dir::working_folder(&dir.join(&self.state_dir))));
-        Some(match beside {
+        Some(match self.directory_with_state() {
             Some(dir) => format!(
                 "state.dir is relative to the working directory, and there is a state under {}. Run the command in \
                  that directory, or make state.dir an absolute path",

@@ -13,6 +13,8 @@ mod layout;
 mod locator;
 mod login;
 mod misplaced;
+mod name_case;
+pub(crate) mod on_existing;
 mod operation;
 mod pacing;
 mod password;
@@ -51,10 +53,11 @@ pub use error::{ConfigError, Problem};
 pub(crate) use init_urls::InitUrls;
 pub(crate) use layout::Partition;
 pub(crate) use locator::Locator;
+pub use name_case::NameCase;
 pub(crate) use operation::MAX_THREADS;
 pub use operation::Operation;
 pub use password::Password;
-pub use pattern::{NameCase, Pattern, TablePatterns};
+pub use pattern::{Pattern, TablePatterns};
 pub use position::{Start, Until};
 pub use route::{Route, Routes, TableMode, Target, TargetClash};
 pub(crate) use schema::{Changes, Drops, Reread, SchemaPolicy};
@@ -318,11 +321,6 @@ impl Doris {
     #[must_use]
     pub fn is_atomic(&self, database: &str) -> bool {
         self.atomic.as_deref() == Some(database)
-    }
-
-    /// The number of replicas for new tables.
-    pub(crate) fn replicas(&self, live_backends: usize) -> u16 {
-        self.replication_num.unwrap_or_else(|| u16::try_from(live_backends.clamp(1, 3)).unwrap_or(1))
     }
 }
 

@@ -2,36 +2,10 @@
 
 use core::fmt;
 
+use super::name_case::NameCase;
 use super::table_regex::TableRegex;
 use crate::config::regex;
 use std::sync::Arc;
-
-/// How the server compares names (`lower_case_table_names`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "the server knows exactly these two ways")]
-pub enum NameCase {
-    /// 0: `Shop` and `shop` are two databases.
-    Sensitive,
-    /// 1 and 2: `Shop` and `shop` are the same database.
-    Insensitive,
-}
-
-impl NameCase {
-    /// Converts the value of `@@lower_case_table_names`.
-    #[must_use]
-    pub const fn from_lower_case_table_names(value: u64) -> Self {
-        if value == 0 { Self::Sensitive } else { Self::Insensitive }
-    }
-
-    /// Whether two names are equal under this rule.
-    #[must_use]
-    pub fn same(self, a: &str, b: &str) -> bool {
-        match self {
-            Self::Sensitive => a == b,
-            Self::Insensitive => a == b || a.to_lowercase() == b.to_lowercase(),
-        }
-    }
-}
 
 /// A `db.table` pattern. `*` matches any number of characters, and `?` matches one.
 #[derive(Clone, PartialEq, Eq)]

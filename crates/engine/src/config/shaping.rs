@@ -10,7 +10,8 @@ use serde_json::{Map, Value};
 use super::Config;
 use super::error::Problems;
 use super::expand::{Context, expand};
-use super::pattern::{NameCase, Pattern};
+use super::name_case::NameCase;
+use super::pattern::Pattern;
 use super::section::Reading;
 use super::{Added, file};
 use crate::expr;
@@ -30,6 +31,9 @@ pub(crate) struct Shaping {
     sink: Map<String, Value>,
     tables: Vec<Map<String, Value>>,
     routes: Vec<Map<String, Value>>,
+    /// The `exclude` of each `[[table]]` section that has one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    excludes: Vec<Map<String, Value>>,
     /// The fingerprint of the time zone's rules, which another version may know differently. `None` for UTC.
     pub(crate) zone: Option<String>,
     /// The fingerprint of the hash key, if an expression uses it. The key itself is never stored.
@@ -66,9 +70,9 @@ fn pick(section: &toml::Value, keys: &[&str], r: &Reading<'_>) -> Map<String, Va
 impl Shaping {
     /// Takes the settings from a file's content. `added` is what was read from it; mistakes were reported then.
     pub(super) fn of(file: &toml::Table, added: &Added, r: &Reading<'_>) -> Self {
-        let sections = |name: &str| {
+        let sections = |name: &str, keys: &[&str]| {
             let all = file.get(name).and_then(toml::Value::as_array).into_iter().flatten();
-            let settings = all.map(|section| (pick(section, &SECTION_KEYS, r), pick(section, &SCOPE_KEYS, r)));
+            let settings = all.map(|section| (pick(section, keys, r), pick(section, &SCOPE_KEYS, r)));
             settings
                 .filter(|(own, _)| !own.is_empty())
                 .map(|(own, scope)| own.into_iter().chain(scope).collect())
@@ -80,14 +84,22 @@ impl Shaping {
         sink.extend(zone.map(|zone| ("time_zone".to_owned(), zone.to_string().into())));
         Self {
             sink,
-            tables: sections("table"),
-            routes: sections("route"),
+            tables: sections("table", &SECTION_KEYS),
+            routes: sections("route", &SECTION_KEYS),
+            excludes: sections("table", &["exclude"]),
             zone: zone.map(|zone| zone.fingerprint()),
             hash_key: added.shapes.hash_fingerprint(),
         }
     }
 
-    /// Without the sections for other tables.
+    /// Settings that an earlier release stored lack `exclude`. It counts as unchanged.
+    pub(crate) fn complete(&mut self, present: &Self) {
+        if self.excludes.is_empty() {
+            self.excludes.clone_from(&present.excludes);
+        }
+    }
+
+    /// Without `exclude`, and without the sections for other tables.
     pub(crate) fn of_table(&self, database: &str, table: &str, case: NameCase) -> Self {
         let applies = |section: &&Map<String, Value>| {
             let pattern = section.get("match").and_then(|pattern| Pattern::parse(pattern.as_str()?).ok());
@@ -95,7 +107,7 @@ impl Shaping {
             pattern.is_none_or(|pattern| pattern.matches(database, table, case))
         };
         let [tables, routes] = [&self.tables, &self.routes].map(|all| all.iter().filter(applies).cloned().collect());
-        Self { tables, routes, ..self.clone() }
+        Self { tables, routes, excludes: Vec::new(), ..self.clone() }
     }
 }
 
@@ -114,13 +126,18 @@ impl Config {
         sink.insert("type".to_owned(), kind.into());
         // Any key will do, since only fingerprints are compared.
         sink.extend(shaping.hash_key.clone().map(|fingerprint| ("hash_key".to_owned(), fingerprint.into())));
-        let content = serde_json::json!({ "sink": sink, "table": shaping.tables, "route": shaping.routes });
+        let tables = [&shaping.tables[..], &shaping.excludes].concat();
+        let content = serde_json::json!({ "sink": sink, "table": tables, "route": shaping.routes });
         let mut r = Reading { env: &|_| None, problems: Problems::default() };
-        let read = file::read(&mut r, serde_json::from_value(content).map_err(|e| e.to_string())?).added;
+        let file::RawConfig { added: read, tables, .. } =
+            file::read(&mut r, serde_json::from_value(content).map_err(|e| e.to_string())?);
         if let Some(problem) = r.problems.into_vec().first() {
             return Err(format!("{}: {}", problem.key, problem.message));
         }
         let mut config = self.clone();
+        let rules = &mut config.table_rules.0;
+        rules.iter_mut().for_each(|rule| rule.exclude = None);
+        rules.extend(tables.into_iter().filter(|rule| rule.exclude.is_some()));
         let added = &mut config.routes.added;
         let zero_dates = added.values.zero_dates;
         (added.values, added.shapes, added.shaping) = (read.values, read.shapes, shaping.clone());

@@ -64,6 +64,10 @@ impl TableRules {
         &self.1.capture
     }
 
+    pub(super) const fn capture_mut(&mut self) -> &mut crate::config::CaptureRules {
+        &mut self.1.capture
+    }
+
     /// Whether lines of JSON have statements, too.
     pub(crate) const fn has_events(&self) -> bool {
         self.1.events

@@ -3,7 +3,8 @@
 use millstream_binlog::Column;
 use millstream_doris_sink::{Binary, Conversion, Zone};
 
-use super::pattern::{NameCase, Pattern};
+use super::name_case::NameCase;
+use super::pattern::Pattern;
 use super::section::{Reading, Section};
 
 const BINARY: [(&str, Conversion); 3] = [

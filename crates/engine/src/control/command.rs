@@ -24,7 +24,9 @@ pub(crate) enum Command {
     Sweep(Resync),
     /// The tables that the process's `exclude` rules name. `check` cannot read them from a locked state.
     Protected,
-    /// What a restart with these shape settings would do, for `check`.
+    /// A copy of the state, for `check`.
+    State,
+    /// What a restart with these shape settings would do. Only earlier versions, which lack `State`, answer this.
     Reshape {
         settings: Shaping,
     },
@@ -41,6 +43,7 @@ pub(crate) enum Answer {
     Done(String),
     Overview(Box<Overview>),
     Protected(Vec<String>),
+    State(Vec<(String, String)>),
     /// One line for each target that would change, or why the settings do not fit.
     Reshape(Result<Vec<String>, String>),
     Verify(serde_json::Value),

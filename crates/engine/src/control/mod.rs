@@ -55,8 +55,7 @@ pub(crate) enum Asked {
     Resync(protocol::Resync, resync::Options, oneshot::Sender<Result<String, String>>),
     Accept(String, oneshot::Sender<Result<String, String>>),
     Verify(serde_json::Value, oneshot::Sender<serde_json::Value>),
-    /// To plan a restart with these shape settings.
-    Reshape(Box<crate::config::Shaping>, oneshot::Sender<Result<Vec<String>, String>>),
+    State(oneshot::Sender<Result<Vec<(String, String)>, String>>),
 }
 
 /// The socket of a running engine. It is gone when this is.
@@ -195,9 +194,8 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
     match command {
         Command::Overview => Answer::Overview(Box::new(observer.overview().await)),
         Command::Protected => Answer::Protected(observer.board.protected_tables()),
-        Command::Reshape { settings } => ask_loop(observer, |reply| Asked::Reshape(Box::new(settings), reply))
-            .await
-            .map_or_else(Answer::Error, Answer::Reshape),
+        Command::State => ask_loop(observer, Asked::State).await.flatten().map_or_else(Answer::Error, Answer::State),
+        Command::Reshape { .. } => Answer::Error("use the same version as the running process".to_owned()),
         Command::Verify { request } => {
             ask_loop(observer, |reply| Asked::Verify(request, reply)).await.map_or_else(Answer::Error, Answer::Verify)
         }

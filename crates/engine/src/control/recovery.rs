@@ -13,7 +13,7 @@ pub(crate) fn accept<B: Backend>(store: &mut Store<B>, gtids: &str) -> Result<St
             "{gtids:?} is not a GTID set. Copy the whole `millstream accept` command from the message that names it"
         )
     })?;
-    let mut accepted: Vec<String> = store.remark(Remark::Accepted).unwrap_or_default();
+    let mut accepted: Vec<String> = store.remark(Remark::Accepted).map_err(|e| e.to_string())?.unwrap_or_default();
     accepted.retain(|other| *other != gtids);
     accepted.push(gtids.clone());
     store.set_remark(Remark::Accepted, &accepted).and_then(|()| store.flush()).map_err(|e| e.to_string())?;

@@ -323,6 +323,14 @@ impl Delivery {
         self.is_closed_off(epoch) && self.loads.range(of(0)..=of(u16::MAX)).all(|(_, load)| load.committed)
     }
 
+    /// Whether all loads of a target are committed, up to and including those of `epoch`.
+    pub(crate) fn is_committed_through(&self, target: TargetNo, epoch: u64) -> bool {
+        self.loads
+            .iter()
+            .take_while(|(id, _)| id.epoch <= epoch)
+            .all(|(id, load)| id.target != target || load.committed)
+    }
+
     fn is_closed_off(&self, epoch: u64) -> bool {
         epoch < self.filling && self.closed.as_ref().is_none_or(|closed| closed.epoch != epoch)
     }
@@ -505,7 +513,12 @@ impl Delivery {
     /// Whether no epoch is in progress and no target is late.
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
-        self.is_idle() && self.unmarked.is_none() && self.late.is_empty()
+        self.is_marked() && self.late.is_empty()
+    }
+
+    /// Whether no epoch is in progress, and the last checkpoint is marked as committed.
+    pub(crate) const fn is_marked(&self) -> bool {
+        self.is_idle() && self.unmarked.is_none()
     }
 
     /// Returns the permit of the last durable checkpoint, while its loads may be committed.

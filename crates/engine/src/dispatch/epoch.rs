@@ -178,6 +178,9 @@ impl Dispatcher {
                 }
                 continue;
             }
+            if t.filled {
+                t.filled_in = self.delivery.filling();
+            }
             (t.gathered, t.filled) = (false, false);
             if !(t.dirty || t.loads > 0) {
                 continue;

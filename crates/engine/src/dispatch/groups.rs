@@ -201,7 +201,7 @@ impl Dispatcher {
     pub(super) fn became_live(&mut self, id: GroupId) {
         for index in self.targets_of(id) {
             if let Some(target) = self.outputs.target_mut(index) {
-                target.filled = true;
+                (target.filled, target.dirty) = (true, true);
             }
         }
         if self.is_live() {

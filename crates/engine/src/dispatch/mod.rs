@@ -51,6 +51,7 @@ use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::Unseen;
 use crate::sink::batcher::Batcher;
 use crate::sink::encoder_job::Origin;
+use crate::sink::open_load::OpenLoad;
 use crate::slots::Slots;
 use crate::snapshot::pool::TableReader;
 use crate::source::events::EventRef;
@@ -292,8 +293,11 @@ impl Dispatcher {
 
     /// Whether everything judged is in a closed epoch; `but_altering`: but for rows of targets whose tables are being changed.
     pub(crate) fn is_clean(&self, but_altering: bool) -> bool {
-        let targets = self.outputs.active().all(|(_, t)| !t.dirty || but_altering && t.gate.holds_loads());
-        targets
+        self.is_clean_but(|target| but_altering && target.gate.holds_loads())
+    }
+
+    fn is_clean_but(&self, may_have_rows: impl Fn(&OpenLoad) -> bool) -> bool {
+        self.outputs.active().all(|(_, t)| !t.dirty || may_have_rows(t))
             && !self.outputs.has_emitted()
             && !self.delivery.has_loads()
             && self.closed_at.passed == *self.merge.judged()

@@ -1,6 +1,6 @@
 //! Completes row images that lack columns (`binlog_row_image` other than FULL). A missing value comes from the other
 //! image or, for an insert, from the column's default; an update that is still incomplete becomes a partial update. Any
-//! other case is an error that names the table: a missing column is never treated as NULL.
+//! other case quarantines the table: a missing column is never treated as NULL.
 
 use std::sync::Arc;
 
@@ -10,9 +10,9 @@ use millstream_binlog::{ColumnValue, Row, RowChange, TableSchema};
 use millstream_doris_sink::Op;
 
 use crate::dispatch::epoch::selected;
-use crate::dispatch::rows::Image;
+use crate::dispatch::rows::{Image, lacking};
 use crate::dispatch::{BufferedRow, Dispatcher};
-use crate::error::{REBUILD_HINT, RunError};
+use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
@@ -102,14 +102,20 @@ impl Dispatcher {
             match change {
                 RowChange::Insert(row) => {
                     let values = joined(row.values(), defaults(schema, &of));
-                    self.has_all(schema, &values, "an inserted row")?;
+                    if let Some(column) = missing(schema, 0..schema.columns.len(), &values) {
+                        let what = format!("an inserted row lacks the column {column}, and its default is unknown");
+                        self.fail_table(table, StopReason::PartialRows, &lacking(schema, &what));
+                        continue;
+                    }
                     let held = || BufferedRow::Inserted(row.share(&Bytes::new(), schema));
                     let image = Image::new(&values, row.as_bytes().len(), &held);
                     self.change(table, schema, Op::Create, None, Some(image))?;
                 }
                 RowChange::Delete(row) => self.delete(table, schema, &row, false)?,
                 RowChange::Update { before, after } => {
-                    let after = self.whole_documents(&before, after, &mut completed, schema)?;
+                    let Some(after) = self.whole_documents((table, schema), &before, after, &mut completed) else {
+                        continue;
+                    };
                     self.update(table, schema, &of, &before, &after)?;
                 }
             }
@@ -125,7 +131,9 @@ impl Dispatcher {
         moved: bool,
     ) -> Result<(), RunError> {
         let values: Values<'_> = row.values().collect();
-        self.has_key(schema, &values)?;
+        if !self.has_key(table, schema, &values) {
+            return Ok(());
+        }
         let held = || BufferedRow::Stream(row.share(&Bytes::new(), schema));
         let image = Image::new(&values, row.as_bytes().len(), &held);
         self.judge_change(table, schema, (Op::Delete, moved), Some(image), None)
@@ -155,7 +163,9 @@ impl Dispatcher {
             return Ok(());
         }
         let was: Values<'_> = before.values().collect();
-        self.has_key(schema, &was)?;
+        if !self.has_key(table, schema, &was) {
+            return Ok(());
+        }
         let values = joined(after.values(), before.values());
         let moved = schema.key.is_empty()
             || schema.key.iter().any(|i| after.value(*i).is_some_and(|now| before.value(*i) != Some(now)));
@@ -180,34 +190,21 @@ impl Dispatcher {
         }
     }
 
-    /// The key of a row by which it is matched.
-    fn has_key(&self, schema: &TableSchema, values: &Values<'_>) -> Result<(), RunError> {
-        let lacks = |ordinal: &&usize| values.binary_search_by_key(*ordinal, |(i, _)| *i).is_err();
-        match schema.key.iter().find(lacks).and_then(|i| schema.columns.get(*i)) {
-            None => Ok(()),
-            Some(column) => {
-                Err(self.lacking(schema, format_args!("a before image lacks the key column {}", column.name)))
-            }
-        }
+    /// Whether a row has the key by which it is matched. If not, its table fails.
+    fn has_key(&mut self, table: usize, schema: &TableSchema, values: &Values<'_>) -> bool {
+        let Some(column) = missing(schema, schema.key.iter().copied(), values) else { return true };
+        let what = format!("a before image lacks the key column {column}");
+        self.fail_table(table, StopReason::PartialRows, &lacking(schema, &what));
+        false
     }
+}
 
-    fn has_all(&self, schema: &TableSchema, values: &Values<'_>, what: &str) -> Result<(), RunError> {
-        let lacks = |ordinal: &usize| values.binary_search_by_key(ordinal, |(i, _)| *i).is_err();
-        match (0..schema.columns.len()).find(lacks).and_then(|i| schema.columns.get(i)) {
-            None => Ok(()),
-            Some(column) => Err(self
-                .lacking(schema, format_args!("{what} lacks the column {}, and its default is unknown", column.name))),
-        }
-    }
-
-    /// An image that nothing can complete.
-    pub(crate) fn lacking(&self, schema: &TableSchema, what: core::fmt::Arguments<'_>) -> RunError {
-        self.stop_for(
-            StopReason::PartialRows,
-            format_args!(
-                "{}.{}: {what}; set binlog_row_image = FULL for every session, then {REBUILD_HINT}",
-                schema.database, schema.table
-            ),
-        )
-    }
+/// The first of these columns that has no value.
+fn missing<'s>(
+    schema: &'s TableSchema,
+    mut ordinals: impl Iterator<Item = usize>,
+    values: &Values<'_>,
+) -> Option<&'s str> {
+    let ordinal = ordinals.find(|ordinal| values.binary_search_by_key(ordinal, |(i, _)| *i).is_err())?;
+    schema.columns.get(ordinal).map(|column| &*column.name)
 }

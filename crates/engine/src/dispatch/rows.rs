@@ -11,18 +11,40 @@ use millstream_doris_sink::{Op, RowMeta};
 
 use crate::delivery::{PartialTxn, TargetOffset};
 use crate::dispatch::{BufferedRow, Dispatcher, Group, Mapped};
-use crate::error::{REBUILD_HINT, RunError};
+use crate::error::RunError;
 use crate::key::{KeyCodec, KeyError, WeighedPart};
 use crate::merge::{ChangeKind, DeferPolicy, Verdict};
 use crate::reason::StopReason;
 use crate::schema::hidden::with_row_id;
 use crate::schema::ident::QualifiedName;
 use crate::schema::versioned;
-use crate::sink::batcher::Handling;
+use crate::sink::batcher::{Batcher, Handling};
 use crate::sink::encoder_job::{Change, same_key};
 use crate::sink::encoder_pool::LARGE_EVENT;
 use crate::sink::open_load::OpenLoad;
 use crate::source::events::EventRef;
+use crate::topology::{Cause, Failure};
+
+/// Why a table stops at a row image that nothing can complete.
+pub(super) fn lacking(schema: &TableSchema, what: &str) -> String {
+    let name = QualifiedName::of(schema);
+    format!(
+        "{name}: {what}; set binlog_row_image = FULL for every session, then run `millstream resync -c FILE {name}`"
+    )
+}
+
+#[cold]
+fn fail_partial(outputs: &mut Batcher, group: &Group, schema: &TableSchema, is_scanned: bool) {
+    let what = if is_scanned {
+        "the binlog lacks some columns of a row that changed during a full table scan"
+    } else {
+        "an UPDATE changed a row's key, and the binlog lacks the row's other columns"
+    };
+    for target in &group.targets {
+        let failure = Failure { why: StopReason::PartialRows, text: lacking(schema, what), cause: Cause::Source };
+        outputs.fail(*target, failure, None);
+    }
+}
 
 impl Dispatcher {
     pub(crate) fn table_map(&mut self, map: &TableMap<'_>) -> Result<(), RunError> {
@@ -150,7 +172,9 @@ impl Dispatcher {
                 RowChange::Insert(row) => self.change(table, &schema, Op::Create, None, Some(row))?,
                 RowChange::Delete(row) => self.change(table, &schema, Op::Delete, Some(row), None)?,
                 RowChange::Update { before, after } => {
-                    let after = self.whole_documents(&before, after, &mut completed, &schema)?;
+                    let Some(after) = self.whole_documents((table, &schema), &before, after, &mut completed) else {
+                        continue;
+                    };
                     if same_key(&schema, &before, &after) {
                         self.change(table, &schema, Op::Update, Some(before), Some(after))?;
                     } else {
@@ -224,21 +248,25 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// The after image with differences of JSON documents applied to those of the before image.
+    /// The after image with differences of JSON documents applied to those of the before image. If that is impossible,
+    /// the table fails.
     pub(crate) fn whole_documents<'a, 't>(
-        &self,
+        &mut self,
+        (table, schema): (usize, &TableSchema),
         before: &Row<'_, '_>,
         after: Row<'a, 't>,
         completed: &'a mut Vec<u8>,
-        schema: &TableSchema,
-    ) -> Result<Row<'a, 't>, RunError> {
-        after.complete(before, completed).map_err(|e| {
-            let why = std::error::Error::source(&e).map(|e| format!(" ({e})")).unwrap_or_default();
-            self.stop(format_args!(
-                "{}.{}: {e}{why}; set binlog_row_value_options = '' on the source, then {REBUILD_HINT}",
-                schema.database, schema.table
-            ))
-        })
+    ) -> Option<Row<'a, 't>> {
+        let e = match after.complete(before, completed) {
+            Ok(row) => return Some(row),
+            Err(e) => e,
+        };
+        let (name, why) = (QualifiedName::of(schema), crate::error::chain(&e));
+        let text = format!(
+            "{name}: {why}; set binlog_row_value_options = '' on the source, then run `millstream resync -c FILE {name}`"
+        );
+        self.fail_table(table, StopReason::PartialRows, &text);
+        None
     }
 
     /// Whether changes of the table are judged by weights of its key's text.
@@ -363,12 +391,9 @@ impl Dispatcher {
                     None => merge.change(group.id, key, number, ChangeKind::Put, held),
                 }
             };
-            if verdict == Verdict::Emit && image.some() == Some(false) {
-                return Err(StopReason::PartialRows.stopped(format!(
-                    "stopped at {at} (transaction {}): {}.{}: an UPDATE changed a row's key, and the binlog lacks the \
-                     row's other columns; set binlog_row_image = FULL for every session, then {REBUILD_HINT}",
-                    open.origin.txn, schema.database, schema.table
-                )));
+            if verdict == Verdict::Emit && image.some().is_some_and(|keeps_key| !keeps_key || whole.is_some()) {
+                fail_partial(outputs, group, schema, whole.is_some());
+                continue;
             }
             match verdict {
                 Verdict::Emit => {
@@ -394,14 +419,6 @@ impl Dispatcher {
                         let size = image.size().max(also);
                         let is_shaped = outputs.is_shaped(*target);
                         if whole.is_some() {
-                            if image.some().is_some() {
-                                return Err(StopReason::PartialRows.stopped(format!(
-                                    "stopped at {at} (transaction {}): {}.{}: the binlog lacks some columns of a row \
-                                     that changed during a full table scan; set binlog_row_image = FULL for every \
-                                     session, then {REBUILD_HINT}",
-                                    open.origin.txn, schema.database, schema.table
-                                )));
-                            }
                             let waits = outputs.target(*target).map_or(DeferPolicy::Nothing, OpenLoad::waits);
                             if !is_shaped && merge.is_behind_rows(waits, op == Op::Delete) {
                                 outputs.defer(*target, &meta, size, was, now)?;

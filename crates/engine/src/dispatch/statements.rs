@@ -5,6 +5,7 @@
 //! the same transaction were already processed, the table is quarantined at the end of its last epoch instead.
 
 mod events;
+mod idle;
 mod past;
 
 use std::collections::BTreeSet;
@@ -208,6 +209,7 @@ impl Dispatcher {
         self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
         self.report_effect(&effect, &text);
         let mut tables = self.changed_tables(effect, &text, is_change)?;
+        tables.extend(self.idle_tables(statement, &database, &text));
         for table in tables.iter_mut().filter(|table| table.gone) {
             table.renamed = renamed(statement, &database, (&table.name, self.names.case));
         }
@@ -389,6 +391,7 @@ impl Dispatcher {
                     self.fail_table(table, StopReason::Statement, &changed.reason)
                 }
                 Some(table) => self.leave_out_changed(table, &changed.statement)?,
+                None if changed.gone => self.events.push_back(TableEvent::Vanished(changed.name)),
                 None => {}
             }
         }
@@ -416,6 +419,19 @@ impl Dispatcher {
     pub(crate) fn is_ready_for_held(&self) -> bool {
         let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
         !sources.flat_map(|source| self.topology.targets_of(source)).any(|(_, destination)| destination.is_held())
+    }
+
+    /// Whether everything before the statement that waits is committed, apart from late loads of other tables. Those
+    /// have their own positions, as do targets that are being altered.
+    pub(crate) fn awaits_only_others(&self) -> bool {
+        if !self.is_held() || !self.delivery.has_late() || !self.delivery.is_marked() || self.is_inside() {
+            return false;
+        }
+        let lanes = self.delivery.late_lanes();
+        let is_late = |no: TargetNo| lanes.contains(&self.delivery.lane(no));
+        let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
+        !sources.flat_map(|source| self.topology.targets_of(source)).any(|(no, _)| is_late(no))
+            && self.is_clean_but(|target| target.gate.holds_loads() || is_late(target.no))
     }
 
     /// Where a table stands that has followed the statement.

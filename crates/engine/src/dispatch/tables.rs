@@ -77,8 +77,12 @@ impl Dispatcher {
         let key = name.in_database(default_database);
         self.migration_table_gone(&key);
         self.skipped.remove(&QualifiedName::from(&key));
-        if self.wanted.wants(&key.0, &key.1) {
-            self.events.push_back(TableEvent::Vanished(QualifiedName::from(&key)));
+        // The statement waits for an idle table, as for one that gets rows.
+        let name = QualifiedName::from(&key);
+        if self.wanted.wants(&key.0, &key.1)
+            && !self.topology.find(&name).is_some_and(|name| self.topology.is_idle(name))
+        {
+            self.events.push_back(TableEvent::Vanished(name));
         }
     }
 

@@ -292,6 +292,7 @@ fn target(no: u32, schema: &TableSchema, mode: TableMode) -> OpenLoad {
         has_scan_rows: false,
         gathered: false,
         filled: false,
+        filled_in: 0,
         account: RowAccount::default(),
     }
 }

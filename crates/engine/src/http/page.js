@@ -4,7 +4,7 @@
  * @typedef {{state: string, since: ?string, reason: ?string}} Link
  * @typedef {{code: ?string, reason: string, way_out: string, target?: string}} Problem
  * @typedef {{table: string, state: string, targets: string[], snapshot_rows?: number, snapshot_percent?: number, changes?: number,
- *   last_change?: string, lag_seconds?: number, reason?: string, quarantine?: Problem[],
+ *   last_change?: string, lag_seconds?: number, reason?: string, quarantine?: Problem[], delayed?: {seconds: number, reason: string},
  *   verified?: {proved_since: ?string, differing: number}}} Table
  * @typedef {{tables_left: number, rows: number, bytes: number, estimated_rows: number, estimated_bytes: number, percent: ?number,
  *   rows_per_second: number, seconds_left: ?number}} Snapshot
@@ -23,7 +23,7 @@ const MOST_CARDS = 3;
 /** From the most urgent to the least. */
 const TONES = {
   bad: ["unavailable", "waiting", "quarantined", "refused", "differs", "unreachable"],
-  warn: ["paused", "stopping", "unknown", "none"],
+  warn: ["delayed", "paused", "stopping", "unknown", "none"],
   busy: ["starting", "standby", "snapshot", "resync", "requested", "adding"],
   good: ["running", "connected", "live"],
 };
@@ -59,8 +59,9 @@ const keysDiffer = (n) => (n === 1 ? "1 key differs" : `${count(n)} keys differ`
  * A table's state, and the problems that the state does not show.
  * @param {Table} table
  */
-function tags({ state, quarantine, verified }) {
-  return [...new Set([state, ...(quarantine?.length ? ["quarantined"] : []), ...(verified?.differing ? ["differs"] : [])])];
+function tags({ state, quarantine, verified, delayed }) {
+  const problems = Object.entries({ quarantined: quarantine?.length, differs: verified?.differing, delayed });
+  return [...new Set([state, ...problems.flatMap(([tag, has]) => (has ? [tag] : []))])];
 }
 
 /** @param {number} seconds */
@@ -178,6 +179,11 @@ const TABLE_PROBLEMS = {
     if (!verified?.differing) return [];
     const fix = `Run \`millstream verify -c FILE ${shellWord(table)}\` to list the keys. Add --repair to fix them.`;
     return [{ title: `${table} differs from the source`, reason: `The last verification found that ${keysDiffer(verified.differing)}.`, fix }];
+  },
+  delayed({ table, delayed }) {
+    if (!delayed) return [];
+    const fix = "Fix the reported cause, or wait. The table then continues automatically.";
+    return [{ title: `${table} is delayed for ${span(delayed.seconds)}`, reason: delayed.reason, fix }];
   },
   refused({ table, state, reason = "", quarantine }) {
     if (state !== "refused" || quarantine?.length) return [];

@@ -1,6 +1,5 @@
 //! Prepares a table that matches the configuration but is not captured yet: reads its schema and creates its targets.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_binlog::{Position, TableSchema};
@@ -9,15 +8,15 @@ use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
-use super::shards::name_shard;
-use super::siblings::Siblings;
+use crate::planner::siblings::Siblings;
 
 use crate::checkpoint::{PendingChanges, Renewal, StoredTarget, TableNotes};
 use crate::config::{Config, NameCase, TablePatterns};
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::{RunError, RunErrorKind};
 use crate::key::Collations;
-use crate::pipeline::targets::{ToCapture, follow_configuration, is_replaced, new_target, prepare_targets, targets_of};
+use crate::pipeline::prepare::prepare_targets;
+use crate::planner::{Decision, TableKey, TableSpec, Target, follow_configuration, name_shard, new_target, targets_of};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
@@ -25,13 +24,11 @@ use crate::schema::hidden::renamed_after_gap;
 use crate::schema::ident::QualifiedName;
 use crate::schema::{exact, reach, trusted_key};
 use crate::sink::doris::claims::Ledger;
+use crate::sink::doris::observed::Observed;
 use crate::snapshot::ReadError;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
 use crate::topology::Description;
-
-/// A source table by database and name.
-pub(crate) type TableKey = (String, String);
 
 /// Why a table is not prepared.
 #[derive(Debug)]
@@ -128,7 +125,7 @@ impl TablePreparer {
                 } else {
                     format!("schema change {statement:?}")
                 };
-                let last = Some(format!("{cause}: the table gets a new snapshot"));
+                let last = Some(format!("{cause}: the table needed a new snapshot"));
                 let sections = self.config.shapes().of_table((database, name), self.case);
                 let shaped = notes.shaped.after_gap(&sections, columns, &table.schema);
                 TableNotes {
@@ -149,9 +146,9 @@ impl TablePreparer {
             name_shard((&self.config, self.case), (&source, &route.pair()), (has_rows, empties), &mut notes)
                 .map_err(PrepareError::Refused)?;
         }
-        let table = ToCapture::new(&self.config, self.case, table.into(), &notes)?;
+        let table = TableSpec::new(&self.config, self.case, table.into(), &notes)?;
         let mut notes = self.adopt_keys(&table, &routes, renewal, notes).await?;
-        let table = ToCapture::new(&self.config, self.case, table.stored(), &notes)?;
+        let table = TableSpec::new(&self.config, self.case, table.stored(), &notes)?;
         table.check_shapes()?;
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;
@@ -164,10 +161,15 @@ impl TablePreparer {
         connection.close().await;
         for (route, mode) in routes.iter().filter(|(route, _)| renewal.is_none_or(|renewal| !renewal.owns(route))) {
             let sink = (&*route.database, &*route.table);
-            if let Some(client) = &self.client
-                && is_replaced(&self.config, client, &table.plan(&table.mapping(sink)?, sink, *mode)?).await?
+            let may_replace = self.config.table_rules.capture().replaces && table.shard(sink).is_none();
+            let Some(client) = self.client.as_ref().filter(|_| may_replace) else { continue };
+            let observed = Observed::read(client, sink).await.map_err(crate::sink::unanswered)?;
+            match (Target { config: &self.config, spec: &table, notes: &notes, sink, mode: *mode })
+                .replacement(&observed)?
             {
-                notes.replaces.push(route.pair());
+                Some(Decision::Reject { code, why }) => return Err(code.refused(why).into()),
+                Some(Decision::Replace { columns, .. }) => notes.replace(route.pair(), columns),
+                _ => {}
             }
         }
         Ok((Description { table: table.stored(), notes, fence, routes, excluded: table.excluded_names() }, collations))
@@ -177,7 +179,7 @@ impl TablePreparer {
     /// counts only if it is partitioned and empty, which is how a user replaces one. Its key may just be an outdated one.
     async fn adopt_keys(
         &self,
-        table: &ToCapture,
+        table: &TableSpec,
         routes: &[(QualifiedName, TableMode)],
         renewal: Option<&Renewal>,
         mut notes: TableNotes,
@@ -192,7 +194,7 @@ impl TablePreparer {
                 let further = table.further_keys(sink, &found).unwrap_or_default();
                 let is_users = further.is_empty()
                     || is_new
-                    || found.partitions != Partitions::None && client.count(sink.0, sink.1).await? == 0;
+                    || found.partitions != Partitions::None && !client.has_rows(sink.0, sink.1).await?;
                 Ok::<_, SinkError>(if is_users { further } else { Vec::new() })
             };
             match further.await {
@@ -273,20 +275,16 @@ impl TablePreparer {
         destinations: Vec<(QualifiedName, TableMode)>,
     ) -> Result<(u32, bool), PrepareError> {
         let source = QualifiedName::of(&table.schema).pair();
-        let tables = [ToCapture::new(&self.config, self.case, table, &notes)?];
+        let tables = [TableSpec::new(&self.config, self.case, table, &notes)?];
         let new = |(sink, mode): (QualifiedName, _)| new_target(TargetNo(0), source.clone(), sink.pair(), mode);
         let targets: Vec<StoredTarget> =
             destinations.into_iter().map(new).filter(|target| !notes.must_replace(target)).collect();
-        let annotations = if targets.is_empty() || self.client.is_none() {
-            Annotations::new()
-        } else {
-            self.annotations(&[(&source.0, &source.1)], true).await?
-        };
-        let (client, mut pending) = (self.client.as_deref(), PendingChanges::default());
+        let Some(client) = self.client.as_deref().filter(|_| !targets.is_empty()) else { return Ok((0, false)) };
+        let annotations = self.annotations(&[(&source.0, &source.1)], true).await?;
+        let mut pending = PendingChanges::default();
         pending.notes.entry(source.clone()).or_default().adopted_keys.clone_from(&notes.adopted_keys);
         let (floor, unfit) =
-            prepare_targets(&self.config, client, (&tables, &annotations), &targets, &BTreeMap::new(), &mut pending)
-                .await?;
+            prepare_targets((&self.config, client), (&tables, &annotations), &targets, &mut pending).await?;
         if let Some((_, problem)) = unfit.into_iter().next() {
             return Err(PrepareError::Refused(problem));
         }

@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use millstream_doris_sink::DorisClient;
+use millstream_wire::ConnectOptions;
 
-use crate::checkpoint::{Backend, Remark, Store, StoredState};
-use crate::config::{self, Config, OnExisting, TableMode};
+use crate::checkpoint::{Backend, Remark, Store};
+use crate::config::{Config, TableMode};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, RunErrorKind};
-use crate::pipeline::targets::StartMode;
+use crate::planner::StartMode;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, History, Ledger, Obstacle, Slot, Wanted, retire};
+use crate::source::liveness;
 use crate::topology::Topology;
 
 /// Every Doris table that a source table writes to or may return to, with the number of its target if it is captured.
@@ -27,7 +29,7 @@ pub(super) fn routes(
 
 /// Stores the databases of claims before these are written, so that a later start finds those that it must release.
 pub(super) fn remember<B: Backend>(store: &mut Store<B>, wanted: &[Wanted]) -> Result<BTreeSet<String>, RunError> {
-    let mut databases: BTreeSet<String> = store.remark(Remark::ClaimDatabases).unwrap_or_default();
+    let mut databases: BTreeSet<String> = store.remark(Remark::ClaimDatabases)?.unwrap_or_default();
     let before = databases.len();
     databases.extend(wanted.iter().map(|wanted| wanted.sink.database.to_string()));
     if databases.len() > before {
@@ -42,7 +44,6 @@ pub(super) struct StartClaims {
     ledger: Arc<Ledger>,
     least_era: u32,
     client: Arc<DorisClient>,
-    replication_num: Option<u16>,
     /// The targets that this start creates or empties.
     new: Vec<Wanted>,
     /// Those of them that the state does not have yet.
@@ -50,25 +51,24 @@ pub(super) struct StartClaims {
 }
 
 impl StartClaims {
-    /// Checks the claims of the stored targets. That comes before any of their loads is committed.
+    /// Checks the claims of the stored targets. That comes before any of their loads is committed. Each of the
+    /// `routes` says whether the state has it, and has its source table, its Doris table and its mode.
     pub(super) async fn resume<B: Backend>(
         (config, client, claimant): (&Config, &Arc<DorisClient>, Claimant),
         store: &mut Store<B>,
-        (state, past, era): (&StoredState, StartMode, u32),
-        topology: &Topology,
+        (past, era): (StartMode, u32),
+        routes: Vec<(bool, QualifiedName, QualifiedName, TableMode)>,
     ) -> Result<Self, RunError> {
-        let numbers: BTreeSet<TargetNo> = state.targets.iter().map(|target| target.target).collect();
         let history = match past {
             StartMode::Kept if store.claims()?.behind => History::OldCopy,
             StartMode::Kept => History::Loaded,
             // A first start that was interrupted has stored its targets, and loaded nothing.
             StartMode::New | StartMode::Dropped => History::Emptied,
         };
-        let wants = |(no, source, sink, mode): (Option<TargetNo>, _, _, _)| {
-            let is_stored = no.is_none_or(|no| numbers.contains(&no));
-            claimant.wants(config, (source, &sink, mode), if is_stored { history } else { History::New })
+        let wants = |(is_stored, source, sink, mode)| {
+            claimant.wants(config, (&source, &sink, mode), if is_stored { history } else { History::New })
         };
-        let wanted: Vec<Wanted> = routes(topology).map(wants).collect();
+        let wanted: Vec<Wanted> = routes.into_iter().map(wants).collect();
         let databases = remember(store, &wanted)?;
         let unstored = wanted.iter().filter(|wanted| wanted.history == History::New).map(Wanted::slot).collect();
         let (new, loaded): (Vec<_>, Vec<_>) =
@@ -76,10 +76,9 @@ impl StartClaims {
         let read_later: BTreeSet<&str> = new.iter().map(|wanted| &*wanted.sink.database).collect();
         let databases = databases.into_iter().filter(|database| !read_later.contains(&**database)).collect();
 
-        let replication_num = if let config::Sink::Doris(doris) = &config.sink { doris.replication_num } else { None };
-        let ledger = Arc::new(Ledger::new(Arc::clone(client), claimant, replication_num, era));
+        let ledger = Arc::new(Ledger::new(Arc::clone(client), claimant, era));
         let least_era = ledger.resume(loaded, databases).await?;
-        Ok(Self { ledger, least_era, client: Arc::clone(client), replication_num, new, unstored })
+        Ok(Self { ledger, least_era, client: Arc::clone(client), new, unstored })
     }
 
     /// Claims the other targets. Returns the predecessors that own some: pipelines with the same name, server and source
@@ -104,7 +103,7 @@ impl StartClaims {
                 id = format!("{pipeline:016x}"),
                 "retiring an earlier pipeline with the same name and source"
             );
-            let done = retire(&self.client, pipeline, self.replication_num).await?;
+            let done = retire(&self.client, pipeline).await?;
             done.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         }
         if self.acquire().await?.is_empty() {
@@ -117,14 +116,17 @@ impl StartClaims {
     /// above those of earlier owners.
     pub(super) async fn claim_and_prepare<T>(
         &mut self,
-        config: &Config,
+        (config, source): (&Config, &ConnectOptions),
         mut prepare: impl AsyncFnMut() -> Result<(u32, T), RunError>,
     ) -> Result<(u32, T), RunError> {
         let prepared = async {
             let predecessors = self.acquire().await?;
             if !predecessors.is_empty() {
+                for pipeline in &predecessors {
+                    liveness::require_ended(source, *pipeline).await?;
+                }
                 // A start with the wrong state directory fails here, before it has stopped the running pipeline.
-                if matches!(&config.sink, config::Sink::Doris(doris) if doris.on_existing == OnExisting::Fail) {
+                if !config.accepts_existing_rows() {
                     prepare().await?;
                 }
                 self.succeed(predecessors).await?;

@@ -6,21 +6,18 @@
 
 mod add_table;
 mod claims;
+mod clock;
 mod driver;
 mod memory_tables;
+mod prepare;
 mod progress;
-pub(crate) mod quarantine;
 mod ready;
-mod reshape;
 mod session;
 pub(crate) mod shards;
-mod siblings;
-
 mod shared;
 pub(crate) mod signals;
 mod start;
 pub(crate) mod targets;
-mod upgrade;
 
 use core::error::Error as _;
 use std::io::IsTerminal as _;
@@ -45,7 +42,7 @@ use signals::Signals;
 pub use start::dry_run::check;
 
 use crate::checkpoint::{Backend, FileBackend, Remark, Store, StoreError};
-use crate::config::{Config, SnapshotMode, Until};
+use crate::config::{Config, Locator, SnapshotMode, Until};
 use crate::delivery::TxnId;
 use crate::merge::Rules;
 #[cfg(feature = "mutants")]
@@ -235,7 +232,7 @@ fn report_retry(board: &Board, error: &RunError, pause: Duration) {
         _ => {}
     }
     if let Some((side, _)) = sides {
-        board.away(side, Duration::ZERO, &chain(error));
+        board.away(side, Duration::ZERO, chain(error).trim_start_matches("Doris is unavailable: "));
     }
     board.enter(Phase::Waiting, Some(format!("preparing to restart from the last checkpoint ({error})")));
 }
@@ -301,6 +298,7 @@ async fn attempts<B: Backend>(
 
 /// Opens the state. `millstream status` and `resync` hold it for a moment where no engine runs.
 async fn open_state(config: &Config) -> Result<FileBackend, RunError> {
+    Locator::from(config).require_own_state().map_err(|why| StopReason::StateDirectory.refused(why))?;
     let mut tries = 0u32;
     loop {
         match FileBackend::open_to_run(config) {

@@ -102,7 +102,7 @@ impl Run<'_> {
 /// Drops the files of `verify` unless the pipeline ran in this directory last.
 fn move_in(seat: &Seat, store: &mut Store<Lease>) -> Result<(), RunError> {
     let was_here =
-        store.remark::<String>(Remark::Worker).map_or_else(|| FileBackend::exists(&seat.dir), |id| seat.was_of(&id));
+        store.remark::<String>(Remark::Worker)?.map_or_else(|| FileBackend::exists(&seat.dir), |id| seat.was_of(&id));
     if !was_here {
         let failed = |e| StopReason::StateDirectory.stopped(format!("cannot clean up {}: {e}", seat.dir.display()));
         crate::verify::files::forget(&seat.dir).map_err(failed)?;

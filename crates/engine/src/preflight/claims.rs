@@ -7,9 +7,11 @@ use millstream_doris_sink::client::Claim;
 
 use crate::config::Config;
 use crate::preflight::{Findings, Plan};
+use crate::reason::StopReason;
 use crate::schema::catalog::Catalog;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, History, obstacles};
+use crate::source::liveness;
 
 /// Returns the source tables that are rejected.
 pub(super) async fn check(
@@ -34,9 +36,26 @@ pub(super) async fn check(
     let sources: BTreeSet<&str> = wanted.iter().map(|wanted| &*wanted.claim.source).collect();
     // Such a claim may be this pipeline's or its predecessor's.
     let may_be_own = |claim: &Claim| claim.name == config.name && (!found.fresh || sources.contains(&*claim.source));
+    // Otherwise the advice for existing rows would be to remove those of a running pipeline.
+    if found.fresh {
+        let all = obstacles(client, &wanted, |_| false).await.unwrap_or_default();
+        let claims = all.iter().map(|(_, obstacle)| obstacle.claim());
+        for pipeline in claims.filter(|claim| may_be_own(claim)).map(|claim| claim.pipeline).collect::<BTreeSet<_>>() {
+            if let Err(e) = liveness::require_ended(&config.source.connect_options(), pipeline).await
+                && e.reason() == Some(StopReason::Claimed)
+            {
+                found.problems.push(e.to_string());
+                return wanted.iter().map(|wanted| wanted.source.clone()).collect();
+            }
+        }
+    }
     let refused = obstacles(client, &wanted, may_be_own).await.unwrap_or_default();
     for (wanted, obstacle) in &refused {
-        found.table_problem(&wanted.source.database, &wanted.source.table, wanted.explain(obstacle));
+        found.table_problem(
+            &wanted.source.database,
+            &wanted.source.table,
+            StopReason::Claimed.marked(&wanted.explain(obstacle)),
+        );
     }
     refused.into_iter().map(|(wanted, _)| wanted.source.clone()).collect()
 }

@@ -13,7 +13,11 @@ pub(crate) mod generated;
 mod keys;
 pub(crate) mod login;
 mod partitions;
+mod planned;
+mod predict;
 pub(crate) mod probe;
+mod properties;
+mod replicas;
 mod replication;
 mod retention;
 mod rules;
@@ -23,23 +27,27 @@ mod shards;
 mod sink;
 mod state;
 mod tables;
+mod target;
 mod values;
 mod xa;
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
+use millstream_binlog::TableSchema;
 use millstream_wire::statements::{Ask, statement};
 use millstream_wire::{BinlogDump, Connection, DumpStart, Error, Flavor};
 
-use crate::checkpoint::{Backend, MemoryBackend, Remark, Store, TableNotes};
-use crate::config::{Address, Config, NameCase, Sink, SnapshotMode, TableMode, Target};
+use crate::checkpoint::{Backend, MemoryBackend, PendingChanges, Remark, Store, StoredState, TableNotes};
+use crate::config::{Address, Config, Sink, SnapshotMode, TableMode, Target};
 use crate::connect::is_permanent;
 use crate::connect::prepare;
 use crate::delivery::SourceKind;
 use crate::error::chain;
+use crate::planner::prediction::Predictions;
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog};
+use crate::schema::ident::QualifiedName;
 use crate::sink::doris::checked::FEW_TARGETS;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::watermark::dialect_facts;
@@ -58,14 +66,22 @@ pub struct Checked {
     warnings: Vec<String>,
     /// The statements that create the targets.
     pub(crate) ddl: Vec<String>,
-    /// How the source compares names.
-    pub(crate) case: NameCase,
+    /// A process runs the pipeline.
+    pub(crate) is_running: bool,
+    /// What the next start does with each target.
+    pub(crate) predictions: Predictions,
 }
 
 impl Checked {
     /// Adds lines to the report.
     pub(crate) fn extend(&mut self, lines: Vec<String>) {
         self.lines.extend(lines);
+    }
+
+    /// Adds the predictions to the report.
+    pub(crate) fn describe_targets(&mut self) {
+        self.lines.extend(self.predictions.lines());
+        self.lines.extend(self.predictions.summary());
     }
 
     /// The warnings. They do not prevent a run.
@@ -121,6 +137,15 @@ impl fmt::Display for Refused {
 
 impl core::error::Error for Refused {}
 
+/// What the state says of a target.
+#[derive(Clone, Copy, Debug)]
+enum Stored {
+    Loading,
+    Quarantined,
+    /// It is about to be rebuilt or emptied, or the state is not at hand.
+    Other,
+}
+
 /// What is found on the way.
 #[derive(Debug, Default)]
 struct Findings {
@@ -146,8 +171,12 @@ struct Findings {
     known: Option<BTreeSet<(String, String)>>,
     /// They are so many that a run does not try each of them again. `check` does.
     trusts_known: bool,
+    /// The shape settings are those of the last run, so only the source can have made them unfit.
+    has_same_shapes: bool,
     /// What is to be remembered of them.
     notes: BTreeMap<(String, String), TableNotes>,
+    /// The stored targets, by source table and by the table that readers see. `None` if the state is not at hand.
+    targets: Option<BTreeMap<(QualifiedName, QualifiedName), Stored>>,
     /// Their columns as the state has them.
     columns: BTreeMap<(String, String), Vec<String>>,
     /// Names that are known to be correct, as `db.table`: the tables in the state, including dropped ones, and those that
@@ -161,26 +190,73 @@ struct Findings {
     ignores_cascades: bool,
     /// The comments and sizes of the tables that were tried.
     annotations: Annotations,
+    /// What the next start does with each new target.
+    predictions: Predictions,
+    /// New source tables that are rejected, each with the first reason.
+    rejected: BTreeMap<QualifiedName, String>,
     /// A column that no table has.
     unnamed: [String; 1],
 }
 
+fn stored_targets(state: &StoredState, pending: &PendingChanges) -> BTreeMap<(QualifiedName, QualifiedName), Stored> {
+    let captured = state.targets.iter().map(|target| {
+        let (source, visible) = (QualifiedName::from(&target.source), pending.beside.get(&target.target));
+        let stored = match target.quarantine {
+            _ if pending.requests.contains_key(&source) => Stored::Other,
+            Some(_) => Stored::Quarantined,
+            None if visible.is_some()
+                || pending.altering.contains_key(&target.target)
+                || pending.begins_empty(target) =>
+            {
+                Stored::Other
+            }
+            None => Stored::Loading,
+        };
+        ((source, QualifiedName::new(&target.sink.0, visible.unwrap_or(&target.sink.1))), stored)
+    });
+    let detached = pending.renewals.iter().flat_map(|renewal| {
+        let source = || QualifiedName::new(&renewal.database, &renewal.table);
+        renewal.targets.iter().map(move |sink| ((source(), sink.into()), Stored::Other))
+    });
+    captured.chain(detached).collect()
+}
+
 impl Findings {
+    /// `None` for a new target. The start of a pipeline that has run decides about those itself.
+    fn stored(&self, source: &TableSchema, (database, table): (&str, &str)) -> Option<Stored> {
+        match &self.targets {
+            _ if self.fresh => None,
+            Some(all) if self.is_check => {
+                all.get(&(QualifiedName::of(source), QualifiedName::new(database, table))).copied()
+            }
+            _ => Some(Stored::Other),
+        }
+    }
+
+    /// A new target is rejected.
+    fn target_problem(&mut self, database: &str, table: &str, problem: String) {
+        if !self.problems.contains(&problem) {
+            self.table_problem(database, table, problem);
+        }
+    }
+
     /// What a state says before any server is asked. One that cannot be read is the start's to refuse.
-    fn of<B: Backend>(store: &Store<B>) -> Self {
+    fn of<B: Backend>(config: &Config, store: &Store<B>) -> Self {
         let state = store.read();
         let fresh = matches!((&state, store.was_emptied()), (Ok(None), Ok(false)));
         let tables = state.iter().flatten().flat_map(|state| &state.tables);
         let columns: BTreeMap<_, _> =
             tables.map(|t| ((t.schema.database.clone(), t.schema.table.clone()), t.column_names())).collect();
-        let known: Option<BTreeSet<_>> = state.ok().flatten().filter(|state| state.source.is_some()).map(|state| {
+        let pending = store.pending_changes().unwrap_or_default();
+        let state = state.ok().flatten().filter(|state| state.source.is_some());
+        let targets = state.as_ref().map(|state| stored_targets(state, &pending));
+        let known: Option<BTreeSet<_>> = state.map(|state| {
             let left_out = state.left_out();
             let followed = state.tables.iter().filter(|t| !left_out.contains(&(&*t.schema.database, &*t.schema.table)));
             followed.map(|t| (t.schema.database.clone(), t.schema.table.clone())).collect()
         });
         let ignores_cascades = known.is_some() && matches!(store.follows_cascades(), Ok(false));
-        let pending = store.pending_changes().unwrap_or_default();
-        let mut seen: Vec<String> = store.remark(Remark::ProtectedTables).unwrap_or_default();
+        let mut seen: Vec<String> = store.remark(Remark::ProtectedTables).ok().flatten().unwrap_or_default();
         seen.extend(columns.keys().map(|(database, table)| format!("{database}.{table}")));
         seen.extend(pending.renewals.iter().map(|renewal| format!("{}.{}", renewal.database, renewal.table)));
         let nulls_zero_dates = fresh || store.nulls_zero_dates().unwrap_or_default();
@@ -188,8 +264,11 @@ impl Findings {
             fresh,
             nulls_zero_dates,
             has_run: known.is_some(),
+            has_same_shapes: known.is_some()
+                && store.shaping(config.shaping()).is_ok_and(|stored| stored.settings == *config.shaping()),
             ignores_cascades,
             known,
+            targets,
             columns,
             seen,
             notes: pending.notes,
@@ -225,6 +304,15 @@ impl Findings {
         was_altered || self.columns.get(&key).is_none_or(|columns| crate::schema::hidden::is_among(column, columns))
     }
 
+    /// Adds warnings that many tables may share.
+    fn warn_once(&mut self, warnings: impl IntoIterator<Item = String>) {
+        for warning in warnings {
+            if !self.warnings.contains(&warning) {
+                self.warnings.push(warning);
+            }
+        }
+    }
+
     fn was_tried(&self, database: &str, table: &str) -> bool {
         self.trusts_known && self.is_known(database, table)
     }
@@ -249,6 +337,7 @@ impl Findings {
         if self.is_known(database, table) {
             self.problems.push(problem);
         } else {
+            self.rejected.entry(QualifiedName::new(database, table)).or_insert_with(|| problem.clone());
             self.warnings.push(format!("{problem} (this table is new, and is not replicated until this is fixed)"));
         }
     }
@@ -262,7 +351,7 @@ pub async fn check(config: &Config) -> Result<Checked, Refused> {
     Box::pin(check_with_state(config)).await.map(|(checked, _)| checked)
 }
 
-/// The same, with a copy of the state unless an engine has it.
+/// The same, with a copy of the state if one can be had.
 pub(crate) async fn check_with_state(config: &Config) -> Result<(Checked, Option<Store<MemoryBackend>>), Refused> {
     let (mut found, store) = state::look(config).await;
     found.is_check = true;
@@ -274,7 +363,7 @@ pub(crate) fn before_run<'c, B: Backend>(
     config: &'c Config,
     store: &Store<B>,
 ) -> impl Future<Output = Result<Checked, Refused>> + use<'c, B> {
-    let mut found = Findings::of(store);
+    let mut found = Findings::of(config, store);
     found.trusts_known = found.known.as_ref().is_some_and(|known| known.len() > FEW_TARGETS);
     look(config, found)
 }
@@ -300,10 +389,11 @@ async fn look(config: &Config, mut found: Findings) -> Result<Checked, Refused> 
         rules::describe(config, catalog, &mut found);
         shapes::check(config, catalog, &plans, &mut found);
         values::check(config, catalog, &mut found);
+        predict::new_targets(config, catalog, &plans, &mut found);
     }
-    let Findings { lines, warnings, problems, away, ddl, .. } = found;
+    let Findings { lines, warnings, problems, away, ddl, running, predictions, .. } = found;
     if problems.is_empty() {
-        Ok(Checked { lines, warnings, ddl, case: catalog.map_or(NameCase::Sensitive, |catalog| catalog.case) })
+        Ok(Checked { lines, warnings, ddl, is_running: running, predictions })
     } else {
         Err(Refused { problems, away, ddl })
     }

@@ -1,19 +1,19 @@
 //! Checks the `partition` settings against the source's tables and their data.
 
 use millstream_doris_sink::TargetTable;
+use millstream_doris_sink::layout::TableLayout;
 use millstream_wire::{Connection, Error};
 
 use super::Findings;
-use crate::config::{Config, Partition};
+use crate::config::{Config, NameCase, OnInvalidDate, Partition, Sink};
 use crate::schema::catalog::Catalog;
 use crate::schema::hidden::is_among;
 use crate::schema::ident::{quoted, text_literal};
+use crate::sink::doris::partition_count::{DEFAULT_LIMIT, is_near};
 use crate::sink::mapping::RowMapping;
+use crate::sink::periods::retention_count;
 
-/// Doris' default of `max_auto_partition_num`.
-const MOST_PARTITIONS: u64 = 2000;
-
-/// Warns of tables whose dates span more periods than Doris allows. Only a column that starts an index is looked at.
+/// Warns of tables whose dates span nearly as many periods as Doris allows. Only a column that starts an index is looked at.
 pub(super) async fn count(
     connection: &mut Connection,
     config: &Config,
@@ -37,10 +37,10 @@ pub(super) async fn count(
                 days => days.ok().flatten().unwrap_or(0),
             };
             let periods = days.saturating_mul(every.per_year()) / 365;
-            if periods > MOST_PARTITIONS {
+            if is_near(periods, DEFAULT_LIMIT) {
                 found.warnings.push(format!(
                     "{key}: the values of {database}.{table}.{by} span about {periods} {}s, and Doris allows \
-                     {MOST_PARTITIONS} automatic partitions by default. If more have rows, the target is quarantined. Choose \
+                     {DEFAULT_LIMIT} automatic partitions by default. If more have rows, the target is quarantined. Choose \
                      a longer period, or raise max_auto_partition_num on the FEs",
                     every.name()
                 ));
@@ -86,6 +86,28 @@ pub(super) fn unused(
             ));
         }
     }
+}
+
+/// Retention drops the oldest partition first, and with it all rows that have 1970-01-01 in place of a date.
+pub(super) fn placeholder_warning(
+    (config, case): (&Config, NameCase),
+    (database, table): (&str, &str),
+    layout: &TableLayout,
+) -> Option<String> {
+    let (column, _) = retention_count(layout).and(layout.partition.as_ref())?;
+    let sections = config.shapes().sections.iter().filter(|section| section.pattern.matches(database, table, case));
+    let rule = sections
+        .flat_map(|section| &section.columns)
+        .find(|(name, rule)| name.eq_ignore_ascii_case(column) && rule.text.contains("1970-01-01"));
+    let setting = match (rule, &config.sink) {
+        (Some((_, rule)), _) => &rule.key,
+        (None, Sink::Doris(doris)) if doris.on_invalid_date == OnInvalidDate::Epoch => "sink.on_invalid_date",
+        _ => return None,
+    };
+    Some(format!(
+        "{setting}: rows without a date get 1970-01-01 in the partition column \"{column}\", so \
+         partition.retention_count drops them. To keep them, compute the column with '9999-01-01' for such rows"
+    ))
 }
 
 /// A row moves by its before image, so that has to be complete.

@@ -79,10 +79,12 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
     }
 }
 
-/// Whether the table's columns differ from those in the state, or a column that a setting names is gone.
+/// Whether an ALTER of a captured table may be why the settings do not fit it.
 pub(super) fn is_altered(table: &CatalogTable, found: &Findings) -> bool {
     let name = (table.schema.database.clone(), table.schema.table.clone());
-    found.columns.get(&name).is_some_and(|stored| table.schema.columns.iter().map(|column| &column.name).ne(stored))
+    found.columns.get(&name).is_some_and(|stored| {
+        found.has_same_shapes || table.schema.columns.iter().map(|column| &column.name).ne(stored)
+    })
 }
 
 /// Refuses a section, or an entry of a section with wildcards, that applies to nothing: a typo must not unmask.
@@ -104,7 +106,7 @@ fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings
         }
         return;
     }
-    if pattern.is_exact() {
+    if pattern.is_exact() || found.has_same_shapes {
         return;
     }
     let reads_itself = |(name, rule): &&(String, crate::config::Rule)| {

@@ -7,16 +7,17 @@ use millstream_doris_sink::merged::{SHARD, shard_name_problem};
 use millstream_doris_sink::{DorisClient, SinkError};
 
 use super::Findings;
-use super::sink::Planned;
-use crate::config::{Doris, OnExisting};
-use crate::sink::shards::{does_not_fit, has_rows, not_merged};
+use super::planned::Planned;
+use crate::config::{Config, Doris};
+use crate::planner::{Rows, shard_rows};
+use crate::sink::shards::{does_not_fit, not_merged};
 use crate::text::count;
 
 /// The shards that the findings about one merged table name.
 const NAMED: usize = 5;
 
 pub(super) async fn check(
-    (doris, client): (&Doris, &DorisClient),
+    (config, doris, client): (&Config, &Doris, &DorisClient),
     shards: &[&Planned<'_>],
     found: &mut Findings,
 ) -> Result<(), SinkError> {
@@ -26,7 +27,7 @@ pub(super) async fn check(
         .for_each(|shard| tables.entry((&shard.target.database, &shard.target.table)).or_default().push(shard));
     for ((database, table), shards) in tables {
         let Some(first) = shards.first() else { continue };
-        let fate = fate((doris, client), (first, &shards), found).await?;
+        let fate = fate((config, client), (first, &shards), found).await?;
         let sources = match shards.as_slice() {
             [_, .., last] => format!(
                 "{} shards, {} to {}",
@@ -51,12 +52,12 @@ fn source(shard: &Planned<'_>) -> String {
 }
 
 fn name<'p>(shard: &'p Planned<'_>) -> &'p str {
-    shard.rules.shard.as_deref().unwrap_or_default()
+    shard.spec.shard(shard.sink()).unwrap_or_default()
 }
 
 /// What becomes of one merged table.
 async fn fate(
-    (doris, client): (&Doris, &DorisClient),
+    (config, client): (&Config, &DorisClient),
     (first, shards): (&Planned<'_>, &[&Planned<'_>]),
     found: &mut Findings,
 ) -> Result<String, SinkError> {
@@ -115,21 +116,21 @@ async fn fate(
             does_not_fit(&shard.target, &differences)
         ));
     }
-    let mut filled = 0_usize;
-    if client.count(&plan.database, &plan.table).await? > 0 {
-        for shard in shards.iter().map(|shard| Shard::new((&plan.database, &plan.table), name(shard))) {
+    let (mut filled, mut rows) = (0_usize, Ok(Rows::None));
+    if client.has_rows(&plan.database, &plan.table).await? {
+        for (planned, shard) in shards.iter().map(|planned| (planned, Shard::new(planned.sink(), name(planned)))) {
             if client.count_shard(shard).await? > 0 {
                 filled = filled.saturating_add(1);
-                found
-                    .problems
-                    .extend((doris.on_existing == OnExisting::Fail && filled <= NAMED).then(|| has_rows(shard)));
+                let decided = shard_rows(config, &planned.spec, shard);
+                found.problems.extend(decided.clone().err().filter(|_| filled <= NAMED || rows.is_ok()));
+                rows = rows.and(decided);
             }
         }
     }
-    Ok(match (filled, doris.on_existing) {
-        (0, _) => "exists, and has no rows of these shards".to_owned(),
-        (_, OnExisting::Fail) => format!("has rows of {filled} of these shards"),
-        (_, OnExisting::Truncate) => format!("the rows of {filled} of these shards will be removed"),
-        (_, OnExisting::Keep) => format!("keeps the rows of {filled} of these shards"),
+    Ok(match rows {
+        Ok(Rows::None) => "exists, and has no rows of these shards".to_owned(),
+        Ok(Rows::Truncate) => format!("the rows of {filled} of these shards will be removed"),
+        Ok(Rows::Keep) => format!("keeps the rows of {filled} of these shards"),
+        Err(_) => format!("has rows of {filled} of these shards"),
     })
 }

@@ -3,26 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use millstream_binlog::TableSchema;
-use millstream_doris_sink::ValueRules;
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::Right;
-use millstream_doris_sink::layout::TableLayout;
-use millstream_doris_sink::table::{Partitions, quote_name};
+use millstream_doris_sink::table::quote_name;
 use millstream_doris_sink::{Cluster, DorisClient, Mode, SinkError, TargetTable};
 
-use super::partitions;
-use crate::config::{Config, Delivery, Doris, Jsonl, OnExisting, TableMode};
+use super::planned::Planned;
+use super::{partitions, replicas};
+use crate::config::{Config, Delivery, Doris, Jsonl};
+use crate::planner::merged;
 use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
 use crate::schema::catalog::Catalog;
-use crate::schema::hidden;
 use crate::schema::ident::QualifiedName;
-use crate::sink::layout::ColumnNames;
-use crate::sink::mapping::RowMapping;
-use crate::sink::partition::{self, Partitioning};
-use crate::sink::replacement::Replacement;
-use crate::sink::values;
 use crate::status::Side;
 
 pub(crate) fn jsonl(jsonl: &Jsonl, found: &mut Findings) {
@@ -51,62 +44,8 @@ pub(crate) async fn doris(
     plans: &[Plan],
     found: &mut Findings,
 ) {
-    let mut targets = Vec::new();
-    for Plan { table, target } in plans {
-        let Some(catalog) = catalog else { continue };
-        let Some(table) = catalog.tables.get(*table) else { continue };
-        // Refused already; what another target would do about its key is no help.
-        if table.key_codec(&catalog.collations).is_err() {
-            continue;
-        }
-        let mode = match target.mode {
-            TableMode::Upsert => Mode::Upsert,
-            TableMode::Append => Mode::Append,
-        };
-        let renamed = found.renamed(&table.schema.database, &table.schema.table);
-        let read = hidden::excluded(&config.table_rules, &table.schema, &table.defaults, renamed, catalog.case);
-        let Ok(excluded) = read else {
-            continue;
-        };
-        // A shape that does not fit is reported with the other shapes.
-        let Ok(shape) = super::shapes::bind((config, catalog.case), table, target, found) else { continue };
-        let mapping = shape.map_or_else(|| RowMapping::new(&table.schema, &excluded), RowMapping::shaped);
-        let (source, sink) = ((&*table.schema.database, &*table.schema.table), (&*target.database, &*target.table));
-        let notes = found.notes.get(&(source.0.to_owned(), source.1.to_owned())).cloned().unwrap_or_default();
-        let mapping = match Partitioning::of((config, catalog.case), source, (sink, mode == Mode::Upsert), &notes)
-            .apply(mapping)
-        {
-            Ok(mapping) => mapping,
-            // The stream may still have to reach the ALTER that explains this.
-            Err(problem) if super::shapes::is_altered(table, found) || !notes.frozen_columns.is_empty() => {
-                found.shape_problem(source.0, source.1, problem);
-                continue;
-            }
-            Err(problem) => {
-                found.table_problem(source.0, source.1, problem);
-                continue;
-            }
-        };
-        partitions::images(&mapping, found);
-        let settings = config.values().of(&table.schema.database, &table.schema.table, catalog.case);
-        let mut rules = values::rules(&settings, (&table.schema, &table.defaults), &mapping);
-        rules.shard = config.routes.shard_of(source, sink, catalog.case);
-        match values::plan(mapping.schema(), &rules, (&target.database, &target.table), mode) {
-            Ok(mut planned) => {
-                partition::require_value(&mapping, &mut planned);
-                let planned = if rules.shard.is_some() { planned.merged() } else { planned };
-                let (schema, mut layout) = (&table.schema, config.layout(source, sink, catalog.case));
-                layout.partition = mapping.partition_by();
-                let names = ColumnNames::of(schema, &mapping, &planned);
-                names.annotate(&mut layout, found.annotations.get(&QualifiedName::of(schema)));
-                targets.push(Planned { schema, excluded, target: planned, layout, mapping, rules });
-            }
-            Err(refused) => {
-                let (database, name) = (&table.schema.database, &table.schema.table);
-                found.shape_problem(database, name, refused.to_string());
-            }
-        }
-    }
+    let specify = |plan| Planned::of(config, catalog?, plan, found);
+    let targets: Vec<Planned<'_>> = plans.iter().filter_map(specify).collect();
     if let Some(catalog) = catalog {
         let all: Vec<_> = targets.iter().map(|t| ((&*t.schema.database, &*t.schema.table), &t.target)).collect();
         partitions::unused(config, catalog, &all, found);
@@ -120,6 +59,7 @@ pub(crate) async fn doris(
             databases.join(", ")
         ));
     }
+    found.warnings.extend(super::values::variant_warning(targets.iter().map(|t| &t.target)));
     let client = match config.doris_client() {
         Ok(Some(client)) => client,
         Ok(None) => return,
@@ -131,12 +71,6 @@ pub(crate) async fn doris(
     match client.probe().await {
         Ok(probe) => {
             let alive = probe.backends.iter().filter(|b| b.alive).count();
-            if let Some(wanted) = doris.replication_num.filter(|n| usize::from(*n) > alive) {
-                found.problems.push(format!(
-                    "sink.replication_num: {wanted} replicas need {wanted} live BEs, but there are {alive}; lower it or \
-                     set \"auto\""
-                ));
-            }
             let sql: Vec<String> = doris.sql.iter().map(ToString::to_string).collect();
             // It begins with "Doris version" or "doris version" itself.
             let version = probe.version.as_deref().unwrap_or("Doris (unknown version)");
@@ -156,7 +90,18 @@ pub(crate) async fn doris(
             }
             found.lines.push(format!("delivery {}", doris.delivery.describe()));
             found.warnings.extend(probe.warnings);
-            found.ddl = ddl(doris.replicas(alive), Cluster::of(version), &targets);
+            if Cluster::of(version).has_partition_bugs() && targets.iter().any(|t| t.layout.partition.is_some()) {
+                found.warnings.push(
+                    "early Doris 2.1 releases have bugs in loads into automatic partitions, and the first ones lack \
+                     weeks; use 2.1.5 or later with the setting \"partition\""
+                        .to_owned(),
+                );
+            }
+            let layouts: Vec<_> = targets.iter().map(|t| (&t.target, &t.layout)).collect();
+            match replicas::check(&client, &layouts, found).await {
+                Ok(defaults) => found.ddl = ddl(&defaults, Cluster::of(version), &targets),
+                Err(e) => return found.failed(Side::Doris, e.is_retryable(), chain(&e)),
+            }
             if let Some(Planned { target, .. }) = targets.first().filter(|_| !doris.allow_hosts.is_empty())
                 && let Some(e) = refused_redirect(&client, target, alive).await
             {
@@ -179,7 +124,6 @@ pub(crate) async fn doris(
             return;
         }
     }
-    let fresh = found.fresh;
     let mut databases: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let mut seen = BTreeSet::new();
     for Planned { target, .. } in targets.iter().filter(|t| seen.insert((&t.target.database, &t.target.table))) {
@@ -203,7 +147,7 @@ pub(crate) async fn doris(
     let open = targets.iter().filter(|planned| !closed.contains(&*planned.target.database));
     let open = open.filter(|planned| !claimed.contains(&QualifiedName::of(planned.schema)));
     let (shards, others): (Vec<_>, Vec<_>) = open.partition(|planned| planned.target.is_merged());
-    if let Err(e) = super::shards::check((doris, &client), &shards, found).await {
+    if let Err(e) = super::shards::check((config, doris, &client), &shards, found).await {
         return found.failed(
             Side::Doris,
             e.is_retryable(),
@@ -215,19 +159,8 @@ pub(crate) async fn doris(
             continue;
         }
         let target = &planned.target;
-        let is_new =
-            fresh || !found.columns.contains_key(&(planned.schema.database.clone(), planned.schema.table.clone()));
-        let fate = if is_new && config.table_rules.capture().replaces {
-            replaced(&client, planned, found).await
-        } else {
-            Ok(false)
-        };
-        replaces |= matches!(fate, Ok(true));
-        let fate = match fate {
-            Ok(true) => Ok("will be replaced".to_owned()),
-            Ok(false) => existing(&client, planned, doris.on_existing, fresh, found).await,
-            Err(e) => Err(e),
-        };
+        let fate = super::target::fate((config, &client), planned, found).await;
+        replaces |= fate.as_ref().is_ok_and(|fate| *fate == super::target::REPLACED);
         match fate {
             Ok(fate) => found.lines.push(format!(
                 "         {}.{} -> {}.{} ({:?}, {fate})",
@@ -251,38 +184,19 @@ pub(crate) async fn doris(
     }
 }
 
-/// Whether the target's table will be replaced, and what that changes.
-async fn replaced(
-    client: &DorisClient,
-    Planned { schema, target, .. }: &Planned<'_>,
-    found: &mut Findings,
-) -> Result<bool, SinkError> {
-    let Some(replacement) = Replacement::of(client, target).await? else { return Ok(false) };
-    let grant = client.missing_grant(&target.database, &[Right::Create, Right::Alter]).await?;
-    let denied = grant.map(|grant| {
-        format!("the Doris user (sink.user) may not replace tables in database {}. Run: {grant}", target.database)
-    });
-    if let Some(problem) = replacement.problem().or(denied).filter(|problem| !found.problems.contains(problem)) {
-        found.table_problem(&schema.database, &schema.table, problem);
-    }
-    let changes = replacement.changes();
-    if !changes.is_empty() {
-        found.warnings.push(format!("when {}.{} is replaced, {}", target.database, target.table, changes.join("; ")));
-    }
-    Ok(true)
-}
-
 /// The statements that a run uses to create the databases and the targets.
-fn ddl(replicas: u16, cluster: Cluster, targets: &[Planned<'_>]) -> Vec<String> {
+fn ddl(replicas: &replicas::Defaults<'_>, cluster: Cluster, targets: &[Planned<'_>]) -> Vec<String> {
     let databases: BTreeSet<&str> = targets.iter().map(|t| t.target.database.as_str()).collect();
     let mut statements: Vec<String> =
         databases.into_iter().map(|name| format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(name))).collect();
     // The shards of a merged table have one statement.
-    let mut tables = BTreeSet::new();
-    statements.extend(targets.iter().filter(|t| tables.insert((&t.target.database, &t.target.table))).map(|t| {
-        let mut layout = t.layout.clone();
-        layout.replicas = Some(replicas);
-        layout.create_sql(&t.target, cluster)
+    let mut tables: BTreeMap<_, Vec<&Planned<'_>>> = BTreeMap::new();
+    targets.iter().for_each(|planned| tables.entry(planned.sink()).or_default().push(planned));
+    statements.extend(targets.iter().filter_map(|first| {
+        let shards = tables.remove(&first.sink())?;
+        let (index, table) = merged::definition(&shards.iter().map(|shard| &shard.target).collect::<Vec<_>>())?;
+        let layout = shards.get(index)?.layout.clone().replicated(replicas.get(&*table.database)?);
+        Some(layout.create_sql(&table, cluster))
     }));
     if !statements.iter().all(|statement| statement.is_ascii()) {
         statements.insert(0, "SET enable_unicode_name_support = true".to_owned());
@@ -333,110 +247,4 @@ async fn rights(
         "the Doris user (sink.user) lacks privileges to create or alter tables in database {database}, so millstream \
          may not detect that an old copy of the state directory was restored. Run: {grant}"
     )))
-}
-
-/// A target, and the source table that it is of.
-pub(super) struct Planned<'c> {
-    pub(super) schema: &'c TableSchema,
-    /// Ordinals of the columns that it does not get.
-    excluded: Vec<usize>,
-    pub(super) target: TargetTable,
-    pub(super) layout: TableLayout,
-    mapping: RowMapping,
-    pub(super) rules: ValueRules,
-}
-
-/// What will become of a target: created, or used as it is. An existing table must be as we would create it.
-async fn existing(
-    client: &DorisClient,
-    Planned { schema, excluded, target, layout, mapping, rules }: &Planned<'_>,
-    on_existing: OnExisting,
-    fresh: bool,
-    found: &mut Findings,
-) -> Result<String, SinkError> {
-    let (database, table) = (target.database.as_str(), target.table.as_str());
-    let Some(there) = client.find_table(database, table).await? else {
-        let names = client.cluster().await?.refused_names(target).into_iter().map(|name| name.to_string());
-        let problems = layout.problems(target).into_iter().map(|problem| format!("{database}.{table}: {problem}"));
-        let refused: Vec<String> = names.chain(problems).collect();
-        if refused.is_empty() {
-            return Ok("will be created".to_owned());
-        }
-
-        found.table_problem(&schema.database, &schema.table, refused.join("; "));
-        return Ok("cannot be created".to_owned());
-    };
-    if there.clustered
-        && target.mode == Mode::Upsert
-        && found.row_image.as_deref().is_some_and(|i| !matches!(i, "" | "FULL"))
-    {
-        found.problems.push(format!(
-            "the Doris table {database}.{table} uses CLUSTER BY and does not accept partial updates, but the source \
-             does not log full row images. Recreate the table without CLUSTER BY, or change the source: {}",
-            found.full_images
-        ));
-    }
-    let is_configured = layout.partition.is_some()
-        || layout.buckets.is_some()
-        || !(layout.distribute.is_empty() && layout.indexes.is_empty() && layout.properties.is_empty());
-    let differences =
-        if is_configured && found.is_check { client.layout_differences(target, layout).await? } else { Vec::new() };
-    if !differences.is_empty() {
-        found.warnings.push(format!(
-            "{database}.{table} exists and differs from these settings, which apply only to new tables (a changed partition \
-             rebuilds an upsert target): {}. Alter the \
-             table in Doris, or drop it and resync it with --truncate",
-            differences.join("; ")
-        ));
-    }
-    if there.partitions == Partitions::Fixed {
-        found.warnings.push(format!(
-            "{database}.{table} has partitions that are not created automatically: a load fails if one of its rows \
-             matches no partition"
-        ));
-    }
-    if !fresh {
-        // The run compares it with the table as the state has it: the source's may be a later one.
-        return Ok("will be resumed".to_owned());
-    }
-    let mut differences = match mapping.clone().with_extra_key(&partition::further_keys(mapping, target, &there)) {
-        Ok(adopted) if adopted.schema().key.len() > mapping.schema().key.len() => {
-            partitions::images(&adopted, found);
-            let plan = values::plan(adopted.schema(), rules, (database, table), target.mode);
-            plan.map_or_else(
-                |refused| vec![refused.to_string()],
-                |plan| partition::differences(&adopted, &plan, &there),
-            )
-        }
-        Ok(_) => partition::differences(mapping, target, &there),
-        Err(why) => vec![why],
-    };
-    differences.extend(crate::sink::mapping::excluded_there(schema, excluded, target, &there));
-    if !differences.is_empty() {
-        found.problems.push(format!(
-            "the Doris table {database}.{table} exists and differs from the required schema: {}; set sink.on_existing = \"replace\", drop it, or route \
-             to another table",
-            differences.join("; ")
-        ));
-        return Ok("differs".to_owned());
-    }
-    let rows = client.count(database, table).await?;
-    let count = format!("{} {}", crate::text::count(rows), if rows == 1 { "row" } else { "rows" });
-    Ok(match (rows, on_existing) {
-        (0, _) => "exists and is empty".to_owned(),
-        (_, OnExisting::Fail) => {
-            found.problems.push(format!(
-                "the Doris table {database}.{table} already has {count}, but there is no checkpoint for it. Empty or \
-                 drop the table, set sink.on_existing = \"replace\", \"truncate\" or \"keep\", or restore the state directory"
-            ));
-            "is not empty".to_owned()
-        }
-        (_, OnExisting::Truncate) => format!("its {count} will be removed"),
-        (_, OnExisting::Keep) => {
-            found.warnings.push(format!(
-                "{database}.{table} keeps its {count}: rows that no longer exist in the source stay in Doris"
-            ));
-            format!("keeps its {count}")
-        }
-    })
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::checkpoint::remote::{Head, RACES};
 use crate::checkpoint::{Backend as _, FileBackend, MemoryBackend, Store, StoreError};
-use crate::config::Config;
 use crate::config::remote::RemoteState;
+use crate::config::{Config, Locator};
 use crate::control::command::{Answer, Command};
 use crate::control::protocol::{Reply, Request, Status, TableState};
 use crate::control::{ask, exchange};
@@ -22,11 +22,13 @@ const PAUSE: Duration = Duration::from_millis(100);
 enum Holder {
     /// Nobody. This is a copy, so that an engine can start while servers are asked.
     Nobody(Store<MemoryBackend>),
-    /// A running process, with its status and the tables that its `exclude` rules name.
+    /// A running process, which has sent this copy.
+    Process(Store<MemoryBackend>),
+    /// A process that is older or still starting, with its status and the tables that its `exclude` rules name.
     Engine(Reply, Vec<String>),
 }
 
-/// What the state says, and a copy of it where no engine has it.
+/// What the state says, and a copy of it if one can be had.
 pub(super) async fn look(config: &Config) -> (Findings, Option<Store<MemoryBackend>>) {
     if let Some(remote) = config.remote_state().cloned() {
         let config = config.clone();
@@ -39,6 +41,12 @@ pub(super) async fn look(config: &Config) -> (Findings, Option<Store<MemoryBacke
     let asked = dir.clone();
     match tokio::task::spawn_blocking(move || holder(&asked)).await.unwrap_or_else(|e| Err(e.to_string())) {
         Ok(Holder::Nobody(store)) => (at_rest(config, &dir, &store), Some(store)),
+        Ok(Holder::Process(store)) => {
+            let mut found = Findings { running: true, ..Findings::of(config, &store) };
+            found.problems.extend(store.read().ok().flatten().and_then(|state| of_another(config, &dir, &state.name)));
+            found.lines.push(in_use_line(&dir));
+            (found, Some(store))
+        }
         Ok(Holder::Engine(reply, seen)) => (Findings { seen, ..in_use(config, &dir, reply) }, None),
         Err(problem) => (Findings { problems: vec![problem], ..Findings::default() }, None),
     }
@@ -49,7 +57,7 @@ fn in_store(config: &Config, remote: &RemoteState) -> Result<(Findings, Option<S
     let (warning, seen) = (standby::check(&head)?, head.read(None)?);
     let (store, state) = standby::fits(config, &head, seen.as_ref())?;
     let owner = seen.filter(|seen| !seen.header.free).map(|seen| seen.header.writer.name);
-    let mut found = Findings { running: owner.is_some(), ..Findings::of(&store) };
+    let mut found = Findings { running: owner.is_some(), ..Findings::of(config, &store) };
     found.warnings.extend(warning);
     found.problems.extend(files::state_directory(&std::path::absolute(&config.state_dir).unwrap_or_default()).err());
     let fate = match &owner {
@@ -61,20 +69,30 @@ fn in_store(config: &Config, remote: &RemoteState) -> Result<(Findings, Option<S
         "         conditional writes verified in {RACES} concurrent tests; lease {}",
         humantime::format_duration(head.lease)
     ));
-    Ok((found, owner.is_none().then_some(store)))
+    Ok((found, Some(store)))
 }
 
 fn holder(dir: &Path) -> Result<Holder, String> {
     for _ in 0..TRIES {
         match copy(dir) {
             Err(StoreError::Locked { .. }) => match ask(dir, &Request::Status)? {
-                Some(reply) => return Ok(Holder::Engine(reply, protected_tables(dir))),
+                Some(reply) => {
+                    return Ok(
+                        sent_copy(dir).map_or_else(|| Holder::Engine(reply, protected_tables(dir)), Holder::Process)
+                    );
+                }
                 None => std::thread::sleep(PAUSE),
             },
             copied => return copied.map(Holder::Nobody).map_err(|e| e.to_string()),
         }
     }
     Err(StoreError::Locked { path: dir.display().to_string() }.to_string())
+}
+
+fn sent_copy(dir: &Path) -> Option<Store<MemoryBackend>> {
+    let Ok(Some(Answer::State(values))) = exchange(dir, &Command::State) else { return None };
+    let mut copy = MemoryBackend::default();
+    copy.write(&values).ok().map(|()| Store::new(copy))
 }
 
 /// An older version does not know the request.
@@ -94,9 +112,9 @@ fn copy(dir: &Path) -> Result<Store<MemoryBackend>, StoreError> {
 }
 
 fn at_rest(config: &Config, dir: &Path, store: &Store<MemoryBackend>) -> Findings {
-    let mut found = Findings::of(store);
+    let mut found = Findings::of(config, store);
     let usable = FileBackend::check_owner(dir).map_err(|e| e.to_string()).and_then(|()| files::state_directory(dir));
-    found.problems.extend(usable.err());
+    found.problems.extend(usable.and_then(|()| Locator::from(config).require_own_state()).err());
     match store.read() {
         Ok(state) => {
             found.problems.extend(state.as_ref().and_then(|state| of_another(config, dir, &state.name)));
@@ -119,13 +137,16 @@ fn in_use(config: &Config, dir: &Path, reply: Reply) -> Findings {
     };
     let Status { pipeline, tables, .. } = *status;
     found.problems.extend(of_another(config, dir, &pipeline));
-    let line = format!("state    {} (in use: this pipeline is running, so a second run cannot start)", dir.display());
-    found.lines.push(line);
+    found.lines.push(in_use_line(dir));
     let followed =
         tables.iter().filter(|t| t.reason.is_none() && !matches!(t.state, TableState::Adding | TableState::Refused));
     let names = followed.filter_map(|t| t.table.split_once('.')).map(|(d, t)| (d.to_owned(), t.to_owned()));
     found.known = (!tables.is_empty()).then(|| names.collect());
     found
+}
+
+fn in_use_line(dir: &Path) -> String {
+    format!("state    {} (in use: this pipeline is running, so a second run cannot start)", dir.display())
 }
 
 fn of_another(config: &Config, dir: &Path, pipeline: &str) -> Option<String> {

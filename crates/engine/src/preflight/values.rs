@@ -1,14 +1,16 @@
 //! Checks the settings that change how values are stored, and reports their effect.
 
+use std::collections::BTreeSet;
+
 use millstream_binlog::{Column, ColumnType};
-use millstream_doris_sink::{Conversion, Zone};
+use millstream_doris_sink::{Conversion, DorisType, TargetTable, Zone};
 
 use super::Findings;
 use super::settings::Facts;
 use crate::config::{Config, Sink};
 use crate::schema::catalog::{Catalog, CatalogTable};
 use crate::sink::values::is_timestamp;
-use crate::text::plural;
+use crate::text::{plural, some_of};
 
 pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
     binary_columns(config, catalog, found);
@@ -30,6 +32,23 @@ pub(super) fn zone_warning(config: &Config, facts: &Facts, catalog: &Catalog) ->
         format!(
             "the source's time zone is {zone}, but TIMESTAMP columns are written to Doris in UTC. Set sink.time_zone \
              to the zone in which they are read, such as \"Asia/Shanghai\" or \"+08:00\", or to \"UTC\" to keep this"
+        )
+    })
+}
+
+/// States what VARIANT does to documents.
+pub(super) fn variant_warning<'t>(targets: impl Iterator<Item = &'t TargetTable>) -> Option<String> {
+    let mut names = BTreeSet::new();
+    for target in targets {
+        let variants = target.columns.iter().filter(|column| column.doris_type == DorisType::Variant);
+        names.extend(variants.map(|column| format!("{}.{}.{}", target.database, target.table, column.name)));
+    }
+    (!names.is_empty()).then(|| {
+        format!(
+            "VARIANT normalizes the documents in {}: true and false may read as 1 and 0, nulls and empty arrays and \
+             objects are dropped, and a name with a dot becomes a nested object. `verify` does not compare these \
+             columns. To keep documents as they are, remove json from \"types\"",
+            some_of(&Vec::from_iter(names))
         )
     })
 }

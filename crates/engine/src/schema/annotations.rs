@@ -15,6 +15,8 @@ pub(crate) struct Annotation {
     pub(crate) comments: Comments,
     /// The size of its rows, if that was asked for.
     pub(crate) bytes: Option<u64>,
+    /// The server's estimate, likewise.
+    pub(crate) rows: Option<u64>,
 }
 
 pub(crate) type Annotations = BTreeMap<QualifiedName, Annotation>;
@@ -52,16 +54,17 @@ pub(crate) async fn read(
     for some in tables.chunks(AT_ONCE) {
         let (databases, tables) = (some.iter().map(|t| t.0), some.iter().map(|t| t.1));
         let place = format!("{} AND {}", among("TABLE_SCHEMA", databases), among("TABLE_NAME", tables));
-        let size = if sizes { "DATA_LENGTH" } else { "NULL" };
+        let size = if sizes { "DATA_LENGTH AS bytes, TABLE_ROWS AS n" } else { "NULL AS bytes, NULL AS n" };
         let statement = format!(
-            "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, TABLE_COMMENT AS comment, {size} AS bytes FROM \
+            "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, TABLE_COMMENT AS comment, {size} FROM \
              information_schema.TABLES WHERE {place}"
         );
         let rows = connection.query_all(&statement).await?;
         for (row, name) in (0..rows.len()).filter_map(|row| Some((row, name(&rows, row)?))) {
             let mut comments = Comments::default();
             comments.table = unambiguous(rows.text(row, "comment").unwrap_or_default());
-            all.insert(name, Annotation { comments, bytes: rows.text(row, "bytes").and_then(|n| n.parse().ok()) });
+            let [bytes, rows] = ["bytes", "n"].map(|column| rows.text(row, column).and_then(|n| n.parse().ok()));
+            all.insert(name, Annotation { comments, bytes, rows });
         }
         let statement = format!(
             "SELECT TABLE_SCHEMA AS d, TABLE_NAME AS t, COLUMN_NAME AS name, COLUMN_COMMENT AS comment FROM \

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_doris_sink::Replication;
 use millstream_doris_sink::classify::FatalCause;
 use millstream_doris_sink::client::LoadBody;
+use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::verify::Session;
 use millstream_doris_sink::{
@@ -29,9 +31,16 @@ pub(super) struct Setup {
     pub(super) delivery: Delivery,
     pub(super) has_upsert_targets: bool,
     pub(super) has_atomic_database: bool,
-    pub(super) replicas: u16,
+    pub(super) replicas: Replication,
     pub(super) buckets: Option<u32>,
     pub(super) string_limit: u32,
+}
+
+impl Setup {
+    /// The layout of a scratch table.
+    pub(super) fn layout(&self, buckets: Option<u32>) -> TableLayout {
+        TableLayout::new(None, buckets).replicated(&self.replicas)
+    }
 }
 
 /// Encoded rows, ready to be sent.

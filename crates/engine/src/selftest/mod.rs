@@ -26,7 +26,6 @@ use tokio::time::{Instant, timeout};
 use crate::config::{Config, Doris, Sink};
 use crate::error::chain;
 use crate::preflight::login;
-use crate::sink::doris::replicas::replicas;
 use check::{Check, Scope};
 use cleanup::Cleaner;
 use context::{Context, Setup};
@@ -105,13 +104,7 @@ impl SelfTest {
         let probe = client.probe().await.map_err(unusable)?;
         let database = database::choose(config, doris, &client, options.database.as_deref()).await?;
         let drop_grant = client.missing_grant(&database, &[Right::Drop]).await.map_err(unusable)?;
-        // Each failure moves the client to the next FE.
-        let mut copies = replicas(doris.replication_num, &client).await;
-        for _ in 1..doris.fe.len() {
-            if copies.is_err() {
-                copies = replicas(doris.replication_num, &client).await;
-            }
-        }
+        let replicas = client.replication(&database).await.map_err(unusable)?;
         let cluster = Cluster::of(probe.version.as_deref().unwrap_or_default());
         let scratch = Scratch::new(database)?;
         let no_drop = drop_grant.as_ref().map(|grant| cleanup::without_drop_warning(&scratch.database, grant));
@@ -130,7 +123,7 @@ impl SelfTest {
             delivery: doris.delivery,
             has_upsert_targets: database::has_upsert_targets(config),
             has_atomic_database: doris.atomic.is_some(),
-            replicas: copies.map_err(unusable)?,
+            replicas,
             buckets: doris.buckets.map(|buckets| buckets.min(4).into()),
             string_limit: doris.string_limit_on(cluster),
         };
@@ -153,7 +146,7 @@ impl SelfTest {
         let (scratch, heartbeat) = (&self.setup.scratch, new_client()?);
         let cleaner = Cleaner::new(new_client()?, scratch, self.overview.can_drop_tables);
         let cannot_create = |e| format!("cannot create a table in {}: {}", scratch.database, chain(&e));
-        scratch.begin(&heartbeat, self.setup.replicas).await.map_err(cannot_create)?;
+        scratch.begin(&heartbeat, self.setup.replicas.clone()).await.map_err(cannot_create)?;
         let mut outcomes = Vec::new();
         let mut record = |outcome: Outcome| {
             show(&outcome);

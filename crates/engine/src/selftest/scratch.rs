@@ -7,6 +7,7 @@ use core::convert::Infallible;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
+use millstream_doris_sink::Replication;
 use millstream_doris_sink::label::LabelOverflow;
 use millstream_doris_sink::{DorisClient, Label, SinkError};
 use tokio::time::sleep;
@@ -71,7 +72,7 @@ impl Scratch {
     }
 
     /// Creates the heartbeat table, and the database if it does not exist.
-    pub(super) async fn begin(&self, client: &DorisClient, replicas: u16) -> Result<(), SinkError> {
+    pub(super) async fn begin(&self, client: &DorisClient, replicas: Replication) -> Result<(), SinkError> {
         client.ensure_database(&self.database).await?;
         client.create_mark(&self.database, &self.run.heartbeat_table(), "beat_0", replicas).await
     }

@@ -86,7 +86,7 @@ impl<'c> Table<'c> {
 
     pub(super) async fn create(self) -> Result<Self, Problem> {
         let setup = self.cx.setup;
-        self.cx.client.create_table(&self.plan, Some(setup.replicas), setup.buckets).await?;
+        self.cx.client.create_table_with(&self.plan, &setup.layout(setup.buckets)).await?;
         self.describe().await?;
         Ok(self)
     }

@@ -428,9 +428,10 @@ impl Batcher {
             Ok(Pushed::Alone) if t.staging.is_some() => Err(t.not_whole()),
             Ok(Pushed::Onto) if t.staging.is_some() => Ok(()),
             Ok(Pushed::Alone) if t.created || !t.spilled.is_empty() => {
-                let error = t.unfindable();
+                let why = t.unfindable();
                 t.partial_updates = true;
-                Err(error)
+                self.fail(target, Failure { why: StopReason::PartialRows, text: why?, cause: Cause::Source }, None);
+                Ok(())
             }
             Ok(_) => {
                 t.partial_updates = true;

@@ -54,7 +54,10 @@ impl Failed {
     pub(crate) fn of(table: &str, e: SinkError) -> Self {
         if e.wants_split() {
             Self::TooLarge(format!("{table}: {e}"))
-        } else if matches!(e.fatal_cause(), Some(FatalCause::DataQuality | FatalCause::TooManyPartitions)) {
+        } else if matches!(
+            e.fatal_cause(),
+            Some(FatalCause::DataQuality | FatalCause::TooManyPartitions | FatalCause::VariantPaths)
+        ) {
             Self::OfRows(format!("{table}: {e}"))
         } else if e.is_of_table() {
             Self::OfTable(format!("{table}: {e}"))

@@ -14,7 +14,6 @@ pub(crate) mod mapping;
 pub(crate) mod open_load;
 pub(crate) mod partition;
 pub(crate) mod periods;
-pub(crate) mod replacement;
 pub(crate) mod schedule;
 pub(crate) mod sequence;
 pub(crate) mod shaper;
@@ -115,6 +114,13 @@ impl Sink {
     /// The moment of the source that readers see, if Doris does not show everything up to `committed` yet.
     pub(crate) fn held_back(&self, committed: Time) -> Option<Time> {
         if let Self::Doris(doris) = self { doris.publishing().held_back(committed) } else { None }
+    }
+
+    /// Whether the last rows of a target's snapshot are committed and visible.
+    pub(crate) fn shows_snapshot(&self, target: &OpenLoad, delivery: &crate::delivery::Delivery) -> bool {
+        !target.filled
+            && delivery.is_committed_through(target.no, target.filled_in)
+            && !matches!(self, Self::Doris(doris) if !doris.publishing().is_visible(target.lane(), target.filled_in))
     }
 
     /// Targets with a load that is slow to be published, and for how many milliseconds.

@@ -8,14 +8,13 @@ use millstream_doris_sink::jsonl::EventEncoder;
 use millstream_doris_sink::{Batch, Format, Label, RowEncoder, TargetTable};
 
 use crate::delivery::{LoadId, TableMode, TargetNo, TargetState, sink_mode};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::{REBUILD_HINT, RunError};
 use crate::merge::{DeferPolicy, GroupId};
 use crate::reason::StopReason;
 use crate::sink::account::{RowAccount, count};
 use crate::sink::deferred::Deferred;
 use crate::sink::doris::atomic::Staging;
 use crate::sink::mapping::RowMapping;
-use crate::sink::shared_load::Shared;
 use crate::sink::spill::{Pieces, Spilled, Sums, lost};
 use crate::sink::throttle::Throttle;
 use crate::topology::Gate;
@@ -56,6 +55,24 @@ impl Upload {
         }
         Ok(Format::of(&self.body.parts().next().transpose().map_err(lost)?.unwrap_or_default()))
     }
+}
+
+/// What a shared load knows beyond an ordinary one.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    /// Its `columns` header. The first shard may have another one by now.
+    pub(crate) columns: String,
+    pub(crate) parts: Vec<Part>,
+}
+
+/// The rows of one shard in a shared load.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Part {
+    pub(crate) id: LoadId,
+    /// The label that the load has if this part is its first one.
+    pub(super) label: Label,
+    pub(super) bytes: u64,
+    pub(super) rows: u64,
 }
 
 /// See [`OpenLoad::rows_name`].
@@ -132,6 +149,8 @@ pub(crate) struct OpenLoad {
     pub(crate) gathered: bool,
     /// Its snapshot is complete, so its rows do not wait for its interval.
     pub(crate) filled: bool,
+    /// The epoch that has the last rows of its snapshot; 0 if that was before this attempt.
+    pub(crate) filled_in: u64,
     pub(crate) account: RowAccount,
 }
 
@@ -173,27 +192,27 @@ impl OpenLoad {
     pub(crate) fn not_whole(&self) -> RunError {
         StopReason::PartialRows.stopped(format!(
             "{}.{}: the binlog contains a partial row (binlog_row_image is not FULL), but the atomic database {} \
-             requires full rows. Set binlog_row_image = FULL for every session, then {RESYNC_HINT}",
+             requires full rows. Set binlog_row_image = FULL for every session, then {REBUILD_HINT}",
             self.database, self.table, self.database
         ))
     }
 
     /// A row that is changed in part comes behind a load of the same epoch that may have brought it: Doris would not find it.
+    /// Returns why the target cannot continue, or the error that makes the next attempt avoid this.
     #[cold]
-    pub(crate) fn unfindable(&self) -> RunError {
+    pub(crate) fn unfindable(&self) -> Result<String, RunError> {
         let name = self.name();
         if self.partial_updates && !self.gathered {
-            return StopReason::PartialRows.stopped(format!(
+            return Ok(format!(
                 "{name}: a transaction with both inserts and partial rows (binlog_row_image is not FULL) does not \
-                 fit in one load. Increase sink.flush.bytes and memory, or set binlog_row_image = FULL for every \
-                 session and {RESYNC_HINT}"
+                 fit in one load. Increase sink.flush.bytes and memory, or set binlog_row_image = FULL for every session"
             ));
         }
         // From the next attempt on its epochs are cut for this.
-        RunError::away(format!(
+        Err(RunError::away(format!(
             "{name}: the binlog contains partial rows (binlog_row_image is not FULL); retrying with loads that are \
              split for partial updates"
-        ))
+        )))
     }
 }
 

@@ -87,7 +87,7 @@ impl Partitioning {
             if *nullable {
                 return Err(format!(
                     "{key}: column \"{name}\" of {table} allows NULL, and Doris needs a NOT NULL partition column. Add \
-                     columns.day = \"coalesce(date({name}), '1970-01-01')\" and partition by \"day\""
+                     columns.day = \"coalesce(date({name}), '9999-01-01')\" and partition by \"day\""
                 ));
             }
             keys.push(name.clone());

@@ -37,12 +37,3 @@ pub(crate) fn not_merged(plan: &TargetTable) -> String {
         plan.database, plan.table
     )
 }
-
-/// The message for a new shard that has rows which `sink.on_existing` does not provide for.
-pub(crate) fn has_rows(shard: Shard<'_>) -> String {
-    format!(
-        "{}.{} already has rows of the shard {:?}, and this pipeline has no state for it. Set sink.on_existing = \
-         \"truncate\" to remove that shard's rows, or \"keep\" to keep them",
-        shard.database, shard.table, shard.name
-    )
-}

@@ -5,32 +5,14 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use millstream_doris_sink::Format;
 use millstream_doris_sink::client::{LoadBody, Stored};
-use millstream_doris_sink::{Format, Label};
 use rustc_hash::FxHashSet;
 
-use super::open_load::Upload;
+use super::open_load::{Part, Shared, Upload};
 use super::spill::{SpillFile, lost};
 use crate::delivery::{LoadId, TargetNo};
 use crate::error::RunError;
-
-/// What a shared load knows beyond an ordinary one.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    /// Its `columns` header. The first shard may have another one by now.
-    pub(crate) columns: String,
-    pub(crate) parts: Vec<Part>,
-}
-
-/// The rows of one shard in a shared load.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Part {
-    pub(crate) id: LoadId,
-    /// The label that the load has if this part is its first one.
-    label: Label,
-    bytes: u64,
-    rows: u64,
-}
 
 /// Ranges of stored bodies, one after the other.
 #[derive(Debug, Default)]

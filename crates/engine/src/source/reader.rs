@@ -103,15 +103,17 @@ impl SourceReader {
     /// events that were read and not yet dropped. A single event may exceed it.
     #[must_use]
     pub fn open(plan: StreamPlan, judged: SourceOffset, memory: usize) -> Self {
-        Self::open_without(plan, (judged, History::default()), memory, None)
+        Self::open_without(plan, (judged, History::default()), memory, None, None)
     }
 
     /// The same after a proof that the server still has `history`. Of large `unwanted` events, only the heads are read.
+    /// The connection shows that `pipeline` is running.
     pub(crate) fn open_without(
         plan: StreamPlan,
         (judged, history): (SourceOffset, History),
         memory: usize,
         unwanted: Option<Unwanted>,
+        pipeline: Option<u64>,
     ) -> Self {
         let workers = tokio::runtime::Handle::current().metrics().num_workers();
         let (sender, batches) = mpsc::channel(workers.saturating_mul(BATCHES_AHEAD));
@@ -123,7 +125,7 @@ impl SourceReader {
         let (max_delay, delay) = watch::channel(Duration::ZERO);
         let task = tokio::spawn(async move {
             let feed = BatchSender { sender, budget: Arc::new(Semaphore::new(units)), units };
-            if let Err(end) = feed.read(&plan, (judged, &history), unwanted, delay).await {
+            if let Err(end) = feed.read((&plan, pipeline), (judged, &history), unwanted, delay).await {
                 // The receiver may be gone; then nobody wants to know.
                 drop(feed.sender.send(Ahead::End(end)).await);
             }
@@ -184,7 +186,7 @@ struct Gone;
 impl BatchSender {
     async fn read(
         &self,
-        plan: &StreamPlan,
+        (plan, pipeline): (&StreamPlan, Option<u64>),
         (judged, history): (SourceOffset, &History),
         mut unwanted: Option<Unwanted>,
         mut max_delay: watch::Receiver<Duration>,
@@ -202,6 +204,9 @@ impl BatchSender {
             Ok(Binlog::Changed(how)) => return Err(StreamEnd::BinlogChanged(how)),
             Err(ScanError::Wire(e)) => return Err(StreamEnd::Wire(e)),
             Err(e) => return Err(StreamEnd::BinlogChanged(e.to_string())),
+        }
+        if let Some(pipeline) = pipeline {
+            crate::source::liveness::announce(&mut connection, pipeline).await.map_err(StreamEnd::Wire)?;
         }
         let mut dump = BinlogDump::new(dump_start(&judged), plan.server_id, plan.replica_uuid.as_str());
         // Places that a MariaDB does not state are counted from lengths: nothing must be left out.

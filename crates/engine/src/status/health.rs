@@ -6,14 +6,14 @@ use crate::status::time::Time;
 use crate::text::advice::argument;
 use crate::text::{bytes, plural, span};
 
-/// The quarantined shards that are described one by one.
-const NAMED_SHARDS: usize = 10;
+/// The quarantined shards, and the delayed tables, that are described one by one.
+const NAMED: usize = 10;
 
 /// The result of `millstream status --exit-code`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Health {
     Healthy,
-    /// The pipeline is stopped, starting, paused, stalled, or waiting for a server.
+    /// The pipeline is stopped, starting, paused, stalled, or waiting for a server, or a table is delayed.
     NotReplicating,
     /// A table is quarantined or refused, or differs from the source.
     NeedsAction,
@@ -36,11 +36,20 @@ impl Overview {
     pub(crate) fn health(&self) -> Health {
         if self.detail.tables.iter().any(Table::needs_action) || !self.detail.left_out.is_empty() {
             Health::NeedsAction
-        } else if !self.is_ready() || self.paused.is_any() || self.stall().is_some() {
+        } else if !self.is_ready() || self.paused.is_any() || self.stall().is_some() || self.delays().next().is_some() {
             Health::NotReplicating
         } else {
             Health::Healthy
         }
+    }
+
+    fn delays(&self) -> impl Iterator<Item = Finding> {
+        // During an outage every table waits, and the outage is the problem.
+        self.detail.tables.iter().filter(|_| self.state == Phase::Running).filter_map(|table| {
+            let delay = table.delayed.as_ref()?;
+            let text = format!("{} is delayed for {}: {}", table.table, span(delay.seconds as f64), delay.reason);
+            Some(finding("problem", text, "Fix the reported cause, or wait. The table then continues automatically."))
+        })
     }
 
     fn stall(&self) -> Option<&str> {
@@ -73,7 +82,7 @@ impl Overview {
         }
         let mut shards = tables.iter().filter(|table| table.is_only_shard()).flat_map(quarantines);
         all.extend(tables.iter().filter(|table| !table.is_only_shard()).flat_map(quarantines));
-        all.extend(shards.by_ref().take(NAMED_SHARDS));
+        all.extend(shards.by_ref().take(NAMED));
         if let more @ 1.. = shards.count() {
             let text = format!("{} quarantined", plural(more as u64, "more shard"));
             all.push(finding(
@@ -84,6 +93,12 @@ impl Overview {
         }
         all.extend(tables.iter().filter_map(difference));
         all.extend(tables.iter().filter_map(refusal));
+        let mut delays = self.delays();
+        all.extend(delays.by_ref().take(NAMED));
+        if let more @ 1.. = delays.count() {
+            let text = format!("{} delayed", plural(more as u64, "more table"));
+            all.push(finding("problem", text, "Run `millstream status -c FILE --json` to list them."));
+        }
         if let Some((_, kept)) =
             self.lag_seconds.zip(self.log_retention_seconds).filter(|(lag, kept)| *lag > *kept as f64 / 2.0)
         {

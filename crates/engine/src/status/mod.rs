@@ -2,6 +2,7 @@
 //! metrics and the status page read it.
 
 mod board;
+pub(crate) mod delay;
 mod freshness;
 mod health;
 mod link;

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::metrics::Report;
 use crate::reason::StopReason;
+use crate::status::delay::Delay;
 use crate::status::link::{Link, LinkState};
 use crate::status::ownership::Ownership;
 use crate::status::snapshot::Progress;
@@ -118,6 +119,8 @@ pub(crate) struct Table {
     pub(crate) reason: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) quarantine: Vec<Problem>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) delayed: Option<Delay>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) verified: Option<Verified>,
 }

@@ -50,8 +50,10 @@ impl Topology {
         Ok(())
     }
 
+    /// The same applies to an [idle](Self::is_idle) table.
     pub(super) fn database_dropped(&mut self, database: &str, context: &Context<'_>) -> Result<(), RunError> {
-        let names = self.sources.keys().filter(|name| self.policy.case.same(&name.database, database));
+        let names =
+            self.sources.keys().filter(|name| self.policy.case.same(&name.database, database) && !self.is_idle(name));
         names.cloned().collect::<Vec<_>>().iter().try_for_each(|name| self.vanished(name, context))
     }
 

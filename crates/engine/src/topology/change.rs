@@ -21,9 +21,6 @@ use crate::schema::ident::QualifiedName;
 pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
 pub(crate) const KEEPS_ROWS: &str = "it must be rebuilt, and would lose rows that the source no longer has";
 
-/// The end of a reason for which a target cannot be recovered with its rows.
-pub(crate) const MUST_EMPTY: &str = "so it must be emptied";
-
 impl Destination {
     pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
         if steps.iter().any(|step| matches!(step, Step::Create | Step::Reset | Step::Clear)) {

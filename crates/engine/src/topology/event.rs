@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millstream_binlog::{Position, TableSchema};
 
 use crate::checkpoint::Sweep;
-use crate::checkpoint::{Renewal, Request, Step, StoredTable, TableNotes, TableWrite};
+use crate::checkpoint::{Renewal, Request, Rewind, Step, StoredTable, TableNotes, TableWrite};
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::reason::StopReason;
@@ -24,7 +24,8 @@ pub(crate) struct Context<'c> {
     pub(crate) policy: &'c dyn Fn(&QualifiedName) -> SchemaPolicy,
 }
 
-/// Proof that the stream is paused between two transactions and that every load is committed.
+/// Proof that the stream is paused between two transactions and that every load of the tables concerned is
+/// committed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AllCommitted(());
 
@@ -64,6 +65,38 @@ pub(crate) struct Description {
     pub(crate) routes: Vec<(QualifiedName, TableMode)>,
     /// Columns that no target gets.
     pub(crate) excluded: Vec<String>,
+}
+
+/// What a start adds to a table, which may be new itself.
+#[derive(Clone, Debug)]
+pub(crate) struct Planned {
+    pub(crate) table: StoredTable,
+    /// The state does not have this schema yet.
+    pub(crate) is_new: bool,
+    /// A full resync: what the state has of the table and its targets no longer counts.
+    pub(crate) is_reset: bool,
+    pub(crate) notes: TableNotes,
+    pub(crate) targets: Vec<NewTarget>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct NewTarget {
+    pub(crate) no: TargetNo,
+    pub(crate) name: QualifiedName,
+    pub(crate) mode: TableMode,
+    pub(crate) state: TargetState,
+    pub(crate) origin: Origin,
+}
+
+/// What a new target's table in Doris has been so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// No target's. It is ready, unless the notes say that it is to be replaced.
+    New,
+    /// This target's, before a full resync. It is emptied.
+    Resynced,
+    /// A target in another mode. It is rebuilt, and the old table is kept.
+    OtherMode,
 }
 
 /// The catalog's answer.
@@ -149,6 +182,19 @@ pub(crate) enum CheckResult {
 
 #[derive(Clone, Debug)]
 pub(crate) enum TableEvent {
+    /// At a start: the configuration no longer has these tables and these targets.
+    Unrouted {
+        tables: Vec<QualifiedName>,
+        targets: Vec<TargetNo>,
+    },
+    /// At a start: the stream begins at a position where a table had another schema.
+    Rewound(Box<Rewind>),
+    /// At a start: the planner has new targets, notes or a completed schema for a table.
+    Planned(Box<Planned>),
+    /// At a start: changed settings affect the targets of a table that is not captured.
+    RenewalChanged(Box<Renewal>),
+    /// At a start: a full resync is durable, so the requests for these tables are carried out.
+    ResyncBegun(Vec<QualifiedName>),
     /// The last checkpoint is recovered, and targets stand at `states`. The `new` ones were created by this start.
     Started {
         states: BTreeMap<TargetNo, TargetState>,
@@ -223,6 +269,8 @@ pub(crate) enum TableEvent {
     ResyncRequested(Vec<(QualifiedName, Request)>),
     /// The time has come to retry a quarantined target.
     Retry(TargetNo),
+    /// A quarantined target waits for a request from now on. The next update of its table stores that.
+    RetryCancelled(TargetNo),
     /// Doris does not accept a target's loads, so no barrier can come.
     Blocked(TargetNo),
     ScanInterrupted(TargetNo),

@@ -24,6 +24,28 @@ impl Topology {
         self.targets_of(source).any(|(_, destination)| !destination.is_quarantined())
     }
 
+    /// Whether a table has tables in Doris, none of which gets rows.
+    pub(crate) fn is_idle(&self, name: &QualifiedName) -> bool {
+        self.sources
+            .get(name)
+            .is_some_and(|source| (source.is_captured() || source.renewal.is_some()) && !self.is_served(source))
+    }
+
+    /// The upsert targets of a table, also while it is not captured, each with its shard name in a merged table.
+    pub(crate) fn upserts_of(&self, name: &QualifiedName) -> Vec<(TargetNo, QualifiedName, Option<String>)> {
+        let Some(source) = self.sources.get(name) else { return Vec::new() };
+        let captured = self.targets_of(source).map(|(no, d)| (no, d.name.clone(), d.mode, &source.notes));
+        let detached = source.renewal.iter().flat_map(|renewal| {
+            renewal.detached.iter().map(|t| (t.no, QualifiedName::from(&t.sink), t.mode, &renewal.notes))
+        });
+        let upserts = captured.chain(detached).filter(|(_, _, mode, _)| *mode == TableMode::Upsert);
+        upserts
+            .map(|(no, table, _, notes)| {
+                (no, table.clone(), notes.shard((&table.database, &table.table)).map(str::to_owned))
+            })
+            .collect()
+    }
+
     /// The one rule for "quarantine, or stop": whether the run continues without these targets.
     pub(crate) fn may_quarantine(&self, targets: &[TargetNo], cause: Cause) -> bool {
         let source = |no: &TargetNo| self.targets.get(no).map(|target| &target.source);
@@ -132,8 +154,10 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         if self.sources.get(name).is_some_and(SourceTable::is_captured) {
+            // Its schema may be out of date.
+            let was_idle = self.is_idle(name);
             return self.release(name, statement, context, |renewal| {
-                renewal.gone = gone;
+                (renewal.gone, renewal.altered) = (gone, was_idle);
                 renewal.notes.keeps_rows &= !emptied;
                 renewal.notes.keeps_deleted &= !emptied;
             });

@@ -47,6 +47,7 @@ mod retry;
 #[cfg(test)]
 mod retry_tests;
 mod shard;
+mod start;
 mod state;
 mod sweep;
 #[cfg(test)]
@@ -54,12 +55,12 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use change::{KEEPS_ROWS, MUST_ASK, MUST_EMPTY};
+pub(crate) use change::{KEEPS_ROWS, MUST_ASK};
 pub(crate) use event::{
-    AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, Outcome, TableAction,
-    TableEvent, TargetPlan,
+    AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, NewTarget, Origin, Outcome,
+    Planned, TableAction, TableEvent, TargetPlan,
 };
-pub(crate) use report::QuarantinedTarget;
+pub(crate) use report::{MUST_EMPTY, QuarantinedTarget};
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
 use state::{DestinationId, Target};
 
@@ -160,6 +161,11 @@ impl Topology {
     pub(crate) fn apply(&mut self, event: TableEvent, context: &Context<'_>) -> Result<Vec<TableAction>, RunError> {
         self.actions.clear();
         match event {
+            TableEvent::Unrouted { tables, targets } => self.unrouted(tables, targets)?,
+            TableEvent::Rewound(rewind) => self.rewound(*rewind)?,
+            TableEvent::Planned(planned) => self.planned(*planned)?,
+            TableEvent::RenewalChanged(renewal) => self.renewal_changed(renewal),
+            TableEvent::ResyncBegun(tables) => self.resync_begun(tables),
             TableEvent::Started { states, new } => self.started(states, &new, context)?,
             TableEvent::Appeared(name) => self.appeared(&name),
             TableEvent::Vanished(name) => self.vanished(&name, context)?,
@@ -183,6 +189,7 @@ impl Topology {
             TableEvent::Failed(target, failure) => self.failed(target, &failure, context)?,
             TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,
             TableEvent::Retry(target) => self.retry(target, context)?,
+            TableEvent::RetryCancelled(target) => self.set_retry(target, None)?,
             TableEvent::Checked { table, id, result } => self.checked(&table, id, result, context)?,
             TableEvent::Blocked(target) => self.blocked(target, context)?,
             TableEvent::ScanInterrupted(target) => self.destination_mut(target)?.interrupted = true,

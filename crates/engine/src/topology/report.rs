@@ -10,6 +10,9 @@ use crate::metrics::Quarantined;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
+/// The end of a reason for which a target cannot be recovered with its rows.
+pub(crate) const MUST_EMPTY: &str = "so it must be emptied";
+
 /// A target that gets no rows until it is recovered.
 #[derive(Clone, Debug)]
 pub(crate) struct QuarantinedTarget {
@@ -95,13 +98,13 @@ impl Topology {
     fn manual_fix(&self, (no, name, source): (TargetNo, &QualifiedName, &SourceTable), reason: &str) -> String {
         let first = match StopReason::of_marked(reason) {
             Some(StopReason::ValueRefused) => {
-                "Fix or delete the row in the source, set sink.on_invalid_date or sink.string_limit, or exclude the column. Then run"
+                "Fix or delete the row in the source, change the setting that the error names, or exclude the column. Then run"
             }
             Some(StopReason::LoadRefused) => "Fix what Doris reports. Then run",
             Some(StopReason::Statement | StopReason::TargetChanged) => "Run",
             _ => "Fix the cause. Then run",
         };
-        if !self.must_discard(source) && !source.notes.rebuild_refused && !reason.contains(super::change::MUST_EMPTY) {
+        if !self.must_discard(source) && !source.notes.rebuild_refused && !reason.contains(MUST_EMPTY) {
             if let Some(shard) = self.destination(no).ok().filter(|destination| destination.shard.is_some()) {
                 let old = if shard.mode == crate::delivery::TableMode::Append {
                     "its earlier history, so first copy what you need of that"

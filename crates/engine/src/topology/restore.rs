@@ -60,8 +60,7 @@ impl Topology {
 
     fn restore_target(&mut self, target: &StoredTarget, pending: &PendingChanges) {
         let (no, name) = (target.target, QualifiedName::from(&target.source));
-        let Some(SourceTable { state: CaptureState::Captured { whole, .. }, notes, .. }) = self.sources.get_mut(&name)
-        else {
+        let Some(SourceTable { state: CaptureState::Captured { .. }, notes, .. }) = self.sources.get_mut(&name) else {
             return;
         };
         let visible = pending.beside.get(&no);
@@ -93,9 +92,7 @@ impl Topology {
             if let Some(change) = pending.altering.get(&no) {
                 destination.state = DestinationState::Altering(change.clone());
             }
-            let begins_empty = |step: &Step| matches!(step, Step::Create | Step::Reset | Step::Clear);
-            let is_empty = destination.altering().is_some_and(|change| change.steps.iter().any(begins_empty));
-            destination.interrupted = (target.emptying || *whole && target.state.done.is_empty()) && !is_empty;
+            destination.interrupted = target.emptying && !destination.begins_empty();
         }
         self.add_target(&name, no, destination);
     }
@@ -107,8 +104,13 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         self.started = true;
-        for no in new {
-            self.destination_mut(*no)?.interrupted = false;
+        // Only the recovery of the last checkpoint shows whether a full table scan was complete.
+        for (no, _) in states.iter().filter(|(no, state)| state.done.is_empty() && !new.contains(no)) {
+            let source = self.source_of(*no).and_then(|name| self.source(name));
+            if source.is_ok_and(|source| matches!(source.state, CaptureState::Captured { whole: true, .. })) {
+                let destination = self.destination_mut(*no)?;
+                destination.interrupted = !destination.is_quarantined() && !destination.begins_empty();
+            }
         }
         for no in core::mem::take(&mut self.outdated) {
             let update = self.update(self.source_of(no)?, [(no, None)])?;

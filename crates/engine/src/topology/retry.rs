@@ -50,7 +50,7 @@ impl Topology {
         self.retry_times.iter().find(|(_, due)| **due <= now).map(|(no, _)| *no)
     }
 
-    fn set_retry(&mut self, no: TargetNo, retry: Option<(u32, RetryPhase)>) -> Result<(), RunError> {
+    pub(super) fn set_retry(&mut self, no: TargetNo, retry: Option<(u32, RetryPhase)>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let retries = &mut self.source_mut(&name)?.notes.retries;
         retries.retain(|retry| retry.target != no);

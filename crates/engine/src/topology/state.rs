@@ -140,8 +140,14 @@ impl Destination {
     }
 
     /// Whether it is still to be emptied.
-    pub(super) fn is_reset(&self) -> bool {
+    pub(crate) fn is_reset(&self) -> bool {
         self.altering().is_some_and(|change| change.steps.contains(&Step::Reset))
+    }
+
+    /// Whether its table is created or emptied before it gets its next row.
+    pub(super) fn begins_empty(&self) -> bool {
+        let empties = |step: &Step| matches!(step, Step::Create | Step::Reset | Step::Clear);
+        self.altering().is_some_and(|change| change.steps.iter().any(empties))
     }
 
     pub(crate) const fn is_changing(&self) -> bool {

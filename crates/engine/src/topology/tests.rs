@@ -59,7 +59,7 @@ pub(super) fn new_store() -> Store<MemoryBackend> {
     store
 }
 
-pub(super) fn restored(store: &Store<MemoryBackend>, seed: u64) -> Topology {
+pub(crate) fn restored(store: &Store<MemoryBackend>, seed: u64) -> Topology {
     let stored = (&store.read().unwrap().unwrap(), &store.pending_changes().unwrap());
     Topology::restore(
         Policy { first_retry: Some(60), ..Policy::default() },
@@ -70,7 +70,7 @@ pub(super) fn restored(store: &Store<MemoryBackend>, seed: u64) -> Topology {
 }
 
 /// Applies an event while every target has its rows up to position `at`.
-pub(super) fn apply_at(topology: &mut Topology, event: TableEvent, at: usize) -> Result<Vec<TableAction>, RunError> {
+pub(crate) fn apply_at(topology: &mut Topology, event: TableEvent, at: usize) -> Result<Vec<TableAction>, RunError> {
     apply_when(topology, event, at, 0)
 }
 

@@ -2,34 +2,18 @@
 //! and rows of dropped partitions (`drops`). They are recognized by their sequence numbers, which are lower than those
 //! of all later changes.
 
-use millstream_doris_sink::DorisClient;
-
-use crate::checkpoint::StoredTarget;
 use crate::config::{Config, OnExisting, Sink};
-use crate::delivery::sink_mode;
 use crate::error::RunError;
 use crate::reason::StopReason;
-use crate::sink::unanswered;
 use crate::verify::files;
 
 fn keeps(config: &Config) -> bool {
     matches!(&config.sink, Sink::Doris(doris) if doris.on_existing == OnExisting::Keep)
 }
 
-/// Notes what a new target holds, if that is to be kept.
-pub(crate) async fn note(config: &Config, client: &DorisClient, target: &StoredTarget) -> Result<(), RunError> {
-    if !keeps(config) {
-        return Ok(());
-    }
-    let (database, table) = (&target.sink.0, &target.sink.1);
-    let is_there = client.find_table(database, table).await.map_err(unanswered)?.is_some();
-    let mut greatest = None;
-    if is_there && client.count(database, table).await.map_err(unanswered)? > 0 {
-        // A table without such numbers is refused next, in better words.
-        let found = client.max_sequence(database, table, sink_mode(target.mode)).await;
-        greatest = Some(found.map_or(i64::MAX, Option::unwrap_or_default));
-    }
-    write(config, &format!("{database}.{table}"), greatest)
+/// [`write`] for a new target, if `sink.on_existing` keeps rows.
+pub(crate) fn note(config: &Config, name: &str, greatest: Option<i64>) -> Result<(), RunError> {
+    if keeps(config) { write(config, name, greatest) } else { Ok(()) }
 }
 
 /// Notes the greatest sequence number that a kept row of a target can have.

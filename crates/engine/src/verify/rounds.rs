@@ -17,6 +17,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::OpenLoad;
+use crate::status::delay::Retrying;
 use crate::topology::{Cause, Failure};
 use crate::verify::context::Context;
 use crate::verify::link::{Call, Halt, Link, Setup, Stream};
@@ -64,7 +65,7 @@ impl Drop for Round {
 }
 
 /// When a table may have its next round.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 struct Pace {
     lookup: Option<Instant>,
     compare: Option<Instant>,
@@ -72,6 +73,7 @@ struct Pace {
     retry: Option<Instant>,
     failures: u32,
     refused_since: Option<Instant>,
+    retrying: Option<Retrying>,
 }
 
 #[derive(Default)]
@@ -113,7 +115,7 @@ impl Rounds {
             Ok(Some(rows)) => {
                 let duration = now.duration_since(round.began);
                 tracing::debug!(%table, ?duration, rows, "a cascade round has ended");
-                (pace.failures, pace.refused_since) = (0, None);
+                (pace.failures, pace.refused_since, pace.retrying) = (0, None, None);
                 if lane == Lane::Compare {
                     pace.compare = now.checked_add(rest_after_comparing(duration, rows));
                 } else {
@@ -126,16 +128,20 @@ impl Rounds {
         dispatcher.cascades_mut().abort(table, false);
         pace.retry = now.checked_add(Duration::from_millis(250_u64.saturating_mul(1 << pace.failures.min(7))));
         pace.failures = pace.failures.saturating_add(1);
-        let (Halt::Failed(reason) | Halt::Final(reason) | Halt::Schema(reason)) = halt else {
-            return tracing::debug!(%table, failures = pace.failures, "a cascade round was interrupted; retrying");
+        let (reason, is_temporary) = match halt {
+            Halt::Away(reason) | Halt::Changed(reason) => (reason, true),
+            Halt::Failed(reason) | Halt::Final(reason) | Halt::Schema(reason) => (reason, false),
         };
-        // A server's own words may quote keys, and come after the colon.
-        let cause = reason.split(':').next().unwrap_or_default();
+        // A server may quote keys. Only a rejection has them without quotes, somewhere after the colon.
+        let cause = reason.split(if is_temporary { " '" } else { ":" }).next().unwrap_or_default();
         let advice = "run `millstream verify` on the table to see the error";
+        let text = format!("cannot apply foreign key cascades: {cause}");
+        pace.retrying = Some(Retrying::after(pace.retrying.as_ref(), text, round.began));
+        tracing::debug!(%table, cause, failures = pace.failures, "a cascade round has failed");
         if pace.failures == WARN_AFTER {
-            tracing::warn!(%table, cause, "cannot apply foreign key cascades; retrying. To find out why, {advice}");
+            tracing::warn!(%table, cause, "cannot apply foreign key cascades; retrying. For details, {advice}");
         }
-        if now.duration_since(*pace.refused_since.get_or_insert(now)) < patience {
+        if is_temporary || now.duration_since(*pace.refused_since.get_or_insert(now)) < patience {
             return;
         }
         self.paces.remove(table);
@@ -203,6 +209,11 @@ async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
 }
 
 impl Verifier {
+    /// Why the last cascade rounds of a table have failed.
+    pub(crate) fn failing_rounds(&self, table: &QualifiedName) -> Option<&Retrying> {
+        self.rounds.paces.get(table)?.retrying.as_ref()
+    }
+
     /// At every turn of the loop, before tables are changed. With `is_ending`, the run waits for the rounds, so tables do not rest.
     /// Returns whether a round has ended, and the number of rows that were repaired.
     pub(crate) fn serve_rounds(&mut self, stream: &mut Stream<'_>, is_ending: bool) -> Result<(bool, u64), RunError> {
@@ -245,7 +256,7 @@ impl Verifier {
         (table, lane): (QualifiedName, Lane),
         hurries: bool,
     ) {
-        let (now, pace) = (Instant::now(), self.rounds.paces.get(&table).copied().unwrap_or_default());
+        let (now, pace) = (Instant::now(), self.rounds.paces.get(&table).cloned().unwrap_or_default());
         let rest = if lane == Lane::Compare { pace.compare } else { pace.lookup };
         if lane.of(&mut self.rounds.running).is_some() || pace.retry.max(rest.filter(|_| !hurries)) > Some(now) {
             return;

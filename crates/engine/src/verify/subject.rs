@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::ValueRules;
-use millstream_doris_sink::{GroupCommit, TargetTable};
 
 use crate::config::selection::{Selected, select};
 use crate::config::{Delivery, Sink};
@@ -37,9 +37,6 @@ fn drops_partitions(setup: &Setup, target: &OpenLoad) -> bool {
 /// Why a target cannot be verified now.
 pub(super) fn refusal(dispatcher: &Dispatcher, setup: &Setup, target: &OpenLoad) -> Option<&'static str> {
     match &setup.config.sink {
-        Sink::Doris(doris) if doris.group_commit == GroupCommit::Async => {
-            Some("asynchronous group commit does not report when a load is visible; change sink.group_commit")
-        }
         Sink::Doris(doris) if doris.delivery == Delivery::AtLeastOnce && target.mode == TableMode::Append => Some(
             "with delivery = \"at-least-once\", an append target can contain duplicates; verify only the upsert \
              targets",

@@ -24,6 +24,8 @@ pub(super) fn comment(text: &str) -> String {
 pub(super) struct Draft {
     pub(super) urls: InitUrls,
     state_dir: String,
+    /// Random, because the default follows from the name, which is the same for each `init` of one database.
+    server_id: u32,
     /// Further lines of `[source]` and `[sink]`.
     source: Vec<String>,
     pub(super) sink: Vec<String>,
@@ -46,10 +48,12 @@ impl Draft {
         source.extend(allow_public_key_retrieval.then(|| "allow_public_key_retrieval = true".to_owned()));
         // Two files in one directory are two pipelines.
         let stem = path.file_stem().map(|stem| stem.to_string_lossy()).filter(|stem| stem != "millstream");
-        let state_dir = stem.map_or_else(|| "./state".to_owned(), |stem| format!("./{stem}-state"));
+        let state_dir = path.with_file_name(stem.map_or_else(|| "state".to_owned(), |stem| format!("{stem}-state")));
+        let state_dir = std::path::absolute(&state_dir).unwrap_or(state_dir).to_string_lossy().into_owned();
         Self {
             urls,
             state_dir,
+            server_id: fastrand::u32(1 << 30..1 << 31),
             source,
             sink,
             excluded: Vec::new(),
@@ -94,6 +98,7 @@ impl fmt::Display for Draft {
             string(source_user)
         )?;
         self.source.iter().try_for_each(|line| writeln!(f, "{line}"))?;
+        writeln!(f, "server_id = {}  # must differ between the pipelines and replicas of one server", self.server_id)?;
         if self.excluded.is_empty() {
             writeln!(f, "tables = [{all}]  # includes tables that are created later")?;
         } else {

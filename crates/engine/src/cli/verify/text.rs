@@ -97,7 +97,11 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
         Stage::Unfinished(reason) => {
             format!("not finished: {reason}; result so far: {}", found.trim_start_matches("equal: "))
         }
-        Stage::Open | Stage::Done => found,
+        Stage::Open | Stage::Done if outcome.columns_left_out.is_empty() => found,
+        Stage::Open | Stage::Done => {
+            let names: Vec<String> = outcome.columns_left_out.iter().map(|(column, _)| column.clone()).collect();
+            format!("{found}; columns not compared: {}", some_of(&names))
+        }
     }
 }
 

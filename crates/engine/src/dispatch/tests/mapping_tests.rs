@@ -6,6 +6,7 @@ use super::accounting_tests::{DELETE, INSERT, Kind, capturing, close, write};
 use super::*;
 use crate::merge::Entry;
 use crate::schema::shape::tests::shape_of;
+use crate::sink::doris::atomic::Staging;
 
 /// All bytes that leave for the sink.
 fn output(dispatcher: &mut Dispatcher) -> Vec<u8> {
@@ -40,6 +41,16 @@ fn chunk(dispatcher: &mut Dispatcher) {
         .unwrap();
 }
 
+/// Inserts a row that must wait for a full table scan. That takes an atomic target: other upsert targets defer only
+/// deletes, which carry no value to mask.
+fn deferred_insert(dispatcher: &mut Dispatcher, bytes: usize) {
+    let target = dispatcher.target_mut(0).unwrap();
+    let Writer::Doris { plan, .. } = &target.writer else { unreachable!() };
+    target.staging = Some(Arc::new(Staging::for_test(plan)));
+    write(dispatcher, INSERT, &[1], bytes);
+    assert_eq!(dispatcher.outputs.target(0).unwrap().deferred.count(), 1, "the row was not deferred");
+}
+
 #[test]
 fn a_replaced_column_is_in_no_load() {
     type Path = (&'static str, Kind, fn(&mut Dispatcher));
@@ -48,8 +59,8 @@ fn a_replaced_column_is_in_no_load() {
         ("encoder pool", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 30)),
         ("large event", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 200 << 10)),
         ("huge row", Kind::Live, |dispatcher| write(dispatcher, INSERT, &[1], 4 << 20)),
-        ("deferred row", Kind::FullScan, |dispatcher| write(dispatcher, DELETE, &[1], 30)),
-        ("deferred huge row", Kind::FullScan, |dispatcher| write(dispatcher, DELETE, &[1], 4 << 20)),
+        ("deferred row", Kind::FullScan, |dispatcher| deferred_insert(dispatcher, 30)),
+        ("deferred huge row", Kind::FullScan, |dispatcher| deferred_insert(dispatcher, 4 << 20)),
         ("JSON line", Kind::JsonLines, |dispatcher| write(dispatcher, DELETE, &[1], 30)),
         ("huge JSON line", Kind::JsonLines, |dispatcher| write(dispatcher, INSERT, &[1], 4 << 20)),
     ];
@@ -68,8 +79,7 @@ fn a_replaced_column_is_in_no_load() {
             // As base64 or as hex.
             text.contains("eHh4eHh4") || text.contains("78787878")
         };
-        // The delete of an upsert target has only its key.
-        assert!(shows_value(false) || kind == Kind::FullScan, "{name}");
+        assert!(shows_value(false), "{name}");
         assert!(!shows_value(true), "{name}");
     }
 }

@@ -9,9 +9,9 @@ use tokio::time::Instant;
 use crate::checkpoint::Backend;
 use crate::error::RunError;
 use crate::failpoint::Point;
+use crate::pipeline::clock::unix_seconds;
 use crate::pipeline::driver::Driver;
 use crate::pipeline::driver::lifecycle::Lifecycle;
-use crate::pipeline::quarantine::unix_seconds;
 use crate::topology::{AllCommitted, TableEvent};
 
 impl<B: Backend> Driver<'_, B> {
@@ -78,7 +78,8 @@ impl<B: Backend> Driver<'_, B> {
     /// Makes the changes that wait for a pause, and begins background work that is due.
     pub(super) async fn make_changes(&mut self) -> Result<(), RunError> {
         let may_change = !self.dispatcher.topology().is_altering_atomic() && self.dispatcher.is_ready_for_held();
-        if let Some(proof) = self.settled().filter(|_| may_change) {
+        let proof = self.settled().or_else(|| AllCommitted::when(self.pausing && self.dispatcher.awaits_only_others()));
+        if let Some(proof) = proof.filter(|_| may_change) {
             if let Some(held) = self.dispatcher.take_held() {
                 self.at(Point::BeforeSchemaChange).await?;
                 self.lifecycle().apply_statement(&held, proof).await?;

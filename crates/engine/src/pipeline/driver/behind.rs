@@ -1,7 +1,6 @@
 //! Handles targets whose loads Doris does not accept. They are logged, epochs close without them, and their retries are
 //! limited.
 
-use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use crate::sink::open_load::OpenLoad;
 use crate::sink::shared_load;
 use crate::sink::spill::lost;
 use crate::sink::{Failed, Stuck};
+use crate::status::delay::Retrying;
 use crate::topology::{Cause, Failure, TableEvent};
 
 /// How long the stream waits in front of a statement for a table whose loads are not taken.
@@ -30,6 +30,16 @@ const NAMED: usize = 8;
 const SILENT: &str = "no response";
 
 impl CommitState {
+    /// A load with these parts is committed.
+    pub(super) fn accepted(&mut self, target: &OpenLoad, parts: impl Iterator<Item = LoadId>) {
+        if !self.refused.is_empty()
+            && parts.filter_map(|part| self.refused.remove(&part.target)).count() > 0
+            && self.refused.len() < NAMED
+        {
+            tracing::info!(table = target.name(), "Doris accepts loads of this table again");
+        }
+    }
+
     /// Why a target's rows do not arrive.
     pub(super) fn why_stuck(&self, target: &OpenLoad) -> Option<String> {
         let reason = self.stuck.get(&target.no)?.as_deref().unwrap_or(SILENT);
@@ -45,12 +55,11 @@ impl<B: Backend> Driver<'_, B> {
         for orphan in orphans {
             self.commits.uploading_bytes = self.commits.uploading_bytes.saturating_sub(self.sink.cancel(orphan.load));
         }
-        let before = core::mem::take(&mut self.commits.stuck);
         let delivery = self.dispatcher.delivery();
         let parts =
             stuck.iter().flat_map(|stuck| delivery.parts(stuck.load).map(|part| (part.target, stuck.reason.clone())));
         self.commits.stuck = parts.collect();
-        self.report_stuck(&before, &stuck);
+        self.report_stuck(&stuck, now);
         if stuck.is_empty() {
             self.commits.held_since = None;
             return Ok(());
@@ -74,11 +83,10 @@ impl<B: Backend> Driver<'_, B> {
         self.is_waited_for(&stuck, now)
     }
 
-    /// Tells of a table's refusals when they begin, at growing intervals, and when they end.
-    fn report_stuck(&self, before: &BTreeMap<TargetNo, Option<String>>, stuck: &[Stuck]) {
-        let name = |no| self.dispatcher.numbered(no).map(OpenLoad::name);
+    /// Logs a table's rejected loads at first and then at growing intervals, and notes them for `status`.
+    fn report_stuck(&mut self, stuck: &[Stuck], now: Instant) {
         let target = |stuck: &Stuck| self.dispatcher.target_of(stuck.load);
-        let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !before.contains_key(&t.no));
+        let is_new = |stuck: &Stuck| target(stuck).is_some_and(|t| !self.commits.refused.contains_key(&t.no));
         for stuck in stuck.iter().take(NAMED).filter(|s| s.told.is_some() || is_new(s)) {
             tracing::warn!(
                 table = target(stuck).map(OpenLoad::name),
@@ -87,9 +95,9 @@ impl<B: Backend> Driver<'_, B> {
                 "Doris does not take loads of this table; retrying"
             );
         }
-        let recovered = before.keys().take(NAMED).filter(|no| !self.commits.stuck.contains_key(no));
-        for table in recovered.filter_map(|no| name(*no)).collect::<BTreeSet<_>>() {
-            tracing::info!(table, "Doris accepts loads of this table again");
+        for target in self.commits.stuck.keys().filter_map(|no| self.dispatcher.numbered(*no)) {
+            let reason = self.commits.why_stuck(target).unwrap_or_default();
+            self.commits.refused.insert(target.no, Retrying::after(self.commits.refused.get(&target.no), reason, now));
         }
     }
 

@@ -10,7 +10,6 @@ use crate::control::{Asked, left_out, uncaptured};
 use crate::error::RunError;
 use crate::merge::RangeState;
 use crate::pipeline::driver::{Driver, chunk_bytes};
-use crate::pipeline::reshape;
 use crate::schema::ident::QualifiedName;
 use crate::topology::{SourceTable, TableEvent};
 
@@ -35,10 +34,8 @@ impl<B: Backend> Driver<'_, B> {
                 reply.send(crate::control::recovery::accept(self.store, &gtids)).ok();
                 return Ok(());
             }
-            Asked::Reshape(settings, reply) => {
-                let new = reshape::with_settings(&self.preparer.config, &settings);
-                let lines = new.and_then(|new| reshape::describe(&new, self.preparer.case, self.store));
-                reply.send(lines.map_err(|e| e.to_string())).ok();
+            Asked::State(reply) => {
+                reply.send(self.store.values().map_err(|e| e.to_string())).ok();
                 return Ok(());
             }
             Asked::Refresh(done) => {
@@ -119,8 +116,10 @@ impl<B: Backend> Driver<'_, B> {
         }
         let is_rebuilt = topology.targets_of(source).any(|(_, destination)| destination.rebuild.is_some());
         let is_swept = topology.targets_of(source).any(|(_, destination)| destination.sweep.is_some());
+        let targets = || groups().flat_map(|group| &group.targets).filter_map(|index| self.dispatcher.target(*index));
+        let is_visible = targets().all(|target| self.sink.shows_snapshot(target, self.dispatcher.delivery()));
         let state = match (
-            groups().all(|g| merge.is_live(g.id)) && !is_rebuilt,
+            groups().all(|g| merge.is_live(g.id)) && !is_rebuilt && is_visible,
             groups().any(|g| merge.keeps_emitting(g.id)),
         ) {
             _ if topology.request(name).is_any() => TableState::Requested,
@@ -129,14 +128,13 @@ impl<B: Backend> Driver<'_, B> {
             (false, true) => TableState::Resync,
             (false, false) => TableState::Snapshot,
         };
-        let targets = || groups().flat_map(|group| &group.targets).filter_map(|index| self.dispatcher.target(*index));
         let reason = targets()
             .find_map(|target| self.commits.why_stuck(target))
             .or_else(|| {
                 let (.., why) = groups().find_map(|group| self.chunks.altered.get(&group.id))?;
                 Some(format!("its snapshot is waiting, because the table cannot be read: {why}"))
             })
-            .or_else(|| topology.activity(source, |no| self.background.steps.hindrance(no)))
+            .or_else(|| topology.activity(source, |no| Some(&self.background.steps.hindrance(no)?.reason)))
             .or_else(|| source.notes.summary(name, self.dispatcher.migrations()));
         TableStatus {
             table: name.to_string(),

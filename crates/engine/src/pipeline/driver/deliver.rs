@@ -22,6 +22,7 @@ use crate::sink::shared_load::Sharing;
 use crate::sink::throttle::Close;
 use crate::sink::{Sink, SinkEvent};
 use crate::status::Phase;
+use crate::status::delay::Retrying;
 use crate::verify::Verifier;
 
 /// How long a stop waits for loads that Doris does not take, when everything else is done.
@@ -39,6 +40,8 @@ pub(super) struct CommitState {
     pub(super) recording: Option<Recording>,
     /// Targets with a load that Doris does not take, and its words.
     pub(super) stuck: BTreeMap<TargetNo, Option<String>>,
+    /// Targets that were stuck, and have had no commit since.
+    pub(super) refused: BTreeMap<TargetNo, Retrying>,
     /// Since when a statement waits, and the stream with it.
     pub(super) held_since: Option<Instant>,
     /// The staged rows of the epoch whose record is written, until their transaction begins.
@@ -65,6 +68,7 @@ impl CommitState {
             looking: false,
             recording: None,
             stuck: BTreeMap::new(),
+            refused: BTreeMap::new(),
             held_since: None,
             group: None,
             uploading_bytes: 0,
@@ -139,6 +143,7 @@ impl CommitState {
         self.awaits_commits = false;
         self.committing.retain(|id| delivery.has(*id));
         self.stuck.remove(&target);
+        self.refused.remove(&target);
         for upload in self.waiting_uploads.extract_if(.., |upload| !delivery.has(upload.id)) {
             self.uploading_bytes = self.uploading_bytes.saturating_sub(upload.weight());
         }
@@ -267,6 +272,7 @@ impl<B: Backend> Driver<'_, B> {
                 let target = self.dispatcher.target_of(id).or_else(|| self.dispatcher.numbered(id.target));
                 if let Some(target) = target {
                     self.sink.remember(target, id);
+                    self.commits.accepted(target, self.dispatcher.delivery().parts(id));
                 }
                 self.session.board.committed();
                 self.verifier.committed(id, self.dispatcher.delivery());

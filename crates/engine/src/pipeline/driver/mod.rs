@@ -470,8 +470,13 @@ impl<B: Backend> Driver<'_, B> {
 
             let unwanted = Unwanted::but(self.preparer.config.source.tables.clone(), self.preparer.case)
                 .with_parents(self.dispatcher.cascades().other_parents());
-            self.stream.source =
-                Some(SourceReader::open_without(self.plan.clone(), judged, self.limits.packets, Some(unwanted)));
+            self.stream.source = Some(SourceReader::open_without(
+                self.plan.clone(),
+                judged,
+                self.limits.packets,
+                Some(unwanted),
+                Some(self.dispatcher.outputs().pipeline()),
+            ));
         }
         if let (Some(since), Some(limit)) = (self.stream.lost_at, self.limits.failover_after)
             && now.duration_since(since) > limit

@@ -10,9 +10,10 @@ use crate::checkpoint::{Backend, Remark};
 use crate::delivery::{SourceOffset, TargetNo};
 use crate::dispatch::Dispatcher;
 use crate::error::RunError;
-use crate::pipeline::add_table::TableKey;
 use crate::pipeline::driver::Driver;
+use crate::planner::TableKey;
 use crate::status::TargetOwners;
+use crate::status::delay::Retrying;
 use crate::status::zero_dates::ZeroDates;
 use crate::status::{Board, Freshness, Paused, Pulse, Reached, Side, Tables, Time};
 
@@ -206,7 +207,8 @@ impl<B: Backend> Driver<'_, B> {
             return Ok(());
         }
         let is_first = reporter.counted.replace(now).is_none();
-        let earlier: Option<Vec<(TableKey, u64)>> = if is_first { store.remark(Remark::SnapshotRows) } else { None };
+        let earlier: Option<Vec<(TableKey, u64)>> =
+            if is_first { store.remark(Remark::SnapshotRows).unwrap_or_default() } else { None };
         let earlier: BTreeMap<TableKey, u64> = earlier.into_iter().flatten().collect();
         let progressed = dispatcher.take_progressed();
         session.board.snapshots(|snapshots| {
@@ -250,11 +252,27 @@ impl<B: Backend> Driver<'_, B> {
         let (reporter, board) = (&self.reporter, &self.session.board);
         let mut tables = Tables::from(self.status());
         tables.note_shards(self.dispatcher.topology());
+        for (name, retrying) in &self.background.not_added {
+            if let Some(table) = tables.find(&name.to_string()) {
+                (table.reason, table.delayed) = (Some(retrying.reason.clone()), retrying.delay(now));
+            }
+        }
+        let unpublished = self.sink.unpublished().into_iter().filter_map(|(lane, ms)| {
+            let reason =
+                "Doris has committed a load, but has not made it visible; check that its BEs are alive".to_owned();
+            Some((lane, Retrying { since: now.checked_sub(Duration::from_millis(ms))?, reason }))
+        });
+        let unpublished: BTreeMap<_, _> = unpublished.collect();
         for (index, captured) in self.dispatcher.tables() {
             let Some(table) = tables.find(&self.dispatcher.table_name(index)) else { continue };
             let activity = self.dispatcher.activity().of(index);
             let targets =
                 captured.groups.iter().flat_map(|group| &group.targets).filter_map(|i| self.dispatcher.target(*i));
+            let waits = targets.clone().flat_map(|t| {
+                [self.commits.refused.get(&t.no), self.background.steps.hindrance(t.no), unpublished.get(&t.lane())]
+            });
+            let cascades = self.verifier.failing_rounds(&self.dispatcher.cascades().name(&captured.schema));
+            table.delayed = waits.chain([cascades]).flatten().find_map(|retrying| retrying.delay(now));
             let ages =
                 targets.filter_map(|t| reporter.freshness.behind_since(t.no)).map(|since| Time::now().since(since));
             table.changes = Some(activity.changes);

@@ -11,7 +11,7 @@ use crate::error::RunError;
 use crate::key::weight_cache::Question;
 use crate::key::{Collations, KeyCodec};
 use crate::merge::Key;
-use crate::pipeline::targets::ToCapture;
+use crate::planner::TableSpec;
 use crate::reason::StopReason;
 use crate::snapshot::weights::{batch, fetch_weights};
 
@@ -19,7 +19,7 @@ use crate::snapshot::weights::{batch, fetch_weights};
 /// collation has other weights than the one that the snapshot began with would route changes to the wrong side of a bound.
 pub(crate) async fn check_bounds(
     control: &mut Connection,
-    tables: &[ToCapture],
+    tables: &[TableSpec],
     targets: &[StoredTarget],
     states: &BTreeMap<TargetNo, TargetState>,
     collations: &Collations,

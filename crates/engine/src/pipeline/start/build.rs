@@ -8,9 +8,11 @@ use tokio::sync::watch;
 
 use crate::pipeline::start::bounds::check_bounds;
 use crate::pipeline::start::identify::Known;
-use crate::pipeline::start::layout::{Layout, restore};
+use crate::pipeline::start::layout::Layout;
 use crate::pipeline::start::offset::Offset;
+use crate::pipeline::start::survey::Survey;
 use crate::pipeline::start::{RetryState, lines};
+use crate::planner::StartPlan;
 use crate::source::identity::{SourceFacts, prints_plain_doubles, unavailable, unread};
 
 use crate::checkpoint::{Backend, Store, StoredState, StoredTarget};
@@ -42,7 +44,7 @@ use crate::snapshot::xa_recover::{XaPoller, logs_prepare};
 use crate::source::StreamPlan;
 use crate::source::failover::FAILOVER_AFTER;
 use crate::source::monitor::Monitor;
-use crate::topology::{TableEvent, impossible};
+use crate::topology::TableEvent;
 
 /// Makes the loop of what the start has found and written down.
 pub(crate) async fn build<'r, B: Backend>(
@@ -54,7 +56,10 @@ pub(crate) async fn build<'r, B: Backend>(
     carried: &mut RetryState,
 ) -> Result<Driver<'r, B>, RunError> {
     let Known { mut control, connect, facts, upstream, fence, parts_are_logged, state, doris, config, .. } = known;
-    let Layout { era, marks, claims, tables, appeared, vanished, targets, recovered, .. } = layout;
+    let Layout { era, marks, claims, survey: Survey { plan, pending, .. }, executor, recovered, .. } = layout;
+    let (StartPlan { tables, appeared, vanished, routing, .. }, topology) = (plan, executor.into_topology());
+    let targets: Vec<StoredTarget> =
+        routing.targets.into_iter().filter(|t| recovered.contains_key(&t.target)).collect();
     let Offset { begin, source, xa: xa_place, history } = offset;
     let (config, hosts) = (&config, &mut carried.hosts);
     let stream = TargetOffset::boundary(begin.clone());
@@ -68,8 +73,6 @@ pub(crate) async fn build<'r, B: Backend>(
         )));
     }
     let collations = Collations::read(&mut control, tables.iter().map(|t| &*t.schema)).await.map_err(unavailable)?;
-    let (stored, pending) = (store.read()?.ok_or_else(|| impossible("the state is gone"))?, store.pending_changes()?);
-    let topology = restore(config, facts.case, options.rules(), (&stored, &pending));
     let is_kept = |t: &&StoredTarget| !topology.request(&QualifiedName::from(&t.source)).refill;
     check_bounds(
         &mut control,
@@ -149,7 +152,7 @@ pub(crate) async fn build<'r, B: Backend>(
     if let Some(client) = &client {
         // Whatever removes the rows of a shard waits for the last load of its table, and knows only those of this run.
         let shards: BTreeMap<_, _> =
-            stored.targets.iter().filter(|t| pending.shard(t).is_some()).map(|t| (t.target, &t.sink.0)).collect();
+            state.targets.iter().filter(|t| pending.shard(t).is_some()).map(|t| (t.target, &t.sink.0)).collect();
         let loads = state.record.iter().flat_map(|record| &record.loads);
         let loads: BTreeSet<_> = loads.filter_map(|load| Some((*shards.get(&load.id.target)?, &load.label))).collect();
         let labels = loads.into_iter().filter_map(|(database, label)| Some((database.clone(), label.parse().ok()?)));

@@ -41,7 +41,7 @@ impl Stored {
         begin: &SourceOffset,
         targets: &BTreeMap<TargetNo, TargetState>,
     ) -> Result<Self, RunError> {
-        let mut history: History = store.remark(Remark::History).unwrap_or_default();
+        let mut history: History = store.remark(Remark::History)?.unwrap_or_default();
         if let (None, Some(place)) = (&history.read, begin.place()) {
             let position = place.position.clone();
             history.read = place.created.map(|created| ReadPosition { position, created, last_offset: None });
@@ -56,7 +56,7 @@ impl Stored {
             keeps_ids: true,
             completes: None,
         };
-        Ok(Self { positions, accepted: store.remark(Remark::Accepted).unwrap_or_default() })
+        Ok(Self { positions, accepted: store.remark(Remark::Accepted)?.unwrap_or_default() })
     }
 }
 

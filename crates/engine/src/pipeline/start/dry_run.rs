@@ -1,23 +1,26 @@
 //! Implements `millstream check`: the preflight checks, then the startup steps that change nothing.
 
-use crate::checkpoint::RebuildWhen;
-use crate::checkpoint::Remark;
-use crate::checkpoint::remote::Head;
-use crate::checkpoint::{MemoryBackend, Store, StoredState};
-use crate::config::{Config, NameCase, Shaping, SnapshotMode};
+use millstream_wire::{ConnectOptions, Connection};
+
+use super::continuity::{self, Candidate, Stored};
+use super::executor::Executor;
+use super::survey::Survey;
+use super::swaps;
+use crate::checkpoint::{MemoryBackend, RebuildWhen, Remark, Store, StoredState};
+use crate::config::{Config, Shaping, SnapshotMode};
 use crate::control::command::{Answer, Command};
 use crate::control::exchange;
 use crate::delivery::resume;
 use crate::error::RunError;
-use crate::pipeline::reshape;
-use crate::pipeline::start::continuity::{self, Candidate, Stored};
-use crate::pipeline::start::layout::{early_topology, has_enough_targets};
-use crate::pipeline::targets::{self, StartMode};
+use crate::mutants::Rules;
+use crate::planner::StartMode;
+use crate::planner::prediction::{Predictions, Resumed};
 use crate::preflight::{self, Checked, Refused};
 use crate::reason::StopReason;
 use crate::source::failover::Hosts;
-use crate::source::identity::{self, Unfit};
+use crate::source::identity::{self, SourceFacts, Unfit};
 use crate::standby::blocking;
+use crate::topology::Cause;
 
 /// Reports what a run would do. In addition to [`preflight::check`], it checks the state against the routes and the
 /// source's binlog.
@@ -26,25 +29,19 @@ use crate::standby::blocking;
 /// The problems that would prevent a run from starting.
 pub async fn check(config: &Config) -> Result<Checked, Refused> {
     let (mut checked, store) = Box::pin(preflight::check_with_state(config)).await?;
-    let refused = |e: RunError| Refused::by(e.to_string());
-    let restart = if let Some(store) = store {
-        Box::pin(dry_run(config, &store)).await.map_err(refused)?;
-        reshape::describe(config, checked.case, &store)
+    let result = if let Some(mut store) = store {
+        Box::pin(dry_run(config, &mut store, &mut checked)).await
     } else {
-        let (config, case) = (config.clone(), checked.case);
-        blocking(move || describe_restart(&config, case)).await.flatten()
+        let config = config.clone();
+        blocking(move || describe_restart(&config)).await.flatten().map(|lines| checked.extend(lines))
     };
-    checked.extend(restart.map_err(refused)?);
+    result.map_err(|e| Refused::by(e.to_string()))?;
+    checked.describe_targets();
     Ok(checked)
 }
 
-/// What changed shape settings will do to the targets of a pipeline that is running.
-fn describe_restart(config: &Config, case: NameCase) -> Result<Vec<String>, RunError> {
-    if let Some(remote) = config.remote_state() {
-        let head = Head::open(remote)?;
-        return reshape::describe(config, case, &head.copy(head.read(None)?.as_ref())?);
-    }
-    // The process has locked the state, so it does the planning.
+/// What changed shape settings will do, according to a running process that has sent no copy of its state.
+fn describe_restart(config: &Config) -> Result<Vec<String>, RunError> {
     Ok(match exchange(&config.state_dir, &Command::Reshape { settings: config.shaping().clone() }) {
         Ok(Some(Answer::Reshape(planned))) => planned.map_err(|e| StopReason::TableRefused.refused(e))?,
         _ if *config.shaping() == Shaping::default() => Vec::new(),
@@ -55,38 +52,78 @@ fn describe_restart(config: &Config, case: NameCase) -> Result<Vec<String>, RunE
     })
 }
 
-async fn dry_run(config: &Config, store: &Store<MemoryBackend>) -> Result<(), RunError> {
+/// `store` is a copy.
+async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mut Checked) -> Result<(), RunError> {
     let mut hosts = Hosts::new(&config.source);
     let (mut control, connect) = hosts.connect().await?;
     let stored = store.read()?;
     let past = |case| StartMode::of(config, stored.as_ref(), case);
-    let kept = |case| stored.as_ref().filter(|_| past(case) == StartMode::Kept);
-    let kind = |state: &StoredState| state.stream.passed.kind();
-    let is_rebuilt = store.remark(Remark::Rebuild) == Some(RebuildWhen::Always);
-    let mut facts = identity::source_facts(&mut control, |case| kept(case).filter(|_| !is_rebuilt).map(kind)).await?;
-    if past(facts.case) == StartMode::New && config.snapshot.mode == SnapshotMode::Never {
+    let rebuild = store.remark::<RebuildWhen>(Remark::Rebuild)?;
+    let is_continued = |case| past(case) == StartMode::Kept && rebuild != Some(RebuildWhen::Always);
+    let kind = |case| stored.as_ref().filter(|_| is_continued(case)).map(|state| state.stream.passed.kind());
+    let mut facts = identity::source_facts(&mut control, kind).await?;
+    let past = past(facts.case);
+    if past == StartMode::New && config.snapshot.mode == SnapshotMode::Never && !checked.is_running {
         identity::first_position(config, &config.source.start, &connect, &facts).await?;
         identity::check_xa(&mut control).await?;
     }
-    if let Some(state) = kept(facts.case) {
-        let pending = store.pending_changes()?;
-        let tables = targets::tables(config, &mut control, &facts, state, &pending, StartMode::Kept).await?;
-        let targets = targets::targets(config, &tables.captured, &facts, state, &pending, StartMode::Kept)?;
-        let topology = early_topology(config, facts.case, (state, &pending), &tables.captured, &targets);
-        has_enough_targets(config, &topology, !tables.appeared.is_empty() || !tables.vanished.is_empty())?;
-        let mut places = targets.into_iter().filter(|t| t.quarantine.is_none()).map(|t| (t.target, t.state)).collect();
-        // Of several hosts a run takes the one that fits.
-        if !hosts.are_several() && !is_rebuilt {
-            let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
-            let mut server = Candidate { control: &mut control, connect: &connect, facts: &mut facts, config };
-            let may_rebuild = store.remark::<RebuildWhen>(Remark::Rebuild).is_some();
-            if let Err(Unfit::Behind(e) | Unfit::Other(e)) = continuity::check(&mut server, &stored).await?
-                && !(may_rebuild && e.reason() == Some(StopReason::LogPurged))
-            {
-                return Err(e);
-            }
-        }
+    if let Some(state) = stored.as_ref().filter(|_| past != StartMode::New) {
+        // Of several hosts a run takes the one that fits. A dump would disconnect a running process.
+        let checks_binlog = is_continued(facts.case) && !hosts.are_several() && !checked.is_running;
+        let source = (&mut control, checks_binlog.then_some(&connect), &mut facts);
+        predict(config, source, (store, state, past), &mut checked.predictions).await?;
     }
     control.close().await;
+    Ok(())
+}
+
+/// Takes the steps of a start that change nothing. With the options to connect, it also checks the source's binlog.
+async fn predict(
+    config: &Config,
+    (control, connect, facts): (&mut Connection, Option<&ConnectOptions>, &mut SourceFacts),
+    (store, state, past): (&mut Store<MemoryBackend>, &StoredState, StartMode),
+    predictions: &mut Predictions,
+) -> Result<(), RunError> {
+    let client = config.doris_client().map_err(|e| StopReason::Preflight.refused(e.to_string()))?;
+    let mut executor = Executor::restore(config, facts.case, Rules::NONE_BROKEN, (state, &store.pending_changes()?));
+    if let Some(client) = &client {
+        swaps::complete(client, &mut executor).await?;
+    }
+    executor.persist(store)?;
+    let state = &store.read()?.unwrap_or_else(|| state.clone());
+    let survey = Survey::new(config, (control, facts), (store, state, past), executor.topology()).await?;
+    survey.unroute(config, &mut executor)?;
+    survey.stop_unfit(&mut executor)?;
+    if let Some(client) = &client {
+        survey.stop_changed((config, client), (state, &|_| false), &mut executor).await?;
+    }
+    executor.persist(store)?;
+    let reshaped = survey.reshaped(config, store)?.into_iter().flat_map(|(_, targets)| targets);
+    let rebuild = store.remark::<RebuildWhen>(Remark::Rebuild)?;
+    let mut resumed = Resumed {
+        plan: &survey.plan,
+        pending: &survey.pending,
+        reshaped: reshaped.map(|target| (target.no, target)).collect(),
+        rebuilds_all: rebuild == Some(RebuildWhen::Always),
+    };
+    for (no, why) in resumed.reshaped.values().filter_map(|t| Some((t.no, t.plan.as_ref()?.as_ref().err()?))) {
+        if !executor.topology().may_quarantine(&[no], Cause::Decision) {
+            let name = &executor.topology().destination(no)?.name;
+            return Err(StopReason::Statement.refused(format!("{name} would stop the pipeline: {why}")));
+        }
+    }
+    if let Some(connect) = connect {
+        let served = state.targets.iter().filter(|t| !executor.is_out(t.target));
+        let mut places = served.map(|t| (t.target, t.state.clone())).collect();
+        let stored = Stored::read(store, state, &resume(&state.stream, &mut places).passed, &places)?;
+        match continuity::check(&mut Candidate { control, connect, facts, config }, &stored).await? {
+            Err(Unfit::Other(e)) if rebuild.is_some() && e.reason() == Some(StopReason::LogPurged) => {
+                resumed.rebuilds_all = true;
+            }
+            Err(Unfit::Behind(e) | Unfit::Other(e)) => return Err(e),
+            Ok(_) => {}
+        }
+    }
+    predictions.add_stored(executor.topology(), &resumed);
     Ok(())
 }

@@ -10,15 +10,15 @@ use millstream_wire::{ConnectOptions, Connection};
 
 use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::remote::Lease;
-use crate::checkpoint::{Backend, Remark, Step, Store, StoredState};
+use crate::checkpoint::{Backend, Remark, Store, StoredState};
 use crate::config::{self, Config};
 use crate::error::RunError;
-use crate::pipeline::targets::{StartMode, name};
+use crate::planner::StartMode;
+use crate::planner::name;
 use crate::preflight;
 use crate::random::{new_uuid, random_bits};
 use crate::reason::StopReason;
-use crate::sink::evolve::run::kept_table;
-use crate::sink::{self};
+use crate::sink;
 use crate::snapshot::dialect::ChunkReadMode;
 use crate::snapshot::reader;
 use crate::source::failover::Hosts;
@@ -51,7 +51,7 @@ pub(crate) async fn identify<B: Backend>(
     reader::session_setup(&mut control, ChunkReadMode::ExecutedSet).await.map_err(unread)?;
     let stored = store.read()?;
     let past = |case| StartMode::of(config, stored.as_ref(), case);
-    let is_rebuilt = store.remark(Remark::Rebuild) == Some(RebuildWhen::Always);
+    let is_rebuilt = store.remark(Remark::Rebuild)? == Some(RebuildWhen::Always);
     let known =
         |case| stored.as_ref().filter(|_| past(case) == StartMode::Kept && !is_rebuilt).map(|s| s.stream.passed.kind());
     let facts = source_facts(&mut control, known).await?;
@@ -100,45 +100,9 @@ pub(crate) async fn identify<B: Backend>(
     let doris = doris_client(config, store.lease())?;
     let config = as_the_cluster_is(config, doris.as_deref()).await?.with_default_format(store.has_auto_format()?);
     let config = config.with_default_for_zero_dates(store.nulls_zero_dates()?);
-    let state = match &doris {
-        Some(client) => have_taken_place(store, client, state).await?,
-        None => state,
-    };
     let row_image = control.query_all("SELECT @@GLOBAL.binlog_row_image").await.map_err(unavailable)?;
     let parts_are_logged = row_image.scalar().is_some_and(|image| !image.eq_ignore_ascii_case("FULL"));
     Ok(Known { control, connect, facts, upstream, fence, parts_are_logged, past, state, doris, config })
-}
-
-/// Finds targets that have taken the place of the table beside which they were filled, before that was stored. Forgets old
-/// tables that are gone.
-async fn have_taken_place<B: Backend>(
-    store: &mut Store<B>,
-    client: &DorisClient,
-    state: StoredState,
-) -> Result<StoredState, RunError> {
-    let pending = store.pending_changes()?;
-    let mut any = false;
-    for (no, change) in pending.altering.iter().filter(|(_, change)| change.steps.contains(&Step::Replace)) {
-        let target = state.targets.iter().find(|t| t.target == *no);
-        let (Some(target), Some(place), 0) = (target, pending.beside.get(no), change.next) else { continue };
-        if client.describe_table(&target.sink.0, &target.sink.1).await.map_err(sink::unanswered)?.is_none() {
-            let old = kept_table(client, &target.sink.0, change).await.map_err(sink::unanswered)?;
-            store.note(state.era, (&target.source.0, &target.source.1), |notes| {
-                notes.keep_old_table(&target.sink.0, old)
-            })?;
-            store.replaced(state.era, *no, place)?;
-            any = true;
-        }
-    }
-    for ((database, table), notes) in &pending.notes {
-        // The user has dropped it.
-        for old in &notes.old_tables {
-            if client.describe_table(&old.0, &old.1).await.map_err(sink::unanswered)?.is_none() {
-                store.note(state.era, (database, table), |notes| notes.old_tables.retain(|other| other != old))?;
-            }
-        }
-    }
-    Ok(if any { store.read()?.unwrap_or(state) } else { state })
 }
 
 fn doris_client(config: &Config, lease: Option<&Lease>) -> Result<Option<Arc<DorisClient>>, RunError> {

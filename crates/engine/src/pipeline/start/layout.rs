@@ -1,56 +1,48 @@
 //! Determines the tables and targets of a run, takes ownership of them, and finds each target's position.
+//!
+//! The order matters: fence other processes, check the existing claims, recover the last epoch, and only then change
+//! tables in Doris.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::checkpoint::PendingChanges;
-use crate::pipeline::add_table::TableKey;
-use crate::pipeline::start::identify::Known;
-use crate::pipeline::start::owner::own;
-use crate::pipeline::start::recover::recover;
-use crate::pipeline::start::unchanged::Unchanged;
+use millstream_doris_sink::client::DorisClient;
 
-use crate::checkpoint::StoredTable;
-use crate::checkpoint::{Backend, Remark, Store, StoredState, StoredTarget, restarted};
-use crate::config::{self, Config, NameCase};
+use super::executor::Executor;
+use super::identify::Known;
+use super::owner::{self, own};
+use super::recover::recover;
+use super::survey::Survey;
+use super::swaps;
+use super::unchanged::Unchanged;
+use crate::checkpoint::{Backend, Remark, Store, StoredTarget, TableWrite, restarted};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
-use crate::mutants::Rules;
 use crate::pipeline::RunOptions;
-use crate::pipeline::claims::StartClaims;
-use crate::pipeline::quarantine::FailedTargets;
-use crate::pipeline::reshape::with_settings;
-use crate::pipeline::shards::name_shard;
-use crate::pipeline::targets::name;
-use crate::pipeline::targets::{StartMode, Tables, ToCapture, prepare_targets, tables, targets};
+use crate::pipeline::claims::{StartClaims, routes};
+use crate::pipeline::prepare::prepare_targets;
+use crate::planner::StartMode;
 use crate::random::random_bits;
-use crate::reason::StopReason;
 use crate::schema::annotations;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, Ledger};
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
-use crate::topology::{Cause, Destination, Failure, Policy, QuarantinedTarget, Topology};
+use crate::topology::QuarantinedTarget;
 
 /// What was found of them.
 pub(crate) struct Layout {
     pub(crate) era: u32,
     pub(crate) marks: Option<Marks>,
     pub(crate) claims: Option<Arc<Ledger>>,
-    pub(crate) tables: Vec<ToCapture>,
-    /// Tables that are added while the stream goes on, and quarantined ones that the source has dropped.
-    pub(crate) appeared: Vec<TableKey>,
-    pub(crate) vanished: Vec<TableKey>,
-    /// Tables that are not captured any more.
-    pub(crate) forgotten: Vec<TableKey>,
-    pub(crate) targets: Vec<StoredTarget>,
-    /// Targets of the state that are none any more.
-    pub(crate) gone: Vec<TargetNo>,
-    /// Where each target stands.
+    pub(crate) survey: Survey,
+    pub(crate) executor: Executor,
+    /// The writes that remove what the configuration no longer has.
+    pub(crate) removal: Vec<TableWrite>,
+    /// Where each target stands that gets rows.
     pub(crate) recovered: BTreeMap<TargetNo, TargetState>,
-    pub(crate) pending: PendingChanges,
-    /// The configuration with the shape settings of the last run, if they were other ones.
-    pub(crate) former: Option<Config>,
+    /// New shards that do not fit their merged table, each with the reason.
+    pub(crate) unfit: Vec<(TargetNo, String)>,
 }
 
 /// Takes the pipeline over, settles its last epoch, and prepares the targets.
@@ -60,30 +52,16 @@ pub(crate) async fn lay_out<B: Backend>(
     store: &mut Store<B>,
     (hold, told): (&mut Hold, &mut bool),
 ) -> Result<Layout, RunError> {
-    let Known { control, facts, state, doris, config, .. } = known;
-    let (past, parts_are_logged) = (known.past, known.parts_are_logged);
-    let mut pending = pending_changes(store, state, past)?;
-    let Tables { captured: tables, appeared, vanished, forgotten, unfit, notes } =
-        tables(config, control, facts, state, &pending, past).await?;
-    pending.notes.extend(notes);
-    let targets = targets(config, &tables, facts, state, &pending, past)?;
-    name_shards((config, facts.case), (state, past), &targets, &mut pending)?;
-    let databases: BTreeSet<&str> = targets.iter().map(|t| t.sink.0.as_str()).collect();
-    if doris.is_some() && databases.len() > 1 {
-        tracing::info!(
-            databases = databases.len(),
-            "the targets are in several Doris databases; commits are sent together, but are not atomic across databases"
-        );
-    }
-
-    let replication_num = if let config::Sink::Doris(doris) = &config.sink { doris.replication_num } else { None };
-    let (mut era, mut marks, found) = match doris {
+    let mut executor = restore(known, options, store).await?;
+    let Known { control, facts, state, doris, config, past, .. } = known;
+    let survey = Survey::new(config, (control, facts), (store, state, *past), executor.topology()).await?;
+    let (era, marks, found) = match doris {
         Some(client) => {
-            let source = (&*facts, parts_are_logged);
-            own(config, store, client, (state, &pending), (&tables, &targets, past), source, hold).await?
+            let targets = (&*survey.plan.tables, &*survey.plan.routing.targets, *past);
+            own(config, store, client, (state, &survey.pending), targets, (facts, known.parts_are_logged), hold).await?
         }
         None => {
-            if past == StartMode::Dropped && store.is_worn_out()? {
+            if *past == StartMode::Dropped && store.is_worn_out()? {
                 store.renew(u64::from_be_bytes(random_bits()?))?;
             }
             (store.next_era()?, None, Found::default())
@@ -93,109 +71,159 @@ pub(crate) async fn lay_out<B: Backend>(
     if let Some(now) = store.read()? {
         *state = now;
     }
-    let topology = early_topology(config, facts.case, (state, &pending), &tables, &targets);
-    topology.quarantined().iter().for_each(QuarantinedTarget::log);
-    has_enough_targets(config, &topology, !appeared.is_empty() || !vanished.is_empty())?;
-    let mut claims = match doris {
-        Some(client) => {
-            let claimant = Claimant { pipeline: state.pipeline, server: facts.server_uuid.clone(), case: facts.case };
-            Some(Box::pin(StartClaims::resume((config, client, claimant), store, (state, past, era), &topology)).await?)
-        }
-        None => None,
-    };
-    let mut failed_targets = FailedTargets::new(topology, state);
-    for (source, reason) in &unfit {
-        for target in targets.iter().filter(|t| t.source == *source && t.quarantine.is_none()) {
-            let failure = Failure { why: StopReason::TargetChanged, text: reason.clone(), cause: Cause::Source };
-            failed_targets.add_for(target.target, failure)?;
-        }
+    executor.read_positions(state);
+    let removal = survey.unroute(config, &mut executor)?;
+    if *past != StartMode::Dropped {
+        executor.topology().quarantined().iter().for_each(QuarantinedTarget::log);
     }
-    let mut recovered = match doris {
-        // Every target is emptied: what is left of the last epoch is aborted before anything is loaded.
-        _ if past == StartMode::Dropped => BTreeMap::new(),
-        Some(client) => {
+    survey.stop_unfit(&mut executor)?;
+    let stored = state.targets.iter().filter(|t| survey.continued.contains(&t.target));
+    let recovered = stored.map(|t| (t.target, t.state.clone())).collect();
+    let mut layout = Layout { era, marks, claims: None, survey, executor, removal, recovered, unfit: Vec::new() };
+    if let Some(client) = doris.clone() {
+        let mut claims = Box::pin(layout.resume_claims(known, &client, store)).await?;
+        Box::pin(layout.recover(known, (&client, options), store, &found)).await?;
+        let least_era = Box::pin(layout.prepare(known, &client, store, &mut claims)).await?;
+        layout.mark(known, store, least_era, told).await?;
+        layout.claims = Some(claims.into_ledger(layout.era));
+    }
+    layout.recovered.retain(|no, _| !layout.executor.is_out(*no));
+    layout.executor.set_era(layout.era);
+    layout.executor.persist(store)?;
+    Ok(layout)
+}
+
+/// Restores the topology of this attempt.
+async fn restore<B: Backend>(
+    known: &mut Known,
+    options: &RunOptions,
+    store: &mut Store<B>,
+) -> Result<Executor, RunError> {
+    let Known { facts, state, doris, config, .. } = known;
+    if store.adopt_orphans(state)?
+        && let Some(now) = store.read()?
+    {
+        *state = now;
+    }
+    let mut executor = Executor::restore(config, facts.case, options.rules(), (state, &store.pending_changes()?));
+    if let Some(client) = doris {
+        swaps::complete(client, &mut executor).await?;
+    }
+    if executor.persist(store)?
+        && let Some(now) = store.read()?
+    {
+        *state = now;
+    }
+    Ok(executor)
+}
+
+impl Layout {
+    async fn resume_claims<B: Backend>(
+        &self,
+        Known { facts, state, config, past, .. }: &mut Known,
+        client: &Arc<DorisClient>,
+        store: &mut Store<B>,
+    ) -> Result<StartClaims, RunError> {
+        let Survey { plan, pending, .. } = &self.survey;
+        let databases: BTreeSet<&str> = plan.routing.targets.iter().map(|t| t.sink.0.as_str()).collect();
+        if databases.len() > 1 {
+            tracing::info!(
+                databases = databases.len(),
+                "the targets are in several Doris databases; commits are sent together, but are not atomic across databases"
+            );
+        }
+        let numbers: BTreeSet<TargetNo> = state.targets.iter().map(|target| target.target).collect();
+        let captured = plan.routing.targets.iter().map(|t| {
+            let is_stored = numbers.contains(&t.target) || plan.routing.remoded.contains(&t.target);
+            (is_stored, QualifiedName::from(&t.source), QualifiedName::from(&pending.visible(t)), t.mode)
+        });
+        let detached = routes(self.executor.topology()).filter(|(no, ..)| no.is_none());
+        let all = captured.chain(detached.map(|(_, source, sink, mode)| (true, source.clone(), sink, mode))).collect();
+        let claimant = Claimant { pipeline: state.pipeline, server: facts.server_uuid.clone(), case: facts.case };
+        StartClaims::resume((config, client, claimant), store, (*past, self.era), all).await
+    }
+
+    /// Finishes the last epoch, and finds where each stored target stands.
+    async fn recover<B: Backend>(
+        &mut self,
+        Known { state, config, past, parts_are_logged, .. }: &mut Known,
+        (client, options): (&DorisClient, &RunOptions),
+        store: &Store<B>,
+        found: &Found,
+    ) -> Result<(), RunError> {
+        let Survey { plan, pending, continued, .. } = &self.survey;
+        // After a full resync, what is left of the last epoch is aborted before anything is loaded.
+        if *past != StartMode::Dropped {
             let load_log = LoadLog::new(&config.state_dir).shared(store.lease());
-            let owned = marks.as_ref().map(Marks::owned).unwrap_or_default();
-            recover(
-                (state, &pending),
-                client,
-                &load_log,
-                &options.hooks,
-                (replication_num, &owned),
-                &mut failed_targets,
-            )
-            .await?
+            let owned = self.marks.as_ref().map(Marks::owned).unwrap_or_default();
+            self.recovered =
+                recover((state, pending), client, &load_log, &options.hooks, &owned, &mut self.executor).await?;
+            self.recovered.retain(|no, _| continued.contains(no));
         }
-        None => state.targets.iter().map(|t| (t.target, t.state.clone())).collect(),
-    };
-    let is_gone = |t: &&StoredTarget| {
-        // Only a pipeline that drops its past may lose a route.
-        forgotten.contains(&t.source) || past == StartMode::Dropped && !targets.iter().any(|now| now.target == t.target)
-    };
-    let gone: Vec<TargetNo> = state.targets.iter().filter(is_gone).map(|t| t.target).collect();
-    recovered.retain(|target, _| !gone.contains(target));
-    for target in &targets {
-        let Some(state) = recovered.get_mut(&target.target) else { continue };
-        let more = found.more.contains(&target.target);
-        state.may_hold_more |= more;
-        // Rows that are changed in part may be gone by now, and only the whole table has what they lack.
-        let lacks = more && parts_are_logged && !tables.iter().any(|t| t.is_whole() && t.is_source_of(target));
-        if lacks || found.emptied.contains(&target.target) {
-            *state = restarted(target.mode, state, false);
+        for target in &plan.routing.targets {
+            let Some(state) = self.recovered.get_mut(&target.target) else { continue };
+            let more = found.more.contains(&target.target);
+            state.may_hold_more |= more;
+            // Rows that are changed in part may be gone by now, and only the whole table has what they lack.
+            let lacks =
+                more && *parts_are_logged && !plan.tables.iter().any(|t| t.is_whole() && t.is_source_of(target));
+            if lacks || found.emptied.contains(&target.target) {
+                *state = restarted(target.mode, state, false);
+            }
         }
+        if store.was_emptied()? {
+            nothing_is_lost(client, (&plan.routing.targets, pending), &config.state_dir).await?;
+        }
+        self.executor.recovered(&state.stream, &self.recovered);
+        Ok(())
     }
-    if let (true, Some(client)) = (store.was_emptied()?, &*doris) {
-        nothing_is_lost(client, (&targets, &pending), &config.state_dir).await?;
+
+    /// Compares the stored targets with Doris, and claims and prepares the new ones. Returns the least era allowed.
+    async fn prepare<B: Backend>(
+        &mut self,
+        Known { control, state, config, connect, .. }: &mut Known,
+        client: &DorisClient,
+        store: &mut Store<B>,
+        claims: &mut StartClaims,
+    ) -> Result<u32, RunError> {
+        let Self { survey, executor, .. } = self;
+        swaps::forget_dropped(client, &mut survey.pending).await?;
+        let (routing, checked) = (&survey.plan.routing, store.remark(Remark::CheckedTargets)?);
+        let unchanged = Unchanged::find(client, checked, &survey.plan.tables, &routing.targets).await;
+        survey.stop_changed((config, client), (state, &|no| unchanged.has(no)), executor).await?;
+        let is_left = |t: &&StoredTarget| match survey.continued.contains(&t.target) {
+            true => survey.is_changing(t) || executor.is_out(t.target),
+            false => t.emptying || routing.remoded.contains(&t.target),
+        };
+        let mut left: BTreeSet<TargetNo> = routing.targets.iter().filter(is_left).map(|t| t.target).collect();
+        let new: Vec<StoredTarget> = survey.new_targets().filter(|t| !left.contains(&t.target)).cloned().collect();
+        let sources: Vec<(&str, &str)> = new.iter().map(|t| (&*t.source.0, &*t.source.1)).collect();
+        let annotations = annotations::read(control, &sources, true)
+            .await
+            .map_err(|e| RunError::away(format!("cannot read the comments of the source's tables: {e}")))?;
+        let Survey { plan, pending, former, .. } = survey;
+        let prepare = async || prepare_targets((config, client), (&plan.tables, &annotations), &new, pending).await;
+        let (least_era, unfit) = Box::pin(claims.claim_and_prepare((config, connect), prepare)).await?;
+        left.extend(unfit.iter().map(|(no, _)| *no));
+        self.unfit = unfit;
+        unchanged.keep(client, store, |no| former.is_none() && !left.contains(&no)).await?;
+        Ok(least_era.max(store.remark(Remark::LeastEra)?.unwrap_or(0)))
     }
-    failed_targets.recovered(&recovered);
-    let unchanged = Unchanged::find(doris.as_deref(), store.remark(Remark::CheckedTargets), &tables, &targets).await;
-    // The table of one that is about to be changed or emptied is looked at then.
-    let is_left = |t: &StoredTarget| pending.altering.contains_key(&t.target) || pending.begins_empty(t);
-    let left: BTreeSet<TargetNo> = targets.iter().filter(|t| is_left(t)).map(|t| t.target).collect();
-    let is_due =
-        |no| !(failed_targets.is_out(no) || left.contains(&no) || unchanged.has(no) && recovered.contains_key(&no));
-    let mut due: Vec<StoredTarget> = targets.iter().filter(|t| is_due(t.target)).cloned().collect();
-    let new = due.iter().filter(|t| doris.is_some() && !recovered.contains_key(&t.target));
-    let new: Vec<(&str, &str)> = new.map(|t| (&*t.source.0, &*t.source.1)).collect();
-    let annotations = annotations::read(control, &new, true)
-        .await
-        .map_err(|e| RunError::away(format!("cannot read the comments of the source's tables: {e}")))?;
-    let stored = store.shaping()?.settings;
-    let former =
-        (past == StartMode::Kept && stored != *config.shaping()).then(|| with_settings(config, &stored)).transpose()?;
-    // Stored targets still have the shape of the last run.
-    let mut unfit_before = Vec::new();
-    if let Some(former) = &former {
-        let known: Vec<StoredTarget> = due.extract_if(.., |t| recovered.contains_key(&t.target)).collect();
-        let sources: BTreeSet<(&str, &str)> = known.iter().map(|t| (&*t.source.0, &*t.source.1)).collect();
-        let before = |t: &StoredTable| ToCapture::new(former, facts.case, t.clone(), &store.notes(name(&t.schema))?);
-        let before = state.tables.iter().filter(|t| sources.contains(&name(&t.schema))).map(before);
-        let before = before.collect::<Result<Vec<_>, _>>()?;
-        unfit_before =
-            prepare_targets(former, doris.as_deref(), (&before, &annotations), &known, &recovered, &mut pending)
-                .await?
-                .1;
-    }
-    let mut prepare = async || {
-        prepare_targets(config, doris.as_deref(), (&tables, &annotations), &due, &recovered, &mut pending).await
-    };
-    let (floor, unfit) = match &mut claims {
-        Some(claims) => Box::pin(claims.claim_and_prepare(config, prepare)).await?,
-        None => prepare().await?,
-    };
-    let floor = floor.max(store.remark(Remark::LeastEra).unwrap_or(0));
-    unfit
-        .iter()
-        .chain(&unfit_before)
-        .try_for_each(|(no, reason)| failed_targets.add(*no, StopReason::TargetChanged, reason))?;
-    unchanged
-        .keep(doris.as_deref(), store, |no| former.is_none() && !failed_targets.is_out(no) && !left.contains(&no))
-        .await?;
-    era = era.max(floor);
-    if let Some(marks) = &mut marks {
-        era = if floor < era { era } else { marks.free(era) };
-        let databases: BTreeSet<String> = targets.iter().map(|t| t.sink.0.clone()).collect();
-        let unmarked = marks.go_on(store, era, &databases).await?;
+
+    /// Chooses the era in which this run loads, and marks the Doris databases with it.
+    async fn mark<B: Backend>(
+        &mut self,
+        Known { facts, config, .. }: &mut Known,
+        store: &mut Store<B>,
+        least_era: u32,
+        told: &mut bool,
+    ) -> Result<(), RunError> {
+        let Some(marks) = &mut self.marks else { return Ok(()) };
+        if least_era >= self.era {
+            self.era = marks.free(least_era);
+        }
+        let databases = owner::databases((config, facts.case), &self.survey.plan.routing.targets, &self.survey.pending);
+        let unmarked = marks.go_on(store, self.era, &databases).await?;
         if !unmarked.is_empty() && !core::mem::replace(told, true) {
             tracing::warn!(
                 databases = unmarked.iter().cloned().collect::<Vec<_>>().join(", "),
@@ -204,92 +232,6 @@ pub(crate) async fn lay_out<B: Backend>(
                  at the next start, not while both run"
             );
         }
+        Ok(())
     }
-    let claims = claims.map(|claims| claims.into_ledger(era));
-    recovered.retain(|no, _| !failed_targets.is_out(*no));
-    let targets = targets.into_iter().filter(|t| !failed_targets.is_out(t.target)).collect();
-    failed_targets.persist(store, era)?;
-    Ok(Layout { era, marks, claims, tables, appeared, vanished, forgotten, targets, gone, recovered, pending, former })
-}
-
-/// Notes the shard name of each target of a merged table. One that has changed is refused.
-fn name_shards(
-    config: (&Config, NameCase),
-    (state, past): (&StoredState, StartMode),
-    targets: &[StoredTarget],
-    pending: &mut PendingChanges,
-) -> Result<(), RunError> {
-    let stored: BTreeSet<TargetNo> = state.targets.iter().map(|target| target.target).collect();
-    for StoredTarget { target, source, sink, .. } in targets {
-        let sink = &(sink.0.clone(), pending.beside.get(target).unwrap_or(&sink.1).clone());
-        let request = pending.requests.get(&QualifiedName::from(source));
-        let empties = past == StartMode::Dropped || request.is_some_and(|request| request.truncate);
-        let mut notes = pending.notes(&source.0, &source.1);
-        let before = notes.shards.clone();
-        name_shard(config, (source, sink), (stored.contains(target), empties), &mut notes)
-            .map_err(|why| StopReason::TargetChanged.refused(why))?;
-        if notes.shards != before {
-            pending.notes.insert(source.clone(), notes);
-        }
-    }
-    Ok(())
-}
-
-/// The topology as it will be once the start has stored its tables and targets.
-pub(super) fn early_topology(
-    config: &Config,
-    case: NameCase,
-    (state, pending): (&StoredState, &PendingChanges),
-    tables: &[ToCapture],
-    targets: &[StoredTarget],
-) -> Topology {
-    let state = StoredState {
-        tables: tables.iter().map(ToCapture::stored).collect(),
-        targets: targets.to_vec(),
-        ..state.clone()
-    };
-    restore(config, case, Rules::NONE_BROKEN, (&state, pending))
-}
-
-pub(super) fn restore(
-    config: &Config,
-    case: NameCase,
-    rules: Rules,
-    stored: (&StoredState, &PendingChanges),
-) -> Topology {
-    let wants = |name: &QualifiedName| config.source.tables.captures(&name.database, &name.table, case);
-    Topology::restore(Policy::of(config, case, rules), stored, &wants, fastrand::Rng::new())
-}
-
-/// A run needs something to do, and all targets of an atomic database. `has_news`: tables have appeared or vanished.
-pub(super) fn has_enough_targets(config: &Config, topology: &Topology, has_news: bool) -> Result<(), RunError> {
-    let Some(Destination { name, .. }) = topology.indispensable(has_news) else { return Ok(()) };
-    let why = if config.sink.is_atomic(&name.database) {
-        format!("{name} is quarantined, and the atomic database {} needs all of its tables", name.database)
-    } else {
-        "every target is quarantined".to_owned()
-    };
-    Err(StopReason::Quarantined
-        .refused(format!("{why}: run the `millstream resync` command that `millstream status` shows")))
-}
-
-/// What is under way for tables and targets. A pipeline that begins again gives all of that up.
-fn pending_changes<B: Backend>(
-    store: &mut Store<B>,
-    state: &mut StoredState,
-    past: StartMode,
-) -> Result<PendingChanges, RunError> {
-    let mut is_changed = store.adopt_orphans(state)?;
-    if past == StartMode::Dropped {
-        store.forget_statements(state.era)?;
-        let PendingChanges { altering, beside, .. } = store.pending_changes()?;
-        for target in altering.keys().chain(beside.keys()) {
-            store.give_up_change(state.era, *target)?;
-            is_changed = true;
-        }
-    }
-    if is_changed && let Some(now) = store.read()? {
-        *state = now;
-    }
-    Ok(store.pending_changes()?)
 }

@@ -5,6 +5,7 @@ mod bounds;
 mod build;
 mod continuity;
 pub(super) mod dry_run;
+mod executor;
 mod identify;
 mod layout;
 mod lines;
@@ -14,6 +15,8 @@ mod persist;
 mod rebuild;
 mod recover;
 mod reshape;
+mod survey;
+mod swaps;
 mod translate;
 mod unchanged;
 

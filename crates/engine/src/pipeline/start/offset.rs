@@ -12,13 +12,15 @@ use crate::source::mariadb;
 
 use crate::checkpoint::RebuildWhen;
 use crate::checkpoint::{Backend, Remark, SourceState, Store};
-use crate::config::{self, SnapshotMode};
+use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{BinlogOffset, SourceOffset, resume};
 use crate::error::RunError;
 use crate::merge::XaCheckpoint;
-use crate::pipeline::targets::{StartMode, ToCapture};
+use crate::planner::StartMode;
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::source::failover::Hosts;
+use crate::topology::TableEvent;
 
 /// Where that is.
 pub(crate) struct Offset {
@@ -35,12 +37,11 @@ pub(crate) async fn find_offset<B: Backend>(
     store: &mut Store<B>,
     hosts: &mut Hosts,
 ) -> Result<Option<Offset>, RunError> {
-    if known.past == StartMode::Kept && store.remark(Remark::Rebuild) == Some(RebuildWhen::Always) {
+    if known.past == StartMode::Kept && store.remark(Remark::Rebuild)? == Some(RebuildWhen::Always) {
         return rebuild_all(known, layout, store).await.map(|()| None);
     }
     let Known { connect, facts, fence, state, config, .. } = known;
-    let Layout { era, tables, targets, recovered, pending, .. } = layout;
-    let past = known.past;
+    let (past, era) = (known.past, layout.era);
     let before = state.source.as_ref().filter(|_| past == StartMode::Kept);
     let source = SourceState::followed(before, &facts.server_uuid, fence);
     let begin = if past != StartMode::Kept {
@@ -50,45 +51,26 @@ pub(crate) async fn find_offset<B: Backend>(
         hosts.accept();
         begin
     } else {
-        resume(&state.stream, recovered).passed
+        resume(&state.stream, &mut layout.recovered).passed
     };
-    // What a table is, is what it was where its targets stand: the statements behind that come again.
-    let mut by_source: HashMap<_, Vec<_>> = HashMap::new();
-    for target in targets.iter() {
-        by_source.entry(&target.source).or_default().extend(recovered.get(&target.target));
-    }
-    for table in tables {
-        let name = (table.schema.database.clone(), table.schema.table.clone());
-        let targets = by_source.remove(&name).unwrap_or_default();
-        let mut place = begin.clone();
-        let mut stands: Option<SourceOffset> = None;
-        for target in targets {
-            let at = target.ahead.as_ref().map_or(&begin, |ahead| &ahead.passed);
-            match &mut stands {
-                Some(stands) => stands.intersect(at),
-                None => stands = Some(at.clone()),
-            }
-        }
-        place.union(&stands.unwrap_or_default());
-        if let Some(before) = store.as_of(*era, (&name.0, &name.1), &place)? {
-            *table = ToCapture::new(config, facts.case, before, &pending.notes(&name.0, &name.1))?;
-        }
+    if past != StartMode::Dropped {
+        rewind(config, layout, &begin, store)?;
     }
     let xa_place = if past == StartMode::Kept { state.xa_at(&begin).clone() } else { XaCheckpoint::default() };
     let mut offset = Offset { begin, source, xa: xa_place, history: History::default() };
     if past == StartMode::Kept {
-        let stored = Stored::read(store, state, &offset.begin, recovered)?;
+        let stored = Stored::read(store, state, &offset.begin, &layout.recovered)?;
         let Known { control, connect, facts, config, .. } = known;
         match check(&mut Candidate { control, connect, facts, config }, &stored).await? {
             Ok(Continuation::Same(history)) => offset.history = history,
             Ok(Continuation::Relocated(to)) => {
                 hosts.accept();
-                store.relocate(*era, &to)?;
+                store.relocate(era, &to)?;
                 return Ok(None);
             }
             Err(Unfit::Other(e))
                 if e.reason() == Some(StopReason::LogPurged)
-                    && store.remark::<RebuildWhen>(Remark::Rebuild).is_some() =>
+                    && store.remark::<RebuildWhen>(Remark::Rebuild)?.is_some() =>
             {
                 store.set_remark(Remark::Rebuild, &RebuildWhen::Always)?;
                 return Ok(None);
@@ -107,4 +89,33 @@ pub(crate) async fn find_offset<B: Backend>(
         gtids.extend(state.map(|state| GtidsAt { position: position.clone(), state: state.to_string(), next: None }));
     }
     Ok(Some(offset))
+}
+
+/// Gives each table the schema that it had where its targets stand. The statements after that come again.
+fn rewind<B: Backend>(
+    config: &Config,
+    Layout { survey, executor, recovered, .. }: &mut Layout,
+    begin: &SourceOffset,
+    store: &mut Store<B>,
+) -> Result<(), RunError> {
+    let mut stands: HashMap<QualifiedName, SourceOffset> = HashMap::new();
+    for target in &survey.plan.routing.targets {
+        let Some(state) = recovered.get(&target.target) else { continue };
+        let at = state.ahead.as_ref().map_or(begin, |ahead| &ahead.passed);
+        stands
+            .entry(QualifiedName::from(&target.source))
+            .and_modify(|all| all.intersect(at))
+            .or_insert_with(|| at.clone());
+    }
+    let names: Vec<QualifiedName> = survey.plan.tables.iter().map(|table| QualifiedName::of(&table.schema)).collect();
+    for (index, name) in names.iter().enumerate() {
+        let mut place = begin.clone();
+        place.union(&stands.remove(name).unwrap_or_default());
+        let Some(rewind) = store.as_of(name, &place)? else { continue };
+        if let Some(earlier) = &rewind.table {
+            survey.plan.rewind(config, (index, earlier), &mut survey.pending)?;
+        }
+        executor.apply(TableEvent::Rewound(Box::new(rewind)))?;
+    }
+    executor.persist(store).map(drop)
 }

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use millstream_doris_sink::client::DorisClient;
 
 use crate::checkpoint::{Backend, PendingChanges, Store, StoredState, StoredTarget};
-use crate::config::{self, Config, Delivery};
+use crate::config::{self, Config, Delivery, NameCase};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
-use crate::pipeline::targets::{self, StartMode, ToCapture};
+use crate::planner::StartMode;
+use crate::planner::{TableSpec, name};
 use crate::random::random_bits;
 use crate::reason::StopReason;
 use crate::sink;
@@ -24,20 +25,20 @@ pub(crate) async fn own<B: Backend>(
     store: &mut Store<B>,
     client: &Arc<DorisClient>,
     (state, pending): (&StoredState, &PendingChanges),
-    (tables, targets, past): (&[ToCapture], &[StoredTarget], StartMode),
+    (tables, targets, past): (&[TableSpec], &[StoredTarget], StartMode),
     (facts, parts_are_logged): (&SourceFacts, bool),
     hold: &mut Hold,
 ) -> Result<(u32, Option<Marks>, Found), RunError> {
     let config::Sink::Doris(doris) = &config.sink else { return Err(StopReason::Fault.stopped("no Doris to ask")) };
-    let known: BTreeSet<String> = state.targets.iter().map(|t| t.sink.0.clone()).collect();
+    let known = databases((config, facts.case), &state.targets, pending);
     let all: BTreeSet<String> = targets.iter().map(|t| t.sink.0.clone()).chain(known.iter().cloned()).collect();
-    let mut marks = Marks::find(client, state.pipeline, doris.replication_num, &all).await?;
+    let mut marks = Marks::find(client, state.pipeline, &all).await?;
     if past == StartMode::Dropped && marks.is_worn_out(store)? {
         sink::sweep(client, &sink::Labels::of(state, &state.targets, u32::MAX), &[]).await?;
         marks.retire(store).await?;
         let pipeline = u64::from_be_bytes(random_bits()?);
         store.renew(pipeline)?;
-        marks = Marks::find(client, pipeline, doris.replication_num, &all).await?;
+        marks = Marks::find(client, pipeline, &all).await?;
     }
     let search = Search {
         targets: if past == StartMode::Kept { kept((state, pending), targets, tables) } else { Vec::new() },
@@ -51,15 +52,27 @@ pub(crate) async fn own<B: Backend>(
     Ok((era, Some(marks), found))
 }
 
+/// The Doris databases that need this process' mark: those of `targets`, and of tables that are about to be captured
+/// again. After `resync --all --rebuild`, every table is one of the latter.
+pub(super) fn databases(
+    (config, case): (&Config, NameCase),
+    targets: &[StoredTarget],
+    pending: &PendingChanges,
+) -> BTreeSet<String> {
+    let returning =
+        pending.renewals.iter().filter(|r| !r.gone && config.source.tables.captures(&r.database, &r.table, case));
+    let sinks = targets.iter().map(|target| &target.sink).chain(returning.flat_map(|renewal| &renewal.targets));
+    sinks.map(|(database, _)| database.clone()).collect()
+}
+
 /// Targets that are to hold what the state says: not those that are left out, and none that is emptied before it is loaded.
 fn kept<'t>(
     (state, pending): (&'t StoredState, &PendingChanges),
     targets: &[StoredTarget],
-    tables: &[ToCapture],
+    tables: &[TableSpec],
 ) -> Vec<&'t StoredTarget> {
     let routed: HashSet<TargetNo> = targets.iter().map(|t| t.target).collect();
-    let whole: HashSet<(&str, &str)> =
-        tables.iter().filter(|t| t.is_whole()).map(|t| targets::name(&t.schema)).collect();
+    let whole: HashSet<(&str, &str)> = tables.iter().filter(|t| t.is_whole()).map(|t| name(&t.schema)).collect();
     let is_kept = |t: &&StoredTarget| {
         let source = (t.source.0.as_str(), t.source.1.as_str());
         let begins_anew = pending.begins_empty(t) || t.state.done.is_empty() && whole.contains(&source);

@@ -1,24 +1,27 @@
-//! Saves what must be durable before the first event: new tables and targets, and the start position.
+//! Saves what must be durable before the first event: new tables and targets, changed settings, and the start position.
+//!
+//! The last checkpoint is settled first, or a restart would recover it over the targets' new positions. One write then
+//! stores the settings with every transition.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::pipeline::start::identify::Known;
-use crate::pipeline::start::layout::Layout;
-use crate::pipeline::start::offset::Offset;
-use crate::source::identity::check_xa;
-
-use crate::checkpoint::{Backend, Remark, Store, StoredTable, StoredTarget, TableNotes};
-use crate::config::{self, SnapshotMode};
+use super::identify::Known;
+use super::layout::Layout;
+use super::offset::Offset;
+use super::reshape;
+use super::survey::Survey;
+use crate::checkpoint::{Backend, Remark, Store, StoredTarget};
+use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset, TargetState};
 use crate::error::RunError;
 use crate::merge::KeyRange;
-use crate::pipeline::start::reshape;
-use crate::pipeline::targets::{StartMode, ToCapture};
-use crate::pipeline::upgrade::is_outdated;
+use crate::planner::{StartMode, name};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::Hold;
+use crate::source::identity::check_xa;
+use crate::topology::{NewTarget, Origin, Planned, TableEvent};
 
 /// Stores it. Returns the targets that begin with this start.
 pub(crate) async fn persist<B: Backend>(
@@ -28,71 +31,16 @@ pub(crate) async fn persist<B: Backend>(
     store: &mut Store<B>,
     hold: &mut Hold,
 ) -> Result<BTreeSet<TargetNo>, RunError> {
-    let Known { control, state, config, facts, .. } = known;
-    let Layout { marks, tables, appeared, forgotten, targets, gone, recovered, pending, former, .. } = layout;
-    let (past, era) = (known.past, layout.era);
+    let (config, past, era) = (&known.config, known.past, layout.era);
     let stream = TargetOffset::boundary(offset.begin.clone());
-    // New tables and targets are durable before their first chunk is marked.
-    let whole = || vec![KeyRange::default()];
-    let mut new_targets = Vec::new();
-    for target in targets.iter() {
-        if recovered.contains_key(&target.target) {
-            continue;
-        }
-        let unread = config.snapshot.mode == SnapshotMode::Never && past != StartMode::Dropped;
-        let done = if unread { whole() } else { Vec::new() };
-        let state = TargetState { ahead: None, done, may_hold_more: false };
-        recovered.insert(target.target, state.clone());
-        new_targets.push(StoredTarget { state, ..target.clone() });
+    let new: BTreeSet<TargetNo> = layout.survey.new_targets().map(|target| target.target).collect();
+    if config.snapshot.mode == SnapshotMode::Never && (past == StartMode::New || !new.is_empty()) {
+        check_xa(&mut known.control).await?;
     }
-    let early = matches!(&config.sink, config::Sink::Doris(doris) if doris.delivery == config::Delivery::AtLeastOnce);
-    if early {
-        // Loads are visible before anything is written down, so the tables may hold more than the state says.
-        // One that is read in one piece is emptied where that matters.
-        let whole = in_one_piece(tables, targets);
-        let holders = targets.iter().filter(|t| !whole.contains(&t.target) && !pending.begins_empty(t));
-        holders.for_each(|t| recovered.get_mut(&t.target).into_iter().for_each(|state| state.may_hold_more = true));
-    }
-    let current = state.tables.iter().filter(|t| !is_outdated(t));
-    let stored: HashSet<_> = current.map(|t| crate::pipeline::targets::name(&t.schema)).collect();
-    let new_tables: Vec<StoredTable> = tables
-        .iter()
-        .map(ToCapture::stored)
-        .filter(|t| past == StartMode::Dropped || !stored.contains(&crate::pipeline::targets::name(&t.schema)))
-        .collect();
-    if config.snapshot.mode == SnapshotMode::Never && (past == StartMode::New || !new_targets.is_empty()) {
-        check_xa(control).await?;
-    }
-    let notes = pending.notes.iter().map(|((database, table), found)| {
-        // The stream's position and a quarantine of this start are newer than `found`.
-        ((&**database, &**table), |notes: &mut TableNotes| {
-            let frozen_columns =
-                if past == StartMode::Dropped { Vec::new() } else { core::mem::take(&mut notes.frozen_columns) };
-            let retries = core::mem::take(&mut notes.retries);
-            // The old shape settings need their columns' history until they are replaced.
-            let shaped = if former.is_some() { notes.shaped.clone() } else { found.shaped.clone() };
-            *notes = TableNotes { since: notes.since.take(), frozen_columns, retries, shaped, ..found.clone() };
-        })
-    });
-    store.note_all(era, notes)?;
-    if let Some(former) = former {
-        let new: Vec<_> = new_targets.iter().filter_map(|target| recovered.remove_entry(&target.target)).collect();
-        reshape::apply([former, config], facts.case, (store, era), &stream, recovered)?;
-        recovered.extend(new);
-        for ((database, table), found) in &pending.notes {
-            store.note(era, (database, table), |notes| notes.shaped.clone_from(&found.shaped))?;
-        }
-        targets.retain(|target| recovered.contains_key(&target.target));
-    } else if store.shaping()?.settings != *config.shaping() {
-        // Every target starts empty.
-        store.reshape(era, config.shaping(), &[])?;
-    }
-    store.add_tables(era, &new_tables, &new_targets)?;
-    let settled: Vec<(TargetNo, TargetState)> = recovered.iter().map(|(no, s)| (*no, s.clone())).collect();
-    store.settle(era, &stream, &settled)?;
+    store_tables((config, past), layout, &stream, store)?;
     store.begin_new()?;
-    if let Some(marks) = &*marks {
-        store.accept(era, early, &marks.left())?;
+    if let Some(marks) = &layout.marks {
+        store.accept(era, is_early(config), &marks.left())?;
         *hold = Hold::Known;
     }
     // Whatever was written ahead is in the tables, or of an epoch that never was.
@@ -102,7 +50,7 @@ pub(crate) async fn persist<B: Backend>(
             .with_source(e)
     })?;
     // First, so that no history of another binlog is stored with this source.
-    if store.remark(Remark::History).as_ref() != Some(&offset.history) {
+    if store.remark(Remark::History)?.as_ref() != Some(&offset.history) {
         store.set_remark(Remark::History, &offset.history)?;
     }
     store.set_source(era, &offset.source, &stream)?;
@@ -116,32 +64,115 @@ pub(crate) async fn persist<B: Backend>(
     if past == StartMode::Dropped {
         // The requests are there until all of this is durable: a crash before that begins it again.
         store.forget_past(era, &stream)?;
-
-        // The targets are marked for emptying now. Only tables that are still to be added need their requests.
-        let appeared: HashSet<QualifiedName> = appeared.iter().map(QualifiedName::from).collect();
-        store.forget_requests(
-            era,
-            &pending.requests.keys().filter(|name| !appeared.contains(name)).cloned().collect::<Vec<_>>(),
-        )?;
+        // Only tables that are still to be added need their requests.
+        let Survey { plan, pending, .. } = &layout.survey;
+        let appeared: HashSet<QualifiedName> = plan.appeared.iter().map(QualifiedName::from).collect();
+        let done = pending.requests.keys().filter(|name| !appeared.contains(name)).cloned().collect();
+        layout.executor.apply(TableEvent::ResyncBegun(done))?;
+        store.write_tables(era, &layout.executor.take_writes(), Vec::new())?;
         tracing::warn!("resyncing all tables into emptied targets, starting from the current binlog position");
     }
-    for (database, table) in forgotten.iter() {
+    log_removal(&layout.survey);
+    let protected = config.table_rules.protected_tables();
+    if store.remark::<Vec<String>>(Remark::ProtectedTables)?.unwrap_or_default() != protected {
+        store.set_remark(Remark::ProtectedTables, &protected)?;
+    }
+    Ok(new)
+}
+
+/// Whether loads are visible before their checkpoint.
+fn is_early(config: &Config) -> bool {
+    matches!(&config.sink, config::Sink::Doris(doris) if doris.delivery == config::Delivery::AtLeastOnce)
+}
+
+/// Passes the plan to the topology, and stores the result.
+fn store_tables<B: Backend>(
+    (config, past): (&Config, StartMode),
+    layout: &mut Layout,
+    stream: &TargetOffset,
+    store: &mut Store<B>,
+) -> Result<(), RunError> {
+    let Layout { era, survey, executor, removal, recovered, unfit, .. } = layout;
+    let Survey { plan, pending, former, .. } = &*survey;
+    let reshaped = survey.reshaped(config, store)?;
+    // The tables may hold more than the state says. One that is read by a full scan is emptied where that matters.
+    let whole: HashSet<_> = plan.tables.iter().filter(|t| t.is_whole()).map(|t| name(&t.schema)).collect();
+    let holds_more = |t: &StoredTarget| {
+        is_early(config) && !whole.contains(&(&*t.source.0, &*t.source.1)) && !pending.begins_empty(t)
+    };
+    for target in plan.routing.targets.iter().filter(|t| holds_more(t)) {
+        recovered.entry(target.target).and_modify(|state| state.may_hold_more = true);
+    }
+    // The loads of a released target were not recovered, so it must be gone before the checkpoint counts as committed.
+    if past != StartMode::Dropped {
+        store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
+    }
+    store.settle(*era, stream, &Vec::from_iter(recovered.clone()))?;
+    for planned in planned_tables((config, past), survey, &holds_more) {
+        recovered.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
+        executor.apply(TableEvent::Planned(Box::new(planned)))?;
+    }
+    executor.recovered(stream, recovered);
+    unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))?;
+    if let Some(former) = former {
+        reshape::apply(reshaped, *era, executor, recovered)?;
+        let case = plan.case;
+        let ended =
+            pending.renewals.iter().filter_map(|renewal| reshape::end_histories([former, config], case, renewal));
+        ended.into_iter().try_for_each(|renewal| executor.apply(TableEvent::RenewalChanged(Box::new(renewal))))?;
+    }
+    recovered.retain(|no, _| !executor.is_out(*no));
+    Ok(store.reshape(*era, config.shaping(), &[core::mem::take(removal), executor.take_writes()].concat())?)
+}
+
+/// The tables for which the plan has something to store.
+fn planned_tables(
+    (config, past): (&Config, StartMode),
+    survey: &Survey,
+    holds_more: &dyn Fn(&StoredTarget) -> bool,
+) -> Vec<Planned> {
+    let Survey { plan, pending, stored_notes, .. } = survey;
+    let mut new: HashMap<_, Vec<NewTarget>> = HashMap::new();
+    for target in survey.new_targets() {
+        let origin = match target.emptying {
+            true => Origin::Resynced,
+            false if plan.routing.remoded.contains(&target.target) => Origin::OtherMode,
+            false => Origin::New,
+        };
+        // What replaces a table is filled first, whatever the mode.
+        let is_read = past == StartMode::Dropped || origin != Origin::New || pending.begins_empty(target);
+        let is_live = config.snapshot.mode == SnapshotMode::Never && !is_read;
+        let done = Vec::from_iter(is_live.then(KeyRange::default));
+        let state = TargetState { ahead: None, done, may_hold_more: holds_more(target) };
+        let (no, name, mode) = (target.target, QualifiedName::from(&target.sink), target.mode);
+        new.entry(&target.source).or_default().push(NewTarget { no, name, mode, state, origin });
+    }
+    let planned = plan.tables.iter().filter_map(|table| {
+        let key = QualifiedName::of(&table.schema).pair();
+        let (is_new, targets) = (plan.unstored.contains(&key), new.remove(&key).unwrap_or_default());
+        (is_new || !targets.is_empty() || pending.notes.get(&key) != stored_notes.get(&key)).then(|| Planned {
+            table: table.stored(),
+            is_new,
+            is_reset: past == StartMode::Dropped,
+            notes: pending.notes(&key.0, &key.1),
+            targets,
+        })
+    });
+    planned.collect()
+}
+
+fn log_removal(Survey { plan, pending, .. }: &Survey) {
+    for (database, table) in &plan.forgotten {
         tracing::info!(
             table = format!("{database}.{table}"),
             "table dropped or no longer matched by source.tables: capture stopped, target tables kept"
         );
     }
-    let protected = config.table_rules.protected_tables();
-    if store.remark::<Vec<String>>(Remark::ProtectedTables).unwrap_or_default() != protected {
-        store.set_remark(Remark::ProtectedTables, &protected)?;
+    let forgotten: HashSet<_> = plan.forgotten.iter().collect();
+    for target in plan.routing.ended(pending).filter(|target| !forgotten.contains(&target.source)) {
+        tracing::warn!(
+            table = %QualifiedName::from(&pending.visible(target)),
+            "target released, because no route leads to it any more. Its table stays in Doris, and gets no more rows"
+        );
     }
-    store.forget(era, forgotten, gone)?;
-    Ok(new_targets.iter().map(|target| target.target).collect())
-}
-
-/// The targets of tables that are read in one piece.
-fn in_one_piece(tables: &[ToCapture], targets: &[StoredTarget]) -> HashSet<TargetNo> {
-    let whole: HashSet<_> =
-        tables.iter().filter(|t| t.is_whole()).map(|t| crate::pipeline::targets::name(&t.schema)).collect();
-    targets.iter().filter(|t| whole.contains(&(&*t.source.0, &*t.source.1))).map(|t| t.target).collect()
 }

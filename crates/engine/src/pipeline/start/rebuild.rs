@@ -8,11 +8,9 @@ use crate::delivery::{TargetOffset, resume};
 use crate::error::RunError;
 use crate::offset::XaCheckpoint;
 use crate::offset::history::History;
-use crate::pipeline::quarantine::FailedTargets;
 use crate::pipeline::start::identify::Known;
-use crate::pipeline::start::layout::{Layout, restore};
+use crate::pipeline::start::layout::Layout;
 use crate::schema::catalog;
-use crate::schema::ident::QualifiedName;
 use crate::source::identity::unavailable;
 use crate::topology::TableEvent;
 
@@ -22,21 +20,19 @@ pub(super) async fn rebuild_all<B: Backend>(
     layout: &mut Layout,
     store: &mut Store<B>,
 ) -> Result<(), RunError> {
-    let (Known { control, facts, state, config, .. }, era) = (known, layout.era);
-    let from = resume(&state.stream, &mut layout.recovered);
-    store.settle(era, &from, &Vec::from_iter(layout.recovered.clone()))?;
-    store.forget(era, &layout.forgotten, &layout.gone)?;
-    let Some(state) = store.read()? else { return Ok(()) };
-    let topology = restore(config, facts.case, crate::mutants::Rules::NONE_BROKEN, (&state, &store.pending_changes()?));
-    let (mut tables, now) = (FailedTargets::new(topology, &state), facts.now());
+    let (Known { control, facts, state, .. }, Layout { era, executor, removal, recovered, .. }) = (known, layout);
+    let (era, from, now) = (*era, resume(&state.stream, recovered), facts.now());
+    store.write_tables(era, removal, Vec::new())?;
+    store.settle(era, &from, &Vec::from_iter(recovered.clone()))?;
+    executor.recovered(&from, recovered);
     let gap =
         format!("{} (from {} to {now})", humantime::format_rfc3339_seconds(std::time::SystemTime::now()), from.passed);
-    for table in &state.tables {
-        let table = QualifiedName::of(&table.schema);
+    let captured = executor.topology().sources().filter(|(_, source)| source.is_captured());
+    for table in captured.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
         let found = catalog::is_table(control, &table.database, &table.table, facts.case).await.map_err(unavailable)?;
-        tables.apply(TableEvent::ChangesLost { table, gap: gap.clone(), gone: found.is_none() })?;
+        executor.apply(TableEvent::ChangesLost { table, gap: gap.clone(), gone: found.is_none() })?;
     }
-    tables.persist(store, era)?;
+    executor.persist(store)?;
     store.relocate(
         era,
         &Relocation {

@@ -16,7 +16,7 @@ use crate::delivery::{EpochRecord, LoadAction, LoadFate, LoadRecord, TableMode, 
 use crate::delivery::{in_order, plan_shared};
 use crate::error::{RESYNC_HINT, RunError};
 use crate::failpoint::Hooks;
-use crate::pipeline::quarantine::FailedTargets;
+use crate::pipeline::start::executor::Executor;
 use crate::reason::StopReason;
 use crate::sink::doris::atomic::{Group, Moved, make_positions};
 use crate::sink::doris::finish::PATIENCE;
@@ -33,13 +33,13 @@ pub(crate) async fn recover(
     client: &DorisClient,
     load_log: &LoadLog,
     hooks: &Hooks,
-    (replication_num, owned): (Option<u16>, &Owned),
-    failed_targets: &mut FailedTargets,
+    owned: &Owned,
+    executor: &mut Executor,
 ) -> Result<BTreeMap<TargetNo, TargetState>, RunError> {
     let included = state.targets.iter().filter(|t| t.quarantine.is_none());
     let mut targets: BTreeMap<TargetNo, TargetState> = included.map(|t| (t.target, t.state.clone())).collect();
     let Some(record) = state.record.as_ref().filter(|r| !r.committed) else { return Ok(targets) };
-    let record = &without(record, failed_targets);
+    let record = &without(record, executor);
     // A table that is gone can tell nothing of its loads, and is quarantined.
     let mut exists = BTreeMap::new();
     for change in &record.targets {
@@ -51,22 +51,22 @@ pub(crate) async fn recover(
                 client.describe_table(database, table).await.map_err(sink::unanswered)?.is_some(),
             );
         }
-        if !failed_targets.is_out(target.target) && exists.get(&target.sink) == Some(&false) {
-            failed_targets.add(
+        if !executor.is_out(target.target) && exists.get(&target.sink) == Some(&false) {
+            executor.fail(
                 target.target,
                 StopReason::TargetChanged,
                 &format!("{database}.{table} no longer exists in Doris"),
             )?;
         }
     }
-    let record = &without(record, failed_targets);
+    let record = &without(record, executor);
     tracing::info!(epoch = record.epoch, loads = record.loads.len(), "finishing the last epoch");
-    let record = &resend(record, (state, pending), (client, load_log), failed_targets).await?;
-    let record = &without(record, failed_targets);
+    let record = &resend(record, (state, pending), (client, load_log), executor).await?;
+    let record = &without(record, executor);
     let sink = |no| state.targets.iter().find(|t| t.target == no).map(|t| t.sink.clone());
     let staged = match Group::of(record, state.pipeline, sink)? {
         Some(group) => {
-            make_positions(client, &group.database, replication_num).await?;
+            make_positions(client, &group.database).await?;
             let moved = group.publish(client, hooks, owned).await?;
             tracing::debug!(database = group.database, epoch = group.epoch, ?moved, "staged rows of the last epoch");
             if moved == Moved::Lost { LoadFate::Lost { maybe: false } } else { LoadFate::Done }
@@ -110,7 +110,7 @@ async fn resend(
     record: &EpochRecord,
     (state, pending): (&StoredState, &PendingChanges),
     (client, load_log): (&DorisClient, &LoadLog),
-    failed_targets: &mut FailedTargets,
+    executor: &mut Executor,
 ) -> Result<EpochRecord, RunError> {
     let mut resent = record.clone();
     let (mut last, mut abandoned) = (BTreeMap::new(), BTreeSet::new());
@@ -122,7 +122,7 @@ async fn resend(
     let mut done: BTreeMap<String, Option<Label>> = BTreeMap::new();
     for load in loads {
         let no = load.id.target;
-        let Some(target) = state.targets.iter().find(|t| t.target == no && !failed_targets.is_out(no)) else {
+        let Some(target) = state.targets.iter().find(|t| t.target == no && !executor.is_out(no)) else {
             continue;
         };
         // An upsert target may get rows twice. A history may not, and an earlier request may still be on its way.
@@ -142,11 +142,11 @@ async fn resend(
                 last.insert(no, (target.sink.0.clone(), label));
             }
             Some(Err(Failed::GaveUp(reason, _))) if late.contains(&no) && last.keys().any(|other| *other != no) => {
-                failed_targets.add(no, StopReason::LoadRefused, &reason)?;
+                executor.fail(no, StopReason::LoadRefused, &reason)?;
             }
             Some(Err(Failed::Run(e) | Failed::GaveUp(_, e))) => return Err(e),
             Some(Err(Failed::TooLarge(reason) | Failed::OfTable(reason) | Failed::OfRows(reason))) => {
-                failed_targets.add(no, StopReason::LoadRefused, &reason)?;
+                executor.fail(no, StopReason::LoadRefused, &reason)?;
             }
             None => {
                 tracing::warn!(
@@ -164,16 +164,16 @@ async fn resend(
 
 /// The record as far as it is about targets that are not quarantined and have loads in it. The state has where the others stand, and a
 /// rebuild may have changed that since.
-fn without(record: &EpochRecord, failed_targets: &FailedTargets) -> EpochRecord {
+fn without(record: &EpochRecord, executor: &Executor) -> EpochRecord {
     let loaded: BTreeSet<TargetNo> = record.loads.iter().map(|load| load.id.target).collect();
     EpochRecord {
         targets: record
             .targets
             .iter()
-            .filter(|c| loaded.contains(&c.target) && !failed_targets.is_out(c.target))
+            .filter(|c| loaded.contains(&c.target) && !executor.is_out(c.target))
             .cloned()
             .collect(),
-        loads: record.loads.iter().filter(|l| !failed_targets.is_out(l.id.target)).cloned().collect(),
+        loads: record.loads.iter().filter(|l| !executor.is_out(l.id.target)).cloned().collect(),
         ..record.clone()
     }
 }

@@ -1,58 +1,44 @@
 //! Applies changed shape settings at a start, as if they were a schema change at the position of the last checkpoint.
-//!
-//! The order of the writes matters. The last checkpoint is settled first, or a restart would recover it over the
-//! targets' new positions. One write then stores the settings with every target's steps. New tables and targets come
-//! last, because they never had the old shape.
 
 use std::collections::BTreeMap;
 
-use crate::checkpoint::{Backend, Quarantine, Renewal, Store, Sweep, TableNotes, TableWrite, first_number};
+use super::executor::Executor;
+use crate::checkpoint::{Quarantine, Renewal, Sweep, TableNotes, first_number};
 use crate::config::{Config, NameCase};
-use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
+use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
-use crate::mutants::Rules;
-use crate::pipeline::quarantine::{FailedTargets, unix_seconds};
-use crate::pipeline::reshape::{self, Reshaped};
-use crate::pipeline::start::layout::restore;
+use crate::pipeline::clock::unix_seconds;
+use crate::planner::TableSpec;
+use crate::planner::reshape::Reshaped;
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::plan::{Plan, Read};
 use crate::topology::{AllCommitted, MUST_EMPTY, TableEvent, TargetPlan, impossible};
 
 const CAUSE: &str = "a change of the configuration";
 
-/// Plans and stores the change from `old` to `new`. `recovered` has the positions of the stored targets that get rows,
-/// before and afterwards.
-pub(super) fn apply<B: Backend>(
-    [old, new]: [&Config; 2],
-    case: NameCase,
-    (store, era): (&mut Store<B>, u32),
-    stream: &TargetOffset,
+/// Passes the changes to the topology, once the last checkpoint is settled. `recovered` has the positions of the targets
+/// that get rows, before and afterwards.
+pub(super) fn apply(
+    tables: Vec<(&TableSpec, Vec<Reshaped>)>,
+    era: u32,
+    executor: &mut Executor,
     recovered: &mut BTreeMap<TargetNo, TargetState>,
 ) -> Result<(), RunError> {
-    store.settle(era, stream, &Vec::from_iter(recovered.clone()))?;
-    let (state, mut pending) =
-        (store.read()?.ok_or_else(|| impossible("the state is gone"))?, store.pending_changes()?);
-    let tables = reshape::plan([old, new], case, &state, &pending)?;
-    for (table, targets) in &tables {
-        // An automatic retry would load the new shape without the checks that it has had here.
-        let notes = pending.notes.entry((table.schema.database.clone(), table.schema.table.clone())).or_default();
-        notes.retries.retain(|retry| !targets.iter().any(|target| target.no == retry.target && target.plan.is_none()));
-    }
-    let mut targets = FailedTargets::new(restore(new, case, Rules::NONE_BROKEN, (&state, &pending)), &state);
-    let proof = AllCommitted::when(state.record.as_ref().is_none_or(|record| record.committed));
-    let proof = proof.ok_or_else(|| impossible("the last checkpoint is not settled"))?;
+    let proof = AllCommitted::when(true).ok_or_else(|| impossible("the last checkpoint is not settled"))?;
     for (table, changed) in tables {
-        let mut notes = pending.notes(&table.schema.database, &table.schema.table);
+        // An automatic retry would load the new shape without the checks that it has had here.
+        for target in changed.iter().filter(|target| target.plan.is_none()) {
+            executor.apply(TableEvent::RetryCancelled(target.no))?;
+        }
+        let mut notes = executor.topology().source(&QualifiedName::of(&table.schema))?.notes.clone();
         note(&mut notes, &changed);
         let plans =
             changed.into_iter().filter_map(|target| Some((target.no, place(target, era, recovered)?))).collect();
-        let (table, notes, statement) = (Box::new(table.clone()), Box::new(notes), CAUSE.to_owned());
-        targets.apply(TableEvent::Changed { proof, table, notes, statement, plans })?;
+        let (table, notes, statement) = (Box::new(table.stored()), Box::new(notes), CAUSE.to_owned());
+        executor.apply(TableEvent::Changed { proof, table, notes, statement, plans })?;
     }
-    recovered.retain(|no, _| !targets.is_out(*no));
-    let mut writes = targets.into_writes();
-    writes.extend(pending.renewals.into_iter().filter_map(|renewal| end_histories([old, new], case, renewal)));
-    Ok(store.reshape(era, new.shaping(), &writes)?)
+    Ok(())
 }
 
 fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
@@ -62,13 +48,13 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
         notes.keeps_rows |= target.ends_marks;
         notes.add_renames(target.renames.iter().cloned());
         let Some(Ok(plan)) = &target.plan else { continue };
-        tracing::warn!(table = %target.name, "the configuration has changed: this target {}", plan.done);
+        tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
         notes.kept_mut(target.mode).clone_from(&plan.kept);
-
-        done.push(format!("{} {}", target.name, plan.done));
+        // This stays in `status` after the work is done.
+        done.push(format!("{} ({})", target.name, plan.changed));
     }
     if !done.is_empty() {
-        notes.last = Some(format!("after {CAUSE}: {}", done.join(", and ")));
+        notes.last = Some(format!("{CAUSE} affected {}", done.join(", and ")));
     }
 }
 
@@ -90,11 +76,12 @@ fn place(
 
 /// The history of a table that is not captured at present would continue when the table returns. Without a schema its
 /// shapes cannot be compared, so any change of its settings stops it.
-fn end_histories([old, new]: [&Config; 2], case: NameCase, mut renewal: Renewal) -> Option<TableWrite> {
+pub(super) fn end_histories([old, new]: [&Config; 2], case: NameCase, renewal: &Renewal) -> Option<Renewal> {
     let settings = |config: &Config| config.shaping().of_table(&renewal.database, &renewal.table, case);
     if settings(old) == settings(new) {
         return None;
     }
+    let mut renewal = renewal.clone();
     for section in old.shapes().of_table((&renewal.database, &renewal.table), case) {
         // A rebuild must not take these for columns that a user has added.
         let renamed = section.rename.iter().flat_map(|(from, to)| [from, to]);
@@ -105,5 +92,5 @@ fn end_histories([old, new]: [&Config; 2], case: NameCase, mut renewal: Renewal)
         let reason = StopReason::Statement.marked(&text);
         target.quarantine = Some(Quarantine { at: target.at.clone(), reason, since: unix_seconds() });
     }
-    Some(TableWrite::Released { renewal: Box::new(renewal), leftovers: Vec::new() })
+    Some(renewal)
 }

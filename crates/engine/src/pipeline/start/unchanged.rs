@@ -9,7 +9,8 @@ use millstream_doris_sink::client::DorisClient;
 use crate::checkpoint::{Backend, Remark, Store, StoredTarget};
 use crate::delivery::TargetNo;
 use crate::error::RunError;
-use crate::pipeline::targets::{ToCapture, by_name, planned};
+use crate::pipeline::targets::planned;
+use crate::planner::{TableSpec, by_name};
 use crate::sink::doris::checked::{FEW_TARGETS, digests};
 
 /// Which targets are as an earlier start found them.
@@ -21,12 +22,14 @@ pub(super) struct Unchanged {
 
 impl Unchanged {
     pub(super) async fn find(
-        client: Option<&DorisClient>,
+        client: &DorisClient,
         before: Option<BTreeMap<TargetNo, u64>>,
-        tables: &[ToCapture],
+        tables: &[TableSpec],
         targets: &[StoredTarget],
     ) -> Self {
-        let Some(client) = client.filter(|_| targets.len() > FEW_TARGETS) else { return Self::default() };
+        if targets.len() <= FEW_TARGETS {
+            return Self::default();
+        }
         let by_name = by_name(tables);
         let plan = |t: &StoredTarget| {
             Some((t.target, planned(tables.get(*by_name.get(&(&*t.source.0, &*t.source.1))?), t, None).ok()?))
@@ -46,12 +49,14 @@ impl Unchanged {
     /// Remembers these for the next start, with those of the others that `are_fit` now.
     pub(super) async fn keep<B: Backend>(
         mut self,
-        client: Option<&DorisClient>,
+        client: &DorisClient,
         store: &mut Store<B>,
         are_fit: impl Fn(TargetNo) -> bool,
     ) -> Result<(), RunError> {
         self.others.retain(|(no, _)| are_fit(*no));
-        let Some(client) = client.filter(|_| !self.others.is_empty()) else { return Ok(()) };
+        if self.others.is_empty() {
+            return Ok(());
+        }
         self.same.extend(digests(client, &self.others).await);
         Ok(store.set_remark(Remark::CheckedTargets, &self.same)?)
     }

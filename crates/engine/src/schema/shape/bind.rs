@@ -80,6 +80,7 @@ impl SourceTable<'_> {
                         ));
                     }
                     Ok(at) => drop(entries.replacing.insert(at, self.compile(rule, false)?)),
+                    Err(_) if self.history.awaits(name) => {}
                     Err(_) if is_general && rule.expr.columns().iter().any(|read| same(read, name)) => {}
                     Err(_) if entries.new.iter().any(|(other, _)| same(other, name)) => {}
                     Err(_) => entries.new.push((name.clone(), self.compile(rule, false)?)),
@@ -96,7 +97,7 @@ impl SourceTable<'_> {
             for (from, to) in &section.rename {
                 match self.find(from) {
                     Ok(at) => drop(names.entry(at).or_insert_with(|| to.clone())),
-                    Err(why) if section.pattern.is_exact() => {
+                    Err(why) if section.pattern.is_exact() && !self.history.awaits(from) => {
                         return Err(format!("{}.rename.{from}: {why}", section.path));
                     }
                     Err(_) => {}

@@ -16,15 +16,42 @@ pub(crate) struct ColumnHistory {
     renamed: BTreeMap<String, String>,
     /// For a replaced column, the columns that may hold its values. A target gets none of them in clear text.
     secret: BTreeMap<String, Vec<String>>,
+    /// Columns that the table gets later in the binlog. Their entries apply from then on.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    awaited: BTreeSet<String>,
 }
 
 fn names(sections: &[&ShapeSection]) -> BTreeSet<String> {
     sections.iter().flat_map(|section| section.names()).map(str::to_lowercase).collect()
 }
 
+fn has(table: &TableSchema, name: &str) -> bool {
+    table.columns.iter().any(|column| column.name.to_lowercase() == name.to_lowercase())
+}
+
 impl ColumnHistory {
     pub(crate) fn is_empty(&self) -> bool {
-        self.renamed.is_empty() && self.secret.is_empty()
+        self.renamed.is_empty() && self.secret.is_empty() && self.awaited.is_empty()
+    }
+
+    pub(crate) fn awaits(&self, name: &str) -> bool {
+        self.awaited.contains(&name.to_lowercase())
+    }
+
+    pub(crate) fn awaits_any(&self) -> bool {
+        !self.awaited.is_empty()
+    }
+
+    /// Notes those of `names` that a table does not have `now`, and has `later`.
+    pub(crate) fn await_columns(&mut self, names: &[String], (now, later): (&TableSchema, &TableSchema)) {
+        let is_awaited = |name: &&String| !has(now, self.present(name)) && has(later, name);
+        let awaited: Vec<String> = names.iter().filter(is_awaited).map(|name| name.to_lowercase()).collect();
+        self.awaited.extend(awaited);
+    }
+
+    /// The column that the configuration calls `name` is still called `present`.
+    pub(crate) fn alias(&mut self, name: &str, present: &str) {
+        self.renamed.insert(name.to_lowercase(), present.to_owned());
     }
 
     /// The present name of the column that the configuration calls `name`.
@@ -67,7 +94,8 @@ impl ColumnHistory {
             let names = renamed_after((core::slice::from_ref(name), self.secrets(name)), before, now, was, exact);
             (!names.is_empty()).then(|| (name.to_lowercase(), names))
         });
-        Self { renamed: renamed.collect(), secret: secret.collect() }
+        let awaited = self.awaited.iter().filter(|name| !has(now, name)).cloned().collect();
+        Self { renamed: renamed.collect(), secret: secret.collect(), awaited }
     }
 
     /// The same where the binlog does not tell what happened between the two.

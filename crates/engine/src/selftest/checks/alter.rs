@@ -130,7 +130,8 @@ async fn widen(cx: &Context<'_>, [from, to]: [T; 2], [old, new]: [(ColumnValue<'
 /// Only tables that users create have such columns.
 async fn nullable(cx: &Context<'_>) -> Verdict {
     let table = Table::plan(cx, Mode::Upsert, vec![0], vec![column("id", INT), column("v", INT)])?;
-    let (planned, name) = (table.plan.create_table_sql(Some(cx.setup.replicas), cx.setup.buckets), quote_name("v"));
+    let (planned, name) =
+        (cx.setup.layout(cx.setup.buckets).create_sql(&table.plan, cx.setup.cluster), quote_name("v"));
     cx.query(&planned.replace(&format!("{name} INT NULL"), &format!("{name} INT NOT NULL"))).await?;
     table.load(&[Change::new(Op::Create, 1, [Int(1), Int(7)])]).await?;
     apply(&table, SchemaStep::Modify { name: "v".to_owned(), doris_type: DorisType::Int, nullable: true }).await?;

@@ -36,7 +36,7 @@ async fn staged<'c>(cx: &'c Context<'c>, mode: Mode) -> Result<(Table<'c>, Stage
     let mut table = Table::simple(cx, mode).await?;
     table.load(&[Change::simple(Op::Create, 1, 1, "a")]).await?;
     let staging = table.plan.staging(&cx.setup.scratch.table_name());
-    cx.client.create_table(&staging, Some(cx.setup.replicas), cx.setup.buckets).await?;
+    cx.client.create_table_with(&staging, &cx.setup.layout(cx.setup.buckets)).await?;
     table.plan.staged = true;
     let changes = [Change::simple(Op::Delete, 2, 1, "a"), Change::simple(Op::Create, 3, 2, "b")];
     let mut payload = table.encode(Encoding::Auto, &changes)?;
@@ -50,7 +50,7 @@ async fn transaction(cx: &Context<'_>) -> Verdict {
     let (client, database, pipeline) = (&cx.client, cx.database, cx.setup.scratch.run.0);
     let (upsert, upsert_rows) = staged(cx, Mode::Upsert).await?;
     let (append, append_rows) = staged(cx, Mode::Append).await?;
-    client.create_positions(database, cx.setup.replicas).await?;
+    client.create_positions(database, cx.setup.replicas.clone()).await?;
     client.catch_up().await?;
     let (label, position) = (cx.label()?, PositionRow { pipeline, epoch: 7, place: "binlog.000001:4" });
     let Begun::Open(mut txn) = client.begin_transaction(database, label, position, &append_rows).await? else {

@@ -3,7 +3,7 @@
 use millstream_binlog::ColumnValue::Int;
 use millstream_binlog::{ColumnType, ColumnValue, Date};
 use millstream_doris_sink::client::{Carried, StaleRows};
-use millstream_doris_sink::layout::{Comments, Period, TableLayout};
+use millstream_doris_sink::layout::{Comments, Period};
 use millstream_doris_sink::{Mode, Op};
 
 use crate::selftest::check::Check;
@@ -35,7 +35,7 @@ pub(super) const CHECKS: &[Check] = &[
 async fn settings(cx: &Context<'_>) -> Verdict {
     let table =
         Table::plan(cx, Mode::Upsert, vec![0, 1], vec![column("id", INT), column("n", INT), column("v", SHORT_TEXT)])?;
-    let mut layout = TableLayout::new(Some(cx.setup.replicas), None);
+    let mut layout = cx.setup.layout(None);
     (layout.estimated_bytes, layout.distribute) = (Some(0), vec!["id".to_owned()]);
     layout.indexes = vec!["INDEX by_v (v) USING INVERTED".to_owned()];
     layout.properties = vec![("compression".to_owned(), "snappy".to_owned())];
@@ -51,7 +51,7 @@ async fn partitions(cx: &Context<'_>) -> Verdict {
     let plan = || Table::plan(cx, Mode::Upsert, vec![0, 1], vec![column("id", INT), column("day", ColumnType::Date)]);
     let row =
         |op, seq, id, month| Change::new(op, seq, [Int(id), ColumnValue::Date(Date { year: 2026, month, day: 2 })]);
-    let (table, mut layout) = (plan()?, TableLayout::new(Some(cx.setup.replicas), Some(1)));
+    let (table, mut layout) = (plan()?, cx.setup.layout(Some(1)));
     layout.partition = Some(("day".to_owned(), Period::Month));
     cx.client.create_table_with(&table.plan, &layout).await?;
     table.describe().await?;
@@ -82,7 +82,7 @@ async fn comments(cx: &Context<'_>) -> Verdict {
         cx.client.catch_up().await?;
         expect(what, cx.client.comments(cx.database, table.name()).await?.as_ref(), Some(expected))
     };
-    let mut layout = TableLayout::new(Some(cx.setup.replicas), cx.setup.buckets);
+    let mut layout = cx.setup.layout(cx.setup.buckets);
     layout.comments = of(["订单's \"a\\b\"", "it's \"编号\"\n2", "it's a\\b"]);
     cx.client.create_table_with(&table.plan, &layout).await?;
     expect_comments("the comments of a new table", &layout.comments).await?;

@@ -78,7 +78,7 @@ async fn claims(cx: &Context<'_>) -> Verdict {
         }
     };
     expect("the claims before their table exists", table.read(&[], 1).await?, None)?;
-    table.create(cx.setup.replicas).await?;
+    table.create(cx.setup.replicas.clone()).await?;
     let mut all = vec![
         claim("t", "A", u64::MAX, ClaimState::Owned, 1),
         claim("t", "a", u64::MAX, ClaimState::Owned, 2),

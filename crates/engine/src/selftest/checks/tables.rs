@@ -111,7 +111,7 @@ async fn column_check(cx: &Context<'_>) -> Verdict {
 
 async fn ownership(cx: &Context<'_>) -> Verdict {
     let (client, database, table) = (&cx.client, cx.database, cx.setup.scratch.table_name());
-    client.create_mark(database, &table, "initial", cx.setup.replicas).await?;
+    client.create_mark(database, &table, "initial", cx.setup.replicas.clone()).await?;
     client.replace_mark(database, &table, "initial", "winner").await?;
     match client.replace_mark(database, &table, "initial", "loser").await {
         Err(error) if error.is_retryable() => return Err(error.into()),

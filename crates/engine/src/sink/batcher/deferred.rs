@@ -6,11 +6,12 @@ use millstream_doris_sink::{Batch, Op, Pushed, RowMeta};
 
 use super::{Batcher, large, place};
 use crate::delivery::{Delivery, sink_mode};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::sink::deferred::MEMORY_LIMIT;
 use crate::sink::open_load::Writer;
 use crate::sink::spill::lost;
+use crate::topology::{Cause, Failure};
 
 impl Batcher {
     /// Whether the rows of a full table scan are held back too. JSON Lines output cannot be undone, so it gets all of
@@ -64,11 +65,15 @@ impl Batcher {
         *batches = batches.saturating_sub(held).saturating_add(t.deferred.memory());
         match pushed {
             Ok(Pushed::Whole) => Ok(()),
-            Ok(_) => Err(StopReason::PartialRows.stopped(format!(
-                "{}.{}: the binlog contains a partial row (binlog_row_image is not FULL), which cannot be applied \
-                 during a full table scan. Set binlog_row_image = FULL for every session, then {RESYNC_HINT}",
-                t.database, t.table
-            ))),
+            Ok(_) => {
+                let text = format!(
+                    "{}.{}: the binlog contains a partial row (binlog_row_image is not FULL), which cannot be applied \
+                     during a full table scan. Set binlog_row_image = FULL for every session",
+                    t.database, t.table
+                );
+                self.fail(target, Failure { why: StopReason::PartialRows, text, cause: Cause::Source }, None);
+                Ok(())
+            }
             Err(e) => {
                 self.refused_row(target, &e, &place(meta), None);
                 Ok(())

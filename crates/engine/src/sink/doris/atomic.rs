@@ -16,7 +16,6 @@ use crate::delivery::{EpochRecord, PublishStep, TargetNo, Waiting, next_move};
 use crate::error::RunError;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::reason::StopReason;
-use crate::sink::doris::replicas::replicas;
 use crate::sink::doris::takeover::Owned;
 use crate::sink::doris::txn::{ALL_TARGETS, fact_of, unanswered};
 
@@ -26,7 +25,6 @@ const TRIES: u32 = 60;
 /// The staging table of a target. Whoever loads into it first makes it.
 pub(crate) struct Staging {
     table: TargetTable,
-    replication_num: Option<u16>,
     buckets: Option<u32>,
     made: OnceCell<()>,
 }
@@ -41,10 +39,14 @@ impl Staging {
     pub(crate) fn of(doris: &config::Doris, pipeline: u64, no: TargetNo, target: &TargetTable) -> Option<Self> {
         doris.is_atomic(&target.database).then(|| Self {
             table: target.staging(&staging_name(pipeline, no)),
-            replication_num: doris.replication_num,
             buckets: doris.buckets.map(u32::from),
             made: OnceCell::new(),
         })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn for_test(target: &TargetTable) -> Self {
+        Self { table: target.staging("staging"), buckets: None, made: OnceCell::new() }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -54,8 +56,8 @@ impl Staging {
     /// Makes it, once in a run. What it holds is of epochs that are over.
     pub(crate) async fn make(&self, client: &DorisClient) -> Result<(), SinkError> {
         let make = async {
-            let replicas = replicas(self.replication_num, client).await?;
-            client.create_positions(&self.table.database, replicas).await?;
+            let replicas = client.replication(&self.table.database).await?;
+            client.create_positions(&self.table.database, replicas.clone()).await?;
             client.create_staging(&self.table, replicas, self.buckets).await
         };
         self.made.get_or_try_init(|| make).await?;
@@ -64,12 +66,8 @@ impl Staging {
 }
 
 /// Makes the table of positions unless it is there.
-pub(crate) async fn make_positions(
-    client: &DorisClient,
-    database: &str,
-    replication_num: Option<u16>,
-) -> Result<(), RunError> {
-    let make = async { client.create_positions(database, replicas(replication_num, client).await?).await };
+pub(crate) async fn make_positions(client: &DorisClient, database: &str) -> Result<(), RunError> {
+    let make = async { client.create_positions(database, client.replication(database).await?).await };
     make.await.map_err(unanswered)
 }
 

@@ -1,22 +1,17 @@
 //! Empties a target in such a way that a statement which Doris runs late cannot remove newer rows.
 
-use millstream_doris_sink::SinkError;
-use millstream_doris_sink::client::{DorisClient, Right};
+use millstream_doris_sink::client::{DorisClient, Right, StaleRows};
+use millstream_doris_sink::{Mode, SinkError};
 
 use crate::error::chain;
 use crate::topology::names::name_hash;
-
-/// Whether an error is temporary: Doris is unreachable, or a schema change job is running on the table.
-pub(crate) fn passes(error: &SinkError) -> bool {
-    error.is_retryable() || chain(error).contains("is not NORMAL")
-}
 
 /// Replaces a table that has no load in progress with an empty copy. If Doris rejects that, a process that no standby can
 /// replace uses TRUNCATE.
 pub(crate) async fn empty(client: &DorisClient, database: &str, table: &str) -> Result<(), SinkError> {
     let prefix = format!("ms_empty_{:016x}_", name_hash(table));
     match client.empty_table(database, table, &prefix).await {
-        Err(e) if !passes(&e) && !client.is_fenced() => {
+        Err(e) if !e.is_retryable() && !client.is_fenced() => {
             tracing::warn!(
                 table = format!("{database}.{table}"),
                 reason = chain(&e),
@@ -39,4 +34,14 @@ pub(crate) async fn empty_for_snapshot(client: &DorisClient, database: &str, tab
         return client.truncate(database, table).await;
     }
     empty(client, database, table).await
+}
+
+/// Deletes or marks all rows of an upsert table. Its loads must be visible, and none may be in progress.
+pub(crate) async fn sweep_all(
+    client: &DorisClient,
+    (database, table): (&str, &str),
+    rows: StaleRows<'_>,
+) -> Result<(), SinkError> {
+    let Some(last) = client.max_sequence(database, table, Mode::Upsert).await? else { return Ok(()) };
+    client.sweep((database, table), last, rows).await.map(drop)
 }

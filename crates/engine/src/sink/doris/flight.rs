@@ -18,6 +18,9 @@ pub(super) const REFUSED: Duration = Duration::from_secs(2);
 const SILENT: Duration = Duration::from_secs(20);
 /// From this age on, and as much more, silence is reported as an outage.
 pub(super) const OUTAGE: Duration = Duration::from_secs(7);
+/// The further time for a load with group commit: Doris' default interval, with a margin.
+const GROUP_COMMIT: Duration = Duration::from_secs(15);
+
 /// A commit shows that a refusal is specific to one table only if the refusal continues this long after it. Otherwise an outage may
 /// have just ended.
 const AFTERWARDS: Duration = Duration::from_secs(60);
@@ -48,6 +51,8 @@ impl Commits {
 /// A load, or its commit, on its way.
 #[derive(Debug)]
 struct Flight {
+    /// Tells it from an earlier task for the same load, which may be cancelled only after this one has begun.
+    task: Option<tokio::task::Id>,
     began: Instant,
     /// How long an answer may take.
     allowed: Duration,
@@ -91,9 +96,10 @@ impl Flights {
     pub(crate) fn begin(&self, load: LoadId, bytes: u64, turn: Option<OwnedSemaphorePermit>) -> OnWay {
         let began = Instant::now();
         let allowed = SILENT.saturating_add(Duration::from_secs(bytes >> 20));
-        let flight = Flight { began, allowed, refused: None, turn, telling: Telling::since(began) };
+        let task = tokio::task::try_id();
+        let flight = Flight { began, task, allowed, refused: None, turn, telling: Telling::since(began) };
         self.with(|flights| flights.insert(load, flight));
-        OnWay { load, flights: self.clone() }
+        OnWay { load, task, flights: self.clone() }
     }
 
     /// Those that the others do not wait for.
@@ -120,6 +126,8 @@ impl Flights {
         self.with(|flights| {
             let troubles = flights.values().filter_map(|flight| {
                 let (since, limit, reason) = match &flight.refused {
+                    // Too many versions concern one table, and show that Doris works.
+                    Some((_, reason)) if reason.contains("[E-235]") || reason.contains("err=-235") => return None,
                     Some((since, reason)) => (*since, REFUSED.saturating_mul(2), reason.as_str()),
                     None => (
                         flight.began,
@@ -143,6 +151,7 @@ impl Flights {
 #[derive(Debug)]
 pub(crate) struct OnWay {
     load: LoadId,
+    task: Option<tokio::task::Id>,
     flights: Flights,
 }
 
@@ -159,22 +168,35 @@ impl OnWay {
         }
     }
 
-    /// Doris does not take it; it is sent again.
+    fn update(&self, change: impl FnOnce(&mut Flight)) {
+        self.flights.with(|flights| flights.get_mut(&self.load).map(change));
+    }
+
+    pub(crate) fn expect_group_commit(&self) {
+        self.update(|flight| flight.allowed = flight.allowed.saturating_add(GROUP_COMMIT));
+    }
+
+    /// Doris has the rows, so another load can be sent while this one waits for its group.
+    pub(crate) fn accepted(&self) {
+        self.update(|flight| (flight.began, flight.refused, flight.turn) = (Instant::now(), None, None));
+    }
+
+    /// Doris has rejected an attempt. Other loads are sent while this one waits for its retry.
     pub(crate) fn refused(&self, reason: &str) {
-        self.flights.with(|flights| {
-            if let Some(flight) = flights.get_mut(&self.load) {
-                let since = flight.refused.as_ref().map_or_else(Instant::now, |(since, _)| *since);
-                flight.refused = Some((since, reason.to_owned()));
-                // Others go on while it waits.
-                flight.turn = None;
-            }
+        self.update(|flight| {
+            let since = flight.refused.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+            (flight.refused, flight.turn) = (Some((since, reason.to_owned())), None);
         });
     }
 }
 
 impl Drop for OnWay {
     fn drop(&mut self) {
-        self.flights.with(|flights| flights.remove(&self.load));
+        self.flights.with(|flights| {
+            if flights.get(&self.load).is_some_and(|flight| flight.task == self.task) {
+                flights.remove(&self.load);
+            }
+        });
     }
 }
 

@@ -26,6 +26,9 @@ const TABLE_TRIES: u32 = 3;
 /// A body that takes more memory than this is not in a file.
 const PARKED: usize = 64 << 10;
 
+/// A larger load gains nothing from group commit, and would hold its memory until the group is visible.
+const MAX_GROUPED_BYTES: usize = 1 << 20;
+
 /// Hears why Doris does not take something, each time before it is sent again.
 type Tell<'t> = &'t (dyn Fn(&str) + Send + Sync);
 
@@ -78,12 +81,22 @@ impl DorisSink {
                 rows: upload.rows,
                 two_phase: if matches!(strategy, CommitStrategy::TwoPhases) { TwoPhase::Yes } else { TwoPhase::No },
             };
-            let group_commit = if let CommitStrategy::AtLeastOnce(group) = strategy { group } else { GroupCommit::Off };
+            let group_commit = match strategy {
+                // Doris ignores the header for partial updates.
+                CommitStrategy::AtLeastOnce(mode)
+                    if mode != GroupCommit::Off && !partial && bytes <= MAX_GROUPED_BYTES =>
+                {
+                    way.expect_group_commit();
+                    mode
+                }
+                _ => GroupCommit::Off,
+            };
             let here = Subject::Load { load: upload.id, database: &database, table: &table };
             let result = async {
                 hooks.at(Point::BeforeLoad, here).await?;
                 let style = LoadStyle { format: format?, group_commit };
-                let loaded = patient_load(&client, &load, style, &|reason| way.refused(reason)).await;
+                let loaded =
+                    patient_load(&client, &load, style, &|reason| way.refused(reason), &|| way.accepted()).await;
                 let loaded = loaded.map_err(|failed| way.attribute(failed))?;
                 hooks.at(Point::AfterLoad, here).await?;
                 let txn = loaded.txn_id.ok_or_else(|| {
@@ -148,7 +161,7 @@ impl DorisSink {
                 hooks.at(Point::BeforeLoad, here).await?;
                 let style = LoadStyle { format: format?, ..LoadStyle::default() };
                 staging.make(&client).await.map_err(|e| Failed::of(&format!("{database}.{table}"), e))?;
-                let loaded = patient_load(&client, &load, style, &|reason| way.refused(reason)).await?;
+                let loaded = patient_load(&client, &load, style, &|reason| way.refused(reason), &|| ()).await?;
                 visible(&client, &database, upload.label).await?;
                 hooks.at(Point::AfterLoad, here).await?;
                 let txn = loaded.txn_id.unwrap_or(LoadRecord::AHEAD);
@@ -245,7 +258,7 @@ impl Ahead {
             two_phase: TwoPhase::No,
         };
         let style = LoadStyle { format, ..LoadStyle::default() };
-        patient_load(client, &load, style, tell).await.map(|loaded| loaded.txn_id)
+        patient_load(client, &load, style, tell, &|| ()).await.map(|loaded| loaded.txn_id)
     }
 }
 
@@ -256,12 +269,15 @@ async fn patient_load(
     load: &Load<'_>,
     style: LoadStyle,
     tell: Tell<'_>,
+    accepted: &(dyn Fn() + Send + Sync),
 ) -> Result<Loaded, Failed> {
     let name = format!("{}.{}", load.database, load.table);
     let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5));
     loop {
-        match client.load_telling(load, style, tell).await {
+        match client.load_awaiting_group(load, style, tell, accepted).await {
             Ok(loaded) => return Ok(loaded),
+            // Doris creates no partition during a schema change job, which may take hours.
+            Err(e) if e.waits_for_schema_change() => tell(&e.to_string()),
             Err(e) if may_mend(&e) && backoff.tries().saturating_add(1) < TABLE_TRIES => {
                 tracing::warn!(table = name, label = %load.label, reason = %e, "Doris rejected a load; retrying");
                 tell(&e.to_string());

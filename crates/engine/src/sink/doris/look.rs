@@ -43,7 +43,8 @@ pub(crate) struct Changed {
 pub(crate) async fn look(client: &DorisClient, watched: &[Watched]) -> Result<Vec<Changed>, RunError> {
     tried("synchronizing with the master FE", || client.catch_up()).await.map_err(unanswered)?;
     let tables: Vec<(&str, &str)> = watched.iter().map(|w| (w.database.as_str(), w.table.as_str())).collect();
-    let found = tried("checking the columns of the target tables", || client.name_sums(&tables)).await;
+    // The query needs a BE and may wait in a queue. DESC needs only the FE.
+    let found = client.name_sums(&tables).await;
     let found = found.unwrap_or_else(|e| {
         tracing::debug!(reason = %e, "describing the tables one at a time");
         vec![None; watched.len()]

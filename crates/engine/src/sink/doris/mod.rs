@@ -10,9 +10,10 @@ pub(crate) mod flight;
 pub(crate) mod load;
 pub(crate) mod load_log;
 pub(crate) mod look;
+pub(crate) mod observed;
+pub(crate) mod partition_count;
 pub(crate) mod patience;
 mod publishing;
-pub(crate) mod replicas;
 pub(crate) mod takeover;
 pub(crate) mod txn;
 
@@ -38,6 +39,7 @@ use atomic::Group;
 use flight::{Flights, Stuck};
 use load_log::LoadLog;
 use look::{Changed, Matter, Watched};
+use partition_count::PartitionMonitor;
 use publishing::Publishing;
 use takeover::{Marks, Owned};
 use txn::{Labels, all_visible, is_committed, sweep};
@@ -84,6 +86,7 @@ pub(crate) struct DorisSink {
     slots: Arc<Semaphore>,
     commit_slots: Arc<Semaphore>,
     flights: Flights,
+    partitions: PartitionMonitor,
     publishing: Publishing,
     /// When Doris last took a commit.
     last_commit: Instant,
@@ -132,6 +135,7 @@ impl DorisSink {
             slots: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
             commit_slots: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
             flights: Flights::default(),
+            partitions: PartitionMonitor::default(),
             uploads: BTreeMap::new(),
             rejected: None,
             commits: BTreeMap::new(),
@@ -258,9 +262,14 @@ impl DorisSink {
 
     /// The last load of a target, which the end of the run waits for.
     pub(crate) fn remember(&mut self, target: &OpenLoad, id: LoadId) {
+        self.partitions.loaded(&self.client, target);
         if let Some(label) = self.labels.label(id) {
             self.publishing.committed(target.lane(), &target.database, label);
             self.last.insert(target.lane(), (target.database.clone(), label));
+            // `status` waits for this to call the table live.
+            if id.epoch == target.filled_in {
+                self.publishing.hurry();
+            }
         }
     }
 

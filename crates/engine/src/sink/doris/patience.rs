@@ -56,7 +56,7 @@ pub(crate) async fn tried<T, F: Future<Output = Result<T, SinkError>>>(
     loop {
         match call().await {
             Err(e) if e.is_retryable() => {
-                tell(&e.to_string());
+                tell(&crate::error::chain(&e));
                 tokio::time::sleep(backoff.next(&mut fastrand::Rng::new())).await;
             }
             other => return other,

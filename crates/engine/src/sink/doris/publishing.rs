@@ -10,8 +10,9 @@ use millstream_doris_sink::Label;
 use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::txn::TxnStatus;
 use rustc_hash::FxHashMap;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use crate::delivery::TargetNo;
 use crate::error::chain;
@@ -29,6 +30,8 @@ const PATIENCE: Duration = Duration::from_secs(4);
 #[derive(Clone, Copy)]
 struct Load {
     label: Label,
+    /// The earliest epoch of the loads that it stands for.
+    epoch: u64,
     at: Instant,
     /// Doris has said that it is not visible.
     pending: bool,
@@ -60,22 +63,33 @@ fn lock(known: &Mutex<Known>) -> MutexGuard<'_, Known> {
 /// Asks Doris beside the loop, until it is dropped.
 pub(crate) struct Publishing {
     known: Arc<Mutex<Known>>,
+    wake: Arc<Notify>,
     _task: JoinSet<()>,
 }
 
 impl Publishing {
     /// `ping`: a database and a label that is asked for where there is no other.
     pub(super) fn start(client: Arc<DorisClient>, ping: Option<(String, Label)>) -> Self {
-        let (known, mut task) = (Arc::default(), JoinSet::new());
-        task.spawn(watch(client, Arc::clone(&known), ping));
-        Self { known, _task: task }
+        let (known, wake, mut task) = (Arc::default(), Arc::default(), JoinSet::new());
+        task.spawn(watch(client, Arc::clone(&known), Arc::clone(&wake), ping));
+        Self { known, wake, _task: task }
     }
 
     pub(super) fn committed(&self, target: TargetNo, database: &str, label: Label) {
         let mut known = lock(&self.known);
-        let load = Load { label, at: Instant::now(), pending: false, shows: known.committed };
+        let load = Load { label, epoch: label.epoch(), at: Instant::now(), pending: false, shows: known.committed };
         let entry = known.unseen.entry(target).and_modify(|unseen| unseen.rest.get_or_insert(load).label = label);
         entry.or_insert_with(|| Unseen { database: database.to_owned(), first: load, rest: None });
+    }
+
+    /// Starts the next round of lookups now.
+    pub(super) fn hurry(&self) {
+        self.wake.notify_one();
+    }
+
+    /// Whether the committed loads of a target are visible up to and including `epoch`.
+    pub(crate) fn is_visible(&self, target: TargetNo, epoch: u64) -> bool {
+        lock(&self.known).unseen.get(&target).is_none_or(|unseen| unseen.first.epoch > epoch)
     }
 
     /// Whether a target has a load that may not be visible yet.
@@ -108,10 +122,10 @@ impl Publishing {
     }
 }
 
-async fn watch(client: Arc<DorisClient>, known: Arc<Mutex<Known>>, ping: Option<(String, Label)>) {
+async fn watch(client: Arc<DorisClient>, known: Arc<Mutex<Known>>, wake: Arc<Notify>, ping: Option<(String, Label)>) {
     let mut answered = Instant::now();
     loop {
-        sleep(ROUND).await;
+        timeout(ROUND, wake.notified()).await.ok();
         let mut loads: Vec<_> =
             lock(&known).unseen.iter().map(|(no, of)| (Some(*no), of.database.clone(), of.first.label)).collect();
         if loads.is_empty() && answered.elapsed() >= IDLE {

@@ -32,6 +32,7 @@ use crate::schema::ddl::{self, Context, Evolution, Facts, Follow, Known, Rows};
 use crate::schema::ident::QualifiedName;
 use crate::schema::migration::Migrations;
 use crate::sink::mapping::RowMapping;
+use crate::topology::tests::{apply_at, restored};
 use crate::topology::{
     self, AllCommitted, Destination, DestinationState, Outcome, Policy, TableAction, TableEvent, TargetPlan, Topology,
 };
@@ -233,12 +234,21 @@ impl World {
         self.broken != Some(rule)
     }
 
+    fn rewind(&mut self, place: &SourceOffset) {
+        let Some(rewind) = self.store.as_of(&QualifiedName::new("d", "t"), place).unwrap() else { return };
+        let mut topology = restored(&self.store, 0);
+        for action in apply_at(&mut topology, TableEvent::Rewound(Box::new(rewind)), 0).unwrap() {
+            let TableAction::Persist(write) = action else { panic!("{action:?}") };
+            self.store.write_table(ERA, &write).unwrap();
+        }
+    }
+
     fn start(&mut self) -> Run {
         let StoredTarget { state, .. } = self.store.read().unwrap().unwrap().targets.remove(0);
         let at = self.committed.saturating_sub(self.rng.usize(..6));
         let ahead = state.ahead.filter(|ahead| ahead.passed != place(at));
         if self.holds(Rule::SchemaIsRewound) {
-            self.store.as_of(ERA, ("d", "t"), &ahead.clone().map_or_else(|| place(at), |ahead| ahead.passed)).unwrap();
+            self.rewind(&ahead.clone().map_or_else(|| place(at), |ahead| ahead.passed));
         }
         let (table, _) = self.store.table("d", "t").unwrap();
         let mut merge = Merge::new(place(at), None, Rules::default());

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::delivery::TargetNo;
 use crate::sink::evolve::run::StepResult;
+use crate::status::delay::Retrying;
 
 /// When it is first logged that a step does not get through, and how often from then on.
 const TELL: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(60));
@@ -25,7 +26,7 @@ pub(crate) struct Steps {
 struct Attempt {
     running: Option<AbortHandle>,
     /// Why the last try did not get through.
-    hindrance: Option<String>,
+    hindrance: Option<Retrying>,
     again_at: Instant,
     tell_at: Instant,
     backoff: Backoff,
@@ -61,7 +62,8 @@ impl Steps {
     /// A step is to be tried again. Returns whether it is time to log that.
     pub(crate) fn retry(&mut self, target: TargetNo, why: &str, now: Instant) -> bool {
         let Some(attempt) = self.all.get_mut(&target) else { return false };
-        (attempt.running, attempt.hindrance) = (None, Some(why.to_owned()));
+        (attempt.running, attempt.hindrance) =
+            (None, Some(Retrying::after(attempt.hindrance.as_ref(), why.to_owned(), now)));
         attempt.again_at = now.checked_add(attempt.backoff.next(&mut fastrand::Rng::new())).unwrap_or(now);
         let tell = now >= attempt.tell_at;
         if tell {
@@ -82,7 +84,7 @@ impl Steps {
     }
 
     /// Why a target's last try did not get through.
-    pub(crate) fn hindrance(&self, target: TargetNo) -> Option<&str> {
-        self.all.get(&target)?.hindrance.as_deref()
+    pub(crate) fn hindrance(&self, target: TargetNo) -> Option<&Retrying> {
+        self.all.get(&target)?.hindrance.as_ref()
     }
 }

@@ -3,13 +3,14 @@
 //! | What changed | Upsert target | Append target |
 //! |---|---|---|
 //! | a column is added, removed or renamed | the same in Doris; a new column is refilled | the same in Doris |
+//! | a column is excluded | it is dropped | it is dropped |
 //! | an expression | refill | applies to later rows |
 //! | the time zone or the hash key | refill | waits until it is emptied |
 //! | a column's type or conversion | rebuild | the old column is set aside |
 //! | the filter | refill and sweep | applies to later rows |
 //! | the key or the partitions | rebuild | nothing |
 //! | a column becomes replaced | rebuild | waits until it is emptied |
-//! | a column is no longer replaced | waits for a resync | waits for a resync |
+//! | a column is no longer replaced or excluded | waits for a resync | waits for a resync |
 
 use millstream_doris_sink::{Conversion, DorisType};
 
@@ -60,6 +61,8 @@ impl FormColumn {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Form {
     pub(crate) columns: Vec<FormColumn>,
+    /// The source's columns that it does not get.
+    pub(crate) excluded: Vec<String>,
     pub(crate) filter: Recipe,
     /// The period of its partitions, and their column's place in `columns`.
     pub(crate) partition: Option<(usize, String)>,
@@ -68,6 +71,12 @@ pub(crate) struct Form {
 }
 
 impl Form {
+    /// The column and the period of its partitions.
+    fn partitions(&self) -> Option<(String, &str)> {
+        let (at, period) = self.partition.as_ref()?;
+        self.columns.get(*at).map(|c| (c.source.clone().unwrap_or_else(|| c.name.to_lowercase()), &**period))
+    }
+
     /// Whether it keeps deleted rows.
     pub(crate) fn has_marks(&self) -> bool {
         self.columns.iter().any(FormColumn::is_mark)
@@ -101,9 +110,26 @@ pub(crate) struct Reshape {
     pub(crate) sweep: bool,
     /// The columns that it keeps afterwards.
     pub(crate) kept: Vec<String>,
+    /// For `check` and the log: what happens, behind the target's name, and which settings differ.
+    pub(crate) action: String,
+    pub(crate) changed: String,
+}
 
-    /// For `check`, the log and `status`, behind the target's name.
-    pub(crate) done: String,
+/// What a merged table, which is never rebuilt, cannot do to get from the first form to the second.
+pub(crate) fn unfit_for_shards([old, new]: [&Form; 2], mode: TableMode) -> Option<String> {
+    let keys =
+        |form: &Form| -> Vec<_> { form.columns.iter().filter(|c| c.is_key).map(|c| c.name.to_lowercase()).collect() };
+    if mode == TableMode::Upsert && old.partitions() != new.partitions() {
+        return Some("get other partitions".to_owned());
+    }
+    if mode == TableMode::Upsert && keys(old) != keys(new) {
+        return Some("get another key".to_owned());
+    }
+    new.columns.iter().find_map(|now| {
+        let before = old.columns.iter().find(|before| before.name.to_lowercase() == now.name.to_lowercase())?;
+        (before.ty != now.ty && !is_same_kind(before.ty, now.ty))
+            .then(|| format!("change column `{}` from {} to {}", now.name, before.ty, now.ty))
+    })
 }
 
 impl Reshape {
@@ -113,7 +139,10 @@ impl Reshape {
             return Ok(self);
         }
         if target.mode == TableMode::Append {
-            return Ok(Self { steps: vec![Step::Adopt], ..self });
+            let drops = self.steps.iter().any(|step| matches!(step, Step::Drop { .. }));
+            let old =
+                if drops { ". Earlier rows keep their values, because a merged table loses no column" } else { "" };
+            return Ok(Self { steps: vec![Step::Adopt], action: format!("{}{old}", self.action), ..self });
         }
         if target.policy.reread == Reread::Ask {
             return Err(MUST_ASK.to_owned());
@@ -121,9 +150,8 @@ impl Reshape {
         if target.keeps_rows {
             return Err(KEEPS_ROWS.to_owned());
         }
-        let changed = self.done.split_once(" (").map_or("", |(_, changed)| changed);
-        let done = format!("gets the rows of this shard again ({changed}");
-        Ok(Self { steps: vec![Step::Create], read: Read::Rebuild, sweep: false, kept: self.kept, done })
+        let action = "gets the rows of this shard again".to_owned();
+        Ok(Self { steps: vec![Step::Create], read: Read::Rebuild, sweep: false, action, ..self })
     }
 }
 
@@ -150,7 +178,11 @@ impl Differences {
         let upsert = target.mode == TableMode::Upsert;
         let mut all = Self { kept: target.kept.to_vec(), ..Self::default() };
         for gone in old.columns.iter().filter(|before| !new.columns.iter().any(|now| now.is(before))) {
-            all.removed(gone, upsert && target.policy.drops == Drops::Follow);
+            if gone.source.as_ref().is_some_and(|source| new.excluded.contains(source)) {
+                all.excluded(gone);
+            } else {
+                all.removed(gone, upsert && target.policy.drops == Drops::Follow);
+            }
         }
         let drops = core::mem::take(&mut all.steps);
         for now in &new.columns {
@@ -168,15 +200,17 @@ impl Differences {
             all.settings = true;
             all.what.push("the time zone of _ms_ts".to_owned());
         }
-        let by = |form: &Form| {
-            let (at, period) = form.partition.as_ref()?;
-            form.columns.get(*at).map(|c| (c.source.clone().unwrap_or_else(|| c.name.to_lowercase()), period.clone()))
-        };
-        if upsert && by(old) != by(new) {
+        if upsert && old.partitions() != new.partitions() {
             all.needs_rebuild = true;
             all.what.push("the partitions".to_owned());
         }
         all
+    }
+
+    fn excluded(&mut self, column: &FormColumn) {
+        self.what.push(format!("column `{}` excluded", column.name));
+        self.needs_rebuild |= column.is_key;
+        self.steps.push(Step::Drop { name: column.name.clone() });
     }
 
     fn removed(&mut self, column: &FormColumn, drop: bool) {
@@ -284,7 +318,7 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
     }
     // The configuration may be an outdated copy.
     if let Some(name) = &found.unmasked {
-        return Err(format!("column `{name}` is no longer replaced, so it would be loaded in clear text"));
+        return Err(format!("column `{name}` is no longer replaced or excluded, so it would be loaded in clear text"));
     }
     let upsert = target.mode == TableMode::Upsert;
     let keeps_rows = upsert && (target.keeps_rows || forms[0].has_marks());
@@ -318,10 +352,7 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
         read,
         sweep: read == Read::Refill && found.filter,
         kept: if target.is_table { found.kept } else { Vec::new() },
-
-        done: format!(
-            "{action} (changed: {})",
-            if found.what.is_empty() { "the key".to_owned() } else { found.what.join(", ") }
-        ),
+        action,
+        changed: if found.what.is_empty() { "the key".to_owned() } else { found.what.join(", ") },
     }))
 }

@@ -16,9 +16,7 @@ use crate::checkpoint::{Altering, Step, TableNotes};
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::schema::shape::DELETED_AT;
-pub(crate) use crate::sink::doris::empty::passes;
-use crate::sink::doris::empty::{empty, empty_for_snapshot};
-use crate::sink::doris::replicas::replicas;
+use crate::sink::doris::empty::{empty, empty_for_snapshot, sweep_all};
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
 use crate::topology::names::{rebuild_name, rebuild_prefix};
 use crate::topology::{Destination, Outcome};
@@ -57,7 +55,7 @@ impl Work {
         match self.run().await {
             Ok(Some(outcome)) => hooks.at(Point::AfterStep, here).await.map(|()| outcome).map_err(|e| e.to_string()),
             Ok(None) => Err("the last rows are committed but not visible yet".to_owned()),
-            Err(e) if passes(&e) => Err(chain(&e)),
+            Err(e) if e.is_retryable() => Err(chain(&e)),
             Err(e) => Ok(Outcome::Refused(format!("{}{}", chain(&e), self.advice(&e)))),
         }
     }
@@ -113,7 +111,9 @@ impl Work {
                 let mut kept = self.kept();
                 Outcome::Fitted { steps: fitted(&self.change.steps, self.columns_of(table).await?, &mut kept), kept }
             }
-            (Step::Empty, _) if self.mark.is_some() => self.mark_all().await.map(|()| Outcome::Done)?,
+            (Step::Empty, _) if self.mark.is_some() => {
+                sweep_all(client, (database, table), self.stale_rows(false)).await.map(|()| Outcome::Done)?
+            }
             (Step::Empty, _) => empty(client, database, table).await.map(|()| Outcome::Done)?,
             (Step::Create, _) => self.create().await?,
             (Step::Replace, _) => self.replace().await?,
@@ -136,8 +136,7 @@ impl Work {
 
     async fn create_plain(&self, plan: &TargetTable) -> Result<(), SinkError> {
         self.client.ensure_database(&plan.database).await?;
-        let mut layout = self.layout.clone();
-        layout.replicas = Some(replicas(layout.replicas, &self.client).await?);
+        let layout = self.layout.clone().replicated(&self.client.replication(&plan.database).await?);
         self.client.create_table_with(plan, &layout).await
     }
 
@@ -274,13 +273,6 @@ impl Work {
             Some(value) => StaleRows::Mark { column: DELETED_AT, value },
             None => StaleRows::Delete,
         }
-    }
-
-    /// Follows a TRUNCATE. Later rows are not loaded until this step is done, so every row in the table is older.
-    async fn mark_all(&self) -> Result<(), SinkError> {
-        let (database, table) = (self.plan.database.as_str(), self.plan.table.as_str());
-        let Some(last) = self.client.max_sequence(database, table, Mode::Upsert).await? else { return Ok(()) };
-        self.client.sweep((database, table), last, self.stale_rows(false)).await.map(drop)
     }
 
     async fn sweep(&self) -> Result<(), SinkError> {

@@ -16,15 +16,18 @@ use crate::key::Collations;
 use crate::pipeline::add_table::PrepareError;
 use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::memory_tables;
-use crate::pipeline::siblings::{Siblings, merged_targets};
+use crate::planner::siblings::{Siblings, merged_targets};
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::queue::Steps;
-use crate::sink::evolve::run::{StepResult, passes};
+use crate::sink::evolve::run::StepResult;
+use crate::status::delay::Retrying;
 use crate::topology::CaptureState;
-use crate::topology::{Described, Description, TableEvent};
+use crate::topology::{Described, Description, SourceTable, TableEvent};
 
 /// The pause before something is tried again.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause between attempts to add a table. Each attempt pauses the stream.
+const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 /// Tables that are described at the same time.
 const CONCURRENT_DESCRIPTIONS: usize = 2;
 
@@ -49,6 +52,8 @@ pub(crate) struct Background {
     waiting: VecDeque<(QualifiedName, u64, Instant)>,
     /// Tables whose next description waits a moment, as the last one came to nothing.
     postponed: BTreeMap<QualifiedName, Instant>,
+    /// Why these tables could not be added.
+    pub(crate) not_added: BTreeMap<QualifiedName, Retrying>,
     describing: JoinSet<Finished>,
     /// Tasks that end with an event for the topology.
     others: JoinSet<Finished>,
@@ -96,8 +101,14 @@ impl Background {
 
     pub(super) fn postpone(&mut self, table: &QualifiedName, why: &PrepareError) {
         let reason = if let PrepareError::Later(reason) = why { reason } else { "" };
-        tracing::warn!(%table, reason, "new table cannot be added yet; retrying");
-        self.postponed.extend(Instant::now().checked_add(PAUSE).map(|at| (table.clone(), at)));
+        if self.not_added.get(table).is_none_or(|earlier| earlier.reason != reason) {
+            tracing::warn!(%table, reason, "new table cannot be added yet; retrying");
+        }
+        let now = Instant::now();
+        let retrying = Retrying::after(self.not_added.get(table), reason.to_owned(), now);
+        let pause = now.saturating_duration_since(retrying.since).div_f32(4.0).clamp(PAUSE, LONGEST_PAUSE);
+        self.not_added.insert(table.clone(), retrying);
+        self.postponed.extend(now.checked_add(pause).map(|at| (table.clone(), at)));
     }
 
     pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, table: QualifiedName) {
@@ -105,7 +116,7 @@ impl Background {
             while let Some(client) = &client
                 && let Err(e) = client.drop_table(&table.database, &table.table).await
             {
-                if !passes(&e) {
+                if !e.is_retryable() {
                     tracing::warn!(
                         %table,
                         reason = chain(&e),
@@ -134,6 +145,8 @@ impl Background {
 
 impl<B: Backend> Lifecycle<'_, B> {
     pub(super) fn begin_descriptions(&mut self, now: Instant) -> Result<(), RunError> {
+        let is_waiting = |source: &SourceTable| !source.is_captured() && !matches!(source.state, CaptureState::Refused);
+        self.background.not_added.retain(|table, _| self.dispatcher.topology().source(table).is_ok_and(is_waiting));
         if self.background.watching.is_empty() && self.preparer.config.table_rules.capture().allows_any_read_lock() {
             let preparer = Arc::clone(self.preparer);
             self.background.watching.spawn(async move {

@@ -65,6 +65,16 @@ async fn refresh(
     Ok(waiting.iter().map(|wanted| &wanted.source).filter(|table| !blocked.contains(table)).cloned().collect())
 }
 
+/// Reads the claims before rows of `target` are removed. Returns the name of another pipeline that would lose data.
+pub(super) async fn other_writer(
+    preparer: &TablePreparer,
+    source: &QualifiedName,
+    target: &QualifiedName,
+) -> Result<Option<String>, RunError> {
+    let Some(ledger) = &preparer.claims else { return Ok(None) };
+    ledger.sharer(&ledger.claimant.slot(&preparer.config, source, target)).await
+}
+
 /// The outcome of a step that would remove another pipeline's data from a one-to-one target.
 pub(super) async fn forbidden(
     preparer: &TablePreparer,
@@ -72,15 +82,10 @@ pub(super) async fn forbidden(
     work: &Work,
 ) -> Result<Option<Outcome>, String> {
     let only_adds = |step: &Step| matches!(step, Step::Describe | Step::Add { .. } | Step::Modify { .. } | Step::Adopt);
-    let (Some(ledger), false) = (&preparer.claims, work.change.steps.get(work.change.next).is_none_or(only_adds))
-    else {
-        return Ok(None);
-    };
-    let slot = ledger.claimant.slot(&preparer.config, source, &work.destination.name);
-    if !slot.2.is_empty() {
+    if work.change.steps.get(work.change.next).is_none_or(only_adds) {
         return Ok(None);
     }
-    Ok(ledger.sharer(&slot).await.map_err(|e| e.to_string())?.map(|name| {
+    Ok(other_writer(preparer, source, &work.destination.name).await.map_err(|e| e.to_string())?.map(|name| {
         Outcome::Shared(format!(
             "pipeline {name:?} also writes to it, and would lose its data. Merge the tables into a new one with `shard`, \
              or retire that pipeline, before the resync"

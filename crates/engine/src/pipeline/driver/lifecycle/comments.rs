@@ -19,7 +19,6 @@ use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::pipeline::add_table::TablePreparer;
 use crate::schema::ident::QualifiedName;
-use crate::sink::evolve::run::passes;
 use crate::sink::layout::ColumnNames;
 use crate::sink::open_load::Writer;
 
@@ -110,11 +109,15 @@ async fn copy_all(preparer: Arc<TablePreparer>, client: Arc<DorisClient>, jobs: 
         let result = if is_unreachable { None } else { timeout(TIMEOUT, job.copy(&client, &wanted)).await.ok() };
         match result {
             Some(Ok(copied)) => ended.copied.push((job.no, copied)),
-            Some(Err(e)) if !passes(&e) => {
+            Some(Err(e)) if !e.is_retryable() => {
                 tracing::warn!(table = %job.table, reason = chain(&e), "cannot copy the source's comments; replication continues");
             }
+            Some(Err(e)) if e.waits_for_schema_change() => ended.failed.push(job.no),
             other => {
-                is_unreachable = other.is_none_or(|result| result.is_err_and(|e| e.is_retryable()));
+                if let Some(Err(e)) = &other {
+                    tracing::warn!(table = %job.table, reason = chain(e), "cannot copy the source's comments; retrying");
+                }
+                is_unreachable = true;
                 ended.failed.push(job.no);
             }
         }

@@ -28,8 +28,9 @@ use crate::key::Collations;
 use crate::merge::GroupId;
 use crate::mutants::Rules;
 use crate::pipeline::add_table::{PrepareError, TablePreparer};
-use crate::pipeline::quarantine::unix_seconds;
-use crate::pipeline::targets::{ToCapture, output};
+use crate::pipeline::clock::unix_seconds;
+use crate::pipeline::targets::output;
+use crate::planner::TableSpec;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::Sink;
@@ -167,13 +168,13 @@ impl<B: Backend> Lifecycle<'_, B> {
     }
 
     /// A captured table as the state has it.
-    fn stored(&self, name: &QualifiedName) -> Result<(ToCapture, TableNotes), RunError> {
+    fn stored(&self, name: &QualifiedName) -> Result<(TableSpec, TableNotes), RunError> {
         let (table, notes) = self.store.table(&name.database, &name.table)?;
-        Ok((ToCapture::new(&self.preparer.config, self.preparer.case, table, &notes)?, notes))
+        Ok((TableSpec::new(&self.preparer.config, self.preparer.case, table, &notes)?, notes))
     }
 
     /// A target as it writes rows of `table` into its destination.
-    fn output(&self, no: TargetNo, table: &ToCapture, state: TargetState) -> Result<OpenLoad, RunError> {
+    fn output(&self, no: TargetNo, table: &TableSpec, state: TargetState) -> Result<OpenLoad, RunError> {
         let target = output(
             &self.preparer.config,
             self.dispatcher.outputs().pipeline(),

@@ -5,6 +5,9 @@
 //! steps, and the targets' positions (after the statement, so that it is skipped if it is read again). Then the stream
 //! continues. Only a target whose Doris table still has to be altered holds back its rows.
 
+use millstream_doris_sink::SinkError;
+use millstream_doris_sink::client::StaleRows;
+
 use super::Lifecycle;
 use crate::checkpoint::Remark;
 use crate::checkpoint::{Backend, LogPlace, StoredTable, TableNotes};
@@ -14,21 +17,22 @@ use crate::dispatch::{ChangedTable, Held, TableVersion};
 use crate::error::{RunError, chain};
 use crate::merge::GroupId;
 use crate::mutants::Broken;
-use crate::pipeline::targets::{ToCapture, encode_options};
+use crate::pipeline::targets::encode_options;
+use crate::planner::TableSpec;
 use crate::reason::StopReason;
 use crate::schema::ddl::{Evolution, Follow, Rows};
 use crate::schema::hidden::renamed_after;
 use crate::schema::ident::QualifiedName;
-use crate::sink::doris::empty::empty;
+use crate::sink::doris::empty::{empty, sweep_all};
 use crate::sink::evolve::columns::Shape;
 use crate::sink::evolve::plan::{Change, Plan, Read, Standing};
-use crate::sink::evolve::run::passes;
 use crate::sink::open_load::{OpenLoad, Writer};
+use crate::sink::wait_published;
 use crate::topology::{AllCommitted, TableEvent, TargetPlan};
 
 /// A table after a statement.
 struct Evolved {
-    table: ToCapture,
+    table: TableSpec,
     version: TableVersion,
     notes: TableNotes,
     /// How each target applies it, or why it needs a decision.
@@ -71,7 +75,11 @@ impl<B: Backend> Lifecycle<'_, B> {
     /// A table is dropped or renamed, or another one has its name.
     async fn replace(&mut self, changed: &ChangedTable, proof: AllCommitted) -> Result<(), RunError> {
         let ChangedTable { name, gone, statement, follow, .. } = changed.clone();
-        let emptied = gone && follow == Follow::Drop && self.policy(&name).drops == Drops::Follow;
+        // What a stopped target keeps of deleted rows waits for a decision.
+        let topology = self.dispatcher.topology();
+        let is_archive =
+            topology.is_idle(&name) && topology.source(&name).is_ok_and(|source| topology.must_discard(source));
+        let emptied = gone && follow == Follow::Drop && self.policy(&name).drops == Drops::Follow && !is_archive;
         self.empty_shards(&name, emptied, changed.renamed.as_ref()).await?;
         let done = if !gone {
             "another table now has this name: upsert targets are rebuilt, and append targets continue with its rows"
@@ -90,15 +98,22 @@ impl<B: Backend> Lifecycle<'_, B> {
 
     /// Empties the upsert targets of a dropped table. Nothing is stored yet: a run that ends here meets the statement again.
     async fn empty_dropped(&self, name: &QualifiedName) -> Result<(), RunError> {
-        let topology = self.dispatcher.topology();
-        let (Some(client), Ok(source)) = (self.preparer.client.clone(), topology.source(name)) else { return Ok(()) };
-        let upserts = topology
-            .targets_of(source)
-            .filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined() && d.shard.is_none());
-        for table in upserts.map(|(_, destination)| destination.name.clone()).collect::<Vec<_>>() {
-            match empty(&client, &table.database, &table.table).await {
+        let Some(client) = self.preparer.client.clone() else { return Ok(()) };
+        let upserts = self.dispatcher.topology().upserts_of(name).into_iter().filter(|(.., shard)| shard.is_none());
+        for (table, last) in upserts.map(|(no, table, _)| (table, self.sink.last_label(no))).collect::<Vec<_>>() {
+            if let Some(pipeline) = super::claims::other_writer(self.preparer, name, &table).await? {
+                tracing::warn!(%table, pipeline, "the target of a dropped table keeps its rows, because another pipeline also writes to it");
+                continue;
+            }
+            let mut emptied = empty(&client, &table.database, &table.table).await;
+            // The stream waits here, and deleting the rows needs only a majority of the replicas.
+            if emptied.as_ref().is_err_and(SinkError::lacks_backends) {
+                wait_published(&client, last.map(|label| (table.database.to_string(), label)).into_iter()).await?;
+                emptied = sweep_all(&client, (&table.database, &table.table), StaleRows::Delete).await;
+            }
+            match emptied {
                 Ok(()) => {}
-                Err(e) if passes(&e) => return Err(RunError::away(chain(&e))),
+                Err(e) if e.is_retryable() => return Err(crate::sink::unanswered(e)),
                 Err(e) => {
                     tracing::warn!(
                         %table,
@@ -228,7 +243,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             let server = self.preparer.server_uuid.clone();
             notes.from_catalog = Some(LogPlace { server, file: end.file.to_string(), offset: end.offset });
         }
-        let table = ToCapture::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
+        let table = TableSpec::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
         let version = table.version(config, case, self.collations).map_err(|e| e.to_string())?;
         // As without `sink.keyless`, the table waits for a statement that gives it a key again.
         let mut modes =
@@ -253,7 +268,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         &self,
         change: &Change<'_>,
         target: &OpenLoad,
-        table: &ToCapture,
+        table: &TableSpec,
         notes: &mut TableNotes,
     ) -> Result<Plan, String> {
         let merge = self.dispatcher.merge();

@@ -7,7 +7,7 @@ use crate::checkpoint::{Backend, Step};
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::merge::KeyRange;
-use crate::pipeline::targets::name;
+use crate::planner::name;
 use crate::sink::evolve::run::{StepResult, Work};
 use crate::sink::layout::ColumnNames;
 use crate::sink::open_load::Writer;
@@ -171,7 +171,7 @@ impl<B: Backend> Lifecycle<'_, B> {
                 tracing::warn!(
                     %table,
                     reason,
-                    "the schema change in Doris has not finished; the table's rows are delayed until it does"
+                    "a change of the table in Doris has not finished; its rows are delayed until it does"
                 );
             }
             Err(_) => {}

@@ -26,7 +26,6 @@ pub(crate) use wanted::{Claimant, Slot, Wanted};
 use crate::error::{RunError, RunErrorKind, chain};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::doris::replicas::replicas;
 use crate::sink::doris::takeover::retired;
 use crate::sink::doris::txn::{unanswered, wait_published};
 
@@ -62,6 +61,8 @@ struct Book {
     /// How many pipelines own something in each database.
     pipelines: BTreeMap<String, usize>,
     warnings: BTreeSet<String>,
+    /// Databases in which the account may not use claims.
+    unclaimed: BTreeSet<String>,
     is_retired: bool,
 }
 
@@ -98,7 +99,6 @@ impl Book {
 pub(crate) struct Ledger {
     pub(crate) claimant: Claimant,
     client: Arc<DorisClient>,
-    replication_num: Option<u16>,
     book: Mutex<Book>,
 }
 
@@ -150,8 +150,8 @@ pub(crate) async fn obstacles<'w>(
 }
 
 impl Ledger {
-    pub(crate) fn new(client: Arc<DorisClient>, claimant: Claimant, replication_num: Option<u16>, era: u32) -> Self {
-        Self { claimant, client, replication_num, book: Mutex::new(Book { era, ..Book::default() }) }
+    pub(crate) fn new(client: Arc<DorisClient>, claimant: Claimant, era: u32) -> Self {
+        Self { claimant, client, book: Mutex::new(Book { era, ..Book::default() }) }
     }
 
     fn book(&self) -> MutexGuard<'_, Book> {
@@ -275,7 +275,7 @@ impl Ledger {
             if !first.is_empty() {
                 if !exists {
                     self.client.ensure_database(database).await?;
-                    self.client.claims(database).create(replicas(self.replication_num, &self.client).await?).await?;
+                    self.client.claims(database).create(self.client.replication(database).await?).await?;
                 }
                 claims = self.publish(database, &first).await?;
             }
@@ -334,6 +334,7 @@ impl Ledger {
             "cannot claim the targets in database {database}, so nothing keeps another pipeline from writing to them: {}",
             chain(e)
         ));
+        book.unclaimed.insert(database.to_owned());
         book.live.retain(|(of, ..), _| of != database);
         book.won.extend(wanted.iter().filter(|w| !refused.contains(&w.source)).map(|w| (w.slot(), (*w).clone())));
         Ok(())
@@ -428,15 +429,19 @@ impl Ledger {
     pub(crate) async fn look_everywhere(&self) -> Result<(), RunError> {
         let databases: BTreeSet<String> = self.book().won.keys().map(|(database, ..)| database.clone()).collect();
         for database in databases {
-            self.look(&database, None).await?;
+            if let Err(reason) = self.look(&database, None).await {
+                self.is_active()?;
+                tracing::debug!(database, %reason, "cannot read the claims of other pipelines");
+            }
         }
         Ok(())
     }
 
     async fn look(&self, database: &str, target: Option<&str>) -> Result<(), RunError> {
-        let Ok(Ok(summary)) = timeout(PATIENCE, self.client.claims(database).summary(target)).await else {
-            tracing::debug!(database, "cannot read the claims of other pipelines");
-            return Ok(());
+        let summary = match timeout(PATIENCE, self.client.claims(database).summary(target)).await {
+            Ok(Err(e)) if e.is_auth() && self.book().unclaimed.contains(database) => return Ok(()),
+            Ok(summary) => summary.map_err(unanswered)?,
+            Err(_) => return Err(RunError::away(format!("reading {database}.ms_claims timed out"))),
         };
         self.note_retirement(&summary)?;
         let (view, mut book) = (View::new(&summary, self.claimant.pipeline), self.book());
@@ -452,9 +457,13 @@ impl Ledger {
         Ok(())
     }
 
-    /// The name of another pipeline that writes to a one-to-one target. It may have been upgraded a moment ago.
+    /// Must succeed before rows of a target are removed. Returns the name of another pipeline that writes to the same
+    /// one-to-one target; it may have been upgraded a moment ago. Fails if the claims cannot be read.
     pub(crate) async fn sharer(&self, slot: &Slot) -> Result<Option<String>, RunError> {
         self.look(&slot.0, Some(&slot.1)).await?;
+        if !slot.2.is_empty() {
+            return Ok(None);
+        }
         Ok(self.book().tables.get(&(slot.0.clone(), slot.1.clone())).and_then(|owners| owners.others().pop()))
     }
 

@@ -67,11 +67,7 @@ async fn end_transactions(client: &DorisClient, database: &str, pipeline: u64) -
 }
 
 /// Retires a pipeline in every database that has claims of it. It can be repeated after a failure.
-pub(crate) async fn retire(
-    client: &DorisClient,
-    pipeline: u64,
-    replication_num: Option<u16>,
-) -> Result<Retirement, RunError> {
+pub(crate) async fn retire(client: &DorisClient, pipeline: u64) -> Result<Retirement, RunError> {
     let (mut done, mut databases, mut last_era) = (Retirement::default(), Vec::new(), 0);
     for database in client.databases().await.map_err(unanswered)? {
         match client.claims(&database).read(&[], pipeline).await {
@@ -81,7 +77,7 @@ pub(crate) async fn retire(
         }
     }
     for database in &databases {
-        let (era, is_marked) = mark_retired(client, database, pipeline, replication_num).await?;
+        let (era, is_marked) = mark_retired(client, database, pipeline).await?;
         last_era = last_era.max(era);
         done.warnings.extend((!is_marked).then(|| {
             format!(

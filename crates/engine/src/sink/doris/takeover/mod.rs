@@ -35,7 +35,6 @@ use crate::checkpoint::{
 };
 use crate::error::{RESYNC_HINT, RunError};
 use crate::reason::StopReason;
-use crate::sink::doris::replicas::replicas;
 use crate::sink::doris::txn::{Labels, sweep, unanswered, wait_published};
 
 /// What the tables with marks are called; the pipeline's number follows.
@@ -64,7 +63,6 @@ pub(crate) enum Hold {
 pub(crate) struct Marks {
     client: Arc<DorisClient>,
     table: String,
-    replication_num: Option<u16>,
     /// What each database has; of those that were looked at.
     seen: BTreeMap<String, Option<Mark>>,
     /// Databases where none can be left, so that what is there says nothing.
@@ -90,12 +88,7 @@ pub(crate) fn retired() -> RunError {
 
 /// Replaces a pipeline's mark with one that no start continues from. Returns the pipeline's last era, and whether the
 /// account may do that.
-pub(crate) async fn mark_retired(
-    client: &DorisClient,
-    database: &str,
-    pipeline: u64,
-    replication_num: Option<u16>,
-) -> Result<(u32, bool), RunError> {
+pub(crate) async fn mark_retired(client: &DorisClient, database: &str, pipeline: u64) -> Result<(u32, bool), RunError> {
     let table = format!("{PREFIX}{pipeline:016x}");
     let mut seen = client.mark(database, &table).await.map_err(unanswered)?;
     loop {
@@ -108,7 +101,7 @@ pub(crate) async fn mark_retired(
         let put = match &seen {
             Some(seen) => client.replace_mark(database, &table, seen, &last).await,
             None => {
-                let replicas = replicas(replication_num, client).await.map_err(unanswered)?;
+                let replicas = client.replication(database).await.map_err(unanswered)?;
                 client.create_mark(database, &table, &last, replicas).await
             }
         };
@@ -140,20 +133,12 @@ impl Marks {
     pub(crate) async fn find(
         client: &Arc<DorisClient>,
         pipeline: u64,
-        replication_num: Option<u16>,
         databases: impl IntoIterator<Item = &String>,
     ) -> Result<Self, RunError> {
         let table = format!("{PREFIX}{pipeline:016x}");
         let client = Arc::clone(client);
-        let mut marks = Self {
-            client,
-            table,
-            replication_num,
-            seen: BTreeMap::new(),
-            refused: BTreeSet::new(),
-            beside: BTreeSet::new(),
-            own: None,
-        };
+        let mut marks =
+            Self { client, table, seen: BTreeMap::new(), refused: BTreeSet::new(), beside: BTreeSet::new(), own: None };
         for database in databases {
             marks.read(database).await?;
             let others = marks.client.other_marks(database, PREFIX, &marks.table).await.map_err(unanswered)?;
@@ -347,7 +332,7 @@ impl Marks {
             let put = match seen {
                 Some(seen) => client.replace_mark(database, &table, &seen.to_string(), &text).await,
                 None => {
-                    let replicas = replicas(self.replication_num, &client).await.map_err(unanswered)?;
+                    let replicas = client.replication(database).await.map_err(unanswered)?;
                     client.create_mark(database, &table, &text, replicas).await
                 }
             };

@@ -6,7 +6,7 @@ use millstream_doris_sink::client::{Shard, StaleRows};
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{Mode, SinkError};
 
-use super::{JOB_PATIENCE, Work, passes};
+use super::{JOB_PATIENCE, Work};
 use crate::checkpoint::Step;
 use crate::sink::shards::{does_not_fit, remove_rows};
 use crate::topology::Outcome;
@@ -82,7 +82,7 @@ impl Work {
         if found.is_none() {
             let comment = self.layout.comments.of_column(name).unwrap_or_default();
             match self.client.alter_table_commented(place, &change, comment, JOB_PATIENCE).await {
-                Err(e) if passes(&e) => return Err(e),
+                Err(e) if e.is_retryable() => return Err(e),
                 // Another shard may have been first. If not, the refill adds the column without a default.
                 _ => found = self.client.column_default(place, name).await?,
             }

@@ -16,6 +16,8 @@ use crate::verify::upsert::live::Live;
 
 /// Suspect values in one statement.
 const MOST_VALUES: usize = 500;
+/// The same for a key of several columns, where each value may need its own ORed term.
+const MOST_TUPLES: usize = 50;
 /// Keys in the first statement to the source, before the size of the rows is known.
 const FIRST_KEYS: usize = 8;
 /// How often a difference must survive the cascade rounds before `verify` reports it.
@@ -38,7 +40,7 @@ impl Live<'_> {
     /// Repairs the rows that have one of `values` in `columns`, in Doris or in the source. Returns `false` if they cannot
     /// be looked up, so that the whole table must be compared.
     pub(crate) async fn repair_values(&mut self, columns: &[String], values: &BTreeSet<Value>) -> Result<bool, Halt> {
-        for values in Vec::from_iter(values).chunks(MOST_VALUES) {
+        for values in Vec::from_iter(values).chunks(if columns.len() == 1 { MOST_VALUES } else { MOST_TUPLES }) {
             let Some((in_doris, in_source)) = self.conditions(columns, values) else { return Ok(false) };
             let Some(mut current) = self.source_keys(&in_source).await? else { return Ok(false) };
             let (mut after, limit) = (None, self.terms().most_hashes);

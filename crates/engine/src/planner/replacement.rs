@@ -1,29 +1,20 @@
-//! Decides whether an existing Doris table is replaced (`sink.on_existing = "replace"`). A replacement is an ordinary rebuild.
+//! Compares an existing Doris table with the one that would replace it (`sink.on_existing = "replace"`).
 
-use millstream_doris_sink::client::DorisClient;
+use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::table::{FoundTable, TargetColumn};
-use millstream_doris_sink::{SinkError, TargetTable};
 
-/// An existing table that cannot be loaded as it is.
-pub(crate) struct Replacement<'t> {
-    plan: &'t TargetTable,
-    found: FoundTable,
+pub(super) struct Replacement<'t> {
+    pub(super) plan: &'t TargetTable,
+    pub(super) found: &'t FoundTable,
 }
 
-impl<'t> Replacement<'t> {
-    /// `None` if the table does not exist, or is empty and compatible.
-    pub(crate) async fn of(client: &DorisClient, plan: &'t TargetTable) -> Result<Option<Self>, SinkError> {
-        let Some(found) = client.find_table(&plan.database, &plan.table).await? else { return Ok(None) };
-        let is_usable = plan.compare_found(&found).is_empty() && client.count(&plan.database, &plan.table).await? == 0;
-        Ok((!is_usable).then_some(Self { plan, found }))
-    }
-
+impl Replacement<'_> {
     fn planned(&self, name: &str) -> Option<&TargetColumn> {
         self.plan.columns.iter().find(|column| column.name.to_lowercase() == name.to_lowercase())
     }
 
     /// Why the table must not be replaced, if so.
-    pub(crate) fn problem(&self) -> Option<String> {
+    pub(super) fn problem(&self) -> Option<String> {
         let names = self.found.table.columns.iter().map(|column| column.name.as_str());
         let lost: Vec<&str> =
             names.filter(|name| self.planned(name).is_none() && !name.starts_with("__DORIS_")).collect();
@@ -39,7 +30,7 @@ impl<'t> Replacement<'t> {
     }
 
     /// What changes for the table's readers: types, and what a row is.
-    pub(crate) fn changes(&self) -> Vec<String> {
+    pub(super) fn changes(&self) -> Vec<String> {
         let old = &self.found.table;
         let retyped = old.columns.iter().filter_map(|column| {
             let now = self.planned(&column.name)?.doris_type;

@@ -1,19 +1,23 @@
-//! Compares every stored target under two versions of the shape settings, for a start and for `check`.
+//! Compares every stored target under the settings of the last run and the present ones, for a start and for `check`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
 
+use millstream_binlog::TableSchema;
 use millstream_doris_sink::table::Source;
 
+use super::spec::{TableKey, TableSpec, name};
+use super::start::{CATCH_UP, StartPlan};
 use crate::checkpoint::{Backend, PendingChanges, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes};
-use crate::config::{Config, NameCase, Shaping, Sink};
+use crate::config::{Config, Shaping, Sink};
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
-use crate::pipeline::targets::{ToCapture, name};
+use crate::key::KeyRange;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{Formula, Origin};
 use crate::sink::evolve::reshape::{self, Form, FormColumn, Recipe, Reshape, Situation};
 use crate::sink::values::is_timestamp;
+use crate::topology::MUST_EMPTY;
 
 /// A target whose shape has changed.
 pub(crate) struct Reshaped {
@@ -26,7 +30,7 @@ pub(crate) struct Reshaped {
     pub(crate) renames: Vec<(String, String)>,
     /// It has rows that were marked as deleted, and marks none from now on.
     pub(crate) ends_marks: bool,
-    /// What it needs, or why it waits for a resync. `None`: it is filled from scratch before it gets another row.
+    /// What it needs, or why it waits for a resync. `None`: it needs nothing, or starts empty anyway.
     pub(crate) plan: Option<Result<Reshape, String>>,
 }
 
@@ -40,8 +44,14 @@ pub(crate) fn with_settings(config: &Config, settings: &Shaping) -> Result<Confi
     })
 }
 
+/// `config` with the settings of the last run, if those were different.
+pub(crate) fn former<B: Backend>(config: &Config, store: &Store<B>) -> Result<Option<Config>, RunError> {
+    let stored = store.shaping(config.shaping())?.settings;
+    (stored != *config.shaping()).then(|| with_settings(config, &stored)).transpose()
+}
+
 /// A target as `config` makes it.
-fn form(config: &Config, table: &ToCapture, sink: (&str, &str), mode: TableMode) -> Result<Form, RunError> {
+fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode) -> Result<Form, RunError> {
     let (mapping, Shaping { zone, hash_key, .. }) = (table.mapping(sink)?, config.shaping());
     let (plan, values, shape) = (table.plan(&mapping, sink, mode)?, table.values(&mapping), mapping.to_shape());
     let reads_timestamp =
@@ -59,6 +69,7 @@ fn form(config: &Config, table: &ToCapture, sink: (&str, &str), mode: TableMode)
     let filter = shape.filter.as_ref().map(computed).unwrap_or_default();
     let partition = mapping.partition.map(|(at, period)| (at, period.name().to_owned()));
     let mut form = Form { filter, partition, commit_zone: zoned(mode == TableMode::Append).zone, ..Form::default() };
+    form.excluded = table.excluded_names();
     for (at, (column, origin)) in shape.schema.columns.iter().zip(&shape.origins).enumerate() {
         let planned = plan.columns.iter().enumerate().find(|(_, planned)| planned.source == Source::Column(at));
         let Some((position, planned)) = planned else { continue };
@@ -79,48 +90,67 @@ fn form(config: &Config, table: &ToCapture, sink: (&str, &str), mode: TableMode)
     Ok(form)
 }
 
-/// The stored tables that have targets whose shape differs between the first configuration and the second.
+/// The stored tables that have targets whose shape differs between the first configuration and the second. `planned` has
+/// the notes for the second one.
 ///
 /// # Errors
 /// The second configuration does not fit a table that is replicated.
-pub(crate) fn plan<'s>(
+pub(crate) fn plan<'p>(
     configs: [&Config; 2],
-    case: NameCase,
-    state: &'s StoredState,
-    pending: &PendingChanges,
-) -> Result<Vec<(&'s StoredTable, Vec<Reshaped>)>, RunError> {
+    (state, pending): (&StoredState, &PendingChanges),
+    (start, planned): (&'p StartPlan, &BTreeMap<TableKey, TableNotes>),
+) -> Result<Vec<(&'p TableSpec, Vec<Reshaped>)>, RunError> {
+    let released: HashSet<TargetNo> = start.routing.released.iter().map(|t| t.target).collect();
     let mut targets: HashMap<(&str, &str), Vec<&StoredTarget>> = HashMap::new();
-    state.targets.iter().for_each(|t| targets.entry((&t.source.0, &t.source.1)).or_default().push(t));
+    for target in state.targets.iter().filter(|t| !released.contains(&t.target)) {
+        targets.entry((&target.source.0, &target.source.1)).or_default().push(target);
+    }
+    let stored: HashMap<_, &StoredTable> = state.tables.iter().map(|t| (name(&t.schema), t)).collect();
     let mut all = Vec::new();
-    for table in &state.tables {
-        let (database, name) = name(&table.schema);
-        if !configs[1].source.tables.captures(database, name, case) {
-            continue;
-        }
-        let notes = pending.notes(database, name);
-        let of_table = targets.get(&(database, name)).into_iter().flatten();
-        let changed =
-            of_table.filter_map(|target| plan_target(configs, case, (table, &notes), target, pending).transpose());
-        let changed = changed.collect::<Result<Vec<_>, _>>()?;
-        all.extend((!changed.is_empty()).then_some((table, changed)));
+    for new in &start.tables {
+        let key @ (database, table) = name(&new.schema);
+        let (Some(stored), Some(targets)) = (stored.get(&key), targets.get(&key)) else { continue };
+        let notes = pending.notes(database, table);
+        // An earlier release may have stored the schema only in part.
+        let (schema, index) =
+            (TableSchema { key: stored.schema.key.clone(), ..(*new.schema).clone() }, stored.index.clone());
+        let before = StoredTable { schema, index, whole: stored.whole, ..new.stored() };
+        let old = TableSpec::new(configs[0], new.case, before, &notes);
+        let tables = Versions { old: old.as_ref(), new, is_rekeyed: stored.schema.key != new.schema.key };
+        let changed = targets.iter().filter_map(|t| plan_target(configs, (tables, &notes), t, pending).transpose());
+        let changed = changed.collect::<Result<Vec<_>, _>>().map_err(|e| {
+            let is_early = planned.get(&(database.to_owned(), table.to_owned())).is_some_and(|n| n.shaped.awaits_any());
+            if is_early { StopReason::TableRefused.refused(format!("{e}\n{CATCH_UP}")) } else { e }
+        })?;
+        all.extend((!changed.is_empty()).then_some((new, changed)));
     }
     Ok(all)
 }
 
+/// A table under the two configurations.
+#[derive(Clone, Copy)]
+struct Versions<'t> {
+    old: Result<&'t TableSpec, &'t RunError>,
+    new: &'t TableSpec,
+    is_rekeyed: bool,
+}
+
 fn plan_target(
     configs: [&Config; 2],
-    case: NameCase,
-    (table, notes): (&StoredTable, &TableNotes),
+    (tables, notes): (Versions<'_>, &TableNotes),
     target: &StoredTarget,
     pending: &PendingChanges,
 ) -> Result<Option<Reshaped>, RunError> {
-    let (no, mode, (database, name)) = (target.target, target.mode, name(&table.schema));
+    let (no, mode, table, case) = (target.target, target.mode, tables.new, tables.new.case);
+    let (database, name) = name(&table.schema);
     let sink = (target.sink.0.as_str(), pending.beside.get(&no).unwrap_or(&target.sink.1).as_str());
-    let [old, new] =
-        configs.map(|config| form(config, &ToCapture::new(config, case, table.clone(), notes)?, sink, mode));
+    let old = tables.old.map_err(ToString::to_string);
+    let old = old.and_then(|old| form(configs[0], old, sink, mode).map_err(|e| e.to_string()));
+    let new = form(configs[1], table, sink, mode);
     let steps = pending.altering.get(&no).map_or(&[][..], |change| &change.steps);
     let is_emptied = target.emptying
         || steps.contains(&Step::Reset)
+        || notes.must_replace(target)
         || pending.requests.get(&QualifiedName::from(&target.source)).is_some_and(|request| request.truncate);
     let mut reshaped = Reshaped {
         no,
@@ -137,7 +167,7 @@ fn plan_target(
         reshaped.renames.extend(new.iter().flat_map(|new| reshape::renames([old, new])));
     }
     if is_emptied || target.quarantine.is_some() {
-        return Ok((old.ok() != new.ok()).then_some(reshaped));
+        return Ok((tables.is_rekeyed || old.ok() != new.ok()).then_some(reshaped));
     }
     let rules = &configs[1].table_rules;
     let situation = Situation {
@@ -146,30 +176,28 @@ fn plan_target(
         is_table: matches!(configs[1].sink, Sink::Doris(_)),
         keeps_rows: notes.keeps_rows,
         kept: if mode == TableMode::Upsert { &notes.kept_columns } else { &notes.kept_in_history },
-        can_refill: !table.whole && rules.filter(database, name, case).is_none(),
+        can_refill: !table.is_whole() && rules.filter(database, name, case).is_none(),
         is_altering: !steps.is_empty(),
         is_rebuilding: pending.beside.contains_key(&no),
     };
-    reshaped.plan = match (old, new?) {
-        (Ok(old), new) => reshape::plan([&old, &new], &situation).transpose(),
-        (Err(e), _) => Some(Err(format!("its earlier shape is not known: {e}"))),
+    let (new, is_shard) = (new?, pending.shard(target).is_some());
+    if let Some(what) = old.iter().filter(|_| is_shard).find_map(|old| reshape::unfit_for_shards([old, &new], mode)) {
+        return Err(StopReason::TargetChanged.refused(format!(
+            "{} is a merged table, and cannot {what}. Restore the settings, or route its shards to a new table",
+            reshaped.name
+        )));
+    }
+    // The ranges that a snapshot has finished are ranges of the old key.
+    let is_partly_read = target.state.done != [KeyRange::default()];
+    reshaped.plan = match old {
+        _ if tables.is_rekeyed && mode == TableMode::Append && is_partly_read => {
+            Some(Err(format!("its key has changed during its snapshot, {MUST_EMPTY}")))
+        }
+        Ok(old) => reshape::plan([&old, &new], &situation).transpose(),
+        Err(e) => Some(Err(format!("its earlier shape is not known: {e}"))),
     };
-    if pending.shard(target).is_some() {
+    if is_shard {
         reshaped.plan = reshaped.plan.map(|plan| plan?.for_shard(&situation));
     }
-    Ok(reshaped.plan.is_some().then_some(reshaped))
-}
-
-/// For `check`: what a start with `new` does to the targets in `store`, one line for each.
-pub(crate) fn describe<B: Backend>(new: &Config, case: NameCase, store: &Store<B>) -> Result<Vec<String>, RunError> {
-    let stored = store.shaping()?.settings;
-    let Some(state) = store.read()?.filter(|_| stored != *new.shaping()) else { return Ok(Vec::new()) };
-    let tables = plan([&with_settings(new, &stored)?, new], case, &state, &store.pending_changes()?)?;
-    let line = |Reshaped { name, plan, .. }| {
-        Some(match plan? {
-            Ok(plan) => format!("restart  {name} {}", plan.done),
-            Err(why) => format!("restart  {name} stops until you resync it: {why}"),
-        })
-    };
-    Ok(tables.into_iter().flat_map(|(_, targets)| targets).filter_map(line).collect())
+    Ok((tables.is_rekeyed || reshaped.plan.is_some()).then_some(reshaped))
 }

@@ -1,0 +1,46 @@
+//! Finds the tables that a statement drops or renames while their targets get no rows. They then take the same path as
+//! tables that are replicated.
+
+use super::ChangedTable;
+use crate::dispatch::Dispatcher;
+use crate::schema::ddl::{Follow, Statement, TableName};
+use crate::schema::ident::QualifiedName;
+
+impl Dispatcher {
+    pub(super) fn idle_tables(&self, statement: &Statement, database: &str, text: &str) -> Vec<ChangedTable> {
+        let find = |name: &TableName| self.topology.find(&QualifiedName::from(&name.in_database(database)));
+        // Each name that the statement takes away or gives to a table, in order, and whether it is gone.
+        let (names, follow): (Vec<(Option<&QualifiedName>, bool)>, _) = match statement {
+            Statement::Drop(names) => (names.iter().map(|name| (find(name), true)).collect(), Follow::Drop),
+            Statement::DropDatabase(dropped) => {
+                let names = self.topology.sources().filter(|(name, _)| self.names.case.same(&name.database, dropped));
+                (names.map(|(name, _)| (Some(name), true)).collect(), Follow::Drop)
+            }
+            Statement::Rename(pairs) => {
+                (pairs.iter().flat_map(|(from, to)| [(find(from), true), (find(to), false)]).collect(), Follow::Replace)
+            }
+            Statement::Alter(alter) => {
+                let names = alter.renamed().into_iter().flat_map(|to| [(find(&alter.table), true), (find(to), false)]);
+                (names.collect(), Follow::Replace)
+            }
+            _ => return Vec::new(),
+        };
+        let mut tables: Vec<ChangedTable> = Vec::new();
+        for (name, gone) in names.into_iter().filter_map(|(name, gone)| Some((name?, gone))) {
+            match tables.iter_mut().find(|table| table.name == *name) {
+                Some(table) => table.gone = gone,
+                None if gone && self.topology.is_idle(name) => tables.push(ChangedTable {
+                    name: name.clone(),
+                    reason: text.to_owned(),
+                    gone,
+                    renamed: None,
+                    follow: follow.clone(),
+                    what: String::new(),
+                    statement: text.to_owned(),
+                }),
+                None => {}
+            }
+        }
+        tables
+    }
+}

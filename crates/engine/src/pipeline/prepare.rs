@@ -1,0 +1,172 @@
+//! Carries out the planner's decisions about Doris tables, at a start and for a table that is added later.
+
+use std::collections::hash_map::{Entry, HashMap};
+
+use millstream_doris_sink::SinkError;
+use millstream_doris_sink::client::DorisClient;
+
+use super::shards::{self, PlannedShard, failed};
+use super::targets::source_of;
+use crate::checkpoint::{PendingChanges, StoredTarget};
+use crate::config::Config;
+use crate::delivery::{TableMode, TargetNo, sink_mode};
+use crate::error::RunError;
+use crate::planner::{Decision, Rows, TableSpec, Target, by_name};
+use crate::schema::annotations::Annotations;
+use crate::sink::doris::empty::empty_for_snapshot;
+use crate::sink::doris::observed::Observed;
+use crate::sink::sequence::era_above;
+use crate::verify::kept;
+
+/// Describing a table fails only for a privilege, or because of the cluster.
+fn unread(e: SinkError) -> RunError {
+    if e.is_auth() { failed(e) } else { crate::sink::unanswered(e) }
+}
+
+/// The source table of each target.
+fn with_sources<'t>(
+    tables: &'t [TableSpec],
+    targets: impl Iterator<Item = &'t StoredTarget>,
+) -> Result<Vec<(&'t StoredTarget, &'t TableSpec)>, RunError> {
+    let by_name = by_name(tables);
+    let spec = |t: &StoredTarget| by_name.get(&(&*t.source.0, &*t.source.1)).and_then(|i| tables.get(*i));
+    targets.map(|target| Ok((target, source_of(spec(target), target)?))).collect()
+}
+
+fn log_progress(done: usize, of: usize) {
+    if done > 0 && done.is_multiple_of(1000) {
+        tracing::info!(done, of, "preparing the targets");
+    }
+}
+
+/// The stored `targets` whose tables no longer fit, each with the reason. Changes nothing.
+pub(crate) async fn unfit_targets(
+    (config, client): (&Config, &DorisClient),
+    (tables, pending): (&[TableSpec], &PendingChanges),
+    targets: &[&StoredTarget],
+) -> Result<Vec<(TargetNo, String)>, RunError> {
+    let (mut unfit, mut merged) = (Vec::new(), HashMap::new());
+    for (done, (target, spec)) in with_sources(tables, targets.iter().copied())?.into_iter().enumerate() {
+        log_progress(done, targets.len());
+        let ((database, table), (_, visible)) = (&target.sink, pending.visible(target));
+        let why = if spec.shard((database, table)).is_some() {
+            let found = match merged.entry(&target.sink) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => new.insert(client.find_table(database, table).await.map_err(unread)?),
+            };
+            shards::changed(
+                &spec.plan(&spec.mapping((database, table))?, (database, table), target.mode)?,
+                found.as_ref(),
+            )
+        } else {
+            let notes = &pending.notes(&target.source.0, &target.source.1);
+            changed_in_doris(
+                client,
+                Target { config, spec, notes, sink: (database, &visible), mode: target.mode },
+                table,
+            )
+            .await?
+        };
+        unfit.extend(why.map(|why| (target.target, why)));
+    }
+    Ok(unfit)
+}
+
+/// Creates, empties or keeps the tables of new targets. Returns the least era allowed, and the shards that do not fit
+/// their merged table, each with the reason.
+pub(crate) async fn prepare_targets(
+    (config, client): (&Config, &DorisClient),
+    (tables, annotations): (&[TableSpec], &Annotations),
+    targets: &[StoredTarget],
+    pending: &mut PendingChanges,
+) -> Result<(u32, Vec<(TargetNo, String)>), RunError> {
+    let (mut floor, mut unfit, mut replicas, mut shards) = (0, Vec::new(), HashMap::new(), Vec::new());
+    let (logs_each, mut created) = (targets.len() <= crate::dispatch::LOGGED_TABLES, 0usize);
+    for (done, (target, spec)) in with_sources(tables, targets.iter())?.into_iter().enumerate() {
+        log_progress(done, targets.len());
+        let (database, table) = &target.sink;
+        let mapping = spec.mapping((database, table))?;
+        let plan = spec.plan(&mapping, (database, table), target.mode)?;
+        let layout = spec.layout(config, (&mapping, &plan), annotations);
+        let replicas = match replicas.entry(database) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                client.ensure_database(database).await.map_err(failed)?;
+                // Before anything is created or emptied.
+                client.may_load(database, table).await.map_err(failed)?;
+                new.insert(client.replication(database).await.map_err(failed)?)
+            }
+        };
+        if let Some(name) = spec.shard((database, table)) {
+            shards.push(PlannedShard { target, name, plan, layout, spec });
+            continue;
+        }
+        let notes = pending.notes(&target.source.0, &target.source.1);
+        let planned = Target { config, spec, notes: &notes, sink: (database, table), mode: target.mode };
+        let observed = Observed::read(client, planned.sink).await.map_err(unread)?;
+        let name = format!("{database}.{table}");
+        match planned.decide(&layout, &observed)? {
+            Decision::Reject { code, why } => return Err(code.refused(why)),
+            Decision::Create => {
+                kept::note(config, &name, None)?;
+                client.create_table_with(&plan, &layout.replicated(replicas)).await.map_err(failed)?;
+                created = created.saturating_add(1);
+                if logs_each {
+                    tracing::info!(table = name, "created target table");
+                } else {
+                    tracing::debug!(table = name, "created target table");
+                }
+            }
+            Decision::Replace { columns, .. } => {
+                pending.notes.entry(target.source.clone()).or_default().replace(target.sink.clone(), columns);
+                tracing::info!(table = name, "filling a new table, which will replace the existing one");
+            }
+            Decision::Use { rows, further_keys } => {
+                let notes = pending.notes.entry(target.source.clone()).or_default();
+                notes.adopt_key(planned.sink, further_keys);
+                notes.keeps_rows |= rows == Rows::Keep && target.mode == TableMode::Upsert;
+                floor = floor.max(use_table((config, client), target, rows).await?);
+            }
+        }
+    }
+    if !logs_each && created > 0 {
+        tracing::info!(tables = created, "created target tables");
+    }
+    let shard_floor = shards::prepare((config, client), &shards, pending, &mut unfit).await?;
+    Ok((floor.max(shard_floor), unfit))
+}
+
+/// Why a stored target cannot continue to load into `table`, if so.
+async fn changed_in_doris(client: &DorisClient, target: Target<'_>, table: &str) -> Result<Option<String>, RunError> {
+    let database = target.sink.0;
+    let Some(found) = client.find_table(database, table).await.map_err(unread)? else {
+        return Ok(Some(format!("{database}.{table} no longer exists in Doris")));
+    };
+    let differences = target.differences(&found)?;
+    Ok((!differences.is_empty())
+        .then(|| format!("{database}.{table} was changed in Doris: {}", differences.join("; "))))
+}
+
+/// Returns the least era whose sequence numbers are above those of the table's rows.
+async fn use_table(
+    (config, client): (&Config, &DorisClient),
+    target: &StoredTarget,
+    rows: Rows,
+) -> Result<u32, RunError> {
+    let (database, table) = &target.sink;
+    let name = format!("{database}.{table}");
+    let mut greatest = None;
+    match rows {
+        Rows::None => {}
+        Rows::Truncate => empty_for_snapshot(client, database, table).await.map_err(failed)?,
+        Rows::Keep => {
+            greatest = client.max_sequence(database, table, sink_mode(target.mode)).await.map_err(failed)?;
+            tracing::warn!(
+                table = name,
+                "keeping the existing rows of this target; rows already deleted in the source stay in Doris"
+            );
+        }
+    }
+    kept::note(config, &name, (rows == Rows::Keep).then(|| greatest.unwrap_or_default()))?;
+    Ok(greatest.map_or(0, era_above))
+}

@@ -1,0 +1,107 @@
+//! Applies the events of a start to its topology, and collects the writes that result. The loop gets the same topology.
+
+use std::collections::BTreeMap;
+
+use crate::checkpoint::{Backend, PendingChanges, Store, StoredState, TableWrite, first_number};
+use crate::config::{Config, NameCase, SchemaPolicy};
+use crate::delivery::{TargetNo, TargetOffset, TargetState};
+use crate::error::RunError;
+use crate::mutants::Rules;
+use crate::pipeline::clock::unix_seconds;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+use crate::topology::{Cause, Context, Failure, Policy, TableAction, TableEvent, Topology};
+
+pub(crate) struct Executor {
+    topology: Topology,
+    /// What Doris is known to have of each target, and where those stand that have no position of their own.
+    committed: BTreeMap<TargetNo, TargetState>,
+    stream: TargetOffset,
+    era: u32,
+    writes: Vec<TableWrite>,
+}
+
+impl Executor {
+    pub(crate) fn restore(
+        config: &Config,
+        case: NameCase,
+        rules: Rules,
+        stored: (&StoredState, &PendingChanges),
+    ) -> Self {
+        let wants = |name: &QualifiedName| config.source.tables.captures(&name.database, &name.table, case);
+        let topology = Topology::restore(Policy::of(config, case, rules), stored, &wants, fastrand::Rng::new());
+        let (committed, stream, writes) = Default::default();
+        let mut this = Self { topology, committed, stream, era: 0, writes };
+        this.read_positions(stored.0);
+        this
+    }
+
+    /// Takes the era and the positions from a state whose last checkpoint is not recovered yet.
+    pub(crate) fn read_positions(&mut self, state: &StoredState) {
+        self.committed = state.targets.iter().map(|t| (t.target, t.state.clone())).collect();
+        // A checkpoint is written before its commits.
+        for record in state.record.iter().filter(|record| !record.committed) {
+            for change in &record.targets {
+                let ahead = change.previous.ahead.clone().unwrap_or_else(|| record.previous.clone());
+                self.committed.insert(change.target, TargetState { ahead: Some(ahead), ..change.previous.clone() });
+            }
+        }
+        (self.stream, self.era) = (state.stream.clone(), state.era);
+    }
+
+    /// The last checkpoint is recovered: the stream and the targets stand here.
+    pub(crate) fn recovered(&mut self, stream: &TargetOffset, states: &BTreeMap<TargetNo, TargetState>) {
+        self.stream.clone_from(stream);
+        self.committed.extend(states.clone());
+    }
+
+    pub(crate) const fn set_era(&mut self, era: u32) {
+        self.era = era;
+    }
+
+    pub(crate) const fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    pub(crate) fn into_topology(self) -> Topology {
+        self.topology
+    }
+
+    /// Whether a target is quarantined, or not in the topology.
+    pub(crate) fn is_out(&self, target: TargetNo) -> bool {
+        !self.topology.gate(target).takes_rows()
+    }
+
+    /// Quarantines a target for a cause inside Doris, unless the run is to stop for it.
+    pub(crate) fn fail(&mut self, target: TargetNo, why: StopReason, reason: &str) -> Result<(), RunError> {
+        self.apply(TableEvent::Failed(target, Failure { why, text: reason.to_owned(), cause: Cause::Destination }))
+    }
+
+    pub(crate) fn apply(&mut self, event: TableEvent) -> Result<(), RunError> {
+        let committed = &|no| {
+            let state = self.committed.get(&no).cloned().unwrap_or_default();
+            TargetState { ahead: Some(state.ahead.unwrap_or_else(|| self.stream.clone())), ..state }
+        };
+        let (now, sequence) = (unix_seconds(), first_number(self.era));
+        let context = Context { now, sequence, committed, policy: &|_| SchemaPolicy::default() };
+        // Nothing is attached yet, and `Started` asks again for the other actions.
+        for action in self.topology.apply(event, &context)? {
+            if let TableAction::Persist(write) = action {
+                self.writes.push(write);
+            }
+        }
+        Ok(())
+    }
+
+    /// The writes so far, for a caller that stores them itself.
+    pub(crate) fn take_writes(&mut self) -> Vec<TableWrite> {
+        core::mem::take(&mut self.writes)
+    }
+
+    /// Stores the writes so far. Returns whether there were any.
+    pub(crate) fn persist<B: Backend>(&mut self, store: &mut Store<B>) -> Result<bool, RunError> {
+        let writes = self.take_writes();
+        writes.iter().try_for_each(|write| store.write_table(self.era, write))?;
+        Ok(!writes.is_empty())
+    }
+}

@@ -1,0 +1,190 @@
+//! The steps of a start that change nothing outside the topology. `check` takes the same steps.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use millstream_doris_sink::client::DorisClient;
+use millstream_wire::Connection;
+
+use super::executor::Executor;
+use crate::checkpoint::{
+    Backend, PendingChanges, Store, StoredState, StoredTable, StoredTarget, TableNotes, TableWrite,
+};
+use crate::config::{Changes, Config};
+use crate::delivery::TargetNo;
+use crate::error::RunError;
+use crate::pipeline::prepare::unfit_targets;
+use crate::planner::{Start, StartMode, StartPlan, TableKey, TableSpec, name, reshape};
+use crate::reason::StopReason;
+use crate::schema::catalog::{self, Catalog};
+use crate::schema::ident::QualifiedName;
+use crate::schema::{storage, trusted_key};
+use crate::source::identity::SourceFacts;
+use crate::topology::{Cause, Destination, Failure, TableEvent, Topology, impossible};
+
+/// The plan of a start, with what it was made from.
+pub(crate) struct Survey {
+    pub(crate) plan: StartPlan,
+    /// With the notes as the planner wants them.
+    pub(crate) pending: PendingChanges,
+    /// The notes before planning.
+    pub(crate) stored_notes: BTreeMap<TableKey, TableNotes>,
+    /// The configuration of the last run, if stored targets may need a change.
+    pub(crate) former: Option<Config>,
+    /// The stored targets that this run continues, or keeps in quarantine.
+    pub(crate) continued: HashSet<TargetNo>,
+}
+
+async fn read_catalog(
+    config: &Config,
+    (control, facts): (&mut Connection, &SourceFacts),
+    (state, past): (&StoredState, StartMode),
+) -> Result<Catalog, RunError> {
+    let (stored, left_out) = (state.tables.iter().map(|t| name(&t.schema)).collect::<HashSet<_>>(), state.left_out());
+    // A problem of these tables fails the start.
+    let is_required = |database: &str, table: &str| match past {
+        StartMode::New => true,
+        StartMode::Kept => {
+            stored.contains(&(database, table))
+                && !left_out.contains(&(database, table))
+                && config.table_rules.schema(database, table, facts.case).changes != Changes::Follow
+        }
+        StartMode::Dropped => stored.contains(&(database, table)),
+    };
+    let read = catalog::read_known(control, &config.source.tables, &config.table_rules, is_required);
+    let mut catalog = read.await.map_err(|e| match e.connection() {
+        Some(_) => RunError::away(e.to_string()),
+        None => StopReason::TableRefused.refused(e.to_string()),
+    })?;
+    catalog.configure(config, |database, table| past == StartMode::Kept && stored.contains(&(database, table)));
+    Ok(catalog)
+}
+
+impl Survey {
+    /// Reads the catalog, and plans the start.
+    pub(super) async fn new<B: Backend>(
+        config: &Config,
+        (control, facts): (&mut Connection, &SourceFacts),
+        (store, state, past): (&Store<B>, &StoredState, StartMode),
+        topology: &Topology,
+    ) -> Result<Self, RunError> {
+        let mut pending = store.pending_changes()?;
+        let captured = topology.sources().filter(|(_, source)| source.is_captured());
+        let noted = captured.filter(|(_, source)| source.notes != TableNotes::default());
+        pending.notes = noted.map(|(name, source)| (name.pair(), source.notes.clone())).collect();
+        let stored_notes = pending.notes.clone();
+        let former = if past == StartMode::Kept { reshape::former(config, store)? } else { None };
+        let start = Start {
+            config,
+            former: former.as_ref(),
+            state,
+            past,
+            catalog: &read_catalog(config, (control, facts), (state, past)).await?,
+            is_behind: past == StartMode::Kept && !state.stream.passed.is_superset(&facts.now()),
+            empties_silently: storage::may_empty_silently(control.version()),
+        };
+        let plan = StartPlan::new(start, &mut pending)?;
+        for table in &plan.unproved {
+            let problem = trusted_key::problem(control, table).await.map_err(|e| RunError::away(e.to_string()))?;
+            problem.map_or(Ok(()), |problem| Err(StopReason::TableRefused.refused(problem)))?;
+        }
+        let former = former.or_else(|| plan.changes_keys().then(|| config.clone()));
+        let mut continued: HashSet<_> =
+            state.targets.iter().filter(|_| past != StartMode::Dropped).map(|t| t.target).collect();
+        for target in &plan.routing.released {
+            continued.remove(&target.target);
+        }
+        Ok(Self { plan, pending, stored_notes, former, continued })
+    }
+
+    /// The targets that this start creates or empties.
+    pub(super) fn new_targets(&self) -> impl Iterator<Item = &StoredTarget> {
+        self.plan.routing.targets.iter().filter(|target| !self.continued.contains(&target.target))
+    }
+
+    /// Removes what the configuration no longer has from the topology. Returns the writes for that, which wait until
+    /// nothing can reject the start any more.
+    ///
+    /// # Errors
+    /// A run needs something to do, and all targets of an atomic database.
+    pub(super) fn unroute(&self, config: &Config, executor: &mut Executor) -> Result<Vec<TableWrite>, RunError> {
+        let StartPlan { routing, forgotten, appeared, missing, .. } = &self.plan;
+        if !forgotten.is_empty() || !routing.released.is_empty() {
+            let tables = forgotten.iter().map(QualifiedName::from).collect();
+            executor
+                .apply(TableEvent::Unrouted { tables, targets: routing.released.iter().map(|t| t.target).collect() })?;
+        }
+        let has_news = !appeared.is_empty() || !missing.is_empty() || self.new_targets().next().is_some();
+        let Some(Destination { name, .. }) = executor.topology().indispensable(has_news) else {
+            return Ok(executor.take_writes());
+        };
+        let why = if config.sink.is_atomic(&name.database) {
+            format!("{name} is quarantined, and the atomic database {} needs all of its tables", name.database)
+        } else {
+            "every target is quarantined".to_owned()
+        };
+        Err(StopReason::Quarantined
+            .refused(format!("{why}: run the `millstream resync` command that `millstream status` shows")))
+    }
+
+    /// Quarantines the targets of tables that have lost their key.
+    pub(super) fn stop_unfit(&self, executor: &mut Executor) -> Result<(), RunError> {
+        for (source, reason) in &self.plan.unfit {
+            for target in self.plan.routing.targets.iter().filter(|t| t.source == *source) {
+                let failure = Failure { why: StopReason::TargetChanged, text: reason.clone(), cause: Cause::Source };
+                if !executor.is_out(target.target) {
+                    executor.apply(TableEvent::Failed(target.target, failure))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// What changed settings mean for the targets that `store` has.
+    pub(super) fn reshaped<B: Backend>(
+        &self,
+        config: &Config,
+        store: &Store<B>,
+    ) -> Result<Vec<(&TableSpec, Vec<reshape::Reshaped>)>, RunError> {
+        let Some(former) = &self.former else { return Ok(Vec::new()) };
+        let state = store.read()?.ok_or_else(|| impossible("the state is gone"))?;
+        reshape::plan([former, config], (&state, &store.pending_changes()?), (&self.plan, &self.pending.notes))
+    }
+
+    /// Whether the table of a target is about to be changed or emptied, and is looked at then.
+    pub(super) fn is_changing(&self, target: &StoredTarget) -> bool {
+        self.pending.altering.contains_key(&target.target) || self.pending.begins_empty(target)
+    }
+
+    /// Quarantines the stored targets whose tables were changed or dropped in Doris. Those that are `trusted` are not read.
+    pub(super) async fn stop_changed(
+        &self,
+        (config, client): (&Config, &DorisClient),
+        (state, trusted): (&StoredState, &(dyn Fn(TargetNo) -> bool + Sync)),
+        executor: &mut Executor,
+    ) -> Result<(), RunError> {
+        let is_due = |t: &&StoredTarget| {
+            self.continued.contains(&t.target)
+                && !(executor.is_out(t.target) || self.is_changing(t) || trusted(t.target))
+        };
+        let due: Vec<&StoredTarget> = self.plan.routing.targets.iter().filter(is_due).collect();
+        let unfit = match &self.former {
+            None => unfit_targets((config, client), (&self.plan.tables, &self.pending), &due).await?,
+            // They still have the shape of the last run.
+            Some(former) => {
+                let pending = PendingChanges { notes: self.stored_notes.clone(), ..self.pending.clone() };
+                let sources: BTreeSet<(&str, &str)> = due.iter().map(|t| (&*t.source.0, &*t.source.1)).collect();
+                let before = |t: &StoredTable| {
+                    TableSpec::new(
+                        former,
+                        self.plan.case,
+                        t.clone(),
+                        &pending.notes(&t.schema.database, &t.schema.table),
+                    )
+                };
+                let tables = state.tables.iter().filter(|t| sources.contains(&name(&t.schema))).map(before);
+                unfit_targets((former, client), (&tables.collect::<Result<Vec<_>, _>>()?, &pending), &due).await?
+            }
+        };
+        unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))
+    }
+}

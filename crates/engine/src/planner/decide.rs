@@ -1,0 +1,182 @@
+//! Decides what happens to the Doris table of a target.
+
+use millstream_doris_sink::TargetTable;
+use millstream_doris_sink::client::Shard;
+use millstream_doris_sink::layout::TableLayout;
+use millstream_doris_sink::table::FoundTable;
+
+use super::replacement::Replacement;
+use super::spec::TableSpec;
+use crate::checkpoint::TableNotes;
+use crate::config::Config;
+use crate::config::on_existing::ExistingRows;
+use crate::delivery::TableMode;
+use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::schema::hidden::is_among;
+use crate::sink::doris::observed::Observed;
+use crate::sink::mapping::excluded_there;
+use crate::sink::partition;
+
+/// What happens to the table of a target that the state does not have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Decision {
+    Create,
+    /// The existing table is used. Its key has `further_keys` besides the source's.
+    Use {
+        rows: Rows,
+        further_keys: Vec<String>,
+    },
+    /// A new table with these `columns` is filled and swapped in. Readers see these `changes`.
+    Replace {
+        columns: Vec<String>,
+        changes: Vec<String>,
+    },
+    Reject {
+        code: StopReason,
+        why: String,
+    },
+}
+
+/// What happens to the rows of a table that is used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rows {
+    /// It has none.
+    None,
+    Truncate,
+    Keep,
+}
+
+/// A target that has a Doris table of its own.
+#[derive(Clone, Copy)]
+pub(crate) struct Target<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) spec: &'a TableSpec,
+    pub(crate) notes: &'a TableNotes,
+    /// The table that readers see.
+    pub(crate) sink: (&'a str, &'a str),
+    pub(crate) mode: TableMode,
+}
+
+impl Target<'_> {
+    /// Decides about a new target. `layout` is the one that a new table would get.
+    ///
+    /// # Errors
+    /// The settings do not fit the source table.
+    pub(crate) fn decide(&self, layout: &TableLayout, observed: &Observed) -> Result<Decision, RunError> {
+        let (plan, name) = (self.plan()?, format!("{}.{}", self.sink.0, self.sink.1));
+        let Some(found) = &observed.table else {
+            let names = observed.cluster.refused_names(&plan).into_iter().map(|name| name.to_string());
+            let settings = layout.problems(&plan).into_iter().map(|problem| format!("{name}: {problem}"));
+            let why = names.chain(settings).collect::<Vec<_>>().join("; ");
+            return Ok(if why.is_empty() {
+                Decision::Create
+            } else {
+                Decision::Reject { code: StopReason::DorisRefuses, why }
+            });
+        };
+        if let Some(replacement) = self.replacement(observed)? {
+            return Ok(replacement);
+        }
+        let further_keys =
+            if self.mode == TableMode::Upsert { self.spec.further_keys(self.sink, found)? } else { Vec::new() };
+        let differences =
+            self.with_key(&further_keys).and_then(|spec| Target { spec: &spec, ..*self }.differences(found));
+        let differences = differences.unwrap_or_else(|unfit| vec![unfit.to_string()]);
+        if !differences.is_empty() {
+            let why = format!(
+                "the Doris table {name} exists and differs from the required schema: {}; set sink.on_existing = \
+                 \"replace\", drop it, or route to another table",
+                differences.join("; ")
+            );
+            return Ok(Decision::Reject { code: StopReason::TargetChanged, why });
+        }
+        let rows = if observed.has_rows { rows(self.config, self.spec) } else { Ok(Rows::None) };
+        Ok(match rows {
+            Ok(rows) => Decision::Use { rows, further_keys },
+            Err(reason) => {
+                let advice = reason.unwrap_or_else(|| {
+                    "Set sink.on_existing = \"truncate\" to empty it, \"replace\" to swap in a new table, or \"keep\" to \
+                     keep its rows; or restore the state directory"
+                        .to_owned()
+                });
+                let why =
+                    format!("the Doris table {name} already has rows, but there is no checkpoint for it. {advice}");
+                Decision::Reject { code: StopReason::TargetHasRows, why }
+            }
+        })
+    }
+
+    /// The part of [`decide`](Self::decide) for `on_existing = "replace"`. An empty table that fits is not replaced.
+    pub(crate) fn replacement(&self, observed: &Observed) -> Result<Option<Decision>, RunError> {
+        let Some(found) = observed.table.as_ref().filter(|_| self.config.existing_rows() == ExistingRows::Replace)
+        else {
+            return Ok(None);
+        };
+        let replacement = Replacement { plan: &self.plan()?, found };
+        if !observed.has_rows && replacement.plan.compare_found(found).is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(match replacement.problem() {
+            Some(why) => Decision::Reject { code: StopReason::TargetChanged, why },
+            None => Decision::Replace {
+                columns: replacement.plan.columns.iter().map(|column| column.name.clone()).collect(),
+                changes: replacement.changes(),
+            },
+        }))
+    }
+
+    /// How the table differs from what the target needs.
+    pub(crate) fn differences(&self, found: &FoundTable) -> Result<Vec<String>, RunError> {
+        let (schema, plan) = (&self.spec.schema, self.plan()?);
+        let mut differences = partition::differences(&self.spec.mapping(self.sink)?, &plan, found);
+        // A kept column is not the excluded one that has its name now.
+        let is_kept = |at: &usize| schema.columns.get(*at).is_some_and(|c| is_among(&c.name, &self.notes.all_kept()));
+        let excluded: Vec<usize> = self.spec.excluded.iter().copied().filter(|at| !is_kept(at)).collect();
+        differences.extend(excluded_there(schema, &excluded, &plan, found));
+        Ok(differences)
+    }
+
+    /// The source table, if the target has these further key columns.
+    pub(crate) fn with_key(&self, further_keys: &[String]) -> Result<TableSpec, RunError> {
+        let mut notes = self.notes.clone();
+        notes.adopt_key(self.sink, further_keys.to_vec());
+        TableSpec::new(self.config, self.spec.case, self.spec.stored(), &notes)
+    }
+
+    fn plan(&self) -> Result<TargetTable, RunError> {
+        self.spec.plan(&self.spec.mapping(self.sink)?, self.sink, self.mode)
+    }
+}
+
+/// What happens to the rows that a merged table has of a new shard.
+///
+/// # Errors
+/// Why the shard is rejected.
+pub(crate) fn shard_rows(config: &Config, spec: &TableSpec, shard: Shard<'_>) -> Result<Rows, String> {
+    rows(config, spec).map_err(|reason| {
+        format!(
+            "{}.{} already has rows of the shard {:?}, and this pipeline has no state for it. {}",
+            shard.database,
+            shard.table,
+            shard.name,
+            reason
+                .as_deref()
+                .unwrap_or("Set sink.on_existing = \"truncate\" to remove that shard's rows, or \"keep\" to keep them")
+        )
+    })
+}
+
+/// Applies `sink.on_existing` to rows that are not replaced. The error has a text if the setting allows them in general.
+fn rows(config: &Config, spec: &TableSpec) -> Result<Rows, Option<String>> {
+    match config.existing_rows() {
+        ExistingRows::Fail | ExistingRows::Replace => Err(None),
+        ExistingRows::Truncate => Ok(Rows::Truncate),
+        ExistingRows::Keep if spec.is_whole() => Err(Some(format!(
+            "They cannot be kept: {}.{} has no usable key, and an interrupted full table scan empties the target. Set \
+             sink.on_existing = \"truncate\", or route to another table",
+            spec.schema.database, spec.schema.table
+        ))),
+        ExistingRows::Keep => Ok(Rows::Keep),
+    }
+}

@@ -1,0 +1,95 @@
+//! Compares the routes of a start's tables with the stored targets.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use super::mode::StartMode;
+use super::shard_name::name_shard;
+use super::spec::{TableKey, TableSpec, targets_of};
+use crate::checkpoint::{PendingChanges, StoredState, StoredTarget};
+use crate::config::{Config, NameCase};
+use crate::delivery::{TableMode, TargetNo, TargetState};
+use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
+
+/// The targets of a start.
+#[derive(Debug, Default)]
+pub(crate) struct Routing {
+    /// Every target of every table. Stored ones keep their numbers.
+    pub(crate) targets: Vec<StoredTarget>,
+    /// The new ones that take the place of a target in another mode.
+    pub(crate) remoded: BTreeSet<TargetNo>,
+    /// The stored targets that are none any more. Their tables stay in Doris.
+    pub(crate) released: Vec<StoredTarget>,
+}
+
+pub(crate) fn new_target(
+    target: TargetNo,
+    source: (String, String),
+    sink: (String, String),
+    mode: TableMode,
+) -> StoredTarget {
+    StoredTarget { target, source, sink, mode, state: TargetState::default(), quarantine: None, emptying: false }
+}
+
+impl Routing {
+    /// Also adds the shard names to the notes in `pending`.
+    ///
+    /// # Errors
+    /// A merged table would get rows twice or in two modes.
+    pub(super) fn of(
+        (config, case): (&Config, NameCase),
+        tables: &[TableSpec],
+        (state, pending): (&StoredState, &mut PendingChanges),
+        past: StartMode,
+    ) -> Result<Self, RunError> {
+        let (mut all, mut last) = (Self::default(), pending.last_target(state));
+        let known: HashMap<_, _> = state.targets.iter().map(|t| ((t.source.clone(), pending.visible(t)), t)).collect();
+        for TableSpec { schema: table, .. } in tables {
+            let source = (table.database.clone(), table.table.clone());
+            let stored = |sink: &TableKey| known.get(&(source.clone(), sink.clone())).copied();
+            let is_history =
+                |sink: &_| past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode == TableMode::Append);
+            let request = pending.requests.get(&QualifiedName::from(&source));
+            let empties = past == StartMode::Dropped || request.is_some_and(|request| request.truncate);
+            for (sink, mode) in targets_of(config, table, case, is_history) {
+                let (stored, mut notes) = (stored(&sink), pending.notes(&source.0, &source.1));
+                let shards = notes.shards.clone();
+                name_shard((config, case), (&source, &sink), (stored.is_some(), empties), &mut notes)
+                    .map_err(|why| StopReason::TargetChanged.refused(why))?;
+                let is_shard = notes.shard((&sink.0, &sink.1)).is_some();
+                if notes.shards != shards {
+                    pending.notes.insert(source.clone(), notes);
+                }
+                all.targets.push(match stored {
+                    Some(stored) if past == StartMode::Dropped => {
+                        StoredTarget { emptying: true, ..new_target(stored.target, source.clone(), sink, mode) }
+                    }
+                    Some(stored) if stored.mode == mode => stored.clone(),
+                    Some(_) if is_shard => {
+                        return Err(StopReason::TargetChanged.refused(format!(
+                            "{}.{} is a merged table, whose mode cannot change. Restore the mode, or route its shards \
+                             to a new table",
+                            sink.0, sink.1
+                        )));
+                    }
+                    _ => {
+                        last = last.saturating_add(1);
+                        all.remoded.extend(stored.map(|_| TargetNo(last)));
+                        new_target(TargetNo(last), source.clone(), sink, mode)
+                    }
+                });
+            }
+        }
+        let routed: HashSet<TargetNo> = all.targets.iter().map(|t| t.target).collect();
+        all.released = state.targets.iter().filter(|t| !routed.contains(&t.target)).cloned().collect();
+        Ok(all)
+    }
+
+    /// The released targets whose tables get no more rows.
+    pub(crate) fn ended<'r>(&'r self, pending: &'r PendingChanges) -> impl Iterator<Item = &'r StoredTarget> {
+        let remoded = self.targets.iter().filter(|t| self.remoded.contains(&t.target));
+        let continued: HashSet<&TableKey> = remoded.map(|t| &t.sink).collect();
+        self.released.iter().filter(move |t| !continued.contains(&pending.visible(t)))
+    }
+}

@@ -1,0 +1,46 @@
+//! Keeps the name that a table has in a merged table.
+
+use millstream_doris_sink::merged::shard_name_problem;
+
+use crate::checkpoint::TableNotes;
+use crate::config::{Config, NameCase};
+
+/// Stores a table's shard name for the target `sink` in its notes. `has_rows`: the table was loaded there before.
+/// `empties`: the target is about to be emptied.
+///
+/// # Errors
+/// The name is invalid, or the rows in Doris have another one, so that each would be there twice.
+pub(crate) fn name_shard(
+    (config, case): (&Config, NameCase),
+    (source, sink): (&(String, String), &(String, String)),
+    (has_rows, empties): (bool, bool),
+    notes: &mut TableNotes,
+) -> Result<(), String> {
+    let wanted = config.routes.shard_of((&source.0, &source.1), (&sink.0, &sink.1), case);
+    let (table, target) = (format!("{}.{}", source.0, source.1), format!("{}.{}", sink.0, sink.1));
+    if let Some((name, problem)) = wanted.as_deref().and_then(|name| Some((name, shard_name_problem(name)?))) {
+        return Err(format!("the shard name {name:?} of {table} {problem}. Change \"shard\" in its route"));
+    }
+    match (notes.shard((&sink.0, &sink.1)).map(str::to_owned), &wanted) {
+        (known, wanted) if known == *wanted => return Ok(()),
+        _ if !has_rows => {}
+        (Some(known), Some(_)) if empties => notes.former_shards.push((sink.clone(), known)),
+        (Some(known), Some(wanted)) => {
+            return Err(format!(
+                "{table} has the shard name {known:?} in {target}, but its route now gives {wanted:?}, so every row would \
+                 be there twice. Restore \"shard\", or run `millstream resync -c FILE --truncate {table}`, which removes \
+                 the rows with the old name"
+            ));
+        }
+        (known, _) => {
+            let (was, cannot) = if known.is_some() { ("with", "stop being") } else { ("without", "become") };
+            return Err(format!(
+                "{table} was loaded into {target} {was} \"shard\", and a table cannot {cannot} a merged one. Restore the \
+                 route, or route to a new table"
+            ));
+        }
+    }
+    notes.shards.retain(|(other, _)| other != sink);
+    notes.shards.extend(wanted.map(|name| (sink.clone(), name)));
+    Ok(())
+}

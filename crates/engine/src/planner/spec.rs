@@ -1,0 +1,284 @@
+//! What the configuration makes of one source table.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use millstream_binlog::TableSchema;
+use millstream_doris_sink::layout::TableLayout;
+use millstream_doris_sink::table::FoundTable;
+use millstream_doris_sink::{TargetTable, ValueRules};
+
+use crate::checkpoint::{StoredTable, StoredTarget, TableNotes};
+use crate::config::{self, Config, NameCase};
+use crate::delivery::{TableMode, sink_mode};
+use crate::error::RunError;
+use crate::key::{Collations, KeyCodec, UnsupportedKey};
+use crate::reason::StopReason;
+use crate::schema::annotations::Annotations;
+use crate::schema::default::ColumnDefault;
+use crate::schema::hidden::{self, Unseen};
+use crate::schema::ident::QualifiedName;
+use crate::schema::shape::{self, Shape, SourceTable};
+use crate::schema::versioned;
+use crate::sink::layout::ColumnNames;
+use crate::sink::mapping::RowMapping;
+use crate::sink::partition::{self, Partitioning};
+use crate::sink::values;
+use crate::snapshot::pool::TableReader;
+use crate::snapshot::sql::TableSql;
+
+/// A source table by database and name.
+pub(crate) type TableKey = (String, String);
+
+type Bound = Result<Option<Shape>, String>;
+
+/// A source table with everything that follows from the configuration: routes, mappings and Doris definitions.
+#[derive(Clone, Debug)]
+pub(crate) struct TableSpec {
+    /// As the log has it.
+    pub(crate) schema: Arc<TableSchema>,
+    /// The unique index that is its key, if that is not the primary key.
+    pub(crate) index: Option<String>,
+    /// Each column's default.
+    pub(crate) defaults: Arc<[ColumnDefault]>,
+    /// Ordinals of columns that no target gets, ascending.
+    pub(crate) excluded: Vec<usize>,
+    /// It is read in one piece: no key leads through it.
+    whole: bool,
+    /// How its server compares names.
+    pub(crate) case: NameCase,
+    /// The shape of each target, or why its settings do not fit. Empty if the table has no shape settings.
+    shapes: Vec<((String, String), Bound)>,
+    values: config::TableValues,
+    /// Its merged targets, each with its shard name there.
+    shards: Vec<((String, String), String)>,
+    /// Of each target. Empty if the configuration has no `partition`, and no target has further key columns.
+    partitionings: Vec<((String, String), Partitioning)>,
+}
+
+impl TableSpec {
+    pub(crate) fn new(
+        config: &Config,
+        case: NameCase,
+        table: StoredTable,
+        notes: &TableNotes,
+    ) -> Result<Self, RunError> {
+        let StoredTable { schema, index, defaults, whole } = table;
+        let configured = config.table_rules.excluded_names(&schema.database, &schema.table, case);
+        let awaited = configured.iter().filter(|name| notes.shaped.awaits(name));
+        let elsewhere: Vec<String> = notes.excluded.iter().chain(awaited).cloned().collect();
+        let excluded = hidden::excluded(&config.table_rules, &schema, &defaults, &elsewhere, case);
+        let excluded = excluded.map_err(|e| StopReason::TableRefused.refused(e.join("\n")))?;
+        let values = config.values().of(&schema.database, &schema.table, case);
+        let source =
+            SourceTable { schema: &schema, defaults: &defaults, excluded: &excluded, history: &notes.shaped, whole };
+        let is_partitioned = config.all_partitions().next().is_some() || !notes.adopted_keys.is_empty();
+        let targets =
+            if is_partitioned { config.routes.targets(&schema.database, &schema.table, case) } else { Vec::new() };
+        let partitioning = |config::Target { database, table, mode }| {
+            let target = ((&*database, &*table), mode == TableMode::Upsert && !schema.key.is_empty());
+            let partitioning = Partitioning::of((config, case), name(&schema), target, notes);
+            ((database, table), partitioning)
+        };
+        let partitionings = targets.into_iter().map(partitioning).collect();
+        let mut shapes = Vec::new();
+        if !config.shapes().of_table(name(&schema), case).is_empty() {
+            for (sink, mode) in targets_of(config, &schema, case, |_| false) {
+                let shape = shape::bind(config, case, source, ((&sink.0, &sink.1), mode));
+                shapes.push((sink, shape));
+            }
+        }
+        Ok(Self {
+            shards: config.shards_of(name(&schema), case),
+            partitionings,
+            shapes,
+            schema: Arc::new(schema),
+            index,
+            defaults: defaults.into(),
+            excluded,
+            whole,
+            case,
+            values,
+        })
+    }
+
+    /// What is kept of it in the state.
+    pub(crate) fn stored(&self) -> StoredTable {
+        let (schema, index) = ((*self.schema).clone(), self.index.clone());
+        StoredTable { schema, index, defaults: self.defaults.to_vec(), whole: self.whole }
+    }
+
+    /// The columns that no target gets.
+    pub(crate) fn excluded_names(&self) -> Vec<String> {
+        self.excluded.iter().filter_map(|i| Some(self.schema.columns.get(*i)?.name.clone())).collect()
+    }
+
+    /// The excluded columns that no expression reads either.
+    fn unread(&self) -> Vec<usize> {
+        let shapes = || self.shapes.iter().filter_map(|(_, shape)| shape.as_ref().ok()?.as_ref());
+        let is_read = |at: &usize| shapes().flat_map(Shape::formulas).any(|f| f.program.inputs().contains(at));
+        self.excluded.iter().copied().filter(|at| !is_read(at)).collect()
+    }
+
+    /// Fails if the shape settings of any target do not fit the table.
+    pub(crate) fn check_shapes(&self) -> Result<(), RunError> {
+        let mut sinks = self.shapes.iter().map(|(sink, _)| sink).chain(self.partitionings.iter().map(|(sink, _)| sink));
+        sinks.try_for_each(|sink| self.mapping((&sink.0, &sink.1)).map(drop))
+    }
+
+    /// The table in Doris that the rows of `mapping` need under this name.
+    pub(crate) fn plan(
+        &self,
+        mapping: &RowMapping,
+        (database, table): (&str, &str),
+        mode: TableMode,
+    ) -> Result<TargetTable, RunError> {
+        let mut plan = values::plan(mapping.schema(), &self.values(mapping), (database, table), sink_mode(mode))
+            .map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
+        partition::require_value(mapping, &mut plan);
+        Ok(if self.shard((database, table)).is_some() { plan.merged() } else { plan })
+    }
+
+    /// Its shard name in a target, if that is a merged table.
+    pub(crate) fn shard(&self, sink: (&str, &str)) -> Option<&str> {
+        self.shards.iter().find(|((database, table), _)| (&**database, &**table) == sink).map(|(_, name)| &**name)
+    }
+
+    /// How the values of its mapped rows are stored.
+    pub(crate) fn values(&self, mapping: &RowMapping) -> ValueRules {
+        values::rules(&self.values, (&self.schema, &self.defaults), mapping)
+    }
+
+    /// The layout of a new table for the target `plan`.
+    pub(crate) fn layout(
+        &self,
+        config: &Config,
+        (mapping, plan): (&RowMapping, &TargetTable),
+        annotations: &Annotations,
+    ) -> TableLayout {
+        let mut layout = config.layout(name(&self.schema), (&plan.database, &plan.table), self.case);
+        layout.partition = mapping.partition_by();
+        let names = ColumnNames::of(&self.schema, mapping, plan);
+        names.annotate(&mut layout, annotations.get(&QualifiedName::of(&self.schema)));
+        layout
+    }
+
+    /// What images that lack columns are completed by.
+    pub(crate) fn completing(&self) -> Arc<[ColumnDefault]> {
+        let unread = self.unread();
+        if unread.is_empty() {
+            return Arc::clone(&self.defaults);
+        }
+        let of = |i: usize| match unread.binary_search(&i) {
+            Ok(_) => ColumnDefault::Excluded,
+            Err(_) => self.defaults.get(i).cloned().unwrap_or_default(),
+        };
+        (0..self.schema.columns.len().max(self.defaults.len())).map(of).collect()
+    }
+
+    /// The column that says until when a row is current, if the table keeps its history.
+    pub(crate) fn row_end(&self) -> Option<usize> {
+        versioned::row_end(&self.defaults)
+    }
+
+    /// The columns that only the log knows.
+    pub(crate) fn unseen(&self) -> Unseen {
+        Unseen::of(&self.schema, &self.defaults)
+    }
+
+    /// Whether it is read in one piece: no key leads through it.
+    pub(crate) const fn is_whole(&self) -> bool {
+        self.whole
+    }
+
+    /// Whether the target is one of its own.
+    pub(crate) fn is_source_of(&self, target: &StoredTarget) -> bool {
+        self.schema.database == target.source.0 && self.schema.table == target.source.1
+    }
+
+    /// The table as one target knows it. `sink` is the name that its route gives it, also during a rebuild.
+    pub(crate) fn mapping(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
+        let mapping = self.unpartitioned(sink)?;
+        match self.partitionings.iter().find(|((database, table), _)| (&**database, &**table) == sink) {
+            Some((_, partitioning)) => partitioning.apply(mapping).map_err(|why| StopReason::TableRefused.refused(why)),
+            None => Ok(mapping),
+        }
+    }
+
+    /// The further key columns that a table which a user has created for the upsert target `sink` needs.
+    pub(crate) fn further_keys(&self, sink: (&str, &str), found: &FoundTable) -> Result<Vec<String>, RunError> {
+        let mut table = self.clone();
+        table.partitionings.iter_mut().for_each(|(_, partitioning)| partitioning.adopted.clear());
+        let mapping = table.mapping(sink)?;
+        Ok(partition::further_keys(&mapping, &table.plan(&mapping, sink, TableMode::Upsert)?, found))
+    }
+
+    pub(crate) fn unpartitioned(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
+        let shape = match self.shapes.as_slice() {
+            [] => Ok(None),
+            [(_, only)] => only.clone(),
+            all => all.iter().find(|(name, _)| (&*name.0, &*name.1) == sink).map_or_else(
+                || Err(format!("no route leads to {}.{}, so its shape is unknown", sink.0, sink.1)),
+                |(_, shape)| shape.clone(),
+            ),
+        };
+        if let Some(shape) = shape.map_err(|why| StopReason::TableRefused.refused(why))? {
+            return Ok(RowMapping::shaped(shape));
+        }
+        let shown = RowMapping::new(&self.schema, &self.excluded);
+        let may_have_row_id = self.index.is_some() || self.whole;
+        Ok(if self.unseen().are_behind() || may_have_row_id { shown.bounded(&self.schema) } else { shown })
+    }
+
+    /// What chunks of it are read by.
+    pub(crate) fn access(
+        &self,
+        config: &Config,
+        case: NameCase,
+        collations: &Collations,
+    ) -> Result<TableReader, UnsupportedKey> {
+        let codec = if self.is_whole() { KeyCodec::none() } else { KeyCodec::of_rows(&self.schema, collations)? };
+        let filter = config.table_rules.filter(&self.schema.database, &self.schema.table, case);
+        let sql = TableSql::new(&self.schema, &codec, self.index.as_deref()).without(&self.unread()).filtered(filter);
+        Ok(TableReader { schema: Arc::clone(&self.schema), sql, codec })
+    }
+}
+
+/// Database and name.
+pub(crate) fn name(schema: &TableSchema) -> (&str, &str) {
+    (&schema.database, &schema.table)
+}
+
+/// Where each table is among `tables`, by its name: there may be thousands.
+pub(crate) fn by_name(tables: &[TableSpec]) -> HashMap<(&str, &str), usize> {
+    tables.iter().enumerate().map(|(i, t)| (name(&t.schema), i)).collect()
+}
+
+/// Brings a table's notes in line with its shape settings. Returns whether they have changed.
+pub(crate) fn follow_configuration(
+    config: &Config,
+    case: NameCase,
+    table: (&str, &str),
+    notes: &mut TableNotes,
+) -> bool {
+    let keeps_deleted = config.keeps_deleted(table, case);
+    let is_pruned = notes.shaped.prune(&config.shapes().of_table(table, case));
+    core::mem::replace(&mut notes.keeps_deleted, keeps_deleted) != keeps_deleted || is_pruned
+}
+
+/// The targets of one table, each with its mode. `is_history` says whether a target is an append target that is not to be emptied:
+/// under `sink.keyless = "append"` it stays one when its table gets a key.
+pub(crate) fn targets_of(
+    config: &Config,
+    schema: &TableSchema,
+    case: NameCase,
+    is_history: impl Fn(&(String, String)) -> bool,
+) -> Vec<((String, String), TableMode)> {
+    let with_mode = |config::Target { database, table, mode }| {
+        let sink = (database, table);
+        let appends = matches!(config.sink, config::Sink::Jsonl(_))
+            || is_history(&sink) && config.appends_keyless(&schema.database, &schema.table, case);
+        (sink, if appends { TableMode::Append } else { mode })
+    };
+    config.targets(schema, case).into_iter().map(with_mode).collect()
+}

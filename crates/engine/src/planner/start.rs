@@ -1,0 +1,281 @@
+//! Plans a start from the configuration, the state and the source's catalog.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use millstream_binlog::TableSchema;
+
+use super::key::{NewKey, lacks_index};
+use super::mode::StartMode;
+use super::routes::Routing;
+use super::siblings::{Siblings, merged_targets};
+use super::spec::{TableKey, TableSpec, follow_configuration, name};
+use super::upgrade;
+use crate::checkpoint::{PendingChanges, StoredState, StoredTable, TableNotes};
+use crate::config::{Changes, Config, NameCase};
+use crate::delivery::TableMode;
+use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::schema::catalog::{Catalog, CatalogTable};
+use crate::schema::hidden::{self, is_among};
+use crate::schema::trusted_key;
+
+/// How to use a setting that needs a column which the stream has not seen yet.
+pub(super) const CATCH_UP: &str = "The source has changed the table's columns since the last run. First run `millstream run \
+                                   -c FILE --until current` with the earlier settings, then change them";
+
+/// What a start is planned from.
+#[derive(Clone, Copy)]
+pub(crate) struct Start<'a> {
+    pub(crate) config: &'a Config,
+    /// The configuration with the settings of the last run, if those were different.
+    pub(crate) former: Option<&'a Config>,
+    pub(crate) state: &'a StoredState,
+    pub(crate) past: StartMode,
+    pub(crate) catalog: &'a Catalog,
+    /// The binlog has changes that the state lacks, so the catalog may be ahead of the stored schemas.
+    pub(crate) is_behind: bool,
+    /// The server may empty a MEMORY table without logging that.
+    pub(crate) empties_silently: bool,
+}
+
+/// The tables and targets of a start.
+#[derive(Debug, Default)]
+pub(crate) struct StartPlan {
+    /// The tables that are captured from the first event on. Stored ones have their stored schema.
+    pub(crate) tables: Vec<TableSpec>,
+    pub(crate) routing: Routing,
+    pub(crate) case: NameCase,
+    /// Those of `tables` whose schema the state does not have, or only in part.
+    pub(crate) unstored: BTreeSet<TableKey>,
+    /// Tables that the loop adds, each for itself: the new ones of a pipeline that has run before.
+    pub(crate) appeared: Vec<TableKey>,
+    /// Stored tables that are no longer captured.
+    pub(crate) forgotten: Vec<TableKey>,
+    /// Stored tables that the source no longer has, and those to which it has given other columns.
+    pub(crate) missing: BTreeSet<TableKey>,
+    pub(crate) altered: BTreeSet<TableKey>,
+    /// The missing tables that get no rows, and of whose end the binlog will not tell.
+    pub(crate) vanished: Vec<TableKey>,
+    /// Stored tables whose rows can no longer be identified as before, and why.
+    pub(crate) unfit: Vec<(TableKey, String)>,
+    /// Tables with a trusted key that nothing has checked for duplicates yet.
+    pub(crate) unproved: Vec<TableSchema>,
+    keys: BTreeMap<TableKey, NewKey>,
+}
+
+fn key_of(schema: &TableSchema) -> TableKey {
+    (schema.database.clone(), schema.table.clone())
+}
+
+fn rejected(why: impl Into<String>) -> RunError {
+    StopReason::TableRefused.refused(why.into())
+}
+
+impl StartPlan {
+    /// Plans a start. What is to be remembered of its tables goes into the notes of `pending`.
+    ///
+    /// # Errors
+    /// The configuration is rejected.
+    pub(crate) fn new(start: Start<'_>, pending: &mut PendingChanges) -> Result<Self, RunError> {
+        let Start { config, state, past, catalog, .. } = start;
+        let (mut plan, left_out) = (Self { case: catalog.case, ..Self::default() }, state.left_out());
+        let in_catalog: HashMap<_, _> = catalog.tables.iter().map(|t| (name(&t.schema), t)).collect();
+        let unusable: HashSet<_> =
+            catalog.left_out.iter().map(|(database, table, _)| (&**database, &**table)).collect();
+        for stored in &state.tables {
+            let (table, key) = (name(&stored.schema), key_of(&stored.schema));
+            let now = in_catalog.get(&table).copied();
+            if !config.source.tables.captures(table.0, table.1, catalog.case)
+                || past == StartMode::Dropped && now.is_none()
+            {
+                plan.forgotten.push(key);
+            } else if past != StartMode::Dropped {
+                let is_out = past == StartMode::Kept && left_out.contains(&table);
+                if now.is_none() && !unusable.contains(&table) {
+                    plan.vanished.extend((is_out && !start.is_behind).then(|| key.clone()));
+                    plan.missing.insert(key.clone());
+                }
+                let mut notes = pending.notes(table.0, table.1);
+                let table = if is_out { stored.clone() } else { plan.resume(start, (stored, now), &mut notes)? };
+                if let Some(now) = now {
+                    await_columns(start, (&stored.schema, &now.schema), &mut notes);
+                }
+                plan.capture(start, table, notes, pending)?;
+            }
+        }
+        plan.add_new(start, pending)?;
+        plan.routing = Routing::of((config, catalog.case), &plan.tables, (state, pending), past)?;
+        Ok(plan)
+    }
+
+    fn capture(
+        &mut self,
+        Start { config, catalog, .. }: Start<'_>,
+        table: StoredTable,
+        mut notes: TableNotes,
+        pending: &mut PendingChanges,
+    ) -> Result<(), RunError> {
+        let key = key_of(&table.schema);
+        follow_configuration(config, catalog.case, name(&table.schema), &mut notes);
+        self.tables.push(TableSpec::new(config, catalog.case, table, &notes)?);
+        if notes != TableNotes::default() || pending.notes.contains_key(&key) {
+            pending.notes.insert(key, notes);
+        }
+        Ok(())
+    }
+
+    /// A stored table that gets rows, as this run captures it.
+    fn resume(
+        &mut self,
+        start: Start<'_>,
+        (stored, now): (&StoredTable, Option<&CatalogTable>),
+        notes: &mut TableNotes,
+    ) -> Result<StoredTable, RunError> {
+        let (rules, case, key) = (&start.config.table_rules, start.catalog.case, key_of(&stored.schema));
+        let mut table = stored.clone();
+        if upgrade::is_outdated(stored) {
+            self.unstored.insert(key.clone());
+            if now.is_some_and(|now| upgrade::complete(&mut table, now)) {
+                notes.request_check();
+            }
+        }
+        let has_upserts = || start.state.targets.iter().any(|t| t.mode == TableMode::Upsert && t.source == key);
+        if start.empties_silently && now.is_some_and(|now| now.engine.eq_ignore_ascii_case("MEMORY")) && has_upserts() {
+            notes.request_check();
+        }
+        // The configuration may call a column of the key by the name that it had.
+        let configured = rules.key(&key.0, &key.1, case).unwrap_or_default();
+        let is_present = || configured.iter().all(|name| is_among(name, &stored.column_names()));
+        if let Err(why) = rules.has_key(&stored.schema, case)
+            && (notes.since.is_none() || is_present())
+        {
+            let now = now.ok_or_else(|| rejected(&why))?;
+            let new = NewKey::of(now);
+            let rekeyed = new.apply(&table).ok_or_else(|| rejected(format!("{why}. {CATCH_UP}")))?;
+            now.key_codec(&start.catalog.collations).map_err(|e| rejected(e.to_string()))?;
+            self.unproved.extend(trusted_key::is_trusted(now.index.as_deref()).then(|| now.schema.clone()));
+            self.keys.insert(key, new);
+            return Ok(rekeyed);
+        }
+        let Some(now) = now else { return Ok(table) };
+        // What has become of the table since, the stream will say.
+        if start.is_behind && rules.schema(&key.0, &key.1, case).changes == Changes::Follow {
+            let columns = |schema: &TableSchema| {
+                schema.columns.iter().map(|c| (c.name.clone(), c.ty.clone())).collect::<Vec<_>>()
+            };
+            self.altered.extend((columns(&now.schema) != columns(&table.schema)).then_some(key));
+        } else if let Some(index) = stored.index.as_ref().filter(|index| *index != trusted_key::NO_INDEX) {
+            self.unfit.extend(lacks_index(now, stored, index).map(|why| (key, why)));
+        }
+        Ok(table)
+    }
+
+    /// Adds the tables that begin as the catalog has them.
+    fn add_new(&mut self, start: Start<'_>, pending: &mut PendingChanges) -> Result<(), RunError> {
+        let Start { config, state, past, catalog, .. } = start;
+        let stored: HashMap<_, _> = state.tables.iter().map(|t| (name(&t.schema), t)).collect();
+        let unusable = catalog.left_out.iter().filter(|(database, table, _)| !stored.contains_key(&(database, table)));
+        self.appeared.extend(unusable.map(|(database, table, _)| (database.clone(), table.clone())));
+        let mut siblings: BTreeMap<_, Siblings> = BTreeMap::new();
+        let all = state.tables.iter().map(|t| &t.schema).chain(catalog.tables.iter().map(|t| &t.schema));
+        for schema in all.filter(|_| past != StartMode::Kept) {
+            for sink in merged_targets(config, catalog.case, name(schema)) {
+                siblings.entry(sink).or_default().add(schema, &pending.notes(&schema.database, &schema.table));
+            }
+        }
+        let helpers = catalog.migration_helpers(&config.source.tables);
+        let renewed: HashSet<TableKey> =
+            pending.renewals.iter().map(|r| (r.database.clone(), r.table.clone())).collect();
+        for table in &catalog.tables {
+            let (key, before) = (key_of(&table.schema), stored.get(&name(&table.schema)));
+            if before.is_some() && past != StartMode::Dropped {
+                continue;
+            }
+            // The loop leaves out the helper table of a migration, and says so.
+            if past == StartMode::Kept || renewed.contains(&key) || before.is_none() && helpers.contains(&key) {
+                self.appeared.push(key);
+                continue;
+            }
+            table.key_codec(&catalog.collations).map_err(|e| rejected(e.to_string()))?;
+            // For a new pipeline, preflight has done this.
+            if past == StartMode::Dropped && trusted_key::is_trusted(table.index.as_deref()) {
+                self.unproved.push(table.schema.clone());
+            }
+            let mut notes = pending.notes(&key.0, &key.1);
+            follow_configuration(config, catalog.case, (&key.0, &key.1), &mut notes);
+            if let Some(before) = before {
+                after_gap((config, catalog.case), before.column_names(), &table.schema, &mut notes);
+            } else {
+                let sinks = merged_targets(config, catalog.case, (&key.0, &key.1));
+                for of_sink in sinks.iter().filter_map(|sink| siblings.get(sink)) {
+                    of_sink.protect(config, catalog.case, &table.schema, &mut notes);
+                }
+            }
+            self.unstored.insert(key);
+            self.capture(start, table.clone().into(), notes, pending)?;
+        }
+        Ok(())
+    }
+
+    /// Whether the configuration gives any table another key.
+    pub(crate) fn changes_keys(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
+    /// The stream begins where the table with this index was `earlier`.
+    pub(crate) fn rewind(
+        &mut self,
+        config: &Config,
+        (index, earlier): (usize, &StoredTable),
+        pending: &mut PendingChanges,
+    ) -> Result<(), RunError> {
+        let (Some(table), key) = (self.tables.get_mut(index), key_of(&earlier.schema)) else { return Ok(()) };
+        let earlier = match self.keys.get(&key) {
+            Some(new) => new.apply(earlier).ok_or_else(|| rejected(format!("{}.{}: {CATCH_UP}", key.0, key.1)))?,
+            None => earlier.clone(),
+        };
+        let notes = pending.notes.entry(key).or_default();
+        let names = named_columns(config, table.case, name(&earlier.schema));
+        notes.shaped.await_columns(&names, (&earlier.schema, &table.schema));
+        *table = TableSpec::new(config, table.case, earlier, notes)?;
+        Ok(())
+    }
+}
+
+/// The columns that the settings of a table name.
+fn named_columns(config: &Config, case: NameCase, (database, table): (&str, &str)) -> Vec<String> {
+    let sections = config.shapes().of_table((database, table), case);
+    let shaped = sections.iter().flat_map(|section| section.names()).map(str::to_owned);
+    shaped.chain(config.table_rules.excluded_names(database, table, case).iter().cloned()).collect()
+}
+
+/// Lets the settings name columns that the table gets only later in the binlog.
+fn await_columns(start: Start<'_>, (stored, now): (&TableSchema, &TableSchema), notes: &mut TableNotes) {
+    let (table, case) = (name(stored), start.catalog.case);
+    notes.shaped.await_columns(&named_columns(start.config, case, table), (stored, now));
+    let Some(former) = start.former else { return };
+    // If the settings have followed a rename, the column must stay hidden under its old name until then.
+    let named: Vec<String> =
+        named_columns(former, case, table).iter().map(|name| notes.shaped.present(name).to_owned()).collect();
+    let [was_excluded, is_excluded] =
+        [former, start.config].map(|c| c.table_rules.excluded_names(table.0, table.1, case));
+    for (old, new) in stored.columns.iter().zip(&now.columns).map(|(old, new)| (&old.name, &new.name)) {
+        if !notes.shaped.awaits(new) || now.columns.iter().any(|column| column.name == *old) {
+            continue;
+        }
+        if is_among(new, is_excluded) && (is_among(old, was_excluded) || is_among(old, &notes.excluded)) {
+            notes.excluded.extend([old.clone(), new.clone()]);
+        } else if is_among(old, &named) {
+            notes.shaped.alias(new, old);
+        }
+    }
+}
+
+/// Updates the notes of a table that had the columns `before`, where the binlog does not tell what happened since.
+fn after_gap((config, case): (&Config, NameCase), before: Vec<String>, now: &TableSchema, notes: &mut TableNotes) {
+    let configured = config.table_rules.excluded_names(&now.database, &now.table, case);
+    notes.excluded = hidden::renamed_after_gap((configured, &notes.excluded), &before, now);
+    notes.shaped = notes.shaped.after_gap(&config.shapes().of_table(name(now), case), &before, now);
+    let frozen = core::mem::take(&mut notes.frozen_columns);
+    notes.supersede(before.into_iter().chain(frozen).filter(|name| now.columns.iter().all(|c| c.name != *name)));
+}

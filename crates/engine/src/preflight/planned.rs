@@ -1,0 +1,57 @@
+//! The plan for one target, which the checks compare with Doris.
+
+use millstream_binlog::TableSchema;
+use millstream_doris_sink::TargetTable;
+use millstream_doris_sink::layout::TableLayout;
+
+use super::{Findings, Plan, partitions, properties, shapes};
+use crate::checkpoint::TableNotes;
+use crate::config::{Config, TableMode};
+use crate::planner::{TableSpec, name};
+use crate::schema::catalog::Catalog;
+
+/// A target table and its source table.
+pub(super) struct Planned<'c> {
+    pub(super) schema: &'c TableSchema,
+    pub(super) spec: TableSpec,
+    pub(super) notes: TableNotes,
+    pub(super) mode: TableMode,
+    pub(super) target: TargetTable,
+    pub(super) layout: TableLayout,
+}
+
+impl<'c> Planned<'c> {
+    /// `None` if the table cannot have this target. The reason is then in `found`, or another check adds it.
+    pub(super) fn of(config: &Config, catalog: &'c Catalog, plan: &Plan, found: &mut Findings) -> Option<Self> {
+        let table = catalog.tables.get(plan.table).filter(|table| table.key_codec(&catalog.collations).is_ok())?;
+        let (source, sink, mode) =
+            (name(&table.schema), (&*plan.target.database, &*plan.target.table), plan.target.mode);
+        let mut notes = found.notes.get(&(source.0.to_owned(), source.1.to_owned())).cloned().unwrap_or_default();
+        notes.excluded = found.renamed(source.0, source.1).to_vec();
+        let spec = TableSpec::new(config, catalog.case, table.clone().into(), &notes).ok()?;
+        spec.unpartitioned(sink).ok()?;
+        let mapping = match spec.mapping(sink) {
+            Ok(mapping) => mapping,
+            // The stream may still have to reach the ALTER that explains this.
+            Err(problem) if shapes::is_altered(table, found) || !notes.frozen_columns.is_empty() => {
+                found.shape_problem(source.0, source.1, problem.to_string());
+                return None;
+            }
+            Err(problem) => {
+                found.table_problem(source.0, source.1, problem.to_string());
+                return None;
+            }
+        };
+        partitions::images(&mapping, found);
+        let target = spec.plan(&mapping, sink, mode);
+        let target = target.map_err(|refused| found.shape_problem(source.0, source.1, refused.to_string())).ok()?;
+        let layout = spec.layout(config, (&mapping, &target), &found.annotations);
+        found.warn_once(partitions::placeholder_warning((config, catalog.case), source, &layout));
+        properties::check(&layout, found);
+        Some(Self { schema: &table.schema, spec, notes, mode, target, layout })
+    }
+
+    pub(super) fn sink(&self) -> (&str, &str) {
+        (&self.target.database, &self.target.table)
+    }
+}

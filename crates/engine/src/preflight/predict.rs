@@ -1,0 +1,28 @@
+//! Predicts what the next start does with the targets that the state does not have.
+
+use super::{Findings, Plan};
+use crate::config::{Config, SnapshotMode};
+use crate::planner::prediction::Action;
+use crate::schema::catalog::Catalog;
+use crate::schema::ident::QualifiedName;
+
+pub(super) fn new_targets(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findings) {
+    if !found.is_check {
+        return;
+    }
+    let annotated = found.annotations.iter().filter(|_| found.has_run || config.snapshot.mode != SnapshotMode::Never);
+    found.predictions.rows = annotated.filter_map(|(name, table)| Some((name.clone(), table.rows?))).collect();
+    for Plan { table, target } in plans {
+        let Some(table) = catalog.tables.get(*table) else { continue };
+        if found.stored(&table.schema, (&target.database, &target.table)).is_none() {
+            let names = (QualifiedName::of(&table.schema), QualifiedName::new(&target.database, &target.table));
+            found.predictions.default_to(names, Action::Created);
+        }
+    }
+    for (source, why) in &found.rejected {
+        for target in config.routes.targets(&source.database, &source.table, catalog.case) {
+            let names = (source.clone(), QualifiedName::new(&target.database, &target.table));
+            found.predictions.set(names, Action::Rejected, Some(format!("is rejected: {why}")));
+        }
+    }
+}

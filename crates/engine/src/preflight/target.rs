@@ -1,0 +1,140 @@
+//! Says what the next start does with the Doris table of a target that is not a shard.
+
+use millstream_doris_sink::client::Right;
+use millstream_doris_sink::table::{FoundTable, Partitions};
+use millstream_doris_sink::{DorisClient, Mode, SinkError};
+
+use super::planned::Planned;
+use super::{Findings, Stored, partitions};
+use crate::config::Config;
+use crate::planner::prediction::Action;
+use crate::planner::{Decision, Rows, Target};
+use crate::schema::ident::QualifiedName;
+use crate::sink::doris::observed::Observed;
+use crate::sink::doris::partition_count;
+
+pub(super) const REPLACED: &str = "will be replaced";
+
+/// A phrase for the target's line. Problems and warnings go to `found`.
+pub(super) async fn fate(
+    (config, client): (&Config, &DorisClient),
+    planned: &Planned<'_>,
+    found: &mut Findings,
+) -> Result<&'static str, SinkError> {
+    let Planned { schema, spec, notes, mode, layout, .. } = planned;
+    let sink @ (database, table) = planned.sink();
+    if let Some(stored) = found.stored(schema, sink) {
+        return resumed(client, planned, stored, found).await;
+    }
+    let (target, observed) = (Target { config, spec, notes, sink, mode: *mode }, Observed::read(client, sink).await?);
+    let decision = target.decide(layout, &observed);
+    if let Some(there) = observed.table.as_ref().filter(|_| !matches!(decision, Ok(Decision::Replace { .. }))) {
+        warn_of_definition(client, planned, there, found).await?;
+    }
+    let existing = match &decision {
+        Ok(Decision::Replace { .. }) => Some("is read into a new table, which replaces the existing one"),
+        Ok(Decision::Use { rows: Rows::Truncate, .. }) => Some("is emptied, and then read"),
+        Ok(Decision::Use { rows: Rows::Keep, .. }) => Some("is read over its existing rows"),
+        _ => None,
+    };
+    if let Some(phrase) = existing {
+        let names = (QualifiedName::of(schema), QualifiedName::new(database, table));
+        found.predictions.set(names, Action::ReadAgain, Some(phrase.to_owned()));
+    }
+    let mut reject = |why: String| {
+        found.target_problem(&schema.database, &schema.table, why);
+        "rejected"
+    };
+    Ok(match decision {
+        Err(e) => reject(e.to_string()),
+        Ok(Decision::Reject { why, .. }) => reject(why),
+        Ok(Decision::Create) => "will be created",
+        Ok(Decision::Replace { changes, .. }) => {
+            if let Some(grant) = client.missing_grant(database, &[Right::Create, Right::Alter]).await? {
+                reject(format!(
+                    "the Doris user (sink.user) may not replace tables in database {database}. Run: {grant}"
+                ));
+            }
+            if !changes.is_empty() {
+                found.warnings.push(format!("when {database}.{table} is replaced, {}", changes.join("; ")));
+            }
+            REPLACED
+        }
+        Ok(Decision::Use { rows, further_keys }) => {
+            let adopted = target.with_key(&further_keys).and_then(|spec| spec.mapping(sink));
+            adopted.iter().filter(|_| !further_keys.is_empty()).for_each(|mapping| partitions::images(mapping, found));
+            match rows {
+                Rows::None => "exists and is empty",
+                Rows::Truncate => "its rows will be removed",
+                Rows::Keep => {
+                    found.warnings.push(format!(
+                        "{database}.{table} keeps its rows: those that no longer exist in the source stay in Doris"
+                    ));
+                    "keeps its rows"
+                }
+            }
+        }
+    })
+}
+
+/// The start compares the table with the stored schema, which may be older than the catalog's.
+async fn resumed(
+    client: &DorisClient,
+    planned: &Planned<'_>,
+    stored: Stored,
+    found: &mut Findings,
+) -> Result<&'static str, SinkError> {
+    let (database, table) = planned.sink();
+    let there = client.find_table(database, table).await?;
+    if let Some(there) = &there {
+        warn_of_definition(client, planned, there, found).await?;
+    }
+    Ok(match (stored, there) {
+        (Stored::Quarantined, _) => "quarantined",
+        (Stored::Loading, None) => "missing",
+        (_, None) => "will be created",
+        (_, Some(_)) => "will be resumed",
+    })
+}
+
+async fn warn_of_definition(
+    client: &DorisClient,
+    planned @ Planned { target, layout, .. }: &Planned<'_>,
+    there: &FoundTable,
+    found: &mut Findings,
+) -> Result<(), SinkError> {
+    let (database, table) = planned.sink();
+    if there.clustered
+        && target.mode == Mode::Upsert
+        && found.row_image.as_deref().is_some_and(|i| !matches!(i, "" | "FULL"))
+    {
+        found.problems.push(format!(
+            "the Doris table {database}.{table} uses CLUSTER BY and does not accept partial updates, but the source \
+             does not log full row images. Recreate the table without CLUSTER BY, or change the source: {}",
+            found.full_images
+        ));
+    }
+    let is_configured = layout.partition.is_some()
+        || layout.buckets.is_some()
+        || !(layout.distribute.is_empty() && layout.indexes.is_empty() && layout.properties.is_empty());
+    let differences =
+        if is_configured && found.is_check { client.layout_differences(target, layout).await? } else { Vec::new() };
+    if !differences.is_empty() {
+        found.warnings.push(format!(
+            "{database}.{table} exists and differs from these settings, which apply only to new tables (a changed partition \
+             rebuilds an upsert target): {}. Alter the \
+             table in Doris, or drop it and resync it with --truncate",
+            differences.join("; ")
+        ));
+    }
+    if there.partitions == Partitions::Automatic && found.is_check {
+        found.warnings.extend(partition_count::warning(client, database, table).await);
+    }
+    if there.partitions == Partitions::Fixed {
+        found.warnings.push(format!(
+            "{database}.{table} has partitions that are not created automatically: a load fails if one of its rows \
+             matches no partition"
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,20 @@
+//! Reads what the planner needs to know about one Doris table.
+
+use millstream_doris_sink::table::FoundTable;
+use millstream_doris_sink::{Cluster, DorisClient, SinkError};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Observed {
+    pub(crate) cluster: Cluster,
+    /// `None` if the table does not exist.
+    pub(crate) table: Option<FoundTable>,
+    pub(crate) has_rows: bool,
+}
+
+impl Observed {
+    pub(crate) async fn read(client: &DorisClient, (database, name): (&str, &str)) -> Result<Self, SinkError> {
+        let table = client.find_table(database, name).await?;
+        let has_rows = table.is_some() && client.has_rows(database, name).await?;
+        Ok(Self { cluster: client.cluster().await?, table, has_rows })
+    }
+}

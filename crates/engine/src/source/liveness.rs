@@ -1,0 +1,54 @@
+//! Shows on the source whether a pipeline is running. Its binlog connection holds a named lock, which the server
+//! releases when that connection ends.
+
+use millstream_wire::{ConnectOptions, Connection, Error};
+
+use crate::connect::connect;
+use crate::error::RunError;
+use crate::reason::StopReason;
+
+/// The server notices the end of a binlog connection only when it sends a heartbeat.
+const PATIENCE_SECONDS: u32 = 5;
+
+/// A pipeline takes the second lock if its previous connection still has the first one.
+fn locks(pipeline: u64) -> [String; 2] {
+    [0, 1].map(|n| format!("'millstream.{pipeline:016x}.{n}'"))
+}
+
+/// Makes `connection` hold the pipeline's lock. A server without named locks shows nothing.
+pub(crate) async fn announce(connection: &mut Connection, pipeline: u64) -> Result<(), Error> {
+    let [first, second] = locks(pipeline);
+    match connection.execute(&format!("SELECT IF(GET_LOCK({first}, 0), 1, GET_LOCK({second}, 0))")).await {
+        Err(e) if e.server_error().is_none() => Err(e),
+        _ => Ok(()),
+    }
+}
+
+/// The id of the connection on which a pipeline reads the binlog.
+async fn reader_of(source: &ConnectOptions, pipeline: u64) -> Result<Option<String>, Error> {
+    let mut connection = connect(source).await?;
+    let mut reader = None;
+    for lock in locks(pipeline) {
+        let sql = format!("SELECT IF(GET_LOCK({lock}, {PATIENCE_SECONDS}), NULL, IS_USED_LOCK({lock}))");
+        match connection.query_all(&sql).await {
+            Ok(rows) => reader = reader.or_else(|| rows.scalar().map(str::to_owned)),
+            Err(e) if e.server_error().is_none() => return Err(e),
+            Err(_) => {}
+        }
+    }
+    connection.close().await;
+    Ok(reader)
+}
+
+/// Rejects a start that would take the targets of a pipeline which is still running.
+pub(crate) async fn require_ended(source: &ConnectOptions, pipeline: u64) -> Result<(), RunError> {
+    let reader = reader_of(source, pipeline).await.map_err(|e| {
+        RunError::away(format!("cannot ask the source whether an earlier pipeline is running: {e}")).source_lost()
+    })?;
+    let Some(connection) = reader else { return Ok(()) };
+    Err(StopReason::Claimed.refused(format!(
+        "a pipeline with the same name and source is running with another state (id {pipeline:016x}, connection \
+         {connection} of the source), and owns the targets. Check state.dir. To start over, stop that process first; \
+         if its machine has failed, run `KILL {connection}` on the source"
+    )))
+}

@@ -1,0 +1,36 @@
+//! Work on a table that keeps failing and is retried. After a while, it counts as a problem.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+/// Shorter waits are normal, for example while a BE restarts.
+const PROBLEM_AFTER: Duration = Duration::from_secs(20);
+
+/// A series of failed attempts.
+#[derive(Clone, Debug)]
+pub(crate) struct Retrying {
+    pub(crate) since: Instant,
+    /// Why the last attempt failed.
+    pub(crate) reason: String,
+}
+
+/// A wait that has become a problem.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Delay {
+    pub(crate) seconds: u64,
+    pub(crate) reason: String,
+}
+
+impl Retrying {
+    /// Adds a failure to the `earlier` ones.
+    pub(crate) fn after(earlier: Option<&Self>, reason: String, now: Instant) -> Self {
+        Self { since: earlier.map_or(now, |earlier| earlier.since), reason }
+    }
+
+    pub(crate) fn delay(&self, now: Instant) -> Option<Delay> {
+        let waited = now.saturating_duration_since(self.since);
+        (waited >= PROBLEM_AFTER).then(|| Delay { seconds: waited.as_secs(), reason: self.reason.clone() })
+    }
+}

@@ -1,0 +1,135 @@
+//! Transitions of a start, before any target gets rows: removal, first capture and full resync.
+
+use std::sync::Arc;
+
+use super::event::{NewTarget, Origin, Planned};
+use super::state::{CaptureState, Destination, SourceTable};
+use super::{Topology, impossible};
+use crate::checkpoint::{Renewal, Rewind, Step, StoredTable, TableUpdate, TableWrite};
+use crate::delivery::{TargetNo, TargetOffset};
+use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
+
+fn captured(table: &StoredTable) -> CaptureState {
+    CaptureState::Captured { schema: Arc::new(table.schema.clone()), whole: table.whole }
+}
+
+impl Topology {
+    pub(super) fn unrouted(&mut self, tables: Vec<QualifiedName>, targets: Vec<TargetNo>) -> Result<(), RunError> {
+        self.discard(tables.clone(), targets)?;
+        for name in &tables {
+            self.requests.remove(name);
+            self.forget(name);
+        }
+        Ok(())
+    }
+
+    /// Removes `targets`, and from the state also `tables`.
+    fn discard(&mut self, tables: Vec<QualifiedName>, targets: Vec<TargetNo>) -> Result<(), RunError> {
+        let mut leftovers = Vec::new();
+        for no in &targets {
+            let name = self.source_of(*no)?.clone();
+            let source = self.source_mut(&name)?;
+            source.targets.retain(|other| other != no);
+            source.notes.retries.retain(|retry| retry.target != *no);
+            leftovers.extend(self.remove_target(*no)?.abandon_rebuild());
+            self.outdated.remove(no);
+        }
+        self.persist(TableWrite::Forgotten { tables, targets, leftovers: leftovers.clone() });
+        self.drop_leftovers(leftovers);
+        Ok(())
+    }
+
+    pub(super) fn rewound(&mut self, Rewind { name, table, since }: Rewind) -> Result<(), RunError> {
+        let source = self.source_mut(&name)?;
+        if let Some(since) = since {
+            source.notes.since.get_or_insert_with(|| since.clone()).union(&since);
+        }
+        if let Some(table) = &table {
+            source.state = captured(table);
+        }
+        let update = TableUpdate { table, ..self.update(&name, [])? };
+        self.persist(TableWrite::Rewound(Box::new(update)));
+        Ok(())
+    }
+
+    pub(super) fn planned(&mut self, planned: Planned) -> Result<(), RunError> {
+        let Planned { table, is_new, is_reset, mut notes, targets } = planned;
+        let name = QualifiedName::of(&table.schema);
+        if self.started {
+            return Err(impossible(format_args!("{name} is planned after the start")));
+        }
+        let known = self.sources.get(&name).filter(|source| source.is_captured()).map(|source| source.targets.clone());
+        if let Some(known) = known.filter(|_| is_reset) {
+            self.discard(vec![name.clone()], known)?;
+        }
+        self.sources.entry(name.clone()).or_insert_with(|| SourceTable::new(captured(&table)));
+        let source = self.source_mut(&name)?;
+        if is_new {
+            (source.state, source.renewal) = (captured(&table), None);
+        }
+        // This start may have quarantined targets since the planner read the notes.
+        notes.retries = core::mem::take(&mut source.notes.retries);
+        (notes.since, notes.frozen_columns) =
+            (source.notes.since.take(), core::mem::take(&mut source.notes.frozen_columns));
+        if is_reset {
+            (notes.since, notes.from_catalog, notes.frozen_columns) = (None, None, Vec::new());
+        }
+        if targets.iter().any(|target| target.origin == Origin::Resynced) {
+            notes.emptied();
+        }
+        source.notes = notes;
+        self.stale_refusals |= source.refusal.take().is_some();
+        self.rename_shards(&name)?;
+        targets.iter().try_for_each(|target| self.add_planned(&name, target))?;
+        let update = self.update(&name, targets.into_iter().map(|target| (target.no, Some(target.state))))?;
+        self.commit(TableUpdate { table: is_new.then_some(table), ..update });
+        Ok(())
+    }
+
+    /// A shard that is about to be emptied may have got another name.
+    fn rename_shards(&mut self, name: &QualifiedName) -> Result<(), RunError> {
+        let source = self.source(name)?;
+        let renamed = self.targets_of(source).filter_map(|(no, destination)| {
+            let shard = source.notes.shard((&destination.name.database, &destination.name.table));
+            (shard != destination.shard.as_deref()).then(|| (no, shard.map(Arc::from)))
+        });
+        for (no, shard) in renamed.collect::<Vec<_>>() {
+            let destination = Destination { shard, ..self.remove_target(no)? };
+            self.source_mut(name)?.targets.retain(|other| *other != no);
+            self.add_target(name, no, destination);
+        }
+        Ok(())
+    }
+
+    fn add_planned(&mut self, name: &QualifiedName, target: &NewTarget) -> Result<(), RunError> {
+        let notes = &self.source(name)?.notes;
+        let mut destination = Destination::new(target.name.clone(), target.mode, notes);
+        match target.origin {
+            Origin::Resynced => destination.alter(vec![Step::Reset], "resync --truncate"),
+            Origin::OtherMode => {
+                self.begin_rebuild(&mut destination, TargetOffset::default(), true, "a change of its mode");
+            }
+            Origin::New if notes.replaces.contains(&target.name.pair()) => self.begin_replacement(&mut destination),
+            Origin::New => {}
+        }
+        self.add_target(name, target.no, destination);
+        Ok(())
+    }
+
+    pub(super) fn renewal_changed(&mut self, renewal: Box<Renewal>) {
+        let name = QualifiedName::new(&renewal.database, &renewal.table);
+        if let Some(source) = self.sources.get_mut(&name).filter(|source| source.renewal.is_some()) {
+            source.renewal = Some(renewal.clone());
+        }
+        self.persist(TableWrite::Released { renewal, leftovers: Vec::new() });
+    }
+
+    pub(super) fn resync_begun(&mut self, tables: Vec<QualifiedName>) {
+        for name in &tables {
+            self.requests.remove(name);
+            self.touched.insert(name.clone());
+        }
+        self.persist(TableWrite::RequestsDone(tables));
+    }
+}
