@@ -151,7 +151,7 @@ fn measure(server: &Server, database: &str, case: &Case) -> f64 {
 }
 
 fn main() {
-    let server = Server::start(ServerOptions::new().durable(false).flag("--innodb-buffer-pool-size=1G")).unwrap();
+    let server = Server::start(ServerOptions::new().flag("--innodb-buffer-pool-size=1G")).unwrap();
     server.sql(
         "CREATE DATABASE seed; CREATE TABLE seed.t (v LONGBLOB); SET group_concat_max_len = 1 << 26, cte_max_recursion_depth = 1 << 16;
          INSERT INTO seed.t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 60 << 10)

@@ -29,7 +29,7 @@ impl Source {
             "--innodb-buffer-pool-size=512M",
             "--net-write-timeout=900",
         ];
-        let options = flags.into_iter().fold(ServerOptions::new().durable(false), ServerOptions::flag);
+        let options = flags.into_iter().fold(ServerOptions::new(), ServerOptions::flag);
         let server = Server::start(options).unwrap();
         server.sql("CREATE DATABASE shop");
         server.sql(&(0..tables).map(|n| format!("CREATE TABLE shop.t{n} {COLUMNS};")).collect::<String>());

@@ -126,8 +126,7 @@ fn main() {
         "--innodb-buffer-pool-size=512M",
         "--net-write-timeout=900",
     ];
-    let server =
-        Server::start(flags.into_iter().fold(ServerOptions::new().durable(false), ServerOptions::flag)).unwrap();
+    let server = Server::start(flags.into_iter().fold(ServerOptions::new(), ServerOptions::flag)).unwrap();
     for count in if counts.is_empty() { vec![200, 10_000] } else { counts } {
         tables(&server, count);
     }

@@ -208,7 +208,7 @@ fn measure(args: &Args, server: &Server, program: Program, counts_start: bool, a
 fn main() -> Result<()> {
     let args = Args::parse();
     // This Flink CDC cannot read 8.4 and later.
-    let options = ServerOptions::new().flavor(Flavor::Mysql8033).durable(false).flag("--default-time-zone=+00:00");
+    let options = ServerOptions::new().flavor(Flavor::Mysql8033).flag("--default-time-zone=+00:00");
     // The program reads nothing while the backlog is written.
     let server = Server::start(options.flag("--net-write-timeout=1200"))?;
     let mut programs = [("Flink CDC", flink as Program, Vec::new()), ("millstream", millstream, Vec::new())];

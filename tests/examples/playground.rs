@@ -16,7 +16,7 @@ const PASSWORD: &str = "playground";
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let rows = std::env::args().nth(1).map_or(Ok(10_000), |n| n.parse());
     let rows = rows.map_err(|_| "the argument must be a number of rows, such as 10000")?;
-    let server = Server::start(ServerOptions::new().durable(false))?;
+    let server = Server::start(ServerOptions::new())?;
     let mut workload = Workload::new("shop", 1, 2);
     workload.create(&server.endpoint())?;
     workload.load(&server.endpoint(), rows, &AtomicU64::new(0))?;

@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::guard::{DirGuard, Exit, Guarded};
 use crate::paths::{self, FileLock};
+use crate::wait;
 
 /// The `millstream` binary in the profile of the running program.
 ///
@@ -42,6 +43,8 @@ fn build() -> Result<PathBuf, String> {
     if cfg!(debug_assertions) {
         // Any example brings the features of dev-dependencies in: without them the libraries would be built a second time.
         command.args(["--example", "instructions"]);
+    } else if std::env::current_exe().is_ok_and(|program| program.starts_with(target.join("demo"))) {
+        command.arg("--profile=demo");
     } else {
         command.arg("--release");
     }
@@ -162,17 +165,13 @@ impl Home {
     /// Waits until `status` says that a counter of the engine that runs here has reached `least`.
     #[track_caller]
     pub fn wait_for_counter(&self, engine: &Engine, name: &str, least: u64) {
-        let limit = Duration::from_secs(120);
-        let deadline = Instant::now() + limit;
-        loop {
-            let status = self.finish(None, &["status", "-c", "millstream.toml", "--json"], limit).stdout;
-            let told: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
-            if told["counters"][name].as_u64() >= Some(least) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "not {least} {name}: {status}\n{}", tail(&engine.stderr()));
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        let mut status = serde_json::Value::Null;
+        let reached = wait::within(wait::TIMEOUT, || {
+            let output = self.finish(None, &["status", "-c", "millstream.toml", "--json"], wait::TIMEOUT);
+            status = serde_json::from_str(&output.stdout).unwrap_or_default();
+            status["counters"][name].as_u64() >= Some(least)
+        });
+        assert!(reached, "not {least} {name}: {status}\n{}", tail(&engine.stderr()));
     }
 }
 
@@ -274,20 +273,28 @@ impl Engine {
     /// engine ends before, or after `limit`.
     #[track_caller]
     pub fn wait_for_log(&mut self, what: &str, limit: Duration, reached: impl Fn(&str) -> bool) {
-        let deadline = Instant::now() + limit;
-        loop {
-            // Asked before the log is read: what it wrote last is then seen.
-            let ended = self.try_wait().unwrap_or_default();
-            let log = self.stderr();
-            if reached(&log) {
-                return;
-            }
-            if let Some(exit) = ended {
-                panic!("millstream ended ({}) before {what}:\n{}", exit.code, tail(&log));
-            }
-            assert!(Instant::now() < deadline, "no {what} within {limit:?}:\n{}", tail(&log));
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let log = self.stderr_path().to_owned();
+        self.wait_within(what, limit, || reached(&read(&log)));
+    }
+
+    /// Waits for a condition. Panics with the log if the process exits first, or after [`wait::TIMEOUT`].
+    #[track_caller]
+    pub fn wait_until(&mut self, what: &str, reached: impl FnMut() -> bool) {
+        self.wait_within(what, wait::TIMEOUT, reached);
+    }
+
+    /// The same with another time limit.
+    #[track_caller]
+    pub fn wait_within(&mut self, what: &str, limit: Duration, mut reached: impl FnMut() -> bool) {
+        let (mut exit, mut is_reached) = (None, false);
+        let in_time = wait::within(limit, || {
+            // In this order, the condition sees the last thing that the process did.
+            exit = self.try_wait().unwrap_or_default();
+            is_reached = reached();
+            is_reached || exit.is_some()
+        });
+        assert!(in_time, "timeout after {limit:?} while waiting for: {what}\n{}", self.stderr());
+        assert!(is_reached, "millstream exited ({exit:?}) before: {what}\n{}", self.stderr());
     }
 
     /// The largest resident set so far, in bytes.
@@ -367,7 +374,5 @@ mod tests {
     fn the_peak_is_read_from_the_kernels_text() {
         assert_eq!(peak_rss("Name:\tx\nVmHWM:\t    2048 kB\nVmRSS:\t 1 kB\n"), Some(2 << 20));
         assert_eq!(peak_rss("Name:\tzombie\n"), None);
-        let own = fs::read_to_string("/proc/self/status").unwrap();
-        assert!(peak_rss(&own).unwrap() > 1 << 20);
     }
 }

@@ -17,6 +17,7 @@ pub mod proxy;
 pub mod rig;
 pub mod server;
 pub mod source;
+pub mod wait;
 pub mod workload;
 
 /// The Doris simulator, and the choice between it and a real cluster.

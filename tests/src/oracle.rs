@@ -75,6 +75,9 @@ impl Listing {
             if let Some(gtid) = line.strip_prefix("SET @@SESSION.GTID_NEXT= '") {
                 let gtid = gtid.split('\'').next().unwrap_or_default();
                 self.gtid = if gtid.contains(':') { gtid.to_owned() } else { String::new() };
+            } else if let Some((_, event)) = line.split_once("\tGTID ").filter(|_| line.starts_with('#')) {
+                // MariaDB has it in the event's comment.
+                event.split(' ').next().unwrap_or_default().clone_into(&mut self.gtid);
             }
             return done;
         };

@@ -39,11 +39,26 @@ pub fn short_temp_dir() -> io::Result<PathBuf> {
     Ok(dir.keep())
 }
 
+/// The first of these programs that is in `PATH`.
+pub fn find_program(names: &[&str]) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH")?;
+    names.iter().find_map(|name| std::env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file()))
+}
+
+/// Whether `/proc` describes processes. If not, the current test is reported as skipped.
+pub fn has_proc() -> bool {
+    let has_proc = Path::new("/proc/self/status").exists();
+    if !has_proc {
+        millstream_test_runner::missing("needs /proc");
+    }
+    has_proc
+}
+
 /// The user this process runs as.
 pub fn user_id() -> u32 {
     use std::os::unix::fs::MetadataExt;
-    // Without `unsafe` or a crate for it, the owner of the process' own folder tells.
-    fs::metadata("/proc/self").map_or(u32::MAX, |process| process.uid())
+    // Without `unsafe` or a crate for it, the owner of a new file shows it.
+    tempfile::tempfile().and_then(|file| file.metadata()).map_or(u32::MAX, |file| file.uid())
 }
 
 /// An exclusive lock between processes; released when dropped, or when the process is gone.

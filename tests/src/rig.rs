@@ -2,7 +2,7 @@
 //! `MILLSTREAM_DORIS_FE` names; tests that need the simulator's inside say that they are skipped there.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use millstream_wire::{ConnectOptions, Connection};
 
@@ -12,7 +12,7 @@ use crate::server::{Endpoint, Server};
 use crate::source::{SourceTable, TextRow};
 
 /// How long a run with `--until` may take in a test.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const PATIENCE: Duration = crate::wait::TIMEOUT;
 
 /// A cluster beside a source, and a home for engines between them.
 #[derive(Debug)]
@@ -152,13 +152,7 @@ impl Rig {
     /// Waits until the table has so many visible rows, while the engine runs.
     #[track_caller]
     pub fn wait_for_rows(&self, engine: &mut Engine, database: &str, table: &str, rows: u64) {
-        let deadline = Instant::now() + PATIENCE;
-        while self.row_count(database, table) < rows {
-            let there = self.row_count(database, table);
-            assert!(engine.try_wait().unwrap().is_none(), "it ended\n{}", engine.stderr());
-            assert!(Instant::now() < deadline, "{database}.{table} has {there} rows\n{}", engine.stderr());
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        engine.wait_until(&format!("{rows} rows in {database}.{table}"), || self.row_count(database, table) >= rows);
     }
 
     /// The configuration: every table goes to `up_DB.TABLE` (upsert) and to `log_DB.TABLE` (append).

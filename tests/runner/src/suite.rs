@@ -39,8 +39,9 @@ impl Suite {
         connection.shutdown(Shutdown::Write)?;
         let mut answer = String::new();
         connection.read_to_string(&mut answer)?;
-        if std::env::var_os("MILLSTREAM_TEST_TIMES").is_some() {
-            eprintln!("{:8.2} s  {test}", started.elapsed().as_secs_f64());
+        if let Some(path) = std::env::var_os("MILLSTREAM_TEST_TIMES") {
+            let line = format!("{:7.1} s  {test}\n", started.elapsed().as_secs_f64());
+            File::options().create(true).append(true).open(path)?.write_all(line.as_bytes())?;
         }
         match answer.strip_prefix(worker::FINISHED) {
             Some("") => Ok(Completion::Completed),

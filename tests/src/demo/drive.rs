@@ -223,7 +223,8 @@ impl<'d> Drive<'d> {
             return Ok(());
         }
         // Asked after the log was written, so it names every transaction from before.
-        let executed = self.endpoint.session()?.sql("SELECT @@gtid_executed")?.concat().concat();
+        let variable = if self.endpoint.flavor().is_mariadb() { "gtid_binlog_pos" } else { "gtid_executed" };
+        let executed = self.endpoint.session()?.sql(&format!("SELECT @@GLOBAL.{variable}"))?.concat().concat();
         let now = transaction_number(&executed);
         for table in news.tables {
             self.driven.live.insert(table, now);

@@ -29,7 +29,7 @@ pub use verify::TableResult;
 
 use crate::doris::{DorisSim, SimOptions};
 use crate::engine;
-use crate::server::{Endpoint, Server, ServerOptions, SessionError, StartError};
+use crate::server::{Endpoint, Installation, Server, ServerOptions, SessionError, StartError, redo_flags};
 use crate::workload::Workload;
 use drive::Drive;
 use show::grouped;
@@ -119,17 +119,19 @@ struct Stage {
 
 impl Stage {
     fn set(options: &Options, show: &Show) -> Result<Self, Stopped> {
+        let flavor = Installation::main()?.flavor();
         show.step(&format!("building millstream (seed {})", options.seed));
         show.now(|| "waiting for cargo; this is quick if millstream is already built".to_owned());
         engine::try_binary().map_err(Stopped::failed)?;
-        show.step("starting MySQL 9.7 (the first run downloads its Debian packages)");
         let server = Server::start(
             ServerOptions::new()
-                .durable(false)
+                .flavor(flavor)
                 .flag("--innodb-buffer-pool-size=512M")
-                .flag("--innodb-redo-log-capacity=512M")
+                .flag(redo_flags(flavor, 512).concat())
                 .flag("--max-binlog-size=64M"),
         )?;
+        let family = if flavor.is_mysql() { "MySQL " } else { "" };
+        show.step(&format!("started {family}{}", server.value("SELECT VERSION()")));
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let sim = runtime.block_on(DorisSim::start(SimOptions::default()))?;
         let endpoint = server.endpoint();
@@ -138,7 +140,7 @@ impl Stage {
         load(&mut workload, &endpoint, options.rows, show)?;
         let mut session = server.session()?;
         session.sql("FLUSH BINARY LOGS")?;
-        let status = session.sql("SHOW BINARY LOG STATUS")?;
+        let status = session.sql(flavor.position_statement())?;
         let first =
             status.concat().into_iter().next().ok_or_else(|| Stopped::failed("MySQL has the binlog disabled"))?;
         Ok(Self { server, sim, workload, first, _runtime: runtime })

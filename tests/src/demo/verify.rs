@@ -139,9 +139,9 @@ pub(super) fn log_name(table: &str) -> String {
     format!("{table}_log")
 }
 
-/// The last number of `uuid:1-5:7`, 0 if there is none: one server makes all transactions here.
+/// The last number of `uuid:1-5:7` or of MariaDB's `0-1-7`, 0 if there is none: one server makes all transactions here.
 pub(super) fn transaction_number(gtids: &str) -> u64 {
-    let Some((_, intervals)) = gtids.split_once(':') else { return 0 };
+    let Some((_, intervals)) = gtids.split_once(':').or_else(|| gtids.rsplit_once('-')) else { return 0 };
     intervals.split([':', '-', ',']).filter_map(|number| number.trim().parse().ok()).max().unwrap_or(0)
 }
 

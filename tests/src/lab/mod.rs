@@ -1,4 +1,4 @@
-//! The bench lab: four logs of a real MySQL 9.7 (A narrow transactions, B wide rows, C and D the same compressed), made once
+//! The bench lab: four logs of a real MySQL 9.6 (A narrow transactions, B wide rows, C and D the same compressed), made once
 //! per size and kept under the target directory.
 //!
 //! Their shapes are those of the measurements that the project's bars come from: A is 540,000 transactions of one to three
@@ -157,7 +157,6 @@ impl std::fmt::Display for Size {
 /// No server here, or it did not start.
 pub fn server() -> Result<Server, LabError> {
     let options = ServerOptions::new()
-        .durable(false)
         .flag("--performance-schema=OFF")
         .flag("--binlog-row-event-max-size=8192")
         .flag("--max-binlog-size=1G")

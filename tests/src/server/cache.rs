@@ -1,8 +1,11 @@
 //! Unpacked servers are kept under the target directory: made by one process while others wait, and never half there.
 
 use std::fs;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use super::error::StartError;
 use crate::paths::{self, FileLock};
@@ -34,6 +37,34 @@ pub(super) fn folder(
         fs::remove_dir_all(&scratch)?;
     }
     Ok(folder)
+}
+
+fn bytes_in(folder: &Path) -> u64 {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries
+        .filter_map(|entry| {
+            entry.metadata().ok().map(|file| if file.is_dir() { bytes_in(&entry.path()) } else { file.len() })
+        })
+        .sum()
+}
+
+/// Runs a download into `folder`, and prints how much has arrived every few seconds.
+pub(super) fn with_progress<T>(what: &str, folder: &Path, download: impl FnOnce() -> T) -> T {
+    // The test runner captures standard error.
+    let print = |line: String| {
+        let terminal = fs::File::options().write(true).open("/dev/tty");
+        terminal.and_then(|mut terminal| writeln!(terminal, "{line}")).unwrap_or_else(|_| eprintln!("{line}"));
+    };
+    print(format!("{what} (once)"));
+    std::thread::scope(|scope| {
+        let (_running, ended) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            while ended.recv_timeout(Duration::from_secs(5)) == Err(RecvTimeoutError::Timeout) {
+                print(format!("  {} MiB downloaded and unpacked", bytes_in(folder) >> 20));
+            }
+        });
+        download()
+    })
 }
 
 /// Runs a program that fetches or unpacks; `what` names it in errors.

@@ -1,24 +1,29 @@
-//! Unpacks packages of conda-forge, by the machine's own `micromamba` and its settings.
+//! Unpacks packages of conda-forge, by the machine's own micromamba, mamba or conda, with its settings.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use super::cache;
 use super::error::StartError;
+use crate::paths;
 
 /// The root with `packages` (`name=version`) and all they depend on; cached under the target directory. Its programs find
 /// their libraries by where they are themselves.
 pub(super) fn root(packages: &[&str]) -> Result<PathBuf, StartError> {
     let name = format!("conda-{}", packages.join("-").replace('=', "-"));
     cache::folder(&name, |scratch| {
-        eprintln!("fetching {} of conda-forge (once)", packages.join(" and "));
-        let root = scratch.join("root");
-        let mut micromamba = Command::new("micromamba");
-        micromamba.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"]);
-        // A home that cannot be written to must not matter.
-        micromamba.arg("--root-prefix").arg(scratch.join("packages"));
-        micromamba.arg("--prefix").arg(&root).args(packages);
-        cache::run("micromamba create", &mut micromamba)?;
+        let program = paths::find_program(&["micromamba", "mamba", "conda"])
+            .ok_or_else(|| StartError::unavailable("no micromamba, mamba or conda in PATH"))?;
+        let (root, mut command) = (scratch.join("root"), Command::new(&program));
+        command.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"]);
+        // Nothing is written outside the target directory.
+        command.env("CONDA_PKGS_DIRS", scratch.join("packages")).env("CONDA_REGISTER_ENVS", "false");
+        if program.ends_with("micromamba") {
+            command.arg("--root-prefix").arg(scratch.join("mamba"));
+        }
+        command.arg("--prefix").arg(&root).args(packages);
+        let what = format!("fetching {} from conda-forge", packages.join(" and "));
+        cache::with_progress(&what, scratch, || cache::run(&what, &mut command))?;
         Ok(root)
     })
 }

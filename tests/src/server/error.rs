@@ -30,6 +30,11 @@ impl StartError {
         Self::Failed(what.into())
     }
 
+    pub(super) fn text(&self) -> &str {
+        let (Self::Unavailable(text) | Self::Failed(text)) = self;
+        text
+    }
+
     /// Whether a part is missing, so that a test may be skipped.
     pub fn is_unavailable(&self) -> bool {
         matches!(self, Self::Unavailable(_))

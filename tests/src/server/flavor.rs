@@ -3,12 +3,11 @@
 use std::fmt;
 
 /// Which server.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Flavor {
-    /// MySQL 9.7 LTS, from Debian's suite `sid`, or the binary that `MILLSTREAM_MYSQLD` names.
-    #[default]
-    Mysql97,
+    /// MySQL 9.6, from conda-forge, or a later installed version.
+    Mysql9,
     /// MySQL 5.6, from an npm package.
     Mysql56,
     /// MySQL 5.7.20, from conda-forge.
@@ -30,7 +29,7 @@ pub enum Flavor {
 impl Flavor {
     /// Every server, MySQL first.
     pub const ALL: [Self; 9] = [
-        Self::Mysql97,
+        Self::Mysql9,
         Self::Mysql56,
         Self::Mysql57,
         Self::Mysql8019,
@@ -41,10 +40,10 @@ impl Flavor {
         Self::Mariadb118,
     ];
 
-    /// Such as `mysql-9.7`, for messages and for names of databases and files (with `-`).
+    /// Such as `mysql-8.4`, for messages and for names of databases and files (with `-`).
     pub fn name(self) -> &'static str {
         match self {
-            Self::Mysql97 => "mysql-9.7",
+            Self::Mysql9 => "mysql-9.6",
             Self::Mysql56 => "mysql-5.6",
             Self::Mysql57 => "mysql-5.7",
             Self::Mysql8019 => "mysql-8.0.19",
@@ -56,10 +55,21 @@ impl Flavor {
         }
     }
 
-    /// Major and minor version.
+    /// The newest flavor that is not newer than the server with this output of `mysqld --version`.
+    pub(super) fn detect(output: &str) -> Option<Self> {
+        let version = output.split_once(" Ver ")?.1.split_whitespace().next()?;
+        let mut numbers = version.split(['.', '-']).map(|number| number.parse::<u8>().ok());
+        let (release, patch) = ((numbers.next()??, numbers.next()??), numbers.next()??);
+        // 8.0.30 changed the settings of the redo log.
+        let first = |flavor: &Self| (flavor.version(), if *flavor == Self::Mysql8033 { 30 } else { 0 });
+        let family = Self::ALL.into_iter().filter(|flavor| flavor.is_mariadb() == version.contains("MariaDB"));
+        family.filter(|flavor| first(flavor) <= (release, patch)).max_by_key(first)
+    }
+
+    /// Major and minor version. An installed server of this flavor may be newer.
     pub fn version(self) -> (u8, u8) {
         match self {
-            Self::Mysql97 => (9, 7),
+            Self::Mysql9 => (9, 6),
             Self::Mysql56 => (5, 6),
             Self::Mysql57 => (5, 7),
             Self::Mysql8019 | Self::Mysql8033 => (8, 0),
@@ -168,6 +178,26 @@ mod tests {
             let patch = flavor.name().strip_prefix(&short);
             assert!(patch.is_some_and(|patch| patch.is_empty() || patch.starts_with('.')), "{flavor} is no {short}");
             assert_eq!(Flavor::ALL.iter().filter(|other| other.name() == flavor.name()).count(), 1);
+        }
+    }
+
+    #[test]
+    fn installed_servers_get_the_nearest_older_flavor() {
+        for (version, flavor) in [
+            ("9.7.4-1", Some(Flavor::Mysql9)),
+            ("9.3.0", Some(Flavor::Mysql84)),
+            ("8.0.43-0ubuntu0.24.04.2", Some(Flavor::Mysql8033)),
+            ("8.0.28", Some(Flavor::Mysql8019)),
+            ("10.6.22-MariaDB-0ubuntu0.22.04.1", Some(Flavor::Mariadb105)),
+            ("12.0.2-MariaDB", Some(Flavor::Mariadb118)),
+            ("10.3.39-MariaDB", None),
+            ("unknown", None),
+        ] {
+            assert_eq!(
+                Flavor::detect(&format!("/usr/sbin/mysqld  Ver {version} for Linux on x86_64")),
+                flavor,
+                "{version}"
+            );
         }
     }
 }

@@ -35,7 +35,45 @@ enum Libraries {
 }
 
 impl Installation {
-    /// Finds or fetches the server.
+    /// The best server that this machine can get, with its client programs.
+    pub fn main() -> Result<Self, StartError> {
+        static FOUND: OnceLock<Result<Installation, StartError>> = OnceLock::new();
+        FOUND.get_or_init(Self::search_main).clone()
+    }
+
+    fn search_main() -> Result<Self, StartError> {
+        if let Some(named) = std::env::var_os("MILLSTREAM_MYSQLD") {
+            let invalid = |error: StartError| StartError::failed(format!("MILLSTREAM_MYSQLD: {}", error.text()));
+            return Self::installed(named.as_ref()).map_err(invalid);
+        }
+        if let Ok(suite) = std::env::var("MILLSTREAM_DEBIAN_SUITE") {
+            return Self::unpacked(Flavor::Mysql9, packages::root(&suite, packages::MYSQL, &[])?).detected();
+        }
+        let ways: [fn() -> Result<Self, StartError>; 3] = [
+            || Self::fetch(Flavor::Mysql9),
+            || Self::unpacked(Flavor::Mysql9, packages::own_release()?).detected(),
+            || {
+                Self::installed(
+                    &paths::find_program(&["mysqld", "mariadbd"])
+                        .ok_or_else(|| StartError::unavailable("no mysqld in PATH"))?,
+                )
+            },
+        ];
+        let mut reasons = Vec::new();
+        for way in ways {
+            match way() {
+                Err(StartError::Unavailable(reason)) => reasons.push(reason),
+                found => return found,
+            }
+        }
+        Err(StartError::unavailable(format!(
+            "install micromamba or conda, which then fetch MySQL; or install MySQL or MariaDB with its client programs, \
+             and put mysqld in PATH or in MILLSTREAM_MYSQLD ({})",
+            reasons.join("; ")
+        )))
+    }
+
+    /// Finds or fetches a server of this flavor.
     pub fn locate(flavor: Flavor) -> Result<Self, StartError> {
         // Asked once: without a network, each try takes seconds.
         static FOUND: [OnceLock<Result<Installation, StartError>>; Flavor::ALL.len()] =
@@ -44,11 +82,17 @@ impl Installation {
     }
 
     fn search(flavor: Flavor) -> Result<Self, StartError> {
+        match Self::main() {
+            Ok(main) if main.flavor == flavor => Ok(main),
+            Ok(main) => Self::fetch(flavor)
+                .map_err(|error| error.with_hint(&format!("this needs {flavor}, and the machine has {}", main.flavor))),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn fetch(flavor: Flavor) -> Result<Self, StartError> {
         let (suite, packages, alone): (_, &[&str], &[&str]) = match flavor {
-            Flavor::Mysql97 => match std::env::var_os("MILLSTREAM_MYSQLD") {
-                Some(named) => return Self::named(PathBuf::from(named)),
-                None => ("sid", &["mysql-server-core", "mysql-client-core"], &[]),
-            },
+            Flavor::Mysql9 => return Self::of_conda(flavor, &["mysql-server=9.6.0", "mysql-client=9.6.0"]),
             Flavor::Mysql56 => return Self::mysql_56(),
             Flavor::Mysql57 => return Self::of_conda(flavor, &["mysql=5.7.20"]),
             Flavor::Mysql8019 => return Self::of_conda(flavor, &["mysql-server=8.0.19", "mysql-client=8.0.19"]),
@@ -59,18 +103,14 @@ impl Installation {
             Flavor::Mariadb1011 => ("bookworm", &["mariadb-server-core"], &["mariadb-server"]),
             Flavor::Mariadb118 => ("trixie", &["mariadb-server-core"], &["mariadb-server"]),
         };
-        if multiarch().is_none() {
-            let hint = "install a MySQL server and name its binary in MILLSTREAM_MYSQLD";
-            let error = StartError::unavailable(format!("{flavor} is only fetched on Linux x86_64 and aarch64"));
-            return Err(if flavor == Flavor::Mysql97 { error.with_hint(hint) } else { error });
-        }
-        let root = packages::root(suite, packages, alone).map_err(|error| match flavor {
-            Flavor::Mysql97 => error.with_hint("install a MySQL server and name its binary in MILLSTREAM_MYSQLD"),
-            _ => error.with_hint(&format!("fetching {flavor} needs apt-get, dpkg and a mirror of Debian {suite}")),
-        })?;
-        let program = if flavor.is_mariadb() { "usr/sbin/mariadbd" } else { "usr/sbin/mysqld" };
-        let libraries = Libraries::Root(root.clone());
-        Ok(Self { flavor, mysqld: root.join(program), basedir: root.join("usr"), libraries })
+        Ok(Self::unpacked(flavor, packages::root(suite, packages, alone)?))
+    }
+
+    fn unpacked(flavor: Flavor, root: PathBuf) -> Self {
+        let mysqld = Some(root.join("usr/sbin/mariadbd"))
+            .filter(|path| path.is_file())
+            .unwrap_or_else(|| root.join("usr/sbin/mysqld"));
+        Self { flavor, mysqld, basedir: root.join("usr"), libraries: Libraries::Root(root) }
     }
 
     fn mysql_56() -> Result<Self, StartError> {
@@ -93,17 +133,28 @@ impl Installation {
     }
 
     fn of_conda(flavor: Flavor, packages: &[&str]) -> Result<Self, StartError> {
-        let hint = format!("to fetch {flavor}, put micromamba in PATH");
-        let basedir = conda::root(packages).map_err(|error| error.with_hint(&hint))?;
+        let basedir = conda::root(packages)?;
         Ok(Self { flavor, mysqld: basedir.join("bin/mysqld"), basedir, libraries: Libraries::System })
     }
 
-    fn named(mysqld: PathBuf) -> Result<Self, StartError> {
-        let mysqld = mysqld
-            .canonicalize()
-            .map_err(|error| StartError::failed(format!("MILLSTREAM_MYSQLD={}: {error}", mysqld.display())))?;
+    fn installed(mysqld: &Path) -> Result<Self, StartError> {
+        let mysqld =
+            mysqld.canonicalize().map_err(|error| StartError::unavailable(format!("{}: {error}", mysqld.display())))?;
         let basedir = mysqld.ancestors().nth(2).unwrap_or_else(|| Path::new("/")).to_path_buf();
-        let installation = Self { flavor: Flavor::Mysql97, mysqld, basedir, libraries: Libraries::System };
+        Self { flavor: Flavor::Mysql9, mysqld, basedir, libraries: Libraries::System }.detected()
+    }
+
+    /// Replaces the flavor with the one that the binary reports, and checks that the client programs run.
+    fn detected(self) -> Result<Self, StartError> {
+        let output = self.command_for(&self.mysqld).args(["--no-defaults", "--version"]).stdin(Stdio::null()).output();
+        let flavor = output.ok().and_then(|output| Flavor::detect(&String::from_utf8_lossy(&output.stdout)));
+        let Some(flavor) = flavor.filter(|flavor| *flavor != Flavor::Mysql56) else {
+            let name = self.mysqld.display();
+            return Err(StartError::unavailable(format!(
+                "{name} does not run, or is older than MySQL 5.7 or MariaDB 10.5"
+            )));
+        };
+        let installation = Self { flavor, ..self };
         for program in ["mysql", "mysqlbinlog"] {
             let found = installation.client(program).arg("--version").stdout(Stdio::null()).status();
             if !found.is_ok_and(|status| status.success()) {
@@ -148,7 +199,8 @@ impl Installation {
                 command.arg(format!("--character-sets-dir={}", charsets.display()));
             }
         }
-        let plugins = ["lib/mysql/plugin", "lib/plugin"].map(|plugins| self.basedir.join(plugins));
+        let plugins = ["lib/mysql/plugin", "lib/plugin", "lib64/mysql/plugin", "lib64/mariadb/plugin"]
+            .map(|plugins| self.basedir.join(plugins));
         if let Some(plugins) = plugins.iter().find(|plugins| plugins.is_dir()) {
             command.arg(format!("--plugin-dir={}", plugins.display()));
         }
@@ -166,9 +218,11 @@ impl Installation {
     /// A command for one of the programs that come with the server, such as `mysql` and
     /// `mysqlbinlog` ([`Flavor::has_client_programs`]); searched in PATH when the server's own folders do not have it.
     pub fn client(&self, program: &str) -> Command {
-        let beside = self.mysqld.with_file_name(program);
-        let in_bin = self.basedir.join("bin").join(program);
-        match [in_bin, beside].into_iter().find(|path| path.is_file()) {
+        // MariaDB 11 has the old names only in a separate package.
+        let renamed = program.replace("mysqlbinlog", "mariadb-binlog").replace("mysql", "mariadb");
+        let places =
+            [program, &renamed].map(|name| [self.basedir.join("bin").join(name), self.mysqld.with_file_name(name)]);
+        match places.into_iter().flatten().find(|path| path.is_file()) {
             Some(path) => self.command_for(&path),
             None => Command::new(program),
         }

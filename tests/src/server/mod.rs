@@ -13,6 +13,7 @@ mod flavor;
 mod install;
 mod npm;
 mod packages;
+mod pool;
 mod port;
 mod seaweed;
 mod session;
@@ -20,12 +21,14 @@ mod template;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use error::{StartError, or_skip};
 pub use flavor::Flavor;
 pub use install::Installation;
+pub use pool::exclusive;
 pub(crate) use port::PortLease;
 pub use seaweed::Seaweed;
 pub use session::{Endpoint, Session, SessionError};
@@ -52,12 +55,12 @@ pub struct ServerOptions {
 
 impl Default for ServerOptions {
     fn default() -> Self {
-        Self { flavor: Flavor::default(), gtid_mode: true, full_row_metadata: true, durable: true, flags: Vec::new() }
+        Self { flavor: mysql(), gtid_mode: true, full_row_metadata: true, durable: false, flags: Vec::new() }
     }
 }
 
 impl ServerOptions {
-    /// MySQL 9.7 with gtid_mode=ON, binlog_row_metadata=FULL, sync_binlog=1. Another server has what it has of these.
+    /// [`mysql`] with gtid_mode=ON and binlog_row_metadata=FULL. Another server has what it supports of these.
     pub fn new() -> Self {
         Self::default()
     }
@@ -80,8 +83,8 @@ impl ServerOptions {
         self
     }
 
-    /// Whether every commit is synced (sync_binlog=1, innodb_flush_log_at_trx_commit=1, the
-    /// default) or left to the system, for fast loads.
+    /// Whether every commit is synced (sync_binlog=1, innodb_flush_log_at_trx_commit=1). By default that is left to
+    /// the operating system, which loses nothing when only the server is killed.
     pub fn durable(mut self, durable: bool) -> Self {
         self.durable = durable;
         self
@@ -107,9 +110,19 @@ pub struct Server {
     options: ServerOptions,
 }
 
-/// [`shared_of`] MySQL 9.7.
+/// The flavor for tests that run on any server: that of [`Installation::main`].
+pub fn any() -> Flavor {
+    Installation::main().map_or(Flavor::Mysql9, |main| main.flavor())
+}
+
+/// The flavor for tests that need MySQL 8.0 or later.
+pub fn mysql() -> Flavor {
+    Some(any()).filter(|flavor| flavor.is_mysql_since((8, 0))).unwrap_or(Flavor::Mysql9)
+}
+
+/// [`shared_of`] for [`mysql`].
 pub fn shared() -> Option<&'static Server> {
-    shared_of(Flavor::Mysql97)
+    shared_of(mysql())
 }
 
 /// For tests: one server of a flavor with default options for the whole suite, or nothing when it is unavailable
@@ -120,10 +133,16 @@ pub fn shared_of(flavor: Flavor) -> Option<&'static Server> {
     or_skip(SHARED[flavor.index()].get_or_init(|| Server::start(ServerOptions::new().flavor(flavor))).as_ref())
 }
 
+/// A database name that no other test of the suite has.
+pub fn database() -> &'static str {
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    format!("db{:04}", NEXT.fetch_add(1, Ordering::Relaxed)).leak()
+}
+
 /// The size of the redo log in MiB, by the name that the server knows.
-fn redo_flags(flavor: Flavor, mib: u32) -> Vec<String> {
+pub(crate) fn redo_flags(flavor: Flavor, mib: u32) -> Vec<String> {
     match flavor {
-        Flavor::Mysql8033 | Flavor::Mysql84 | Flavor::Mysql97 => vec![format!("--innodb-redo-log-capacity={mib}M")],
+        Flavor::Mysql8033 | Flavor::Mysql84 | Flavor::Mysql9 => vec![format!("--innodb-redo-log-capacity={mib}M")],
         // Two files.
         _ if flavor.is_mysql() => vec![format!("--innodb-log-file-size={}M", mib.div_ceil(2))],
         _ => vec![format!("--innodb-log-file-size={mib}M")],
@@ -417,9 +436,10 @@ impl Server {
         flag("table-open-cache", &400);
         flag("max-connect-errors", &1_000_000);
         flag("default-time-zone", &"+00:00");
-        if flavor != Flavor::Mysql97 {
-            // Also of a build that has another default than its makers' own.
-            flag("character-set-server", &"utf8mb4");
+        // conda-forge's builds have other defaults than Oracle's.
+        flag("character-set-server", &"utf8mb4");
+        if flavor.is_mysql_since((8, 0)) {
+            flag("collation-server", &"utf8mb4_0900_ai_ci");
         }
         if !flavor.is_mysql_since((8, 0)) {
             flag("binlog-format", &"ROW");

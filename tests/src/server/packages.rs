@@ -1,4 +1,4 @@
-//! Unpacks packages of another Debian suite privately, without touching the system.
+//! Unpacks packages of Debian or Ubuntu privately, without touching the system.
 //!
 //! apt works on a scratch state of its own: one source line, an empty dpkg status (so that every
 //! dependency is fetched, libc included), own lists and cache. The mirror and the signing keyring
@@ -11,32 +11,66 @@ use std::process::Command;
 
 use super::cache;
 use super::error::StartError;
+use crate::paths;
+
+/// The server and the client programs.
+pub(super) const MYSQL: &[&str] = &["mysql-server-core", "mysql-client-core"];
+
+/// What a release may offer, best first: packages with their dependencies, and packages without them.
+const SERVERS: [(&[&str], &[&str]); 4] = [
+    (&["mysql-server-core-8.0", "mysql-client-core-8.0"], &[]),
+    (MYSQL, &[]),
+    (&["mariadb-server-core-10.5", "mariadb-client-core-10.5"], &["mariadb-server-10.5"]),
+    (&["mariadb-server-core", "mariadb-client-core"], &["mariadb-server", "mariadb-client"]),
+];
+
+/// The root with the MySQL or MariaDB of the machine's own apt sources.
+pub(super) fn own_release() -> Result<PathBuf, StartError> {
+    cache::folder("own-release", |scratch| {
+        prepare(scratch, "")?;
+        cache::with_progress("fetching the MySQL or MariaDB packages of this release", scratch, || {
+            // A broken third-party source does not matter if another one has the packages.
+            let updated = apt(scratch, &["update"], scratch);
+            // Unlike `install`, this does not accept a virtual package.
+            let is_offered =
+                |packages: &[&str]| apt(scratch, &[&["download", "--print-uris"], packages].concat(), scratch).is_ok();
+            match SERVERS.into_iter().find(|(packages, _)| is_offered(packages)) {
+                Some((packages, alone)) => fetch_and_unpack(packages, alone, scratch),
+                None => updated.and_then(|()| Err(StartError::unavailable("apt offers no MySQL or MariaDB"))),
+            }
+        })
+    })
+}
 
 /// The root into which `packages` of `suite` and all they depend on are unpacked, and the files of `alone` without
 /// what those depend on; cached under the target directory, fetched by one process while others wait.
 pub(super) fn root(suite: &str, packages: &[&str], alone: &[&str]) -> Result<PathBuf, StartError> {
     let names = [packages, alone].concat();
     cache::folder(&format!("{suite}-{}", names.join("-")), |scratch| {
-        eprintln!("fetching {} of Debian {suite} (once)", names.join(" and "));
-        fetch_and_unpack(suite, packages, alone, scratch)
+        let source = machine_source()?;
+        let option = source.signed_by.map(|keyring| format!("[signed-by={keyring}] ")).unwrap_or_default();
+        let list = scratch.join("sources.list");
+        fs::write(&list, format!("deb {option}{} {suite} main\n", source.uri))?;
+        prepare(scratch, &format!("Dir::Etc::sourcelist \"{}\";\nDir::Etc::sourceparts \"-\";\n", list.display()))?;
+        cache::with_progress(&format!("fetching {} from Debian {suite}", names.join(" and ")), scratch, || {
+            apt(scratch, &["update"], scratch)?;
+            fetch_and_unpack(packages, alone, scratch)
+        })
     })
 }
 
-fn fetch_and_unpack(suite: &str, packages: &[&str], alone: &[&str], scratch: &Path) -> Result<PathBuf, StartError> {
-    let source = machine_source()?;
+/// Creates apt's private state. `sources` is the configuration that replaces the machine's sources, if any.
+fn prepare(scratch: &Path, sources: &str) -> Result<(), StartError> {
+    paths::find_program(&["apt-get"]).ok_or_else(|| StartError::unavailable("no apt-get in PATH"))?;
     for dir in ["lists/partial", "cache/archives/partial", "root"] {
         fs::create_dir_all(scratch.join(dir))?;
     }
     fs::write(scratch.join("status"), "")?;
-    let option = match &source.signed_by {
-        Some(keyring) => format!("[signed-by={keyring}] "),
-        None => String::new(),
-    };
-    fs::write(scratch.join("sources.list"), format!("deb {option}{} {suite} main\n", source.uri))?;
-    fs::write(scratch.join("apt.conf"), apt_conf(scratch))?;
+    Ok(fs::write(scratch.join("apt.conf"), apt_conf(scratch) + sources)?)
+}
 
+fn fetch_and_unpack(packages: &[&str], alone: &[&str], scratch: &Path) -> Result<PathBuf, StartError> {
     let archives = scratch.join("cache/archives");
-    apt(scratch, &["update"], scratch)?;
     apt(scratch, &[&["-y", "--download-only", "install"], packages].concat(), scratch)?;
     if !alone.is_empty() {
         // Leaves the packages in the working directory.
@@ -58,17 +92,11 @@ fn fetch_and_unpack(suite: &str, packages: &[&str], alone: &[&str], scratch: &Pa
 /// Read after the machine's own configuration, so that proxies and credentials stay in force.
 fn apt_conf(scratch: &Path) -> String {
     let mut conf = String::new();
-    for (key, file) in [
-        ("Dir::Etc::sourcelist", "sources.list"),
-        ("Dir::State::Lists", "lists"),
-        ("Dir::State::status", "status"),
-        ("Dir::Cache", "cache"),
-    ] {
+    for (key, file) in [("Dir::State::Lists", "lists"), ("Dir::State::status", "status"), ("Dir::Cache", "cache")] {
         writeln!(conf, "{key} \"{}\";", scratch.join(file).display()).ok();
     }
     conf.push_str(
-        "Dir::Etc::sourceparts \"-\";\n\
-         Dir::Cache::archives \"archives\";\n\
+        "Dir::Cache::archives \"archives\";\n\
          APT::Install-Recommends \"0\";\n\
          APT::Sandbox::User \"root\";\n\
          APT::Keep-Downloaded-Packages \"1\";\n\
@@ -120,8 +148,9 @@ fn machine_source() -> Result<Source, StartError> {
         .flatten()
         .collect();
     choose(&sources)
+        .filter(|source| !source.uri.contains("ubuntu"))
         .cloned()
-        .ok_or_else(|| StartError::unavailable("apt's configuration names no archive to fetch servers from"))
+        .ok_or_else(|| StartError::unavailable("apt's configuration names no Debian archive"))
 }
 
 /// The main Debian archive, by its usual address or its keyring; else the first of all, which may

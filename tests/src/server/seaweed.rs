@@ -21,7 +21,7 @@ impl Seaweed {
     /// Starts that version.
     pub fn start(version: &str) -> Result<Self, StartError> {
         let root = conda::root(&[&format!("seaweedfs={version}"), "curl"])
-            .map_err(|error| error.with_hint("to fetch SeaweedFS, put micromamba in PATH"))?;
+            .map_err(|error| error.with_hint("this needs SeaweedFS"))?;
         let (dir, (key, secret)) = (DirGuard::temp()?, Self::KEYS);
         let identity = serde_json::json!({ "name": key, "credentials": [{ "accessKey": key, "secretKey": secret }], "actions": ["Admin"] });
         std::fs::write(dir.path().join("s3.json"), serde_json::json!({ "identities": [identity] }).to_string())?;

@@ -4,10 +4,11 @@
 mod conformance;
 mod engine_runner;
 mod every_io;
+mod layering;
 mod layout;
+mod markdown;
 mod model;
 mod outsider;
 mod public_api;
-mod rooms;
 mod selftest;
 mod wording;

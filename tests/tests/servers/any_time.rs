@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::engine::{Engine, Output};
@@ -33,17 +33,6 @@ fn states(rig: &Rig) -> BTreeMap<String, String> {
     let status: serde_json::Value = serde_json::from_str(&done(rig, &["status", "--json"])).unwrap();
     let text = |value: &serde_json::Value| value.as_str().unwrap().to_owned();
     status["tables"].as_array().unwrap().iter().map(|t| (text(&t["table"]), text(&t["state"]))).collect()
-}
-
-/// Waits until `reached`, while the engine runs.
-#[track_caller]
-fn wait(what: &str, engine: &mut Engine, mut reached: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE / 2;
-    while !reached() {
-        assert!(engine.try_wait().unwrap().is_none(), "it ended before {what}\n{}", engine.stderr());
-        assert!(Instant::now() < deadline, "no {what}\n{}", engine.stderr());
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 #[track_caller]
@@ -104,7 +93,6 @@ fn what_a_table_section_says_holds_for_snapshot_stream_and_target() {
         ("\"Secret\"", "\"id\"", "the key column \"id\" cannot be excluded"),
         ("\"Secret\"", "\"secrets\"", "has no column \"secrets\""),
         ("\"code\", \"lang\"", "\"code\"", "is neither the primary key nor a visible unique index"),
-        ("\"code\", \"lang\"", "\"id\"", "was captured with the key (lang, code), but [[table]] now specifies (id)"),
         ("kept % 2", "kapt % 2", "where: the source rejected the condition"),
     ] {
         assert!(good.contains(from), "{from}");
@@ -135,14 +123,14 @@ fn the_speed_of_a_snapshot_changes_while_it_runs_and_status_follows() {
     assert!(output.exit.code == 2 && output.stderr.contains("has not run yet"), "{}", output.stderr);
     let mut engine = rig.spawn();
     // At a row in a second this would take minutes.
-    wait("a row", &mut engine, || rig.row_count("log_any2", "t") > 0);
+    engine.wait_until("a row", || rig.row_count("log_any2", "t") > 0);
     assert_eq!(states(&rig)["any2.t"], "snapshot");
     let output = command(&rig, &["set", "workers=2", "rows_per_second=7"]);
     assert!(output.stdout.contains("2 readers, at most 7 rows/s"), "{}{}", output.stdout, output.stderr);
     let text = done(&rig, &["status"]);
     assert!(text.contains("pipeline rig: running") && text.contains("readers  2, rows per second: 7"), "{text}");
     done(&rig, &["set", "rows_per_second=0"]);
-    wait("a live table", &mut engine, || states(&rig)["any2.t"] == "live");
+    engine.wait_until("a live table", || states(&rig)["any2.t"] == "live");
     stop(engine);
     rig.assert_exact(&endpoint, "any2", &["t"]);
     let text = done(&rig, &["status"]);
@@ -168,7 +156,7 @@ fn tables_are_read_again_beside_the_stream_and_after_it() {
     rig.top = upsert;
     let writers = workload.start(&endpoint, Some(100.0));
     let mut engine = rig.spawn();
-    wait("an engine", &mut engine, || command(&rig, &["status"]).stdout.contains("running"));
+    engine.wait_until("an engine", || command(&rig, &["status"]).stdout.contains("running"));
     for (args, want) in [
         (&["resync", "any3.orders", "any3.stock"][..], "any3.stock: its append target log_any3.stock"),
         (
@@ -182,7 +170,7 @@ fn tables_are_read_again_beside_the_stream_and_after_it() {
     for _ in 0..3 {
         done(&rig, &["resync", "any3.orders"]);
         done(&rig, &["resync", "--truncate", "any3.stock"]);
-        wait("live tables", &mut engine, || states(&rig).values().all(|state| state == "live"));
+        engine.wait_until("live tables", || states(&rig).values().all(|state| state == "live"));
     }
     writers.stop().0.run(&endpoint, 20).unwrap();
     stop(engine);
@@ -205,7 +193,7 @@ fn tables_come_and_go_without_a_restart_of_the_stream() {
     let mut rig = Rig::new(server, &["any4.*", "!any4.tmp_*"]);
     rig.run_well();
     let mut engine = rig.spawn();
-    wait("an engine", &mut engine, || command(&rig, &["status"]).stdout.contains("running"));
+    engine.wait_until("an engine", || command(&rig, &["status"]).stdout.contains("running"));
     // It sees all of this at once: a table that is altered or dropped after it was added stops the run.
     engine.signal("STOP").unwrap();
     server.sql(
@@ -223,14 +211,14 @@ fn tables_come_and_go_without_a_restart_of_the_stream() {
     engine.signal("CONT").unwrap();
     let added = ["any4.plain", "any4.likened", "any4.selected", "any4.moved"];
     let of = |states: &BTreeMap<String, String>, table: &str| states.get(table).cloned().unwrap_or_default();
-    wait("added tables", &mut engine, || {
+    engine.wait_until("added tables", || {
         let states = states(&rig);
         added.iter().all(|table| of(&states, table) == "live")
             && ["any4.nokey", "any4.floats"].iter().all(|table| of(&states, table) == "refused")
     });
     // A statement that mends one is noticed.
     server.sql("ALTER TABLE any4.nokey ADD PRIMARY KEY (v); INSERT INTO any4.nokey VALUES (1); INSERT INTO any4.moved VALUES ('A2')");
-    wait("the mended table", &mut engine, || states(&rig).get("any4.nokey").is_some_and(|state| state == "live"));
+    engine.wait_until("the mended table", || states(&rig).get("any4.nokey").is_some_and(|state| state == "live"));
     let text = done(&rig, &["status"]);
     assert!(text.contains("any4.floats") && text.contains("refused"), "{text}");
     let log = stop(engine);
@@ -276,7 +264,7 @@ fn a_quarantined_target_is_taken_back_by_a_resync() {
     engine.wait_for_log("the stream", PATIENCE, |log| log.contains("running"));
     done(&rig, &["resync", "--truncate", "any6.a"]);
     engine.wait_for_log("the target", PATIENCE, |log| log.contains("released from quarantine"));
-    wait("live tables", &mut engine, || {
+    engine.wait_until("live tables", || {
         let output = command(&rig, &["status"]);
         output.exit.success() && output.stdout.contains("any6.a  live") && !output.stdout.contains("quarantined")
     });

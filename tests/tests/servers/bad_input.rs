@@ -94,6 +94,9 @@ fn a_configuration_that_is_wrong() {
 
 #[test]
 fn secrets_come_from_the_environment_and_show_nowhere() {
+    if !millstream_tests::paths::has_proc() {
+        return;
+    }
     let Some(server) = server::shared() else { return };
     table(server, "bi_secret");
     let Some(mut rig) = Rig::simulated(server, &["bi_secret.*"]) else { return };

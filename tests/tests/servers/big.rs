@@ -45,7 +45,7 @@ fn server() -> Option<&'static Server> {
     static SERVER: OnceLock<Result<Server, StartError>> = OnceLock::new();
     let start = || {
         let flags = ["--innodb-redo-log-capacity=1G", "--innodb-buffer-pool-size=256M", "--skip-innodb-doublewrite"];
-        let options = flags.iter().fold(ServerOptions::new().durable(false), |options, flag| options.flag(*flag));
+        let options = flags.iter().fold(ServerOptions::new(), |options, flag| options.flag(*flag));
         let server = Server::start(options)?;
         server.sql(
             "CREATE DATABASE big; CREATE TABLE big.seq (n INT PRIMARY KEY); SET cte_max_recursion_depth = 1000000;
@@ -69,7 +69,7 @@ struct Bed {
 impl Bed {
     /// `event` is the largest event of the log, or row of a snapshot, in bytes.
     fn new(database: &'static str, event: u64) -> Option<Self> {
-        let server = server()?;
+        let server = server().filter(|_| millstream_tests::paths::has_proc())?;
         server.sql(&format!("CREATE DATABASE {database}"));
         let options = SimOptions { sums: true, ..SimOptions::profile(Profile::V2_1) };
         let mut rig = Rig::simulated_with(server, &[&format!("{database}.*")], options)?;

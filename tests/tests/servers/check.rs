@@ -57,7 +57,7 @@ fn a_good_source_is_described() {
     let output = check(&jsonl(&server.url("repl"), "\"check_good.*\", \"check_none.*\""));
     assert_eq!(output.exit.code, 0, "{output:?}");
     let wants = [
-        "MySQL 9.7",
+        &*format!("MySQL {}", server.value("SELECT SUBSTRING_INDEX(VERSION(), '.', 2)")),
         "as 'repl'@'%'",
         "2 tables",
         "JSON Lines to standard output",
@@ -193,7 +193,7 @@ fn settings_that_will_not_do_are_named_all_at_once() {
 #[test]
 fn what_may_surprise_is_told() {
     let options = ServerOptions::new().flag("--log-replica-updates=OFF").flag("--binlog-expire-logs-seconds=300");
-    let options = options.flag("--performance-schema=ON");
+    let options = options.flag("--performance-schema=ON").durable(true);
     let Some(server) = or_skip(Server::start(options)) else { return };
     server.sql(
         "CREATE DATABASE d; USE d; CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE u (id INT PRIMARY KEY);
@@ -262,7 +262,7 @@ async fn targets_are_looked_at() {
         &[
             "check_doris.a and check_doris.b would both write to ods.x",
             "cannot replicate check_doris.b to ods.x",
-            "sink.replication_num: 9 replicas need 9 live BEs",
+            "9 replicas need 9 BEs, but the cluster has 1; lower sink.replication_num",
         ],
     );
     let password = doris(&url, "\"check_doris.a\"", &sim, "").replace("password = \"", "password = \"wrong-secret");

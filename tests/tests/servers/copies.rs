@@ -190,7 +190,7 @@ fn a_copy_that_was_taken_while_an_engine_ran_is_told_too() {
 
 #[test]
 fn an_emptied_state_file_is_told_by_the_targets() {
-    let Some(mut p) = Pipeline::new("copy_empty", "append") else { return };
+    let Some(mut p) = Pipeline::new(server::database(), "append") else { return };
     let file = p.state().join("millstream.redb");
     std::fs::create_dir(p.state()).unwrap();
     std::fs::write(&file, b"").unwrap();
@@ -264,13 +264,13 @@ fn two_engines(database: &'static str, mode: &'static str, set: impl FnOnce(&mut
 
 #[test]
 fn of_two_engines_on_copies_one_goes_on() {
-    two_engines("copy_up_two", "upsert", |_| {});
-    two_engines("copy_log_two", "append", |_| {});
+    two_engines(server::database(), "upsert", |_| {});
+    two_engines(server::database(), "append", |_| {});
 }
 
 #[test]
 fn of_two_engines_that_deliver_by_labels_one_goes_on() {
-    two_engines("copy_log_label", "append", |rig| rig.sink = "delivery = \"label\"".to_owned());
+    two_engines(server::database(), "append", |rig| rig.sink = "delivery = \"label\"".to_owned());
 }
 
 #[test]
@@ -326,7 +326,7 @@ fn without_marks_rows_tell() {
 /// A mark that somebody drops is made anew.
 #[test]
 fn a_mark_that_was_dropped_is_made_anew() {
-    let Some(p) = Pipeline::new("copy_dropped", "append") else { return };
+    let Some(p) = Pipeline::new(server::database(), "append") else { return };
     p.run();
     let old = p.copy("old");
     let Some(sim) = p.rig.cluster.sim_or_skip("a dropped mark") else { return };
@@ -379,7 +379,7 @@ fn rows_that_are_logged_in_part_come_right_from_an_old_copy() {
     let options = ServerOptions::new().flag("--binlog-row-image=MINIMAL");
     let Some(server) = server::or_skip(Server::start(options)) else { return };
     let server: &'static Server = Box::leak(Box::new(server));
-    let p = Pipeline::on(server, "copy_part", "upsert");
+    let p = Pipeline::on(server, server::database(), "upsert");
     p.run();
     let old = p.copy("old");
     p.sql("UPDATE t SET n = 20 WHERE id = 2");
@@ -396,7 +396,7 @@ fn rows_that_are_logged_in_part_come_right_from_an_old_copy() {
 /// A table that another run has emptied is read again.
 #[test]
 fn a_table_that_was_emptied_since_is_read_again() {
-    let Some(p) = Pipeline::new("copy_anew", "upsert") else { return };
+    let Some(p) = Pipeline::new(server::database(), "upsert") else { return };
     p.run();
     let old = p.copy("old");
     assert!(p.command(&["resync", "--all", "--truncate"]).exit.success());

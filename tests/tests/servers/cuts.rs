@@ -58,7 +58,7 @@ fn a_connection_cut_inside_a_transaction_at_many_offsets_loses_and_doubles_nothi
 
 #[test]
 fn a_server_that_restarts_and_is_killed_loses_nothing() {
-    let Some(server) = server::or_skip(Server::start(ServerOptions::new())) else { return };
+    let Some(server) = server::or_skip(Server::start(ServerOptions::new().durable(true))) else { return };
     let endpoint = server.endpoint();
     let mut workload = Workload::new("cut2", 21, 2);
     workload.create(&endpoint).unwrap();

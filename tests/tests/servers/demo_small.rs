@@ -4,6 +4,9 @@ use millstream_tests::demo::{self, Moment, Options, Show, Stopped};
 
 #[test]
 fn a_small_demo_ends_with_a_good_verdict() {
+    if !millstream_tests::paths::has_proc() {
+        return;
+    }
     let options = Options { rows: 3_000, kills: 3, seconds: 6, seed: 7 };
     let report = match demo::run(&options, &Show::plain()) {
         Ok(report) => report,

@@ -2,16 +2,15 @@
 //! what was replicated.
 
 use std::sync::atomic::AtomicU64;
-use std::time::{Duration, Instant};
 
-use millstream_tests::engine::{self, Engine};
+use millstream_tests::engine::{self};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, REPL_PASSWORD, Server, ServerOptions};
 use millstream_tests::workload::Workload;
 
 /// Fast servers: what they lose when they are killed is a replica's gain.
 fn start() -> Option<Server> {
-    server::or_skip(Server::start(ServerOptions::new().durable(false)))
+    server::or_skip(Server::start(ServerOptions::new()))
 }
 
 /// Makes `replica` follow `source`, by GTID.
@@ -43,15 +42,6 @@ fn both(one: &Server, other: &Server) -> String {
     format!("{},127.0.0.1:{}", one.url("repl"), other.port())
 }
 
-fn wait_until(engine: &mut Engine, what: &str, reached: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE / 4;
-    while !reached() {
-        assert!(engine.try_wait().unwrap().is_none(), "ended before {what}\n{}", engine.stderr());
-        assert!(Instant::now() < deadline, "no {what}\n{}", engine.stderr());
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
-
 #[test]
 fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transactions() {
     let (Some(first), Some(second)) = (start(), start()) else { return };
@@ -69,7 +59,7 @@ fn the_engine_goes_on_from_a_promoted_replica_and_refuses_one_that_lost_transact
     // In the middle of the snapshot, and of the writes.
     let writers = workload.start(&first.endpoint(), Some(300.0));
     let mut engine = rig.spawn();
-    wait_until(&mut engine, "a row", || rig.row_count("log_fo", "orders") > 100);
+    engine.wait_until("a row", || rig.row_count("log_fo", "orders") > 100);
     let (mut workload, _) = writers.stop();
     caught_up(&second, &executed(&first));
     first.kill().unwrap();

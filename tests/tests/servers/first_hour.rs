@@ -113,7 +113,7 @@ fn the_output_of_check_ddl_creates_the_tables_that_a_run_creates() {
 
 #[test]
 fn common_mistakes_are_named() {
-    let Some((_, rig)) = shop("fh_typos") else { return };
+    let Some((_, rig)) = shop(server::database()) else { return };
     let config = rig.config();
     let doris_url = |password: &str| format!("mysql://{}:{password}@{}", rig.cluster.user, rig.cluster.sql_addr);
     let with_url = |url: &str| config.replace(&rig.source_url, url);

@@ -4,12 +4,12 @@ use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use millstream_tests::engine;
 use millstream_tests::guard::DirGuard;
 use millstream_tests::paths::repo_root;
 use millstream_tests::server;
+use millstream_tests::wait;
 
 /// The commands of the page, each with the words behind `sh`.
 fn blocks(page: &str) -> Vec<(String, String)> {
@@ -40,14 +40,6 @@ fn program(folder: &Path, name: &str, text: &str) {
     let path = folder.join(name);
     std::fs::write(&path, text).unwrap();
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
-}
-
-fn until(what: &str, mut reached: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(120);
-    while !reached() {
-        assert!(Instant::now() < end, "never came: {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }
 
 /// An engine that ends with the test.
@@ -92,12 +84,12 @@ fn the_first_pipeline_works_as_it_is_written() {
         match kind.split_once(' ').unwrap_or((&kind, "")) {
             ("playground", _) => {
                 servers = Some(begin(&text));
-                until("the playground", || read("log").contains("Ready"));
+                wait::until("the playground", || read("log").contains("Ready"));
                 std::fs::rename(&log, home.path().join("playground.log")).unwrap();
             }
             ("until-stopped", _) => running = Some(Running(begin(&text))),
             ("typed", _) => type_it(),
-            ("answers", answer) => until(answer, || {
+            ("answers", answer) => wait::until(answer, || {
                 type_it();
                 answered = read("playground.log").contains(answer);
                 answered

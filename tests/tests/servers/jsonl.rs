@@ -56,16 +56,9 @@ fn parse_exactly(text: &str) -> Vec<Value> {
 }
 
 fn wait_for_lines(engine: &mut Engine, path: &Path, lines: usize) {
-    let deadline = Instant::now() + PATIENCE / 4;
-    loop {
-        let there = std::fs::read_to_string(path).unwrap_or_default().lines().count();
-        if there >= lines {
-            return;
-        }
-        assert!(engine.try_wait().unwrap().is_none(), "it ended\n{}", engine.stderr());
-        assert!(Instant::now() < deadline, "{there} lines\n{}", engine.stderr());
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    engine.wait_until(&format!("{lines} lines"), || {
+        std::fs::read_to_string(path).unwrap_or_default().lines().count() >= lines
+    });
 }
 
 #[test]
@@ -369,6 +362,9 @@ fn write_on(server: &Server, database: &str) -> (Arc<AtomicBool>, JoinHandle<()>
 /// What cannot be taken back comes at one moment: rows, then what changed since, and nothing of an interrupted read.
 #[test]
 fn tables_in_one_piece_come_together() {
+    if !millstream_tests::paths::has_proc() {
+        return;
+    }
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE jl_whole; USE jl_whole; SET cte_max_recursion_depth = 4000; GRANT LOCK TABLES ON jl_whole.* TO repl@'%';

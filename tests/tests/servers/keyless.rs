@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use millstream_tests::doris::{Fault, Knob, Limits, Profile, SimOptions};
-use millstream_tests::engine::{Engine, Output};
+use millstream_tests::engine::Output;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 use millstream_tests::source::TextRow;
@@ -82,16 +82,6 @@ impl Writer {
     }
 }
 
-#[track_caller]
-fn wait(what: &str, engine: &mut Engine, reached: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE / 2;
-    while !reached() {
-        assert!(engine.try_wait().unwrap().is_none(), "it ended before {what}\n{}", engine.stderr());
-        assert!(Instant::now() < deadline, "no {what}\n{}", engine.stderr());
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
 /// Both targets of tables without a key hold the source's rows, each as often.
 #[track_caller]
 fn exact(rig: &Rig, server: &Server, database: &str, tables: &[&str]) {
@@ -116,9 +106,8 @@ fn replicate(server: &Server, database: &str, xa: bool) {
     let mut engine = rig.spawn();
     engine.wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("blocks its full table scan"));
     let (up, log) = (format!("up_{database}"), format!("log_{database}"));
-    wait("rows of the other tables", &mut engine, || {
-        rig.row_count(&log, "keyed") > 0 && rig.row_count(&up, "pages") > 0
-    });
+    engine
+        .wait_until("rows of the other tables", || rig.row_count(&log, "keyed") > 0 && rig.row_count(&up, "pages") > 0);
     assert_eq!(rig.row_count(&log, "bag"), 0);
     if xa {
         // Its locks outlive its statements: it is waited for too.
@@ -137,7 +126,7 @@ fn replicate(server: &Server, database: &str, xa: bool) {
     }
     let writer = Writer::start(server, database);
     for _ in 0..2 {
-        wait("rows in part", &mut engine, || rig.row_count(&log, "bag") > 0 && rig.row_count(&up, "pages") > 0);
+        engine.wait_until("rows in part", || rig.row_count(&log, "bag") > 0 && rig.row_count(&up, "pages") > 0);
         engine.kill9().unwrap();
         assert!(!engine.stderr().contains("every table is live"), "{}", engine.stderr());
         engine = rig.spawn();
@@ -149,7 +138,7 @@ fn replicate(server: &Server, database: &str, xa: bool) {
     // That is durable once something that came later is visible.
     server.sql(&format!("INSERT INTO `{database}`.bag VALUES (102, 102, 'later')"));
     let is_later = |row: &TextRow| row.iter().flatten().any(|value| value == "later");
-    wait("a later row", &mut engine, || rig.rows(&log, "bag").iter().any(is_later));
+    engine.wait_until("a later row", || rig.rows(&log, "bag").iter().any(is_later));
     engine.kill9().unwrap();
     let mut engine = rig.spawn();
     engine.wait_for_log("its start", PATIENCE / 4, |log| log.contains("live=3"));
@@ -162,13 +151,13 @@ fn replicate(server: &Server, database: &str, xa: bool) {
 }
 
 #[test]
-fn mysql_9_7_with_gtids() {
+fn mysql_9_with_gtids() {
     let Some(server) = server::shared() else { return };
     replicate(server, "keyless", false);
 }
 
 #[test]
-fn mysql_9_7_without_gtids() {
+fn mysql_9_without_gtids() {
     let Some(server) = server::or_skip(Server::start(ServerOptions::new().gtid_mode(false))) else { return };
     replicate(&server, "keyless", true);
 }
@@ -206,6 +195,9 @@ fn command(rig: &Rig, args: &[&str]) -> Output {
 /// Tables of many times the memory, of which many changes come while they are read; then they are read again.
 #[test]
 fn tables_far_larger_than_the_memory() {
+    if !millstream_tests::paths::has_proc() {
+        return;
+    }
     let Some(server) = server::shared() else { return };
     server.sql(
         "CREATE DATABASE keyless_large; USE keyless_large; SET cte_max_recursion_depth = 18000;
@@ -220,7 +212,7 @@ fn tables_far_larger_than_the_memory() {
     rig.top = format!("memory = \"32MiB\"\n{}", rig.top);
     let mut engine = rig.spawn();
     let log = "log_keyless_large";
-    wait("rows in part", &mut engine, || rig.row_count(log, "large") > 0 && rig.row_count(log, "pages") > 0);
+    engine.wait_until("rows in part", || rig.row_count(log, "large") > 0 && rig.row_count(log, "pages") > 0);
     server.sql(
         "USE keyless_large; UPDATE large SET n = n + 100000 WHERE n < 1000; DELETE FROM large WHERE n < 1500 LIMIT 500;
          DELETE FROM pages WHERE n MOD 3 = 0; INSERT INTO pages SELECT CONCAT(LPAD(n - 1, 5, '0'), 'new'), n, 'new' FROM pages WHERE n MOD 12 = 1",
@@ -259,12 +251,12 @@ fn huge_rows_and_their_deletes() {
     let mut rig = rig(server, "keyless_huge", &[]);
     rig.snapshot = "rows_per_second = 100".to_owned();
     let mut engine = rig.spawn();
-    wait("rows in part", &mut engine, || rig.row_count("up_keyless_huge", "pages") > 0);
+    engine.wait_until("rows in part", || rig.row_count("up_keyless_huge", "pages") > 0);
     server.sql(
         "USE keyless_huge; DELETE FROM pages WHERE n BETWEEN 8989 AND 8991; INSERT INTO pages (url, n) VALUES ('later', 0)",
     );
     let is_later = |row: &TextRow| row.iter().flatten().any(|value| value == "later");
-    wait("a later row", &mut engine, || rig.rows("up_keyless_huge", "pages").iter().any(is_later));
+    engine.wait_until("a later row", || rig.rows("up_keyless_huge", "pages").iter().any(is_later));
     assert!(command(&rig, &["set", "rows_per_second=0"]).exit.success());
     engine.wait_for_log("live tables", PATIENCE / 2, |log| log.contains("every table is live"));
     engine.sigterm().unwrap();
@@ -395,7 +387,7 @@ fn in_an_atomic_database() {
     for _ in 0..2 {
         let mut engine = rig.spawn();
         let up = "up_keyless_atomic";
-        wait("rows in part", &mut engine, || rig.row_count(up, "bag") > 0 && rig.row_count(up, "pages") > 0);
+        engine.wait_until("rows in part", || rig.row_count(up, "bag") > 0 && rig.row_count(up, "pages") > 0);
         engine.kill9().unwrap();
     }
     writer.stop();
@@ -419,7 +411,7 @@ fn a_table_that_appears_and_what_is_refused() {
          INSERT INTO keyless_new.later SELECT * FROM keyless_new.pages",
     );
     let count = |table| rig.row_count("log_keyless_new", table);
-    wait("their rows", &mut engine, || count("late") >= 64 << 3 && count("later") > 0);
+    engine.wait_until("their rows", || count("late") >= 64 << 3 && count("later") > 0);
     server.sql(
         "USE keyless_new; INSERT INTO late VALUES (1, 'x'), (1, 'x'); UPDATE late SET g = 7 LIMIT 9; DELETE FROM later WHERE v MOD 2 = 0;
          INSERT INTO later SELECT * FROM pages WHERE v MOD 8 = 0 AND url NOT IN (SELECT url FROM later)",

@@ -29,15 +29,6 @@ fn load_seen(sim: &DorisSim) -> bool {
     sim.requests().iter().any(|r| r.path.ends_with("/_stream_load"))
 }
 
-fn wait_until(what: &str, engine: &mut Engine, reached: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE / 4;
-    while !reached() {
-        assert!(engine.try_wait().unwrap().is_none(), "it ended before {what}\n{}", engine.stderr());
-        assert!(Instant::now() < deadline, "no {what}\n{}", engine.stderr());
-        std::thread::sleep(Duration::from_millis(2));
-    }
-}
-
 /// Whether the engine said that every table is live, or found them so.
 fn is_live(engine: &Engine) -> bool {
     let log = engine.stderr();
@@ -209,7 +200,7 @@ impl Stopped {
         }
         rig.sim().clear_requests();
         let mut engine = rig.spawn();
-        wait_until("a commit", &mut engine, || commit_asked(rig.sim()));
+        engine.wait_until("a commit", || commit_asked(rig.sim()));
         engine.kill9().unwrap();
         rig.sim().clear_knobs();
         // What the next run finds is written while nobody looks.
@@ -288,7 +279,7 @@ fn the_front_end_restarts_between_precommit_and_commit() {
         rig.sim().clear_requests();
         rig.sim().set(commits_held(""));
         workload.run(&endpoint, 40).unwrap();
-        wait_until("a commit", &mut engine, || commit_asked(rig.sim()));
+        engine.wait_until("a commit", || commit_asked(rig.sim()));
         rig.sim().restart_fe();
         rig.sim().clear_knobs();
     }

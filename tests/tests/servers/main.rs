@@ -15,8 +15,10 @@ mod cascades;
 mod catalog;
 mod check;
 mod claims;
+mod combinations;
 mod copies;
 mod cuts;
+mod degraded;
 mod demo_small;
 mod doris_errors;
 mod failover;
@@ -49,6 +51,7 @@ mod snapshot_sql;
 mod snapshot_values;
 mod standby;
 mod start_and_until;
+mod startup;
 mod statements;
 mod stored;
 mod topologies;
@@ -64,7 +67,7 @@ mod xa;
 use std::process::ExitCode;
 
 /// Most tests spend much of their time waiting for a flush interval, a timeout or a server.
-const THREADS_PER_CORE: usize = 2;
+const THREADS_PER_CORE: usize = 3;
 
 /// The suites with the longest tests.
 const FIRST: &[&str] = &["operations", "big", "standby", "torture", "topologies", "failover", "cuts"];
@@ -76,6 +79,10 @@ fn main() -> ExitCode {
     }
     if let Some(binary) = std::env::var_os(released::afdbf27::record::BINARY) {
         released::afdbf27::record::write_fixtures(binary.as_ref());
+        return ExitCode::SUCCESS;
+    }
+    if let Some(binary) = std::env::var_os(released::format_3::BINARY) {
+        released::format_3::write_fixtures(binary.as_ref());
         return ExitCode::SUCCESS;
     }
     millstream_test_runner::run(THREADS_PER_CORE, FIRST)

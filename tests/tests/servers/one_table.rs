@@ -51,18 +51,7 @@ impl Pair<'_> {
 
     #[track_caller]
     fn wait_for(&self, engine: &mut Engine, table: &str, limit: Duration) {
-        let deadline = Instant::now() + limit;
-        while self.count(table) < self.rows {
-            assert!(engine.try_wait().unwrap().is_none(), "it ended\n{}", engine.stderr());
-            assert!(
-                Instant::now() < deadline,
-                "{table} has {} of {}\n{}",
-                self.count(table),
-                self.rows,
-                engine.stderr()
-            );
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        engine.wait_within(&format!("all rows of {table}"), limit, || self.count(table) >= self.rows);
     }
 
     fn spawn(&self) -> Engine {
@@ -137,24 +126,48 @@ fn goes_on(pair: &mut Pair<'_>, fault: Fault, killed: bool) {
 
 #[test]
 fn a_load_that_is_refused_holds_nobody_up() {
-    let Some(mut pair) = pair("ot_load", "exactly-once") else { return };
+    let Some(mut pair) = pair(server::database(), "exactly-once") else { return };
     goes_on(&mut pair, Fault::TabletError { err: -235, above_rows: 0 }, true);
 }
 
 #[test]
 fn a_commit_that_is_refused_holds_nobody_up() {
-    let Some(mut pair) = pair("ot_commit", "exactly-once") else { return };
+    let Some(mut pair) = pair(server::database(), "exactly-once") else { return };
     goes_on(&mut pair, refused(Op::Commit), true);
 }
 
 #[test]
 fn a_load_that_was_written_ahead_and_is_refused_holds_nobody_up() {
-    let Some(mut pair) = pair("ot_label", "label") else { return };
+    let Some(mut pair) = pair(server::database(), "label") else { return };
     goes_on(&mut pair, refused(Op::Load), true);
 }
 
 #[test]
 fn at_least_once_a_refused_load_holds_nobody_up() {
-    let Some(mut pair) = pair("ot_least", "at-least-once") else { return };
+    let Some(mut pair) = pair(server::database(), "at-least-once") else { return };
     goes_on(&mut pair, refused(Op::Load), true);
+}
+
+#[test]
+fn an_alter_does_not_wait_for_another_table_whose_loads_are_rejected() {
+    let Some(mut pair) = pair(server::database(), "exactly-once") else { return };
+    let mut engine = pair.spawn();
+    let fault = Fault::TabletError { err: -235, above_rows: 0 };
+    pair.rig.sim().set(Knob::always(fault).table(&format!("up_{}.slow", pair.database)));
+    for change in ["MODIFY v BIGINT", "MODIFY v DECIMAL(30, 0)"] {
+        pair.write();
+        pair.server.sql(&format!("ALTER TABLE {}.fast {change}", pair.database));
+        pair.write();
+        pair.wait_for(&mut engine, "fast", PATIENCE);
+        assert_eq!(pair.count("slow"), 1);
+        // The restart begins at the position of the slow table, and meets the ALTER again.
+        engine.kill9().unwrap();
+        engine = pair.spawn();
+    }
+    pair.rig.sim().clear_knobs();
+    pair.wait_for(&mut engine, "slow", PATIENCE);
+    engine.kill9().unwrap();
+    pair.rig.run_well();
+    pair.rig.assert_upsert_equal(&pair.server.endpoint(), pair.database, &["slow", "fast"]);
+    assert_eq!(pair.rig.row_count(&format!("log_{}", pair.database), "fast"), 2 * pair.rows - 1);
 }

@@ -74,20 +74,20 @@ fn has_what_it_needs(server: &Server, database: &str, gtids: bool) {
 fn accounts_of_the_documentation_have_what_is_needed_and_no_more() {
     for flavor in Flavor::ALL {
         if let Some(server) = server::shared_of(flavor) {
-            has_what_it_needs(server, "rights_doc", true);
+            has_what_it_needs(server, server::database(), true);
         }
     }
     if let Some(server) = or_skip(Server::start(ServerOptions::new().gtid_mode(false))) {
         // Nothing that is asked may be cut short by it.
         server.sql("SET GLOBAL sql_select_limit = 3");
-        has_what_it_needs(&server, "rights_log", false);
+        has_what_it_needs(&server, server::database(), false);
     }
 }
 
 /// A table of which the account may read some columns, the others being excluded.
 #[test]
 fn excluded_columns_need_no_right() {
-    for flavor in [Flavor::Mysql97, Flavor::Mariadb1011, Flavor::Mariadb118] {
+    for flavor in [Flavor::Mysql9, Flavor::Mariadb1011, Flavor::Mariadb118] {
         let Some(server) = server::shared_of(flavor) else { continue };
         let monitor = if flavor.is_mariadb() { "BINLOG MONITOR" } else { "REPLICATION CLIENT, XA_RECOVER_ADMIN" };
         server.sql(&format!(
@@ -121,7 +121,7 @@ fn excluded_columns_need_no_right() {
 #[test]
 fn a_role_that_is_not_active_is_named() {
     for (flavor, way) in [
-        (Flavor::Mysql97, "SET DEFAULT ROLE ALL TO 'rights_role'@'%'"),
+        (Flavor::Mysql9, "SET DEFAULT ROLE ALL TO 'rights_role'@'%'"),
         (Flavor::Mariadb1011, "SET DEFAULT ROLE `rights_reader` FOR 'rights_role'@'%'"),
     ] {
         let Some(server) = server::shared_of(flavor) else { continue };

@@ -89,12 +89,13 @@ fn data_gtids_and_port_survive_a_restart_and_a_kill() {
 
 /// What every server does, on one of them.
 fn starts_writes_restarts_and_is_killed(flavor: Flavor) {
-    let options = ServerOptions::new().flavor(flavor).durable(false).flag("--max-connections=33");
+    let options = ServerOptions::new().flavor(flavor).flag("--max-connections=33");
     let Some(server) = or_skip(Server::start(options)) else { return };
     assert_eq!(server.flavor(), flavor);
-    let (major, minor) = flavor.version();
     let version = server.value("SELECT VERSION()");
-    assert!(version.starts_with(&format!("{major}.{minor}.")), "{version}");
+    let release: Vec<u8> = version.split('.').take(2).map(|number| number.parse().unwrap()).collect();
+    let is_newer_installation = flavor == server::any() && (release[0], release[1]) > flavor.version();
+    assert!((release[0], release[1]) == flavor.version() || is_newer_installation, "{version}");
     assert_eq!(version.contains("MariaDB"), flavor.is_mariadb(), "{version}");
     let expected = [server.server_id().to_string(), server.port().to_string(), "33".into(), "ROW".into()];
     let variables = "SELECT @@server_id, @@port, @@max_connections, @@binlog_format";
@@ -167,8 +168,8 @@ fn mysql_8_4() {
 }
 
 #[test]
-fn mysql_9_7() {
-    starts_writes_restarts_and_is_killed(Flavor::Mysql97);
+fn mysql_9() {
+    starts_writes_restarts_and_is_killed(Flavor::Mysql9);
 }
 
 #[test]
@@ -223,7 +224,10 @@ fn start_holders(count: usize) -> Vec<Holder> {
 
 #[test]
 fn a_killed_test_leaves_nothing_behind() {
-    let Some(_) = or_skip(server::Installation::locate(Flavor::Mysql97)) else { return };
+    if !millstream_tests::paths::has_proc() {
+        return;
+    }
+    let Some(_) = or_skip(server::Installation::locate(server::mysql())) else { return };
     // Started at the same moment: they share the caches and must not share a port.
     let mut holders = start_holders(2);
     let servers: Vec<_> = holders.iter().map(|holder| holder.server.clone()).collect();

@@ -138,6 +138,9 @@ fn a_poisoned_table_stops_the_run_where_that_is_asked_for() {
 /// The password is in no output at any level, whatever goes wrong, and in no list of processes.
 #[test]
 fn the_password_is_nowhere_at_any_level() {
+    if !millstream_tests::paths::has_proc() {
+        return;
+    }
     let Some(server) = server::shared() else { return };
     server.sql("CREATE DATABASE sf_p; CREATE TABLE sf_p.t (id INT PRIMARY KEY); INSERT INTO sf_p.t VALUES (1), (2)");
     let Some(mut rig) = Rig::simulated(server, &["sf_p.*"]) else { return };
@@ -212,11 +215,12 @@ fn the_password_is_nowhere_at_any_level() {
 fn versions_are_waited_for_and_segments_halved() {
     let Some(server) = server::shared() else { return };
     let endpoint = server.endpoint();
+    // Half of any load that is rejected must be above the smallest load limit.
     server.sql(
-        "CREATE DATABASE sf_v; CREATE TABLE sf_v.wide (id INT PRIMARY KEY, v VARCHAR(600));
+        "CREATE DATABASE sf_v; CREATE TABLE sf_v.wide (id INT PRIMARY KEY, v VARCHAR(1000));
          CREATE TABLE sf_v.other (id INT PRIMARY KEY);
          INSERT INTO sf_v.wide WITH RECURSIVE r(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM r WHERE n < 599)
-         SELECT n, REPEAT('v', 500) FROM r; INSERT INTO sf_v.other VALUES (1), (2)",
+         SELECT n, REPEAT('v', 900) FROM r; INSERT INTO sf_v.other VALUES (1), (2)",
     );
     let Some(mut rig) = Rig::simulated(server, &["sf_v.*"]) else { return };
     rig.snapshot = "chunk_rows = 50".to_owned();
@@ -227,7 +231,7 @@ fn versions_are_waited_for_and_segments_halved() {
     assert!(output.stderr.contains("retrying with loads of at most"), "{}", output.stderr);
     rig.assert_exact(&endpoint, "sf_v", &["wide", "other"]);
     // By the stream too: one transaction that is more than such a load takes.
-    server.sql("UPDATE sf_v.wide SET v = REPEAT('w', 500)");
+    server.sql("UPDATE sf_v.wide SET v = REPEAT('w', 900)");
     rig.run_well();
     rig.assert_exact(&endpoint, "sf_v", &["wide", "other"]);
     assert_nothing_pending(&rig, &["up_sf_v", "log_sf_v"]);

@@ -141,10 +141,10 @@ fn statements_elsewhere(server: &Server, database: &str) {
 #[test]
 fn a_statement_leaves_out_the_table_that_its_trigger_writes_to() {
     if let Some(server) = server::shared() {
-        statements_elsewhere(server, "st_my");
+        statements_elsewhere(server, server::database());
     }
     if let Some(server) = server::shared_of(Flavor::Mariadb1011) {
-        statements_elsewhere(server, "st_maria");
+        statements_elsewhere(server, server::database());
     }
 }
 

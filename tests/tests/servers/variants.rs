@@ -51,8 +51,8 @@ fn minimal_metadata_and_compressed_transactions() {
 #[test]
 fn both_ways_give_every_type_the_same_value() {
     let of = |server, database, format| Some(same_both_ways(server?, database, format));
-    let json = of(server::shared(), "va_types", "json");
-    let csv = of(minimal(), "va_mtypes", "csv");
+    let json = of(server::shared(), server::database(), "json");
+    let csv = of(minimal(), server::database(), "csv");
     if let (Some(json), Some(csv)) = (json, csv) {
         assert_eq!(json, csv, "what Doris has does not depend on how it was sent");
     }

@@ -10,7 +10,7 @@ use millstream_tests::source::{SourceTable, TextRow};
 use millstream_tests::workload::Workload;
 
 fn server() -> Option<Server> {
-    or_skip(Server::start(ServerOptions::new().durable(false)))
+    or_skip(Server::start(ServerOptions::new()))
 }
 
 fn contents(endpoint: &Endpoint, database: &str) -> Vec<Vec<TextRow>> {

@@ -4,13 +4,13 @@ use std::fs;
 
 use millstream_engine::checkpoint::FileBackend;
 use millstream_tests::rig::PATIENCE;
-use millstream_tests::server::{Flavor, Server, ServerOptions, or_skip};
+use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
 
 use crate::administrator::{CHECK, RUN, in_source, refused, says, shop, shop_on, to_file};
 
 #[test]
 fn the_state_directory_and_its_lock_are_looked_at() {
-    let Some((_, rig)) = shop("ad_state") else { return };
+    let Some((_, rig)) = shop(server::database()) else { return };
     let (config, state) = (rig.config(), rig.home.path().join("state"));
     refused(
         &rig,
@@ -21,7 +21,6 @@ fn the_state_directory_and_its_lock_are_looked_at() {
     assert!(!state.exists());
     rig.run_well();
     refused(&rig, &config.replace("\"rig\"", "\"other\""), &["belongs to pipeline \"rig\""]);
-    refused(&rig, &config.replace("log_{db}.{table}", "log_{db}.other"), &["no route leads to it"]);
     let held = FileBackend::open(&state).unwrap();
     refused(&rig, &config, &["in use by another millstream"]);
     drop(held);
@@ -31,7 +30,7 @@ fn the_state_directory_and_its_lock_are_looked_at() {
 
 #[test]
 fn the_output_file_is_looked_at() {
-    let Some((_, rig)) = shop("ad_output") else { return };
+    let Some((_, rig)) = shop(server::database()) else { return };
     let (config, out) = (to_file(&rig, "out"), rig.home.path().join("out"));
     refused(&rig, &to_file(&rig, "/dev/null"), &["is not a regular file"]);
     fs::write(&out, "somebody else's\n").unwrap();

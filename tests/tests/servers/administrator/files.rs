@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use millstream_tests::doris::{Fault, Knob, Op, Side};
 use millstream_tests::paths::user_id;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use crate::administrator::{CHECK, RUN, behind, chmod, mode, refused, says, shop, to_file};
 
@@ -24,7 +25,7 @@ fn assert_private(dir: &Path) {
 
 #[test]
 fn the_state_is_private_whatever_the_umask_and_the_output_is_not() {
-    let Some((_, rig)) = shop("ad_umask") else { return };
+    let Some((_, rig)) = shop(server::database()) else { return };
     says(&rig, &to_file(&rig, "out"), CHECK, 0, &["a new pipeline"]);
     let (ok, said) = behind(&rig, "umask 000", RUN);
     assert!(ok, "{said}");

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use millstream_tests::server::{Flavor, Server, ServerOptions, fixture, or_skip};
+use millstream_tests::server::{self, Flavor, Server, ServerOptions, fixture, or_skip};
 
 use crate::administrator::{CHECK, RUN, behind, in_source, refused, says, shop, shop_on, tls};
 
@@ -40,7 +40,7 @@ fn passwords_come_from_files_and_one_in_an_open_configuration_is_warned_of() {
 
 #[test]
 fn the_source_is_shown_a_certificate() {
-    for flavor in [Flavor::Mysql97, Flavor::Mariadb1011] {
+    for flavor in [Flavor::Mysql9, Flavor::Mariadb1011] {
         let authorities = tempfile::NamedTempFile::new().unwrap();
         fs::write(&authorities, ["ca.pem", "client-ca.pem"].map(|name| fs::read(fixture(name)).unwrap()).concat())
             .unwrap();
@@ -96,7 +96,7 @@ fn doris_is_reached_over_https_or_refused_before_a_target_is_emptied() {
 
 #[test]
 fn a_password_goes_as_it_is_to_a_verified_server_alone_and_only_if_allowed() {
-    let Some((server, rig)) = shop("ad_clear") else { return };
+    let Some((server, rig)) = shop(server::database()) else { return };
     let (address, passwords) = tls::asks_for_cleartext(&rig, server);
     let source = rig.config().replace(&rig.source_url, &format!("mysql://ldap:secret@{address}"));
     let sink = rig.config().replace(&rig.cluster.sql_addr, &address.to_string());

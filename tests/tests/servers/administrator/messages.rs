@@ -1,6 +1,7 @@
 //! The usual mistakes are told with their cause and the way out.
 
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use crate::administrator::{CHECK, RUN, behind, in_source, refused, says, shop, to_file};
 
@@ -33,7 +34,7 @@ fn mistakes_in_the_file_are_told_once() {
 
 #[test]
 fn wrong_ports_and_schemes_are_refused_and_not_waited_for() {
-    let Some((_, rig)) = shop("ad_ports") else { return };
+    let Some((_, rig)) = shop(server::database()) else { return };
     let (fe, sql) = (rig.cluster.fe_url.trim_start_matches("http://"), &*rig.cluster.sql_addr);
     let be = &*rig.sim().be_addrs()[0].to_string();
     for (right, wrong, words) in [

@@ -6,7 +6,7 @@ use millstream_tests::rig::PATIENCE;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
 use super::{VERIFY, expect, grant_locks};
-use crate::schema_changes::bed::{Bed, beds, is_long, plain, report, wait_until};
+use crate::schema_changes::bed::{Bed, beds, is_long, plain, report};
 
 fn allow(bed: &mut Bed<'_>) {
     grant_locks(bed);
@@ -113,7 +113,7 @@ fn rows_that_were_rolled_back_do_not_arrive() {
 fn a_memory_table_is_emptied_with_its_server() {
     for flavor in flavors(
         Flavor::Mysql57,
-        &[Flavor::Mysql56, Flavor::Mysql84, Flavor::Mysql97, Flavor::Mariadb105, Flavor::Mariadb118],
+        &[Flavor::Mysql56, Flavor::Mysql84, Flavor::Mysql9, Flavor::Mariadb105, Flavor::Mariadb118],
     ) {
         let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(flavor))) else { continue };
         let Some(mut bed) = Bed::new(&server, "app_memory", &format!("{}{}", plain(&["t"]), table("h", "MEMORY")))
@@ -128,9 +128,7 @@ fn a_memory_table_is_emptied_with_its_server() {
             // As monitoring does. MySQL 8 then never logs that the table is empty.
             bed.sql("SELECT SUM(TABLE_ROWS) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'app_memory'");
         }
-        wait_until(&mut engine, "empty target", || {
-            bed.rig.table(&bed.up, "h").is_some_and(|(_, rows)| rows.is_empty())
-        });
+        engine.wait_until("empty target", || bed.rig.table(&bed.up, "h").is_some_and(|(_, rows)| rows.is_empty()));
         bed.sql("INSERT INTO h VALUES (5, 5, 5)");
         bed.stop_when_equal(engine, &["h"]);
         server.restart().unwrap();

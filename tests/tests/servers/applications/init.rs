@@ -2,11 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::engine::{Home, Output};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
-use crate::schema_changes::bed::{assert_says, is_long, wait_until};
+use crate::schema_changes::bed::{assert_says, is_long};
 
 const PASSWORD: &str = "p@ss \"${word}";
 
@@ -129,7 +130,7 @@ fn an_application_is_replicated_from_two_urls() {
                 // The first one is killed during its snapshot.
                 let goal = if kill == 0 { 0 } else { written.load(Ordering::SeqCst) };
                 let has = |row: &Vec<Option<String>>| row[0].as_deref().unwrap().parse::<u64>().unwrap() >= goal;
-                wait_until(&mut engine, "new rows", || goal == 0 || rig.rows("up_forum", "word").iter().any(has));
+                engine.wait_until("new rows", || goal == 0 || rig.rows("up_forum", "word").iter().any(has));
                 engine.kill9().unwrap();
             }
             done.store(true, Ordering::SeqCst);
@@ -178,4 +179,19 @@ fn init_suggests_a_route_for_numbered_tables() {
     let targets = rig.sim().tables("up_app_7").into_iter().filter(|table| !table.starts_with("ms_"));
     assert_eq!(targets.collect::<Vec<_>>(), ["oauth1", "oauth2", "orders"]);
     assert_eq!(rig.row_count("up_app_7", "orders"), 2);
+}
+
+#[test]
+fn init_chooses_a_delivery_mode_that_works_in_decoupled_mode() {
+    let Some(server) = server::shared() else { return };
+    server.sql(&format!(
+        "CREATE DATABASE app_cloud; CREATE TABLE app_cloud.t (id INT PRIMARY KEY); INSERT INTO app_cloud.t VALUES (1);
+         CREATE USER app_cloud IDENTIFIED BY '{PASSWORD}'; GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO app_cloud"
+    ));
+    let Some(rig) = Rig::simulated_with(server, &["app_cloud.*"], SimOptions::profile(Profile::Cloud)) else { return };
+    let home = home(&rig, PASSWORD);
+    assert_says(&init(&home, &rig, server, "app_cloud").stdout, &["Next: millstream run"]);
+    let run = home.finish(None, &["run", "--until", "current"], PATIENCE);
+    assert!(run.exit.success(), "{}", run.stderr);
+    rig.assert_upsert_equal(&server.endpoint(), "app_cloud", &["t"]);
 }

@@ -1,7 +1,7 @@
 //! `sink.keyless` and `trust_key`.
 
 use super::{VERIFY, expect, grant_locks};
-use crate::schema_changes::bed::{Bed, beds, plain, wait_until};
+use crate::schema_changes::bed::{Bed, beds, plain};
 
 const BAG: &str = "CREATE TABLE bag (id INT NOT NULL, v INT); INSERT INTO bag VALUES (1, 1), (1, 1), (2, 2);";
 
@@ -46,7 +46,7 @@ fn tables_without_a_key_are_skipped_until_they_get_one() {
         bed.sql("INSERT INTO bag VALUES (7, 7); CREATE TABLE late (id INT); INSERT INTO late VALUES (5)");
         engine.wait_for_log("both skips", super::PATIENCE, |log| log.matches("table skipped").count() == 2);
         bed.sql("INSERT INTO bag VALUES (8, 8); INSERT INTO t VALUES (3, 3, 3)");
-        wait_until(&mut engine, "equal t", || bed.differences("t").is_empty());
+        engine.wait_until("equal t", || bed.differences("t").is_empty());
         assert_eq!(engine.stderr().matches("table skipped").count(), 2, "{}", engine.stderr());
         bed.command(&["verify"]);
         bed.sql("ALTER TABLE late ADD PRIMARY KEY (id); INSERT INTO late VALUES (6)");

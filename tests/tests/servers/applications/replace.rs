@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use base64::prelude::{BASE64_STANDARD, Engine};
 
 use super::{VERIFY, expect};
-use crate::schema_changes::bed::{Bed, assert_says, beds, plain, wait_until};
+use crate::schema_changes::bed::{Bed, assert_says, beds, plain};
 
 /// A table as Flink CDC creates it, without a sequence column, and with a row that the source does not have.
 fn old_table(bed: &Bed<'_>, table: &str, more_columns: &str) {
@@ -66,7 +66,7 @@ fn readers_see_the_old_table_until_the_new_one_is_complete() {
         bed.rig.snapshot = "chunk_rows = 1\nrows_per_second = 1".to_owned();
         let mut engine = bed.start();
         bed.command(&["pause", "snapshots"]);
-        wait_until(&mut engine, "new table", || bed.rig.sim().tables(&bed.up).iter().any(|t| t.starts_with("ms_new_")));
+        engine.wait_until("new table", || bed.rig.sim().tables(&bed.up).iter().any(|t| t.starts_with("ms_new_")));
         engine.kill9().unwrap();
         if !bed.differences("t").is_empty() {
             assert_says(&old_tool_loads(&bed, "t", 98), &["Success"]);

@@ -1,7 +1,9 @@
 //! Foreign keys that are created, changed and dropped while the pipeline exists.
 
+use millstream_tests::server;
+
 use super::{THREE_LEVELS, beds, ends_verified};
-use crate::schema_changes::bed::{plain, wait_until};
+use crate::schema_changes::bed::plain;
 
 const CHILD: &str =
     "CREATE TABLE late (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
@@ -9,11 +11,11 @@ const CHILD: &str =
 
 #[test]
 fn new_foreign_keys_are_followed() {
-    for bed in beds("fk_new", &plain(&["p", "c"])) {
+    for bed in beds(server::database(), &plain(&["p", "c"])) {
         bed.rig.run_well();
         let mut engine = bed.start();
         bed.sql(CHILD);
-        wait_until(&mut engine, "the new table", || bed.differences("late").is_empty());
+        engine.wait_until("the new table", || bed.differences("late").is_empty());
         bed.sql("ALTER TABLE c ADD FOREIGN KEY (id) REFERENCES p (id) ON DELETE CASCADE; DELETE FROM p WHERE id = 1");
         let output = ends_verified(&bed, engine, &["p", "c", "late"]);
         assert!(!output.stderr.contains("foreign key"), "{}", output.stderr);
@@ -29,7 +31,7 @@ fn new_append_targets_share_one_warning() {
         bed.command(&["pause"]);
         bed.sql(&format!("{CHILD}; {}", CHILD.replace("late", "later")));
         bed.command(&["resume"]);
-        wait_until(&mut engine, "the new table", || bed.differences("later").is_empty());
+        engine.wait_until("the new table", || bed.differences("later").is_empty());
         let log = bed.stop_when_equal(engine, &["late"]).stderr;
         let warnings: Vec<&str> =
             log.lines().filter(|line| line.contains("WARN") && line.contains("foreign key")).collect();

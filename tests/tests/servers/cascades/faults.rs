@@ -6,11 +6,11 @@ use std::time::Duration;
 use millstream_tests::doris::{Damage, Fault, Knob};
 use millstream_tests::engine::Home;
 use millstream_tests::rig::PATIENCE;
-use millstream_tests::server::Seaweed;
+use millstream_tests::server::{self, Seaweed};
 
 use super::workload::{SCHEMA, TABLES, statement};
 use super::{THREE_LEVELS, beds, ends_verified, status};
-use crate::schema_changes::bed::{is_long, wait_until};
+use crate::schema_changes::bed::is_long;
 use crate::standby::store::Store;
 
 #[test]
@@ -66,20 +66,20 @@ fn a_standby_finishes_the_round_of_a_killed_process() {
         // The parent's delete is committed, but no repair can be.
         bed.rig.sim().set(Knob::always(Fault::Cut { at: 0 }).table("up_fk_standby.c"));
         bed.sql("DELETE FROM p WHERE id = 1");
-        wait_until(&mut owner, "equal parent", || bed.differences("p").is_empty());
+        owner.wait_until("equal parent", || bed.differences("p").is_empty());
         bed.rig.home = home();
         let mut standby = bed.rig.home.spawn(Some(&config), &["run"]).unwrap();
         owner.kill9().unwrap();
         assert_eq!(bed.differences("c").len(), 1);
         bed.rig.sim().clear_knobs();
-        wait_until(&mut standby, "equal tables", || bed.differences("c").is_empty() && bed.differences("g").is_empty());
+        standby.wait_until("equal tables", || bed.differences("c").is_empty() && bed.differences("g").is_empty());
         bed.stop_when_equal(standby, &["p", "c", "g"]);
     }
 }
 
 #[test]
 fn verify_still_reports_and_repairs_real_damage() {
-    for bed in beds("fk_damage", THREE_LEVELS) {
+    for bed in beds(server::database(), THREE_LEVELS) {
         bed.rig.run_well();
         let engine = bed.start();
         bed.rig.sim().damage(&bed.up, "g", "id = 3", &Damage::Lose).unwrap();
@@ -99,9 +99,9 @@ fn cascades_pass_through_a_quarantined_table() {
         let mut engine = bed.start();
         bed.rig.sim().set(Knob::always(Fault::FilterRows { rows: 1 }).table("up_fk_quarantine.c"));
         bed.sql("INSERT INTO c VALUES (9, 1); INSERT INTO g VALUES (9, 9)");
-        wait_until(&mut engine, "quarantine", || status(&bed)["tables"][0]["state"] == "quarantined");
+        engine.wait_until("quarantine", || status(&bed)["tables"][0]["state"] == "quarantined");
         bed.sql("DELETE FROM p WHERE id = 1; DELETE FROM c WHERE id = 2");
-        wait_until(&mut engine, "equal grandchild", || bed.differences("g").is_empty());
+        engine.wait_until("equal grandchild", || bed.differences("g").is_empty());
         bed.rig.sim().clear_knobs();
         bed.follow_advice("c");
         ends_verified(&bed, engine, &["p", "c", "g"]);
@@ -121,7 +121,7 @@ fn an_outage_during_a_comparison_does_not_delay_the_next_one() {
         bed.rig.sim().set(Knob::always(Fault::Cut { at: 0 }).table("up_fk_outage.c").lasting(PATIENCE / 8));
         for name in ["a", "b"] {
             bed.sql(&format!("DELETE FROM p WHERE name = '{name}'"));
-            wait_until(&mut engine, "the round", || {
+            engine.wait_until("the round", || {
                 bed.differences("c").is_empty() && status(&bed)["cascades"]["pending_seconds"].is_null()
             });
         }

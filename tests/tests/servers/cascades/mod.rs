@@ -2,6 +2,7 @@
 
 mod definitions;
 mod faults;
+mod lookups;
 mod rules;
 mod settings;
 pub(crate) mod workload;
@@ -13,7 +14,7 @@ use millstream_tests::rig::PATIENCE;
 use millstream_tests::server::{self, Flavor, Server};
 use serde_json::Value;
 
-use crate::schema_changes::bed::{Bed, is_long, wait_until};
+use crate::schema_changes::bed::{Bed, is_long};
 
 static NEXT_ID: AtomicU32 = AtomicU32::new(1 << 30);
 
@@ -65,7 +66,7 @@ fn ends_verified(bed: &Bed<'_>, mut engine: Engine, tables: &[&str]) -> Output {
             .as_array()
             .is_some_and(|all| all.len() == tables.len() && all.iter().all(|t| t["state"] == "live"))
     };
-    wait_until(&mut engine, "live tables", || is_live(status(bed)));
+    engine.wait_until("live tables", || is_live(status(bed)));
     let verified = bed.rig.home.finish(None, &["verify", "-c", "millstream.toml", "--show-values"], PATIENCE);
     assert!(verified.exit.success(), "{}{}{}", verified.stdout, verified.stderr, engine.stderr());
     bed.stop_when_equal(engine, tables)

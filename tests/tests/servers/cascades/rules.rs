@@ -2,13 +2,14 @@
 
 use millstream_tests::engine::Home;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use super::{THREE_LEVELS, beds, ends_verified, follows, numbers, status};
-use crate::schema_changes::bed::{assert_says, is_long, wait_until};
+use crate::schema_changes::bed::{assert_says, is_long};
 
 #[test]
 fn rows_that_are_inserted_again_do_not_keep_their_grandchildren() {
-    for bed in beds("fk_again", THREE_LEVELS) {
+    for bed in beds(server::database(), THREE_LEVELS) {
         let statements =
             "BEGIN; DELETE FROM p WHERE id = 1; INSERT INTO p VALUES (1, 1); INSERT INTO c VALUES (1, 1); COMMIT;
                           REPLACE INTO p VALUES (2, 20)";
@@ -19,16 +20,16 @@ fn rows_that_are_inserted_again_do_not_keep_their_grandchildren() {
 
 #[test]
 fn only_changes_that_can_cascade_start_a_round() {
-    for bed in beds("fk_none", THREE_LEVELS) {
+    for bed in beds(server::database(), THREE_LEVELS) {
         bed.rig.run_well();
         let mut engine = bed.start();
         bed.sql("UPDATE p SET v = v + 1; INSERT INTO c VALUES (9, 3); SET foreign_key_checks = 0; DELETE FROM p WHERE id = 1; SET foreign_key_checks = 1");
-        wait_until(&mut engine, "equal parent", || bed.differences("p").is_empty());
+        engine.wait_until("equal parent", || bed.differences("p").is_empty());
         let cascades = &status(&bed)["cascades"];
         assert!(cascades["rounds"] == 0 && cascades["pending_seconds"].is_null(), "{cascades}");
 
         bed.sql("DELETE FROM p WHERE id = 2");
-        wait_until(&mut engine, "two rounds", || status(&bed)["cascades"]["rounds"] == 2);
+        engine.wait_until("two rounds", || status(&bed)["cascades"]["rounds"] == 2);
         assert_says(&bed.status(), &["cascades up to date; 2 rows repaired"]);
         let output = ends_verified(&bed, engine, &["p", "c", "g"]);
         assert!(!output.stderr.contains("foreign key") && !output.stderr.contains("rewrote"), "{}", output.stderr);
@@ -42,7 +43,7 @@ fn a_primary_key_is_moved_twice_before_a_round() {
         CREATE TABLE k (p INT, n INT, PRIMARY KEY (p, n), FOREIGN KEY (p) REFERENCES p (id) ON UPDATE CASCADE);
         CREATE TABLE h (id INT PRIMARY KEY, p INT, n INT, FOREIGN KEY (p, n) REFERENCES k (p, n) ON UPDATE CASCADE);
         INSERT INTO p VALUES (1), (2); INSERT INTO k VALUES (1, 1), (1, 2), (2, 1); INSERT INTO h VALUES (1, 1, 2), (2, 2, 1)";
-    for bed in beds("fk_moved", tables) {
+    for bed in beds(server::database(), tables) {
         let statements = "BEGIN; UPDATE p SET id = 5 WHERE id = 1; UPDATE p SET id = 1 WHERE id = 2; UPDATE p SET id = 7 WHERE id = 5; COMMIT";
         follows(&bed, statements, &["p", "k", "h"]);
     }
@@ -60,7 +61,7 @@ fn rounds_end_in_a_deep_tree_and_in_a_cycle() {
         INSERT INTO a VALUES (1, 2), (2, 1), (3, 3); INSERT INTO b VALUES (1, 1), (2, 2), (3, 3);
         ALTER TABLE a ADD FOREIGN KEY (b) REFERENCES b (id) ON DELETE CASCADE"
     );
-    for bed in beds("fk_tree", &tables) {
+    for bed in beds(server::database(), &tables) {
         bed.rig.run_well();
         // InnoDB cascades through at most 15 levels at once.
         bed.sql("DELETE FROM t WHERE id = 12; DELETE FROM t WHERE id = 2; DELETE FROM a WHERE id = 1");
@@ -76,7 +77,7 @@ fn cascades_during_a_snapshot() {
                           INSERT INTO g SELECT id, 305 - id FROM c WHERE id BETWEEN 5 AND 300",
         numbers(300)
     );
-    for mut bed in beds("fk_snapshot", &tables) {
+    for mut bed in beds(server::database(), &tables) {
         bed.rig.snapshot = "chunk_rows = 10\nworkers = 3\nrows_per_second = 200".to_owned();
         let (engine, mut rng) = (bed.start(), fastrand::Rng::with_seed(1));
         for _ in 0..100 {
@@ -160,7 +161,7 @@ fn large_cascades_stay_within_the_memory() {
         CREATE TABLE c (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
         INSERT INTO p SELECT n FROM {}; INSERT INTO c SELECT -n, 1 FROM {}; INSERT INTO c SELECT id, id FROM p WHERE id % 10 = 0",
         numbers(parents + 1), numbers(children));
-    for mut bed in beds("fk_large", &tables).take(1) {
+    for mut bed in beds(server::database(), &tables).take(1) {
         (bed.rig.top, bed.rig.snapshot) = ("memory = \"16MiB\"".to_owned(), String::new());
         let run = || {
             let output = bed.rig.home.finish(Some(&bed.rig.config()), &["run", "--until", "current"], PATIENCE * 10);

@@ -5,7 +5,7 @@ use millstream_tests::rig::PATIENCE;
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
 use super::{THREE_LEVELS, bed, beds, ends_verified, follows, status};
-use crate::schema_changes::bed::{Bed, assert_says, wait_until};
+use crate::schema_changes::bed::{Bed, assert_says};
 
 /// Runs to the end of the binlog with `source` added to `[source]`, and returns the warnings about foreign keys.
 fn warnings(bed: &Bed<'_>, source: &str) -> Vec<String> {
@@ -153,7 +153,7 @@ fn partial_row_images_are_enough() {
     let tables = format!("{THREE_LEVELS} UPDATE p SET v = id + 10; ALTER TABLE p ADD UNIQUE (v);
         CREATE TABLE u (id INT PRIMARY KEY, v INT, FOREIGN KEY (v) REFERENCES p (v) ON DELETE SET NULL ON UPDATE CASCADE);
         INSERT INTO u SELECT * FROM p");
-    for bed in beds("fk_minimal", &tables) {
+    for bed in beds(server::database(), &tables) {
         follows(
             &bed,
             "SET binlog_row_image = MINIMAL; DELETE FROM p WHERE id = 1; UPDATE p SET v = 0 WHERE id = 2",
@@ -163,19 +163,19 @@ fn partial_row_images_are_enough() {
 }
 
 #[test]
-fn mysql_9_7_needs_rounds_only_with_native_foreign_keys() {
-    let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql97))) else { return };
-    let Some(bed) = bed(&server, "fk_logged", THREE_LEVELS) else { return };
+fn mysql_9_needs_rounds_only_with_native_foreign_keys() {
+    let Some(server) = server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql9))) else { return };
+    let Some(bed) = bed(&server, server::database(), THREE_LEVELS) else { return };
     bed.rig.run_well();
     let mut engine = bed.start();
     bed.sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 9 WHERE id = 2");
-    wait_until(&mut engine, "equal tables", || ["p", "c", "g"].iter().all(|table| bed.differences(table).is_empty()));
+    engine.wait_until("equal tables", || ["p", "c", "g"].iter().all(|table| bed.differences(table).is_empty()));
     let cascades = &status(&bed)["cascades"];
     assert!(cascades["rounds"] == 0 && cascades["pending_seconds"].is_null(), "{cascades}");
 
     server.stop().unwrap();
     server.start_with(&["--innodb-native-foreign-keys=ON"]).unwrap();
     bed.sql("DELETE FROM p WHERE id = 3");
-    wait_until(&mut engine, "rounds", || status(&bed)["cascades"]["repaired_rows"] == 2);
+    engine.wait_until("rounds", || status(&bed)["cascades"]["repaired_rows"] == 2);
     ends_verified(&bed, engine, &["p", "c", "g"]);
 }

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use millstream_tests::doris::TxnState;
 use millstream_tests::engine::{Engine, Home};
 use millstream_tests::rig::PATIENCE;
-use millstream_tests::server::{Flavor, Seaweed, Server, shared_of};
+use millstream_tests::server::{self, Flavor, Seaweed, Server, shared_of};
 use serde_json::Value;
 
-use super::{Pipeline, Site, expect, until};
+use super::{Pipeline, Site, expect};
 use crate::standby::store::Store;
 
 fn is_long() -> bool {
@@ -48,7 +48,7 @@ fn union_all<'s>(sources: impl IntoIterator<Item = (&'s Server, &'s str)>) -> Ve
 /// Three servers, of which the long variant's differ in their versions.
 fn servers() -> Option<[&'static Server; 3]> {
     let flavors =
-        if is_long() { [Flavor::Mysql97, Flavor::Mariadb1011, Flavor::Mariadb118] } else { [Flavor::Mysql97; 3] };
+        if is_long() { [server::mysql(), Flavor::Mariadb1011, Flavor::Mariadb118] } else { [server::mysql(); 3] };
     let [a, b, c] = flavors.map(shared_of);
     Some([a?, b?, c?])
 }
@@ -72,7 +72,7 @@ fn pipelines_with_standbys_deliver_every_change_once() {
     let (mut owners, mut written) = ([0, 1, 2].map(start), 2);
     let is_equal = || site.merged() == union_all(servers.into_iter().zip(names));
     for _ in 0..if is_long() { 10 } else { 1 } {
-        until(&mut owners[0].0, "equal rows", is_equal);
+        owners[0].0.wait_until("equal rows", is_equal);
         let standbys = [0, 1, 2].map(start);
         // Each owner is killed with loads on their way, and Doris forgets the labels of the finished ones.
         for round in 0..12 {
@@ -87,9 +87,9 @@ fn pipelines_with_standbys_deliver_every_change_once() {
         }
         owners = standbys;
     }
-    until(&mut owners[0].0, "equal rows", is_equal);
+    owners[0].0.wait_until("equal rows", is_equal);
     let history = || site.query("SELECT _ms_shard, id, v FROM ods.log");
-    until(&mut owners[0].0, "the history", || history().len() >= 3 * written);
+    owners[0].0.wait_until("the history", || history().len() >= 3 * written);
     assert_eq!(history(), site.merged());
 }
 
@@ -100,21 +100,21 @@ fn rows_move_between_servers_while_one_pipeline_is_suspended() {
     b.sql("DELETE FROM move_b.t");
     let (mut slow, mut engine) = (from.spawn(), to.spawn());
     let sources = [(a, "move_a"), (b, "move_b")];
-    until(&mut engine, "the snapshot", || site.merged() == union_all(sources));
+    engine.wait_until("the snapshot", || site.merged() == union_all(sources));
     slow.signal("STOP").unwrap();
     // Row 1 moves. Row 2 moves and comes back. The deletes of the old shard arrive after the inserts of the new one.
     a.sql("DELETE FROM move_a.t");
     b.sql("INSERT INTO move_b.t VALUES (1, 'moved'), (2, 'moved')");
-    until(&mut engine, "the moved rows", || site.merged().len() == 4);
+    engine.wait_until("the moved rows", || site.merged().len() == 4);
     b.sql("DELETE FROM move_b.t WHERE id = 2");
     a.sql("INSERT INTO move_a.t VALUES (2, 'back')");
     std::thread::sleep(Duration::from_secs(if is_long() { 60 } else { 0 }));
     slow.signal("CONT").unwrap();
-    until(&mut slow, "each row once", || site.merged() == ["move_a 2 back", "move_b 1 moved"]);
+    slow.wait_until("each row once", || site.merged() == ["move_a 2 back", "move_b 1 moved"]);
     for (pipeline, other) in [(&from, "move_b"), (&to, "move_a")] {
         expect(pipeline.command(&["verify", "ods.merged"]), 0, &["equal", &format!("verify them there: {other}")]);
     }
-    until(&mut engine, "the owners", || to.command(&["status"]).stdout.contains("ods.merged: 2 owners"));
+    engine.wait_until("the owners", || to.command(&["status"]).stdout.contains("ods.merged: 2 owners"));
 
     slow.kill9().unwrap();
     expect(to.command(&["retire", "move_a"]), 0, &[]);
@@ -135,7 +135,7 @@ fn a_shard_moves_to_a_pipeline_with_a_lower_era() {
 
     site.server.sql("DROP TABLE era_a.t");
     old.run();
-    until(&mut engine, "its rows", || site.merged() == ["t 1 era_b", "t 2 era_b", "u 1 era_b", "u 2 era_b"]);
+    engine.wait_until("its rows", || site.merged() == ["t 1 era_b", "t 2 era_b", "u 1 era_b", "u 2 era_b"]);
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn two_pipelines_get_the_same_alters_at_different_times() {
     fastrand::Rng::with_seed(1).shuffle(&mut tables);
     each(&tables, "ALTER TABLE {} ADD c INT DEFAULT 5; INSERT INTO {} VALUES (2, NULL, 6);");
     let count = |condition: &str| site.query(&format!("SELECT id FROM ods.merged WHERE {condition}")).len();
-    until(&mut engines[0], "the new rows", || count("c = 6") == tables.len());
+    engines[0].wait_until("the new rows", || count("c = 6") == tables.len());
     assert_eq!((count("id = 1 AND c = 5"), numbers()), (before.len(), before));
 
     // The narrower type arrives last.
@@ -165,9 +165,9 @@ fn two_pipelines_get_the_same_alters_at_different_times() {
         "ALTER TABLE ddl_a.t0 MODIFY at DATETIME(3); UPDATE ddl_a.t0 SET at = '2026-01-01 00:00:00.123' WHERE id = 1; \
          ALTER TABLE ddl_b.t0 MODIFY at DATETIME(6); UPDATE ddl_b.t0 SET at = '2026-01-01 00:00:00.123456' WHERE id = 1",
     );
-    until(&mut engines[1], "the wider value", || count("at IS NOT NULL") == 1);
+    engines[1].wait_until("the wider value", || count("at IS NOT NULL") == 1);
     engines[0].signal("CONT").unwrap();
-    until(&mut engines[0], "both values", || {
+    engines[0].wait_until("both values", || {
         site.query("SELECT at FROM ods.merged WHERE at IS NOT NULL")
             == ["2026-01-01 00:00:00.123000", "2026-01-01 00:00:00.123456"]
     });
@@ -220,7 +220,7 @@ fn pipelines_share_the_loads_of_a_merged_table() {
     for (pipeline, engine) in pipelines.iter().zip(&mut engines) {
         let paced =
             || serde_json::from_str::<Value>(&pipeline.command(&["status", "--json"]).stdout).unwrap_or_default();
-        until(engine, "the owners", || {
+        engine.wait_until("the owners", || {
             paced()["target_owners"][0]["pipelines"].as_array().map(Vec::len) == Some(count)
         });
     }
@@ -245,9 +245,7 @@ fn pipelines_share_the_loads_of_a_merged_table() {
     // Two a second. The measurement covers parts of two more periods of each pipeline.
     assert!(loads as f64 <= 2.0 * seconds + 2.0 * count as f64, "{loads} loads in {seconds} s");
 
-    until(&mut engines[0], "equal rows", || {
-        site.merged() == union_all(names.iter().map(|name| (site.server, &**name)))
-    });
+    engines[0].wait_until("equal rows", || site.merged() == union_all(names.iter().map(|name| (site.server, &**name))));
     site.sim().sql("DELETE FROM ods.merged WHERE _ms_shard = 'busy_1' AND id = 2").unwrap();
     expect(pipelines[0].command(&["verify"]), 0, &["equal"]);
     expect(pipelines[1].command(&["verify", "--repair"]), 3, &["busy_1.t", "id=2", "repaired"]);

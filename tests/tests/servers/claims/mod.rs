@@ -4,8 +4,6 @@ mod merged;
 mod one_to_one;
 mod retire;
 
-use std::time::{Duration, Instant};
-
 use millstream_tests::doris::DorisSim;
 use millstream_tests::engine::{Engine, Home, Output};
 use millstream_tests::rig::{PATIENCE, Rig};
@@ -107,13 +105,4 @@ fn expect(output: Output, code: i32, words: &[&str]) -> Output {
     let text = format!("{}{}", output.stdout, output.stderr);
     assert!(output.exit.code == code && words.iter().all(|word| text.contains(word)), "{:?}\n{text}", output.exit);
     output
-}
-
-#[track_caller]
-fn until(engine: &mut Engine, what: &str, reached: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !reached() {
-        assert!(Instant::now() < deadline && engine.try_wait().unwrap().is_none(), "{what}\n{}", engine.stderr());
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }

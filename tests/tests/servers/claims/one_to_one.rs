@@ -3,7 +3,7 @@
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::PATIENCE;
 
-use super::{Site, expect, until};
+use super::{Site, expect};
 
 #[test]
 fn the_second_pipeline_is_rejected_with_the_owners_name() {
@@ -64,7 +64,7 @@ fn a_new_table_waits_until_its_owner_has_dropped_it() {
 
     site.server.sql("DELETE FROM wait_a.t; DROP TABLE wait_a.t");
     first.run();
-    until(&mut engine, "its rows", || site.rows("t") == ["1 wait_b", "2 wait_b"]);
+    engine.wait_until("its rows", || site.rows("t") == ["1 wait_b", "2 wait_b"]);
     assert_eq!(engine.stderr().matches("a restart is needed").count(), 1, "{}", engine.stderr());
 
     // The table returns to its first owner, which would rebuild the target.
@@ -111,7 +111,7 @@ fn unreadable_claims_stop_no_owner_and_admit_nobody_else() {
     let mut engine = second.home.spawn(Some(&config), &["run"]).unwrap();
     engine.wait_for_log("a failed read", PATIENCE, |log| log.contains("no queryable replicas"));
 
-    site.server.sql("TRUNCATE blind_a.t; INSERT INTO blind_a.t VALUES (3, 'new')");
+    site.server.sql("DELETE FROM blind_a.t; INSERT INTO blind_a.t VALUES (3, 'new')");
     expect(first.run(), 0, &["cannot check this pipeline's claims"]);
     site.sim().clear_knobs();
     expect(engine.finish(PATIENCE), 2, &["belongs to pipeline \"blind_a\"", "E0209"]);

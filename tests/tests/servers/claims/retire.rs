@@ -3,7 +3,7 @@
 use millstream_tests::doris::{Fault, Knob, Op, TxnState};
 use millstream_tests::rig::PATIENCE;
 
-use super::{Site, expect, until};
+use super::{Site, expect};
 use millstream_engine::config::Config;
 use millstream_engine::pipeline::{self, RunOptions};
 use millstream_engine::reason::StopReason;
@@ -13,11 +13,11 @@ fn a_retired_pipeline_that_wakes_up_commits_nothing() {
     let Some(site) = Site::new() else { return };
     let (first, second) = (site.pipeline("gone_a"), site.pipeline("gone_b"));
     let mut engine = first.spawn();
-    until(&mut engine, "its rows", || site.rows("t").len() == 2);
+    engine.wait_until("its rows", || site.rows("t").len() == 2);
     // It is suspended after its checkpoint, while it tries to commit.
     site.sim().set(Knob::always(Fault::NotMaster { op: Op::Commit, text: None }));
     site.server.sql("INSERT INTO gone_a.t VALUES (3, 'late')");
-    until(&mut engine, "a commit", || site.sim().knobs_fired() > 0);
+    engine.wait_until("a commit", || site.sim().knobs_fired() > 0);
     engine.signal("STOP").unwrap();
 
     expect(second.command(&["retire", "nobody"]), 2, &["no pipeline \"nobody\"", "\"gone_a\""]);
@@ -44,17 +44,20 @@ fn a_new_pipeline_retires_its_predecessor_only_if_it_may_start() {
     let Some(site) = Site::new() else { return };
     let (old, new) = (site.pipeline("heir"), site.pipeline_on(site.server, "heir"));
     let mut engine = old.spawn();
-    until(&mut engine, "its rows", || site.rows("t").len() == 2);
+    engine.wait_until("its rows", || site.rows("t").len() == 2);
     // The library's `run` has no preflight, so the start itself must find the rows.
     let text = new.config.replace("\"state\"", &format!("{:?}", new.home.path().join("state")));
     let config = Config::parse("heir.toml".as_ref(), &text, &|_| None).unwrap();
     let error = site.rig.runtime.block_on(Box::pin(pipeline::run(&config, &RunOptions::default()))).unwrap_err();
-    assert_eq!(error.reason(), Some(StopReason::TargetHasRows), "{error}");
+    assert_eq!(error.reason(), Some(StopReason::Claimed), "{error}");
     site.server.sql("INSERT INTO heir.t VALUES (3, 'old')");
-    until(&mut engine, "a new row", || site.rows("t").len() == 3);
+    engine.wait_until("a new row", || site.rows("t").len() == 3);
+    drop(engine);
+    let error = site.rig.runtime.block_on(Box::pin(pipeline::run(&config, &RunOptions::default()))).unwrap_err();
+    assert_eq!(error.reason(), Some(StopReason::TargetHasRows), "{error}");
 
     expect(new.try_run(&new.with("[sink]", "on_existing = \"truncate\"")), 0, &["retiring an earlier pipeline"]);
     site.server.sql("DELETE FROM heir.t WHERE id = 1");
-    expect(engine.finish(PATIENCE), 3, &["E0308"]);
+    expect(old.try_run(&old.config), 2, &["E0308"]);
     assert_eq!((site.rows("t").len(), site.claims("t")), (3, vec!["heir owned".into(), "heir retired".into()]));
 }

@@ -34,7 +34,7 @@ struct Bank {
 impl Bank {
     /// Two tables of accounts, whose targets lie in `up_DATABASE` and `log_DATABASE`. `atomic` is one of these, or none.
     fn open(database: &'static str, atomic: &str) -> Option<Self> {
-        let server = server::shared()?;
+        let server = server::exclusive()?;
         server.sql(&format!("CREATE DATABASE {database}"));
         for table in TABLES {
             let rows: Vec<String> = (1..=ACCOUNTS).map(|id| format!("({id}, {BALANCE})")).collect();

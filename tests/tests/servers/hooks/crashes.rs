@@ -51,7 +51,7 @@ struct Life {
 
 impl Life {
     fn new(database: &str, seed: u64) -> Option<Self> {
-        let server = server::shared()?;
+        let server = server::exclusive()?;
         let endpoint = server.endpoint();
         let mut workload = Workload::new(database, seed, 2);
         workload.create(&endpoint).unwrap();
@@ -82,7 +82,7 @@ impl Life {
 
 #[test]
 fn a_crash_at_every_place() {
-    let Some(mut life) = Life::new("crash_all", 51) else { return };
+    let Some(mut life) = Life::new(server::database(), 51) else { return };
     let mut died: BTreeMap<Point, u32> = BTreeMap::new();
     let mut die = |life: &mut Life, point: Point, skip: usize| {
         life.workload.run(&life.endpoint, 10).unwrap();
@@ -113,7 +113,7 @@ fn a_crash_at_every_place() {
 
 #[test]
 fn a_failure_at_every_place() {
-    let Some(mut life) = Life::new("crash_fail", 52) else { return };
+    let Some(mut life) = Life::new(server::database(), 52) else { return };
     let mut run = Run::start(&life.rig);
     for (point, n) in CHUNKS.into_iter().chain(EPOCHS).zip(0..) {
         let at = gate(&run, point, n % 3);

@@ -15,7 +15,7 @@ const CHUNK: usize = 50;
 
 #[test]
 fn chunks_keep_to_their_rows_and_bytes_whatever_lies_there_and_is_written_meanwhile() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     let rows = |count: u32, row: &str| {
         format!("WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < {count}) SELECT {row} FROM r")
     };

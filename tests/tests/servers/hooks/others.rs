@@ -36,7 +36,7 @@ struct Life {
 impl Life {
     /// With `top` and `sink` in its configuration. A first run has read all tables.
     fn new(database: &'static str, profile: Profile, top: &str, sink: &str) -> Option<Self> {
-        let server = server::shared()?;
+        let server = server::exclusive()?;
         let columns: Vec<String> = (0..COLUMNS).map(|n| format!("v{n} INT")).collect();
         server.sql(&format!("CREATE DATABASE {database}"));
         for table in TABLES {
@@ -204,8 +204,8 @@ fn gone_at(database: &'static str, sink: &str, steps: [Step; 2]) {
 #[test]
 fn a_table_that_goes_is_left_out_by_name_and_the_others_go_on() {
     gone_at("others_gone", "", [(Point::AfterRecord, 0), (Point::BeforeCommit, 1)]);
-    gone_at("others_gone2", "", [(Point::BeforeRecord, 0), (Point::AfterRecord, 0)]);
-    gone_at("others_gone_l", "delivery = \"label\"", [(Point::AfterRecord, 0), (Point::BeforeCommit, 1)]);
+    gone_at(server::database(), "", [(Point::BeforeRecord, 0), (Point::AfterRecord, 0)]);
+    gone_at(server::database(), "delivery = \"label\"", [(Point::AfterRecord, 0), (Point::BeforeCommit, 1)]);
     let least = "delivery = \"at-least-once\"\nallow_duplicates = true";
-    gone_at("others_gone_a", least, [(Point::BeforeLoad, 2), (Point::AfterLoad, 3)]);
+    gone_at(server::database(), least, [(Point::BeforeLoad, 2), (Point::AfterLoad, 3)]);
 }

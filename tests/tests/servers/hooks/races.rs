@@ -122,7 +122,7 @@ pub(crate) fn race(run: &Run, server: &Server, table: &str, (point, stream): (Po
 /// `docs/internals/exactly-once.md`: the order of one chunk.
 #[test]
 fn every_kind_of_change_at_every_step_of_a_chunk() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     let rig = rig(server, "race_all", 2000);
     let run = start(&rig, RunOptions::default());
     for (place, round) in PLACES.into_iter().zip(1..) {
@@ -156,7 +156,7 @@ fn broken(server: &Server, database: &str, rules: Rules, place: (Point, Stream))
 
 #[test]
 fn a_broken_rule_is_noticed_every_time() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     let cases = [
         (None, (Point::BeforeSelect, Stream::Held)),
         (Some(Broken::HwAfterSelect), (Point::BeforeSelect, Stream::Held)),

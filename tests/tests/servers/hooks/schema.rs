@@ -86,7 +86,7 @@ impl<'s> Tables<'s> {
 
 #[test]
 fn a_crash_at_every_step_of_a_schema_change() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     // Two targets have six steps each, at most.
     let most = if std::env::var_os("MILLSTREAM_LONG").is_some() { 12 } else { 1 };
     let mut deaths = 0;
@@ -109,7 +109,7 @@ fn a_crash_at_every_step_of_a_schema_change() {
 
 #[test]
 fn a_broken_rule_of_schema_changes_is_noticed() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     for (rule, alter, point) in [
         (Broken::SchemaPlace, SWAP, Point::AfterSchemaChange),
         (Broken::SchemaSteps, SWAP, Point::AfterStep),
@@ -150,7 +150,7 @@ impl Tables<'_> {
 /// Doris takes such a load without a word: only the rule keeps its values out of the wrong columns.
 #[test]
 fn no_load_goes_out_before_the_last_step() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     for (rules, holds) in [(Rules::default(), true), (Rules::without(Broken::SchemaHolds), false)] {
         let Some(tables) = Tables::new(server, &format!("hooks_holds_{holds}"), 2) else { return };
         tables.sql(&format!("ALTER TABLE t0 {SWAP}; UPDATE t0 SET a = 77; UPDATE t1 SET a = 77"));
@@ -167,7 +167,9 @@ fn no_load_goes_out_before_the_last_step() {
 
 #[test]
 fn every_answer_to_a_step_may_be_lost() {
-    let Some(tables) = server::shared().and_then(|server| Tables::new(server, "hooks_lost", 1)) else { return };
+    let Some(tables) = server::exclusive().and_then(|server| Tables::new(server, server::database(), 1)) else {
+        return;
+    };
     tables.sql(&format!(
         "TRUNCATE t0; INSERT INTO t0 VALUES (3, 12, 22, 32); ALTER TABLE t0 {SWAP}; ALTER TABLE t0 {}",
         ALTERS[2]
@@ -184,7 +186,7 @@ fn every_answer_to_a_step_may_be_lost() {
 /// Also where the loads are written ahead, and sent again with the columns that they had.
 #[test]
 fn the_epoch_before_a_statement_is_committed_in_part() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     for (n, (sink, point)) in
         [("", Point::AfterCommit), ("delivery = \"label\"", Point::AfterRecord)].into_iter().enumerate()
     {
@@ -202,7 +204,9 @@ fn the_epoch_before_a_statement_is_committed_in_part() {
 
 #[test]
 fn statements_that_need_nothing_of_doris_make_no_pause() {
-    let Some(tables) = server::shared().and_then(|server| Tables::new(server, "hooks_quiet", 1)) else { return };
+    let Some(tables) = server::exclusive().and_then(|server| Tables::new(server, server::database(), 1)) else {
+        return;
+    };
     tables.sql("ALTER TABLE t0 ADD e ENUM('x','y'), ADD s VARCHAR(9) CHARACTER SET latin1");
     tables.rig.run_well();
     let alters = [
@@ -250,11 +254,11 @@ fn chunks_that_are_read_across_a_statement() {
     let (swap, skip) = (&*format!("ALTER TABLE t0 {SWAP}"), "backfill = \"skip\"\nallow_duplicates = true");
     let add = "ALTER TABLE t0 ADD z INT DEFAULT 1 FIRST; UPDATE t0 SET z = 2 WHERE id = 1";
     let cases = [
-        (Flavor::Mysql97, "", Point::AfterSelect, swap),
-        (Flavor::Mysql97, "", Point::BeforeSelect, swap),
-        (Flavor::Mysql97, skip, Point::BeforeSelect, swap),
-        (Flavor::Mysql97, skip, Point::BeforeLowWatermark, add),
-        (Flavor::Mysql97, skip, Point::BeforeLowWatermark, "TRUNCATE t0; INSERT INTO t0 VALUES (3, 3, 3, 3)"),
+        (server::mysql(), "", Point::AfterSelect, swap),
+        (server::mysql(), "", Point::BeforeSelect, swap),
+        (server::mysql(), skip, Point::BeforeSelect, swap),
+        (server::mysql(), skip, Point::BeforeLowWatermark, add),
+        (server::mysql(), skip, Point::BeforeLowWatermark, "TRUNCATE t0; INSERT INTO t0 VALUES (3, 3, 3, 3)"),
         // Its read view is older than the column, and shows it.
         (Flavor::Mariadb118, "", Point::BeforeSelect, add),
     ];

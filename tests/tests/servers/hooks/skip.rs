@@ -18,7 +18,7 @@ fn skipping(server: &Server, database: &str, rows: i32) -> Rig {
 #[test]
 fn every_key_ends_right_whatever_was_emitted_before_its_chunk() {
     // On a shared server, the stream could be held inside another test's transaction, where no chunk enters.
-    let Some(server) = &server::or_skip(Server::start(ServerOptions::new().durable(false))) else { return };
+    let Some(server) = &server::or_skip(Server::start(ServerOptions::new())) else { return };
     let rig = skipping(server, "skip_all", 1000);
     let run = start(&rig, RunOptions::default());
     let places = [
@@ -61,7 +61,7 @@ fn every_key_ends_right_whatever_was_emitted_before_its_chunk() {
 
 #[test]
 fn a_change_that_is_lost_on_the_way_is_noticed() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     let rig = skipping(server, "skip_broken", 250);
     let run = start(&rig, RunOptions { rules: Rules::without(Broken::Normalize), ..RunOptions::default() });
     race(&run, server, "skip_broken.t", (Point::AfterSelect, Stream::Runs), 1);

@@ -25,7 +25,7 @@ struct Weighed {
 
 impl Weighed {
     fn new(database: &'static str) -> Option<Self> {
-        let server = server::shared()?;
+        let server = server::exclusive()?;
         server.sql(&format!(
             "CREATE DATABASE {database};
              CREATE TABLE {database}.t (k VARCHAR(40) COLLATE utf8mb4_0900_ai_ci PRIMARY KEY, v INT NOT NULL);
@@ -73,7 +73,7 @@ fn weights(run: &Run) -> GateId {
 
 #[test]
 fn the_connection_that_weighs_is_cut_at_any_byte() {
-    let Some(weighed) = Weighed::new("weigh_cut") else { return };
+    let Some(weighed) = Weighed::new(server::database()) else { return };
     let run = Run::start(&weighed.rig);
     let mut at = weighed.wait_for_weights(&run, 1);
     // In the greeting, the login, the session's setup and the answer; then for good.
@@ -96,7 +96,7 @@ fn the_connection_that_weighs_is_cut_at_any_byte() {
 
 #[test]
 fn an_answer_that_comes_after_the_stream_was_lost() {
-    let Some(weighed) = Weighed::new("weigh_hang") else { return };
+    let Some(weighed) = Weighed::new(server::database()) else { return };
     let run = Run::start(&weighed.rig);
     let at = weighed.wait_for_weights(&run, 1);
     // The weigher hangs in its login; then everything is cut, the stream and the event that waits with it.
@@ -118,8 +118,8 @@ fn an_answer_that_comes_after_the_stream_was_lost() {
 
 #[test]
 fn another_server_weighs_nothing() {
-    let Some(weighed) = Weighed::new("weigh_other") else { return };
-    let Some(other) = server::or_skip(Server::start(ServerOptions::new().durable(false))) else { return };
+    let Some(weighed) = Weighed::new(server::database()) else { return };
+    let Some(other) = server::or_skip(Server::start(ServerOptions::new())) else { return };
     let run = Run::start(&weighed.rig);
     let at = weighed.wait_for_weights(&run, 1);
     let accepted = weighed.proxy.stats().accepted;

@@ -38,7 +38,7 @@ fn count(rig: &Rig, database: &str, op: &str, a: &str) -> usize {
 
 #[test]
 fn writers_wait_while_the_snapshot_begins_and_come_behind_it() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     let rig = rig(server, "whole1", 100);
     let run = Run::start(&rig);
     let before = run.script.gate(|seen| seen.point == Point::BeforeLowWatermark);
@@ -73,7 +73,7 @@ fn writers_wait_while_the_snapshot_begins_and_come_behind_it() {
 
 #[test]
 fn one_that_is_interrupted_begins_again_with_an_empty_target() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     let mut rig = rig(server, "whole2", 4000);
     rig.snapshot = "rows_per_second = 1500".to_owned();
     let write = |n: u32| {
@@ -141,7 +141,7 @@ fn deleted_meanwhile(server: &Server, database: &str, rules: Rules) -> Vec<Strin
 
 #[test]
 fn a_row_that_is_deleted_before_it_comes_stays_away() {
-    let Some(server) = server::shared() else { return };
+    let Some(server) = server::exclusive() else { return };
     assert_eq!(deleted_meanwhile(server, "whole3", Rules::default()), [""; 0]);
     let found = deleted_meanwhile(server, "whole4", Rules::without(Broken::DeletesWait));
     assert!(found.iter().any(|fault| fault.contains("is too much")), "{found:#?}");

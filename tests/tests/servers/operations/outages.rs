@@ -1,6 +1,7 @@
 //! Servers that are away, slow or paused: `status` and the log say so, and say when it is over.
 
 use millstream_tests::doris::{Fault, Knob, Op};
+use millstream_tests::server;
 
 use crate::operations::{Shop, assert_ended, is_durable, lag, logged};
 
@@ -38,7 +39,7 @@ fn what_doris_refuses_or_does_not_show_is_not_called_done() {
 
 #[test]
 fn servers_are_waited_for_at_the_start_and_their_silence_is_told() {
-    let Some(mut shop) = Shop::open("ops_away") else { return };
+    let Some(mut shop) = Shop::open(server::database()) else { return };
     shop.rig.top = "connect_timeout = \"1s\"".to_owned();
     shop.source.refuse();
     shop.front.refuse();
@@ -65,7 +66,7 @@ fn servers_are_waited_for_at_the_start_and_their_silence_is_told() {
 
 #[test]
 fn snapshots_show_their_progress_and_wait_while_they_are_paused() {
-    let Some(mut shop) = Shop::open("ops_pause") else { return };
+    let Some(mut shop) = Shop::open(server::database()) else { return };
     // InnoDB's own estimate is made of a few pages, chosen by chance.
     shop.sql("ALTER TABLE b STATS_AUTO_RECALC = 0");
     shop.fill(20);

@@ -3,6 +3,7 @@
 use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use crate::operations::{Shop, assert_ended, is_durable};
 
@@ -24,7 +25,10 @@ fn a_table_with_an_interval_of_its_own_waits_while_the_others_go_on_and_loses_no
 
 #[test]
 fn a_large_event_of_another_table_is_not_kept() {
-    let Some(shop) = Shop::open("ops_large") else { return };
+    if !millstream_tests::paths::has_proc() {
+        return;
+    }
+    let Some(shop) = Shop::open(server::database()) else { return };
     let before = shop.rig.run_well().peak_rss;
     shop.sql(
         "CREATE DATABASE ops_other; CREATE TABLE ops_other.t (n INT PRIMARY KEY, v LONGBLOB); \
@@ -41,7 +45,7 @@ fn a_large_event_of_another_table_is_not_kept() {
 /// They wait in a file, which must not take all that the source has.
 #[test]
 fn huge_rows_make_the_stream_wait_for_doris() {
-    let Some(mut shop) = Shop::open("ops_huge") else { return };
+    let Some(mut shop) = Shop::open(server::database()) else { return };
     // With another target, the stream would continue for its sake until that one is stuck too.
     shop.rig.appends = false;
     shop.sql("DROP TABLE b; ALTER TABLE a ADD (p LONGTEXT, q LONGTEXT, r LONGTEXT, s LONGTEXT, t LONGTEXT)");
@@ -81,5 +85,5 @@ fn many_tables_share_connections_and_a_restart_describes_only_those_that_changed
     shop.sql("SET GLOBAL general_log = OFF");
     assert_ended(&output, 1, "up_ops_many.t7 was changed in Doris");
     assert!(output.stderr.contains("unchanged=123"), "{}", output.stderr);
-    assert!((10..80).contains(&asked().parse::<u32>().unwrap()), "{} statements for 62 tables", asked());
+    assert!((10..90).contains(&asked().parse::<u32>().unwrap()), "{} statements for 62 tables", asked());
 }

@@ -2,12 +2,13 @@
 
 use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use crate::operations::{Shop, assert_ended, logged};
 
 #[test]
 fn a_stop_says_what_it_waits_for_and_ends_by_its_timeout_or_a_second_signal() {
-    let Some(mut shop) = Shop::open("ops_stop") else { return };
+    let Some(mut shop) = Shop::open(server::database()) else { return };
     for (id, timeout) in [(2, "3s"), (3, "1h")] {
         shop.rig.top = format!("shutdown_timeout = \"{timeout}\"");
         let mut engine = shop.live();
@@ -30,7 +31,7 @@ fn a_stop_says_what_it_waits_for_and_ends_by_its_timeout_or_a_second_signal() {
 
 #[test]
 fn a_stop_that_needs_a_person_is_remembered_until_a_run_goes_on() {
-    let Some(mut shop) = Shop::open("ops_person") else { return };
+    let Some(mut shop) = Shop::open(server::database()) else { return };
     shop.rig.top = "schema.changes = \"stop\"".to_owned();
     shop.rig.run_well();
     shop.sql("ALTER TABLE a ADD n INT");

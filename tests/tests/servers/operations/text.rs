@@ -1,12 +1,13 @@
 //! Names forge no lines, and rows stay out of what people read.
 
 use millstream_tests::doris::{Fault, Knob};
+use millstream_tests::server;
 
 use crate::operations::{Shop, assert_ended};
 
 #[test]
 fn a_name_with_a_line_break_and_escape_codes_stays_on_its_line() {
-    let Some(shop) = Shop::open("ops_names") else { return };
+    let Some(shop) = Shop::open(server::database()) else { return };
     let name = "`x\nFORGED \x1b[31m\u{202e}`";
     shop.sql(&format!("CREATE TABLE {name} (v INT)"));
     let mut outputs = vec![shop.command(&["check"]), shop.rig.run()];

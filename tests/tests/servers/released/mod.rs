@@ -2,7 +2,9 @@
 //! when it was killed in the middle of its work (`tests/fixtures/released`).
 
 pub(crate) mod afdbf27;
+pub(crate) mod format_3;
 mod source;
+mod stored;
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};

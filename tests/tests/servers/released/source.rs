@@ -35,7 +35,11 @@ pub(crate) const LAST: &[&str] = &[
 
 /// A server with that UUID and no history.
 pub(crate) fn start() -> Option<Server> {
-    let server = or_skip(Server::start(ServerOptions::new()))?;
+    start_with(ServerOptions::new())
+}
+
+pub(crate) fn start_with(options: ServerOptions) -> Option<Server> {
+    let server = or_skip(Server::start(options))?;
     server.stop().unwrap();
     std::fs::write(server.data_dir().join("auto.cnf"), format!("[auto]\nserver-uuid={UUID}\n")).unwrap();
     server.start_again().unwrap();

@@ -1,7 +1,6 @@
 //! One database of a server, with an upsert and an append target for each table.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
 use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::engine::{Engine, Output};
@@ -13,9 +12,10 @@ pub(crate) fn is_long() -> bool {
     std::env::var_os("MILLSTREAM_LONG").is_some()
 }
 
-/// MySQL 9.7, and in the long form MariaDB 11.8 too.
+/// The main server, and in the long form MariaDB 11.8 too.
 pub(crate) fn servers() -> impl Iterator<Item = &'static Server> {
-    [Flavor::Mysql97].into_iter().chain(is_long().then_some(Flavor::Mariadb118)).filter_map(server::shared_of)
+    let more = Some(Flavor::Mariadb118).filter(|flavor| is_long() && *flavor != server::any());
+    [server::any()].into_iter().chain(more).filter_map(server::shared_of)
 }
 
 /// A bed on each of them, of which nothing is replicated yet.
@@ -42,16 +42,6 @@ pub(crate) fn report(output: &Output) -> serde_json::Value {
 pub(crate) fn assert_says(text: &str, words: &[&str]) {
     for words in words {
         assert!(text.contains(words), "{words:?} is not in\n{text}");
-    }
-}
-
-/// Waits for something while the engine runs.
-#[track_caller]
-pub(crate) fn wait_until(engine: &mut Engine, what: &str, reached: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !reached() {
-        assert!(engine.try_wait().unwrap().is_none() && Instant::now() < deadline, "no {what}\n{}", engine.stderr());
-        std::thread::sleep(Duration::from_millis(50));
     }
 }
 
@@ -206,7 +196,7 @@ impl<'s> Bed<'s> {
     #[track_caller]
     pub(crate) fn stop_when_equal(&self, mut engine: Engine, tables: &[&str]) -> Output {
         for table in tables {
-            wait_until(&mut engine, &format!("equal {table}"), || self.differences(table).is_empty());
+            engine.wait_until(&format!("equal {table}"), || self.differences(table).is_empty());
         }
         engine.sigterm().unwrap();
         let output = engine.finish(PATIENCE);

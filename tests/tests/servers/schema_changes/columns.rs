@@ -1,6 +1,8 @@
 //! Columns and keys that change: under load, and while no engine runs.
 
-use crate::schema_changes::bed::{assert_says, beds, plain, report, wait_until};
+use millstream_tests::server;
+
+use crate::schema_changes::bed::{assert_says, beds, plain, report};
 
 #[test]
 fn columns_are_added_under_load() {
@@ -19,7 +21,7 @@ fn columns_are_added_under_load() {
 
 #[test]
 fn no_row_is_missing_during_refills() {
-    for mut bed in beds("sc_refill", &plain(&["t"])) {
+    for mut bed in beds(server::database(), &plain(&["t"])) {
         bed.rig.snapshot = "chunk_rows = 20".to_owned();
         bed.under_load("t", |engine| {
             let rows = bed.rig.row_count(&bed.up, "t");
@@ -27,7 +29,7 @@ fn no_row_is_missing_during_refills() {
                 "ALTER TABLE t ADD e INT DEFAULT (v + 1); ALTER TABLE t ADD g INT AS (v * 2) STORED;
                  ALTER TABLE t ADD at DATETIME DEFAULT CURRENT_TIMESTAMP",
             );
-            wait_until(engine, "refill", || {
+            engine.wait_until("refill", || {
                 let (columns, now) = bed.rig.table(&bed.up, "t").unwrap();
                 assert!(now.len() as u64 >= rows);
                 columns.len() == 6 && now.iter().all(|row| row[5].is_some())
@@ -74,7 +76,7 @@ fn ten_alters_on_five_tables_while_no_engine_runs() {
         ["ADD x TEXT", "DROP x"],
         ["ADD x REAL", SWAP],
     ];
-    for bed in beds("sc_ten", &plain(&TABLES)) {
+    for bed in beds(server::database(), &plain(&TABLES)) {
         bed.rig.run_well();
         for (table, [first, second]) in TABLES.iter().zip(alters) {
             let between = if *table == "e" { "DO 1".to_owned() } else { format!("DELETE FROM {table} WHERE id = 1") };

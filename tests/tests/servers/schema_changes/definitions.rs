@@ -141,7 +141,7 @@ fn a_rebuild_logs_what_the_new_columns_cannot_have_and_keeps_the_rest() {
 /// Before 4.0, a DOUBLE cannot have an inverted index.
 #[test]
 fn a_rebuild_that_doris_rejects_is_tried_without_the_indexes_of_changed_columns() {
-    let Some(bed) = bed_like(Profile::V3_0, "df_again", &sources(&["t"])) else { return };
+    let Some(bed) = bed_like(Profile::V3_0, server::database(), &sources(&["t"])) else { return };
     create(&bed, ("t", &format!("{COLUMNS}, INDEX i (n) USING INVERTED, INDEX j (v) USING INVERTED"), "", ""));
     bed.rig.run_well();
     bed.sql("ALTER TABLE t MODIFY n DOUBLE");
@@ -152,7 +152,7 @@ fn a_rebuild_that_doris_rejects_is_tried_without_the_indexes_of_changed_columns(
 #[test]
 fn a_widened_column_keeps_its_comment_and_default_without_a_rebuild() {
     let source = sources(&["t"]) + "ALTER TABLE t ADD u DATETIME";
-    for bed in beds("df_wider", &source) {
+    for bed in beds(server::database(), &source) {
         let columns = "id INT NOT NULL, s VARCHAR(40) NOT NULL, v VARCHAR(80) NULL DEFAULT 'it''s', \
                        n INT NULL COMMENT \"it's \\\"n\\\"\", u DATETIME NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP";
         create(&bed, ("t", columns, "", ""));

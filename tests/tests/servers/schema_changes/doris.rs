@@ -6,7 +6,7 @@ use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::server;
 
-use crate::schema_changes::bed::{Bed, assert_says, beds, is_long, plain, report, wait_until};
+use crate::schema_changes::bed::{Bed, assert_says, beds, is_long, plain, report};
 
 #[test]
 fn a_target_with_somebody_elses_job_waits_alone() {
@@ -71,7 +71,7 @@ fn rows_that_doris_does_not_take_come_before_the_change() {
         bed.rig.sim().set(Knob::always(Fault::TabletError { err: -235, above_rows: 0 }).table("up_sc_slow.t"));
         bed.sql("INSERT INTO t VALUES (3, 30, 300); ALTER TABLE t RENAME COLUMN v TO w, RENAME COLUMN w TO v; INSERT INTO t VALUES (4, 40, 400)");
         let mut engine = bed.start();
-        wait_until(&mut engine, "refused load", || bed.rig.sim().knobs_fired() > 0);
+        engine.wait_until("refused load", || bed.rig.sim().knobs_fired() > 0);
         if is_long() {
             // It is said after ten seconds, and again much later.
             engine.wait_for_log("a long wait", PATIENCE, |log| {
@@ -108,7 +108,7 @@ fn statements_during_a_rebuild() {
     const TABLES: [&str; 3] = ["a", "b", "c"];
     let rows: Vec<String> = (3..200).map(|id| format!("({id})")).collect();
     let tables = plain(&TABLES) + &TABLES.map(|t| format!("INSERT INTO {t} (id) VALUES {};", rows.join(","))).concat();
-    for mut bed in beds("sc_during", &tables) {
+    for mut bed in beds(server::database(), &tables) {
         bed.rig.run_well();
         bed.rig.snapshot = "rows_per_second = 2".to_owned();
         let before = bed.rig.table(&bed.up, "a");

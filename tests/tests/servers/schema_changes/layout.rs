@@ -3,8 +3,9 @@
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::engine::Output;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
-use super::bed::{Bed, assert_says, beds, plain, wait_until};
+use super::bed::{Bed, assert_says, beds, plain};
 
 /// Runs a command with more sections at the end of the configuration.
 fn with(bed: &Bed<'_>, sections: &str, args: &[&str]) -> Output {
@@ -33,7 +34,7 @@ pub(super) fn comments(bed: &Bed<'_>, database: &str) -> Vec<String> {
 fn comments_are_copied_and_follow_the_source_but_a_users_own_stay() {
     let table = r#"SET NAMES utf8mb4; CREATE TABLE t (id INT PRIMARY KEY COMMENT '编号 it''s "x"', v INT COMMENT 'a\\b''s', w INT)
                    COMMENT '订单''s "a\\b"'; INSERT INTO t VALUES (1, 1, 1)"#;
-    for bed in beds("layout_comments", table) {
+    for bed in beds(server::database(), table) {
         let expect = |expected: &[&str]| [&bed.up, &bed.log].map(|db| assert_eq!(comments(&bed, db), expected, "{db}"));
         assert_says(&bed.command(&["check", "--ddl"]), &["`id` INT NOT NULL COMMENT \"编号 it's \\\"x\\\"\""]);
         bed.ends_equal(&["t"]);
@@ -45,7 +46,7 @@ fn comments_are_copied_and_follow_the_source_but_a_users_own_stay() {
 
         let mut engine = bed.start();
         bed.sql(r"ALTER TABLE t COMMENT 'new\\', MODIFY v INT, MODIFY w INT COMMENT 'weight'");
-        wait_until(&mut engine, "changed comments", || {
+        engine.wait_until("changed comments", || {
             [&bed.up, &bed.log].iter().all(|db| comments(&bed, db) == [r"new\ ", first[1], "", "weight"])
         });
         bed.stop_when_equal(engine, &["t"]);
@@ -63,7 +64,7 @@ fn comments_are_copied_and_follow_the_source_but_a_users_own_stay() {
 #[test]
 fn a_rejected_comment_is_a_warning_and_a_comment_is_never_read_as_sql() {
     let tricky = r"x''\nDISTRIBUTED BY RANDOM BUCKETS 3\n";
-    for bed in beds("layout_tricky", &format!("{} ALTER TABLE t COMMENT '{tricky}'", plain(&["t"]))) {
+    for bed in beds(server::database(), &format!("{} ALTER TABLE t COMMENT '{tricky}'", plain(&["t"]))) {
         bed.ends_equal(&["t"]);
         bed.sql("TRUNCATE t; INSERT INTO t VALUES (3, 3, 3)");
         assert!(!bed.ends_equal(&["t"]).stderr.contains("using TRUNCATE"));

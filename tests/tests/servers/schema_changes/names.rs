@@ -6,7 +6,7 @@ use millstream_doris_sink::{ClientOptions, DorisClient};
 use millstream_tests::doris::{Fault, Knob, Profile, SimOptions, TableCase};
 use millstream_tests::server;
 
-use crate::schema_changes::bed::{Bed, beds, plain, wait_until};
+use crate::schema_changes::bed::{Bed, beds, plain};
 
 #[test]
 fn a_table_is_widened_under_the_name_that_doris_stores() {
@@ -32,7 +32,7 @@ fn a_table_is_widened_under_the_name_that_doris_stores() {
         bed.sql("ALTER TABLE Orders MODIFY v BIGINT; INSERT INTO Orders VALUES (3, 1 << 40, 3)");
         for database in [&bed.up, &bed.log] {
             let jobs = format!("SHOW ALTER TABLE COLUMN FROM {database} WHERE State = 'RUNNING'");
-            wait_until(&mut engine, "job", || !sim.sql(&jobs).unwrap().is_empty());
+            engine.wait_until("job", || !sim.sql(&jobs).unwrap().is_empty());
         }
         sim.advance(Duration::from_secs(301));
         bed.rig.wait_for_rows(&mut engine, &bed.log, "Orders", 3);

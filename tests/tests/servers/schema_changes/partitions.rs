@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
-use super::bed::{Bed, assert_says, beds, report, wait_until};
+use super::bed::{Bed, assert_says, beds, report};
 use super::layout::{comments, shown};
 
 const TABLE: &str =
@@ -38,7 +39,7 @@ fn rows_move(bed: &mut Bed<'_>) {
             shift(1, 3),
             shift(-1, 3)
         ));
-        wait_until(&mut engine, "progress", || {
+        engine.wait_until("progress", || {
             assert_each_once(bed);
             bed.rig.row_count(&bed.up, "t") >= rows
         });
@@ -114,7 +115,7 @@ fn a_table_with_further_key_columns_is_adopted_and_its_stale_rows_are_found() {
                 output.stdout,
                 output.stderr
             );
-            wait_until(&mut engine, "removal", || bed.rig.row_count(&bed.up, "t") == 59);
+            engine.wait_until("removal", || bed.rig.row_count(&bed.up, "t") == 59);
         }
         bed.stop_when_equal(engine, &["t", "later"]);
     }
@@ -127,7 +128,7 @@ fn null_a_zero_date_and_too_many_partitions_are_reported_and_other_tables_contin
     for mut bed in beds("part_limits", tables) {
         bed.rig.appends = false;
         for (table, by, message) in [
-            ("n", "paid", "columns.day = \"coalesce(date(paid), '1970-01-01')\""),
+            ("n", "paid", "columns.day = \"coalesce(date(paid), '9999-01-01')\""),
             ("n", "v", "is not a DATE, DATETIME or TIMESTAMP"),
             ("n", "nope", "has no column \"nope\""),
             ("*", "nope", "no target of a table that matches"),
@@ -137,7 +138,7 @@ fn null_a_zero_date_and_too_many_partitions_are_reported_and_other_tables_contin
             assert_eq!(output.exit.code, 2, "{}", output.stderr);
             assert_says(&output.stderr, &["table[0].partition", message]);
         }
-        let remedy = "[[table]]\nmatch = \"part_limits.n\"\ncolumns.day = \"coalesce(date(paid), '1970-01-01')\"";
+        let remedy = "[[table]]\nmatch = \"part_limits.n\"\ncolumns.day = \"coalesce(date(paid), '9999-01-01')\"";
         partition(&mut bed, "*", &format!("partition = {{ by = \"day\", every = \"day\" }}\n{remedy}"));
         bed.rig.run_well();
         bed.sql(
@@ -198,7 +199,7 @@ fn rows_of_expired_partitions_are_omitted_and_a_load_into_many_partitions_is_log
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, day DATE NOT NULL);
         INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 119)
         SELECT i, UTC_DATE() - INTERVAL i DAY FROM n";
-    for mut bed in beds("part_expired", tables) {
+    for mut bed in beds(server::database(), tables) {
         bed.rig.appends = false;
         let retention = "properties.partition.retention_count = 30";
         let command = |bed: &Bed<'_>, args: &[&str]| bed.rig.home.finish(Some(&bed.rig.config()), args, PATIENCE);

@@ -2,7 +2,7 @@
 
 use millstream_tests::rig::PATIENCE;
 
-use crate::schema_changes::bed::{assert_says, beds, plain, report, wait_until};
+use crate::schema_changes::bed::{assert_says, beds, plain, report};
 
 #[test]
 fn drops_are_kept_or_followed() {
@@ -92,7 +92,7 @@ fn the_last_target_waits_without_ending_the_run() {
         bed.rig.run_well();
         let mut engine = bed.start();
         bed.sql("ALTER TABLE t MODIFY v TEXT; UPDATE t SET v = 'x'");
-        wait_until(&mut engine, "word of it", || bed.status().contains("resync -c millstream.toml sc_ask.t"));
+        engine.wait_until("word of it", || bed.status().contains("resync -c millstream.toml sc_ask.t"));
         bed.follow_advice("t");
         bed.stop_when_equal(engine, &["t"]);
     }
@@ -106,7 +106,7 @@ fn a_table_that_cannot_be_captured_for_a_while_stops_no_other() {
         bed.sql("ALTER TABLE t DROP PRIMARY KEY; DELETE FROM t WHERE id = 1; DELETE FROM other WHERE id = 1");
         let mut engine = bed.start();
         engine.wait_for_log("word of it", PATIENCE, |log| log.contains("its rows are skipped"));
-        wait_until(&mut engine, "equal table", || bed.differences("other").is_empty());
+        engine.wait_until("equal table", || bed.differences("other").is_empty());
         bed.sql("ALTER TABLE t ADD PRIMARY KEY (v)");
         bed.stop_when_equal(engine, &["t"]);
     }

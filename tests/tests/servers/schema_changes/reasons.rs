@@ -4,7 +4,7 @@ use millstream_tests::doris::{Profile, SimOptions};
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::server;
 
-use crate::schema_changes::bed::{Bed, assert_says, beds, plain, wait_until};
+use crate::schema_changes::bed::{Bed, assert_says, beds, plain};
 
 /// A table's `reason` in `status --json`.
 fn reason(bed: &Bed<'_>, table: &str) -> String {
@@ -40,7 +40,7 @@ fn status_shows_the_servers_error_when_where_names_a_renamed_column() {
         let mut engine = bed.start();
         bed.sql("ALTER TABLE t RENAME COLUMN v TO x; ALTER TABLE t ADD e INT DEFAULT (id + 1)");
         engine.wait_for_log("the failed read", PATIENCE, |log| log.contains("Unknown column"));
-        wait_until(&mut engine, "error in status", || reason(&bed, "t").contains("Unknown column 'v'"));
+        engine.wait_until("error in status", || reason(&bed, "t").contains("Unknown column 'v'"));
         bed.sql("INSERT INTO other (id) VALUES (3)");
         bed.rig.wait_for_rows(&mut engine, &bed.up, "other", 3);
         bed.stop_when_equal(engine, &["other"]);
@@ -64,7 +64,7 @@ fn a_section_whose_key_names_a_renamed_column_still_matches_its_table() {
 
 #[test]
 fn a_table_that_has_a_key_again_is_not_advised_to_add_one() {
-    for bed in beds("rs_pk", &plain(&["t", "other"])) {
+    for bed in beds(server::database(), &plain(&["t", "other"])) {
         bed.rig.run_well();
         bed.sql("ALTER TABLE t DROP PRIMARY KEY");
         bed.rig.run();
@@ -77,8 +77,8 @@ fn a_table_that_has_a_key_again_is_not_advised_to_add_one() {
 
 #[test]
 fn a_column_is_replaced_by_a_copy_on_a_doris_that_cannot_rename() {
-    let bed =
-        server::shared().and_then(|s| Bed::with(s, "rs_copy", &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
+    let bed = server::shared()
+        .and_then(|s| Bed::with(s, server::database(), &plain(&["t"]), SimOptions::profile(Profile::V2_1)));
     let Some(bed) = bed else { return };
     bed.rig.run_well();
     bed.sql("ALTER TABLE t ADD copy BIGINT; UPDATE t SET copy = v + 1; ALTER TABLE t DROP v; ALTER TABLE t RENAME COLUMN copy TO v");

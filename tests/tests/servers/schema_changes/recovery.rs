@@ -6,7 +6,7 @@ use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::rig::PATIENCE;
 use millstream_tests::server;
 
-use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report, wait_until};
+use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report};
 
 const DATED: &str =
     "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT, d DATE); INSERT INTO t (id, v, w) VALUES (1, 1, 1), (2, 2, 2);";
@@ -14,7 +14,7 @@ const BAD_ROW: &str = "SET sql_mode = ''; INSERT INTO t (id, d) VALUES (9, '2024
 
 #[test]
 fn a_bad_row_among_the_last_changes_of_a_run_is_reported_at_the_position_that_doris_has() {
-    for bed in beds("rc_last", &(plain(&["other"]) + DATED)) {
+    for bed in beds(server::database(), &(plain(&["other"]) + DATED)) {
         let before = report(&bed.rig.run_well())["gtids"].as_str().unwrap().to_owned();
         bed.sql(&format!("UPDATE t SET v = 5; {BAD_ROW}"));
         let output = bed.rig.run();
@@ -85,9 +85,9 @@ fn a_request_survives_a_kill_and_a_dropped_table_leaves_no_rebuild_behind() {
         bed.command(&["pause", "snapshots"]);
         bed.sql("ALTER TABLE dropped MODIFY id BIGINT");
         let has_rebuild = || bed.rig.sim().tables(&bed.up).iter().any(|table| table.starts_with("ms_new_"));
-        wait_until(&mut engine, "rebuild", has_rebuild);
+        engine.wait_until("rebuild", has_rebuild);
         bed.sql("DROP TABLE dropped; DELETE FROM t WHERE id = 1");
-        wait_until(&mut engine, "end of the rebuild", || !has_rebuild());
+        engine.wait_until("end of the rebuild", || !has_rebuild());
         bed.command(&["pause"]);
         bed.command(&["resync", "--truncate", "rc_gone.t"]);
         engine.kill9().unwrap();
@@ -125,7 +125,7 @@ fn a_table_that_is_altered_waits_alone_after_the_run_has_begun_again() {
 
 #[test]
 fn a_history_gets_a_new_column_where_the_next_table_has_a_type_that_reads_differently() {
-    for bed in beds("rc_type", "CREATE TABLE t (id BIGINT PRIMARY KEY, d DATETIME, n DECIMAL(9,2))") {
+    for bed in beds(server::database(), "CREATE TABLE t (id BIGINT PRIMARY KEY, d DATETIME, n DECIMAL(9,2))") {
         bed.rig.run_well();
         bed.sql("DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY, d DATE, n INT); INSERT INTO t VALUES (1, '2026-03-15', 7)");
         bed.ends_equal(&["t"]);

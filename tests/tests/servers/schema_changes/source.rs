@@ -8,7 +8,7 @@ use crate::schema_changes::bed::{Bed, assert_says, beds, is_long, plain};
 const SWAP: &str = "ALTER TABLE t RENAME COLUMN v TO w, RENAME COLUMN w TO v";
 
 fn own_server() -> Option<Server> {
-    server::or_skip(Server::start(ServerOptions::new().durable(false).full_row_metadata(false)))
+    server::or_skip(Server::start(ServerOptions::new().full_row_metadata(false)))
 }
 
 /// On a server of its own, as snapshots of other tests would wait for the transaction.
@@ -33,7 +33,7 @@ fn a_failover_to_a_server_that_is_behind_the_statement() {
         return millstream_test_runner::skip("starts two more servers: run `.ci/long schema`");
     }
     let (Some(first), Some(second)) = (own_server(), own_server()) else { return };
-    let Some(mut bed) = Bed::new(&first, "sc_over", &plain(&["t"])) else { return };
+    let Some(mut bed) = Bed::new(&first, server::database(), &plain(&["t"])) else { return };
     bed.rig.source_url = format!("{},127.0.0.1:{}", first.url("repl"), second.port());
     let executed = || first.value("SELECT @@GLOBAL.gtid_executed");
     second.sql(&format!(

@@ -146,7 +146,9 @@ fn all_statements(server: &Server) {
     let cases: Vec<(String, &Case)> = cases.map(|(n, case)| (format!("t{n:02}"), case)).collect();
     let each =
         |sql: fn(&Case) -> String| cases.iter().map(|(table, case)| sql(case).replace('$', table)).collect::<String>();
-    let Some(bed) = Bed::new(server, "sc_forty", &each(|case| format!("{TABLE} {};", case.before))) else { return };
+    let Some(bed) = Bed::new(server, server::database(), &each(|case| format!("{TABLE} {};", case.before))) else {
+        return;
+    };
     bed.rig.run_well();
     bed.sql(&each(Case::script));
     let log = bed.rig.run_well().stderr;
@@ -158,7 +160,7 @@ fn all_statements(server: &Server) {
 
 /// On a server of its own, whose log describes columns in full or does not.
 fn on(flavor: Flavor, full_metadata: bool) {
-    let options = ServerOptions::new().flavor(flavor).full_row_metadata(full_metadata).durable(false);
+    let options = ServerOptions::new().flavor(flavor).full_row_metadata(full_metadata);
     let Some(server) = server::or_skip(Server::start(options)) else { return };
     if flavor == Flavor::Mysql8019 {
         server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
@@ -178,7 +180,7 @@ fn on_each(flavors: &[Flavor]) {
 
 #[test]
 fn forty_statements_on_mysql() {
-    on_each(&[Flavor::Mysql97, Flavor::Mysql57, Flavor::Mysql8019, Flavor::Mysql8033, Flavor::Mysql84]);
+    on_each(&[Flavor::Mysql9, Flavor::Mysql57, Flavor::Mysql8019, Flavor::Mysql8033, Flavor::Mysql84]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::PATIENCE;
 
-use super::bed::{Bed, assert_says, beds, plain, wait_until};
+use super::bed::{Bed, assert_says, beds, plain};
 
 const ROWS: &str = "INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 3 UNION ALL SELECT i + 1 FROM n WHERE i < 400) \
                     SELECT i, i, i FROM n";
@@ -31,7 +31,7 @@ fn stale_rows_are_removed_under_writes_and_kills_and_no_other_row_is_ever_missin
         for (round, rows) in [(1, 50), (2, 150), (3, 300)] {
             let mut engine = bed.start();
             bed.sql(&format!("UPDATE t SET w = {round} WHERE id IN (1, 299); INSERT INTO t VALUES (-{round}, 0, 0)"));
-            wait_until(&mut engine, "progress", || {
+            engine.wait_until("progress", || {
                 assert_eq!(count("id >= 1 AND id <= 300"), 300);
                 count(&rewritten) >= rows
             });
@@ -54,7 +54,7 @@ fn a_running_pipeline_retries_the_sweep_and_rebuilds_a_table_that_needs_a_full_s
         unlogged(&bed, "DELETE FROM t WHERE id = 1; DELETE FROM s WHERE id = 'a'");
         bed.rig.sim().set(Knob::always(Fault::IgnoreStatement { containing: "INSERT INTO".to_owned() }));
         bed.command(&["resync", "--sweep", "--all"]);
-        wait_until(&mut engine, "retry", || bed.status().contains("still visible"));
+        engine.wait_until("retry", || bed.status().contains("still visible"));
         assert_says(&bed.status(), &["resync", "stale rows are removed"]);
         bed.sql("INSERT INTO t VALUES (1, 11, 111); DELETE FROM t WHERE id = 2");
         bed.rig.sim().clear_knobs();

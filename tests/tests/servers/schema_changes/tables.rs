@@ -2,6 +2,7 @@
 
 use millstream_tests::engine::Home;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use crate::schema_changes::bed::{assert_says, beds, is_long, plain, report};
 
@@ -9,7 +10,7 @@ use crate::schema_changes::bed::{assert_says, beds, is_long, plain, report};
 fn a_restored_dump_ends_equal() {
     let names: Vec<String> = (0..if is_long() { 50 } else { 6 }).map(|i| format!("t{i}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    for bed in beds("sc_dump", &plain(&names)) {
+    for bed in beds(server::database(), &plain(&names)) {
         bed.rig.run_well();
         let engine = bed.start();
         let restore = |t: &&str| {
@@ -29,7 +30,7 @@ fn a_restored_dump_ends_equal() {
 
 #[test]
 fn a_table_that_comes_back_ends_equal() {
-    for mut bed in beds("sc_back", &plain(&["away", "gone"])) {
+    for mut bed in beds(server::database(), &plain(&["away", "gone"])) {
         bed.rig.run_well();
         bed.sql(
             "RENAME TABLE away TO other; DELETE FROM other WHERE id = 1; RENAME TABLE other TO away; DROP TABLE gone",

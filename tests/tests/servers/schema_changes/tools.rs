@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use crate::schema_changes::bed::{assert_says, beds, is_long, plain, report};
 
@@ -43,7 +44,7 @@ fn migrations_that_may_have_lost_rows_are_rebuilds() {
     let tables = plain(&["seen", "early", "hand"])
         + "UPDATE seen SET v = 1; UPDATE early SET v = 1;"
         + &begin("early", "add z int, add unique (v)");
-    for bed in beds("sc_lossy", &tables) {
+    for bed in beds(server::database(), &tables) {
         bed.rig.run_well();
         bed.sql(&(begin("seen", "add unique (v)") + &finish("seen") + &finish("early")));
         bed.sql("CREATE TABLE _hand_new LIKE hand; INSERT INTO _hand_new VALUES (5, 5, 5); RENAME TABLE hand TO _hand_old, _hand_new TO hand");
@@ -90,7 +91,7 @@ fn a_copy_is_not_trusted_by_its_name() {
 
 #[test]
 fn the_comparison_of_a_copy_outlives_a_crash_and_respects_reread_ask() {
-    for mut bed in beds("sc_copy_ask", &(plain(&["t"]) + &many_rows("t"))) {
+    for mut bed in beds(server::database(), &(plain(&["t"]) + &many_rows("t"))) {
         bed.rig.run_well();
         bed.rig.sink = "[schema]\nreread = \"ask\"".to_owned();
         let unthrottled = std::mem::replace(&mut bed.rig.snapshot, "rows_per_second = 1".to_owned());
@@ -108,7 +109,7 @@ fn the_comparison_of_a_copy_outlives_a_crash_and_respects_reread_ask() {
 
 #[test]
 fn a_captured_table_with_a_tools_name_stays_captured() {
-    for bed in beds("sc_named", &plain(&["_t_new"])) {
+    for bed in beds(server::database(), &plain(&["_t_new"])) {
         bed.rig.run_well();
         bed.sql(&plain(&["t"]));
         bed.rig.run_well();

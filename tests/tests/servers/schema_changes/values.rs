@@ -8,7 +8,7 @@ use crate::stored::{edit_table, set_labels};
 
 /// MySQL 5.7 and MariaDB log neither character sets nor labels with their rows.
 fn each_server(database: &'static str, tables: &'static str) -> impl Iterator<Item = Bed<'static>> {
-    let flavors = [Flavor::Mysql57, Flavor::Mysql97, Flavor::Mariadb1011];
+    let flavors = [Flavor::Mysql57, Flavor::Mysql9, Flavor::Mariadb1011];
     flavors.into_iter().filter_map(server::shared_of).filter_map(move |server| Bed::new(server, database, tables))
 }
 
@@ -20,7 +20,7 @@ fn labels_and_defaults_that_information_schema_garbles_arrive_intact() {
         CREATE TABLE fresh (id INT PRIMARY KEY, v VARCHAR(9) NOT NULL DEFAULT 'new 🌱', f FLOAT DEFAULT 1.2345678,
             q VARCHAR(9) DEFAULT 'a\\b\n', d DECIMAL(5,2) ZEROFILL DEFAULT 1.5);
         CREATE TABLE bytes (id INT PRIMARY KEY, e ENUM('page','file')) CHARSET binary; INSERT INTO bytes VALUES (1, 2)";
-    for bed in each_server("sc_exact", TABLES) {
+    for bed in each_server(server::database(), TABLES) {
         bed.ends_equal(&["votes", "bytes"]);
         bed.sql("DELETE FROM votes WHERE e = 1; SET binlog_row_image = MINIMAL; INSERT INTO fresh (id) VALUES (1)");
         bed.ends_equal(&["votes"]);
@@ -37,9 +37,9 @@ fn labels_are_learned_from_an_empty_table() {
         .into_iter()
         .filter(|_| is_long());
     for server in
-        [Flavor::Mysql84, Flavor::Mysql97, Flavor::Mariadb1011].into_iter().chain(more).filter_map(server::shared_of)
+        [Flavor::Mysql84, Flavor::Mysql9, Flavor::Mariadb1011].into_iter().chain(more).filter_map(server::shared_of)
     {
-        let Some(bed) = Bed::new(server, "sc_empty", table) else { return };
+        let Some(bed) = Bed::new(server, server::database(), table) else { return };
         bed.rig.run_well();
         bed.sql("INSERT INTO t VALUES (1, 1, 3); SET binlog_row_image = MINIMAL; INSERT INTO t (id) VALUES (2)");
         bed.ends_equal(&["t"]);
@@ -64,7 +64,7 @@ fn a_label_that_cannot_be_learned_is_rejected_by_its_column() {
 
 #[test]
 fn a_column_has_the_character_set_of_its_binlog_position() {
-    for bed in each_server("sc_then", "CREATE TABLE t (id INT PRIMARY KEY) CHARSET latin1") {
+    for bed in each_server(server::database(), "CREATE TABLE t (id INT PRIMARY KEY) CHARSET latin1") {
         bed.rig.run_well();
         bed.sql(
             "SET NAMES utf8mb4; ALTER TABLE t ADD a TEXT; ALTER TABLE t DEFAULT CHARSET cp1251; ALTER TABLE t ADD b TEXT;
@@ -79,7 +79,7 @@ fn a_column_has_the_character_set_of_its_binlog_position() {
 #[test]
 fn rows_that_a_reorganized_list_loses_leave_the_target() {
     let table = "CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY LIST (id) (PARTITION p VALUES IN (1, 2)); INSERT INTO t VALUES (1), (2)";
-    for bed in beds("sc_list", table) {
+    for bed in beds(server::database(), table) {
         bed.rig.run_well();
         bed.sql("ALTER TABLE t REORGANIZE PARTITION p INTO (PARTITION q VALUES IN (1))");
         bed.ends_equal(&["t"]);

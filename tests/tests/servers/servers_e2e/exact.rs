@@ -161,7 +161,7 @@ fn as_it_comes(flavor: Flavor, whole_double: &str) {
         server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
     }
     replicate(&server, "e2e", 2);
-    documents(&server, "e2e_json", whole_double);
+    documents(&server, server::database(), whole_double);
     generated_columns(&server, "e2e_generated");
 }
 
@@ -190,12 +190,12 @@ fn own(options: ServerOptions) -> Option<Server> {
 }
 
 #[test]
-fn mysql_9_7_without_gtids() {
+fn mysql_9_without_gtids() {
     let Some(server) = own(ServerOptions::new().gtid_mode(false)) else { return };
     replicate(&server, "e2e", 2);
     generated_columns(&server, "e2e_generated");
     // Readers that have locks must not wait for each other for long.
-    large_rows(&server, "e2e_large");
+    large_rows(&server, server::database());
 }
 
 /// Conformance: E16

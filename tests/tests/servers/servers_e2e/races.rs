@@ -215,7 +215,7 @@ fn listed_before_it_is_visible(server: &Server, database: &str, dialect: Option<
 #[test]
 fn mysql_8_0_early_lists_xa_before_it_is_visible() {
     let options = ServerOptions::new().flavor(Flavor::Mysql8019).flag("--performance-schema=ON");
-    let Some(server) = server::or_skip(Server::start(options)) else { return };
+    let Some(server) = server::or_skip(Server::start(options.durable(true))) else { return };
     server.sql("INSTALL PLUGIN rpl_semi_sync_master SONAME 'semisync_master.so'");
     let rig = table(&server, "unseen");
     let check = rig.home.finish(Some(&rig.config()), &["check"], PATIENCE);
@@ -239,7 +239,11 @@ fn mysql_8_0_early_lists_xa_before_it_is_visible() {
 /// the fence names the transactions of which that may be so.
 #[test]
 fn mysql_5_7_shows_xa_before_it_is_logged() {
-    let Some(server) = server::shared_of(Flavor::Mysql57) else { return };
+    // The gap lasts as long as a sync.
+    let Some(server) = &server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql57).durable(true)))
+    else {
+        return;
+    };
     server.sql("CREATE DATABASE early; CREATE TABLE early.t (id INT PRIMARY KEY)");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let mut connection = runtime.block_on(Connection::connect(&server.connect_options("repl"))).unwrap();
@@ -277,7 +281,11 @@ fn mysql_5_7_shows_xa_before_it_is_logged() {
 /// follows from such a log: the table is left out, or the run stops, by name.
 #[test]
 fn mysql_5_7_logs_xa_behind_what_came_later() {
-    let Some(server) = server::shared_of(Flavor::Mysql57) else { return };
+    // The writer gets ahead while the XA COMMIT waits for a sync.
+    let Some(server) = &server::or_skip(Server::start(ServerOptions::new().flavor(Flavor::Mysql57).durable(true)))
+    else {
+        return;
+    };
     let rig = table(server, "behind");
     rig.run_well();
     for round in 0..50 {
@@ -320,20 +328,20 @@ fn mysql_5_7_logs_xa_behind_what_came_later() {
 
 fn mysql(gtid_mode: bool) -> Option<Server> {
     let options = ServerOptions::new().gtid_mode(gtid_mode).flag("--performance-schema=ON");
-    let server = server::or_skip(Server::start(options))?;
+    let server = server::or_skip(Server::start(options.durable(true)))?;
     server.sql("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'");
     Some(server)
 }
 
 #[test]
-fn mysql_9_7_with_gtids() {
+fn mysql_9_with_gtids() {
     let Some(server) = mysql(true) else { return };
     held_commit_is_not_lost(&server, "fenced", ChunkReadMode::ExecutedSet);
     without_the_fence_it_is_lost(&server, "unfenced");
 }
 
 #[test]
-fn mysql_9_7_without_gtids() {
+fn mysql_9_without_gtids() {
     let Some(server) = mysql(false) else { return };
     held_commit_is_not_lost(&server, "locked", ChunkReadMode::LockingRead);
     // Before the grant: log_status itself waits for a commit that is held.

@@ -124,7 +124,7 @@ fn a_log_that_is_not_the_same(server: &Server) {
 }
 
 #[test]
-fn mysql_9_7() {
+fn mysql_9() {
     let Some(server) = server::or_skip(Server::start(ServerOptions::new().gtid_mode(false))) else { return };
     a_log_that_is_not_the_same(&server);
     let Some(other) = server::shared() else { return };

@@ -1,5 +1,7 @@
 //! Schema changes of tables with a shape.
 
+use millstream_tests::server;
+
 use super::{rows, run_and_verify, selected, shaped};
 use crate::schema_changes::bed::assert_says;
 
@@ -11,7 +13,7 @@ fn expressions_follow_their_columns() {
         match = "DB.t"
         filter = "level > 0"
         columns = { digest = "sha256(n)", label = "upper(note)" }"#;
-    for bed in shaped("sh_alter", tables, sections) {
+    for bed in shaped(server::database(), tables, sections) {
         let equals = |query: &str| {
             run_and_verify(&bed);
             let select = format!("SELECT id, digest, label FROM {}.t", bed.up);

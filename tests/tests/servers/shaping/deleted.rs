@@ -1,9 +1,10 @@
 //! `keep_deleted`.
 
 use millstream_tests::doris::Damage;
+use millstream_tests::server;
 
 use super::{attempt, rows, run_and_verify, shaped};
-use crate::schema_changes::bed::{Bed, assert_says, report, wait_until};
+use crate::schema_changes::bed::{Bed, assert_says, report};
 
 /// The keys in the target. Those of marked rows have a star.
 fn keys(bed: &Bed<'_>) -> String {
@@ -38,13 +39,13 @@ fn old_rows_are_marked_and_young_ones_deleted() {
         plant("8");
         plant("4");
         attempt(&bed, &["verify", "--repair"]);
-        wait_until(&mut engine, "the repair", || keys(&bed) == "1* 2 6 7 8*");
+        engine.wait_until("the repair", || keys(&bed) == "1* 2 6 7 8*");
         plant("9");
         bed.command(&["resync", "--sweep", "sh_keep.t"]);
-        wait_until(&mut engine, "the sweep", || keys(&bed) == "1* 2 6 7 8* 9*");
+        engine.wait_until("the sweep", || keys(&bed) == "1* 2 6 7 8* 9*");
 
         bed.sql("INSERT INTO t VALUES (3, NULL, 3); TRUNCATE t; INSERT INTO t VALUES (6, NULL, 6)");
-        wait_until(&mut engine, "the TRUNCATE", || keys(&bed) == "1* 2* 3* 6 7* 8* 9*");
+        engine.wait_until("the TRUNCATE", || keys(&bed) == "1* 2* 3* 6 7* 8* 9*");
         engine.kill9().unwrap();
         run_and_verify(&bed);
         assert_eq!(rows(&bed, "t")[0], marked);
@@ -67,7 +68,7 @@ fn a_partitioned_target_has_one_live_row_for_a_key_beside_its_marked_ones() {
         INSERT INTO t VALUES (1, '2020-01-01'), (2, '2020-01-01'), (3, '2020-01-01')";
     let sections =
         "[[table]]\nmatch = \"DB.t\"\nkeep_deleted = \"true\"\npartition = { by = \"created\", every = \"year\" }";
-    for bed in shaped("sh_keep_parts", tables, sections) {
+    for bed in shaped(server::database(), tables, sections) {
         bed.rig.run_well();
         bed.sql(
             "DELETE FROM t WHERE id < 3; INSERT INTO t VALUES (1, '2020-01-01'), (2, '2021-01-01');
@@ -82,9 +83,9 @@ fn a_partitioned_target_has_one_live_row_for_a_key_beside_its_marked_ones() {
             bed.rig.sim().damage(&bed.up, "t", "id = 1", &damage).unwrap();
         }
         attempt(&bed, &["verify", "--repair"]);
-        wait_until(&mut engine, "the repair", || keys(&bed) == "1 2* 2 3 4*");
+        engine.wait_until("the repair", || keys(&bed) == "1 2* 2 3 4*");
         bed.sql("TRUNCATE t; INSERT INTO t VALUES (3, '2022-01-01')");
-        wait_until(&mut engine, "the TRUNCATE", || keys(&bed) == "1* 2* 2* 3 4*");
+        engine.wait_until("the TRUNCATE", || keys(&bed) == "1* 2* 2* 3 4*");
         engine.kill9().unwrap();
         run_and_verify(&bed);
     }

@@ -2,6 +2,8 @@
 
 use fastrand::Rng;
 
+use millstream_tests::server;
+
 use super::{configure, rows, run_and_verify, selected, shaped};
 
 /// Column types, each with a value.
@@ -148,7 +150,7 @@ fn random_expressions_agree_with_mysql() {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, i TINYINT, j SMALLINT, d DECIMAL(5,2), s VARCHAR(9), t CHAR(4), at DATETIME);
         INSERT INTO t VALUES (1, 1, 2, 1.25, 'Banana', 'a', '2024-02-29 00:00:00'), (2, -2, 0, -0.5, ' a€ ', '€', '1969-12-31 23:00:01'),
         (3, NULL, -1, NULL, NULL, '', NULL), (4, 3, NULL, 0, '汉a_%', NULL, '2100-02-28 23:59:59')";
-    for mut bed in shaped("sh_random", tables, "").filter(|bed| !bed.server.flavor().is_mariadb()) {
+    for mut bed in shaped(server::database(), tables, "").filter(|bed| !bed.server.flavor().is_mariadb()) {
         bed.sql("ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_0900_bin");
         let seed = if crate::schema_changes::bed::is_long() { fastrand::u64(..) } else { 1 };
         let mut rng = Rng::with_seed(seed);

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use millstream_tests::engine::{Engine, Output};
 use millstream_tests::rig::PATIENCE;
 
-use crate::schema_changes::bed::{Bed, beds, wait_until};
+use crate::schema_changes::bed::{Bed, beds};
 
 /// Beds whose configuration ends with `sections`, in which `DB` stands for the database.
 fn shaped<'a>(database: &'a str, tables: &'a str, sections: &'a str) -> impl Iterator<Item = Bed<'static>> + 'a {
@@ -73,5 +73,5 @@ fn run_and_verify(bed: &Bed<'_>) -> String {
 #[track_caller]
 fn wait_for(bed: &Bed<'_>, engine: &mut Engine, table: &str, query: &str) {
     let expected = selected(bed, query);
-    wait_until(engine, &format!("equal {table}"), || rows(bed, table) == expected);
+    engine.wait_until(&format!("equal {table}"), || rows(bed, table) == expected);
 }

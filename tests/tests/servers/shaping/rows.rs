@@ -4,10 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use millstream_tests::doris::Damage;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 use serde_json::{Value, json};
 
 use super::{attempt, configure, replayed, rows, run_and_verify, selected, shaped, wait_for};
-use crate::schema_changes::bed::{assert_says, report, wait_until};
+use crate::schema_changes::bed::{assert_says, report};
 
 const ORDERS: &str = "CREATE TABLE t (id INT PRIMARY KEY, state VARCHAR(8), cents INT, phone VARCHAR(20), hidden INT);
     INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 600)
@@ -64,7 +65,7 @@ fn rows_enter_and_leave_a_filter_during_a_snapshot_with_kills() {
 #[test]
 fn verify_finds_and_repairs_computed_values_and_rows_outside_the_filter() {
     let sections = SHAPE.replace("region = ", "seen = \"change_time()\", region = ");
-    for bed in shaped("sh_verify", ORDERS, &sections) {
+    for bed in shaped(server::database(), ORDERS, &sections) {
         let check = bed.command(&["check"]);
         assert_says(&check, &["amount DECIMAL(10,2): (`cents` * 0.01), replaces cents", "order_id INT: copy of id"]);
         assert_says(&run_and_verify(&bed), &["seen"]);
@@ -84,7 +85,7 @@ fn verify_finds_and_repairs_computed_values_and_rows_outside_the_filter() {
         assert_eq!(found.exit.code, 3, "{}", found.stderr);
         assert_eq!(["\"changed\"", "\"missing\"", "\"extra\""].map(|kind| found.stdout.contains(kind)), [true; 3]);
         attempt(&bed, &["verify", "--repair"]);
-        wait_until(&mut engine, "repaired rows", || stable() == selected(&bed, EXPECTED));
+        engine.wait_until("repaired rows", || stable() == selected(&bed, EXPECTED));
         bed.command(&["verify"]);
     }
 }
@@ -134,7 +135,7 @@ fn an_overflow_a_dropped_input_and_a_partial_image_each_stop_one_table() {
         bed.follow_advice("partial");
         let mut engine = bed.start();
         wait_for(&bed, &mut engine, "masked", "SELECT id, v MOD 7, w FROM masked");
-        wait_until(&mut engine, "the reason", || bed.status().contains("table[1].columns.total"));
+        engine.wait_until("the reason", || bed.status().contains("table[1].columns.total"));
         bed.sql("ALTER TABLE dropped ADD w INT DEFAULT 5");
         bed.command(&["resync", "sh_stop.dropped"]);
         wait_for(&bed, &mut engine, "dropped", "SELECT *, v + w FROM dropped");

@@ -4,9 +4,10 @@ use std::path::Path;
 
 use millstream_tests::doris::Damage;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use super::{attempt, rows, run_and_verify, shaped, wait_for};
-use crate::schema_changes::bed::{Bed, assert_says, wait_until};
+use crate::schema_changes::bed::{Bed, assert_says};
 
 const SECRET: &str = "S3CRET";
 
@@ -60,11 +61,11 @@ fn a_replaced_value_takes_no_path_out_of_the_process() {
         let is_spilled = || {
             files(bed.rig.home.path()).iter().any(|(name, bytes)| name.ends_with(".rows") && bytes.len() > 4_000_000)
         };
-        wait_until(&mut engine, "the file of the XA transaction", is_spilled);
+        engine.wait_until("the file of the XA transaction", is_spilled);
         assert_never_clear(&bed);
         bed.sql("XA COMMIT 'shape'");
         wait_for(&bed, &mut engine, "t", expected);
-        wait_until(&mut engine, "the quarantine", || bed.status().contains("row with id=7"));
+        engine.wait_until("the quarantine", || bed.status().contains("row with id=7"));
 
         bed.rig.sim().damage(&bed.up, "t", "id = 1", &Damage::alter("secret", "wrong")).unwrap();
         assert_says(&attempt(&bed, &["verify", "--repair", "--show-values", "up_sh_secret.t"]).stdout, &["wrong"]);
@@ -91,7 +92,8 @@ fn a_replaced_column_is_never_clear_under_another_name() {
         |t| format!("CREATE TABLE {t} (id INT PRIMARY KEY, phone VARCHAR(20)); INSERT INTO {t} VALUES (1, 'S3CRET');");
     let tables = ["altered", "migrated", "restored"].map(create).concat()
         + "CREATE TABLE later (id INT PRIMARY KEY); INSERT INTO later VALUES (1)";
-    for bed in shaped("sh_names", &tables, "[[table]]\nmatch = \"DB.*\"\ncolumns.phone = \"mask(phone, 1, 0)\"") {
+    for bed in shaped(server::database(), &tables, "[[table]]\nmatch = \"DB.*\"\ncolumns.phone = \"mask(phone, 1, 0)\"")
+    {
         bed.rig.sim().start_journal();
         bed.rig.run_well();
         bed.sql(

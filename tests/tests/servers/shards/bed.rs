@@ -8,8 +8,6 @@ use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
 use millstream_tests::source::{SourceTable, TextRow};
 
-use crate::schema_changes::bed::wait_until;
-
 pub(super) const COLUMNS: &str = "(id INT PRIMARY KEY, v INT, w VARCHAR(10))";
 
 pub(super) struct Shards {
@@ -93,7 +91,7 @@ impl Shards {
 
     #[track_caller]
     pub(super) fn stop_when_exact(&self, mut engine: Engine) -> Output {
-        wait_until(&mut engine, "equal table", || self.differences().is_empty());
+        engine.wait_until("equal table", || self.differences().is_empty());
         engine.sigterm().unwrap();
         let output = engine.finish(PATIENCE);
         assert!(output.exit.success(), "{}", output.stderr);

@@ -8,7 +8,7 @@ use millstream_tests::rig::PATIENCE;
 
 use super::bed::{COLUMNS, Shards, kill};
 use crate::operations::http::request;
-use crate::schema_changes::bed::{assert_says, is_long, wait_until};
+use crate::schema_changes::bed::{assert_says, is_long};
 
 /// Does something while random transactions change rows and move them between shards.
 fn under_writes(bed: &Shards, shards: usize, work: impl FnOnce()) {
@@ -40,7 +40,7 @@ fn under_writes(bed: &Shards, shards: usize, work: impl FnOnce()) {
 fn kills(bed: &Shards, times: usize) {
     for round in 0..times {
         let (mut engine, before) = (bed.start(), bed.loads(&bed.up));
-        wait_until(&mut engine, "load", || bed.loads(&bed.up) > before + round % 3);
+        engine.wait_until("load", || bed.loads(&bed.up) > before + round % 3);
         kill(engine);
         if round % 2 == 1 {
             bed.rig.sim().purge();
@@ -76,7 +76,7 @@ fn shards_with_the_same_ids_are_exact_through_kills_and_share_one_load() {
     let live = if is_long() { "shards: 1,000 live" } else { "shards: 40 live" };
     assert!(!status.contains("many.t_") && status.contains(live), "{status}");
     bed.sql("UPDATE t_0 SET v = 10 WHERE id = 9; UPDATE t_1 SET v = 10 WHERE id = 9");
-    wait_until(&mut engine, "metric", || {
+    engine.wait_until("metric", || {
         let metrics = request(at, "GET /metrics").1;
         assert!(!metrics.contains("many.t_"), "{metrics}");
         metrics.contains(r#"millstream_table_changes_total{pipeline="rig",table="up_many.t"} 2"#)
@@ -151,7 +151,7 @@ fn a_merged_table_that_takes_no_loads_delays_no_other_table_and_loses_nothing() 
             bed.rig.sim().clear_knobs();
         } else {
             bed.rig.sim().clear_knobs();
-            wait_until(&mut engine, "history", || bed.history_faults().is_empty());
+            engine.wait_until("history", || bed.history_faults().is_empty());
             bed.stop_when_exact(engine);
         }
         bed.ends_exact();

@@ -4,7 +4,7 @@ use millstream_tests::doris::{Damage, Fault, Knob};
 use millstream_tests::rig::PATIENCE;
 
 use super::bed::{COLUMNS, Shards, kill};
-use crate::schema_changes::bed::{assert_says, wait_until};
+use crate::schema_changes::bed::assert_says;
 
 #[test]
 fn a_truncate_removes_only_the_earlier_rows_of_its_shard() {
@@ -16,7 +16,7 @@ fn a_truncate_removes_only_the_earlier_rows_of_its_shard() {
     // The first run is killed in the middle of the step.
     bed.rig.sim().set(Knob::always(Fault::IgnoreStatement { containing: "INSERT INTO `up_truncated`.`t`".to_owned() }));
     let mut engine = bed.start();
-    wait_until(&mut engine, "step", || bed.finish(&["status", "truncated.t_1"]).stdout.contains("still visible"));
+    engine.wait_until("step", || bed.finish(&["status", "truncated.t_1"]).stdout.contains("still visible"));
     kill(engine);
     bed.rig.sim().clear_knobs();
     bed.ends_equal();
@@ -47,8 +47,8 @@ fn shards_that_fail_are_quarantined_alone_and_a_sweep_recovers_each() {
         "SET sql_mode = ''; BEGIN; UPDATE t_1 SET v = 11; UPDATE t_3 SET v = 33; INSERT INTO t_4 VALUES (100, 4, 'x'); \
          UPDATE t_5 SET v = 55; COMMIT; UPDATE t_2 SET day = '2024-00-00'; SET sql_mode = DEFAULT",
     );
-    wait_until(&mut engine, "quarantines", || bed.quarantined() == ["t_0", "t_2", "t_4"]);
-    wait_until(&mut engine, "the other shards", || {
+    engine.wait_until("quarantines", || bed.quarantined() == ["t_0", "t_2", "t_4"]);
+    engine.wait_until("the other shards", || {
         bed.differences().iter().all(|line| ["t_0", "t_2", "t_4"].iter().any(|name| line.starts_with(name)))
     });
     assert_says(&bed.finish(&["status"]).stdout, &["3 live, 3 quarantined", "--sweep failing.t_2", "the key is"]);
@@ -57,7 +57,7 @@ fn shards_that_fail_are_quarantined_alone_and_a_sweep_recovers_each() {
     bed.sql("ALTER TABLE t_0 DROP PRIMARY KEY, ADD PRIMARY KEY (id); UPDATE t_2 SET day = NULL; DELETE FROM t_2 WHERE id = 1; DELETE FROM t_4 WHERE id <> 2");
     let untouched = bed.numbers("t_1");
     bed.command(&["resync", "--sweep", "failing.t_0", "failing.t_2", "failing.t_4"]);
-    wait_until(&mut engine, "history", || bed.history_faults().is_empty());
+    engine.wait_until("history", || bed.history_faults().is_empty());
     bed.stop_when_exact(engine);
     bed.ends_exact();
     assert_eq!(bed.numbers("t_1"), untouched);
@@ -104,7 +104,7 @@ fn a_resync_that_empties_a_shard_leaves_the_others_alone() {
     };
     let wanted =
         [["s_0", "a", "1"], ["s_0", "b", "2"], ["s_1", "b", "5"]].map(|row| row.map(|text| Some(text.to_owned())));
-    wait_until(&mut engine, "new snapshot", || {
+    engine.wait_until("new snapshot", || {
         scanned(&bed.up) == wanted && scanned(&bed.log) == wanted && bed.history_faults().is_empty()
     });
     bed.stop_when_exact(engine);

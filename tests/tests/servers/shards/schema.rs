@@ -1,7 +1,7 @@
 //! Schema changes that reach the shards at different times.
 
 use super::bed::{COLUMNS, Shards, kill};
-use crate::schema_changes::bed::{assert_says, is_long, wait_until};
+use crate::schema_changes::bed::{assert_says, is_long};
 
 #[test]
 fn a_column_with_the_same_default_is_added_once_and_reads_no_shard_again() {
@@ -82,7 +82,7 @@ fn random_alters_in_any_order_with_kills_only_ever_grow_the_table() {
         if round % 8 == 0 {
             let before = bed.loads(&bed.log);
             bed.sql(&format!("UPDATE t_{n} SET v = v + 1"));
-            wait_until(&mut engine, "load", || bed.loads(&bed.log) > before);
+            engine.wait_until("load", || bed.loads(&bed.log) > before);
             kill(engine);
             engine = bed.start();
         }

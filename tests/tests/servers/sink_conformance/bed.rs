@@ -284,11 +284,7 @@ impl Bed {
 
     /// Waits until the simulator says so.
     pub(crate) async fn until(&self, what: &str, reached: impl Fn(&DorisSim) -> bool) {
-        let end = std::time::Instant::now() + Duration::from_secs(30);
-        while !reached(self.sim()) {
-            assert!(std::time::Instant::now() < end, "never came: {what}");
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
+        millstream_tests::wait::until_async(what, async || reached(self.sim())).await;
     }
 }
 

@@ -531,7 +531,7 @@ async fn restarts_in_the_middle_lose_and_double_nothing() {
 /// Group commit is asked for by name alone, and carries no label.
 #[test]
 async fn group_commit_loads_without_a_label() {
-    let options = SimOptions { group_commit_interval: Duration::from_millis(20), ..SimOptions::default() };
+    let options = SimOptions { group_commit_interval_ms: 20, ..SimOptions::default() };
     let sim = DorisSim::start(options).await.unwrap();
     let client = client(&sim);
     let mut t = Target::create(&small_schema(), "grouped", Mode::Upsert, &client).await;

@@ -1,7 +1,7 @@
 //! The engine's lives between the phases: T12, T13, T15, and what else a restart may find.
 
 use std::sync::atomic::AtomicU64;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use millstream_doris_sink::{CommitOutcome, DorisClient, TwoPhase};
 use millstream_tests::doris::{DorisSim, Fault, Knob, LostAt, Op, SimOptions, TxnState};
@@ -71,12 +71,7 @@ impl Life {
     }
 
     fn wait(&self, what: &str, engine: &mut Engine, reached: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + PATIENCE / 2;
-        while !reached(self) {
-            assert!(engine.try_wait().unwrap().is_none(), "it ended before {what}\n{}", engine.stderr());
-            assert!(Instant::now() < deadline, "no {what}\n{}", engine.stderr());
-            std::thread::sleep(Duration::from_millis(2));
-        }
+        engine.wait_until(what, || reached(self));
     }
 
     /// Everything is exact after another run, and nothing is left open.
@@ -205,7 +200,7 @@ fn t15_forgotten_transactions_are_found_out_from_the_data() {
 /// next start, from the same record.
 #[test]
 fn half_of_the_tables_are_committed() {
-    let Some(mut life) = Life::new("conf_half") else { return };
+    let Some(mut life) = Life::new(server::database()) else { return };
     life.sim().set(commits_held("up_"));
     life.killed_at("commits of both halves", |l| {
         let asked = l.asked("commit");

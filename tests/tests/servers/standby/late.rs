@@ -6,6 +6,8 @@ use std::sync::mpsc;
 use std::thread;
 
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
+use millstream_tests::wait;
 
 use crate::standby::{Machine, Site, port};
 
@@ -74,16 +76,14 @@ fn a_late_emptying_or_rebuild_removes_no_row() {
 
 #[test]
 fn a_column_comes_back_only_when_an_unanswered_drop_is_given_up() {
-    let Some(mut site) = Site::open("sb_late_column") else { return };
+    let Some(mut site) = Site::open(server::database()) else { return };
     (site.lease, site.rig.top) = ("1s", "schema.drops = \"follow\"".to_owned());
     site.sql("ALTER TABLE t ADD c INT");
     let late = killed_at(&site, &mut site.machine(), "DROP COLUMN `c`", |_| site.sql("ALTER TABLE t DROP c"));
     site.sql("ALTER TABLE t ADD c INT; UPDATE t SET c = id");
     let mut successor = site.machine();
     successor.start();
-    crate::standby::until("the wait", || {
-        successor.status().to_string().contains("an earlier ALTER of c got no answer")
-    });
+    wait::until("the wait", || successor.status().to_string().contains("an earlier ALTER of c got no answer"));
     site.rig.sim().sql(&late).unwrap_err();
     site.flows();
     successor.stop();

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use crate::standby::{Machine, Site, is_long};
 
@@ -14,7 +15,7 @@ fn a_standby_goes_on_after_each_loss_and_the_owner_becomes_one() {
         proxy.refuse();
         proxy.cut_now();
     }
-    let Some(mut site) = Site::open("sb_losses") else { return };
+    let Some(mut site) = Site::open(server::database()) else { return };
     site.lease = if is_long() { "15s" } else { "3s" };
     let [mut owner, mut standby] = [site.machine(), site.machine()];
     owner.start();
@@ -51,7 +52,7 @@ fn a_standby_goes_on_after_each_loss_and_the_owner_becomes_one() {
 
 #[test]
 fn a_takeover_ends_the_verify_command_of_the_old_owner() {
-    let Some(site) = Site::open("sb_verify") else { return };
+    let Some(site) = Site::open(server::database()) else { return };
     site.sql(&format!("INSERT INTO t (v) VALUES (0){}", ", (0)".repeat(1000)));
     let [mut owner, mut standby] = [site.machine(), site.machine()];
     owner.says(&["run", "--until", "current"], 0, "");
@@ -69,7 +70,7 @@ fn a_takeover_ends_the_verify_command_of_the_old_owner() {
 
 #[test]
 fn commands_name_the_owner_and_nobody_waits_out_a_lease_for_nothing() {
-    let Some(mut site) = Site::open("sb_commands") else { return };
+    let Some(mut site) = Site::open(server::database()) else { return };
     site.lease = "10m";
     let [mut owner, mut standby, elsewhere] = [site.machine(), site.machine(), site.machine()];
     elsewhere.says(&["status"], 2, "has not run yet");

@@ -8,12 +8,11 @@ pub(crate) mod store;
 mod stores;
 mod torture;
 
-use std::time::{Duration, Instant};
-
 use millstream_tests::engine::{Engine, Home, Output};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Seaweed, Server};
+use millstream_tests::wait;
 use serde_json::Value;
 
 use store::Store;
@@ -77,7 +76,7 @@ impl<'s> Site<'s> {
     fn flows(&self) {
         self.sql("INSERT INTO t (v) VALUES (7)");
         let (up, source) = (format!("up_{}", self.database), self.server.endpoint());
-        until("equal rows", || {
+        wait::until("equal rows", || {
             self.rig.table(&up, "t").is_some() && self.rig.upsert_differences(&source, self.database, "t").is_empty()
         });
     }
@@ -136,7 +135,7 @@ impl Machine {
 
     #[track_caller]
     fn becomes(&self, role: &str, state: &str) {
-        until(role, || {
+        wait::until(role, || {
             let status = self.status();
             status["role"] == role && status["state"] == state
         });
@@ -153,14 +152,5 @@ impl Drop for Machine {
         if let Some(engine) = self.engine.as_ref().filter(|_| std::thread::panicking()) {
             eprintln!("-- pid {}\n{}", engine.pid(), engine.stderr());
         }
-    }
-}
-
-#[track_caller]
-fn until(what: &str, mut reached: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !reached() {
-        assert!(began.elapsed() < PATIENCE, "never came: {what}");
-        std::thread::sleep(Duration::from_millis(100));
     }
 }

@@ -2,8 +2,10 @@
 
 use millstream_tests::doris::{Fault, Knob};
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
+use millstream_tests::wait;
 
-use crate::standby::{Machine, Site, until};
+use crate::standby::{Machine, Site};
 
 #[track_caller]
 fn moves(machine: &Machine, flags: &[&str], code: i32, words: &str) {
@@ -17,14 +19,14 @@ fn killed_before_its_loads(site: &Site<'_>, machine: &mut Machine) {
     let fired = site.rig.sim().knobs_fired();
     site.rig.sim().set(Knob::always(Fault::Cut { at: 0 }));
     site.sql("INSERT INTO t (v) VALUES (5)");
-    until("a load", || site.rig.sim().knobs_fired() > fired);
+    wait::until("a load", || site.rig.sim().knobs_fired() > fired);
     machine.engine().kill9().unwrap();
     site.rig.sim().clear_knobs();
 }
 
 #[test]
 fn a_pipeline_moves_there_and_back_with_the_loads_of_its_last_record() {
-    let Some(mut site) = Site::open("sb_move") else { return };
+    let Some(mut site) = Site::open(server::database()) else { return };
     site.rig.sink = "delivery = \"label\"".to_owned();
     let [mut first, mut second] = [site.machine(), site.machine()];
     let both = std::mem::replace(&mut first.config, site.rig.config());
@@ -44,7 +46,7 @@ fn a_pipeline_moves_there_and_back_with_the_loads_of_its_last_record() {
     second.start();
     site.flows();
     moves(&first, &["--back"], 2, "owns the pipeline");
-    until("an empty load log", || !site.store.inside().objects.keys().any(|path| path.contains("/loads/")));
+    wait::until("an empty load log", || !site.store.inside().objects.keys().any(|path| path.contains("/loads/")));
     killed_before_its_loads(&site, &mut second);
     moves(&first, &["--back"], 0, "Remove state.url");
     second.says(&["run"], 2, "was moved to /");

@@ -1,6 +1,7 @@
 //! A rolling update that changes the shape settings.
 
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::wait;
 
 use super::Site;
 
@@ -38,7 +39,7 @@ fn a_replaced_value_does_not_reach_the_object_store() {
     machine.says(&["run", "--until", "current"], 0, "");
     site.sql("UPDATE t SET phone = 'S3CRET 2' WHERE id = 1; DELETE FROM t WHERE id = 2");
     machine.start();
-    super::until("the changes", || site.rig.row_count("log_sb_secret", "t") == 4);
+    wait::until("the changes", || site.rig.row_count("log_sb_secret", "t") == 4);
     machine.stop();
     // A state object is one line followed by compressed frames.
     let opened = |body: &Vec<u8>| {

@@ -1,14 +1,14 @@
 //! Which stores, objects and settings are taken.
 
 use millstream_tests::engine::Home;
-use millstream_tests::server::{Seaweed, or_skip};
+use millstream_tests::server::{self, Seaweed, or_skip};
 
 use crate::standby::Site;
 use crate::standby::store::Habit;
 
 #[test]
 fn a_real_store_that_loses_races_is_refused_and_its_mended_version_works() {
-    let Some(mut site) = Site::open("sb_seaweed") else { return };
+    let Some(mut site) = Site::open(server::database()) else { return };
     site.rig.sink = "delivery = \"label\"".to_owned();
     let Some(bad) = or_skip(Seaweed::start("4.09")) else { return };
     // In its first seconds SeaweedFS may leave racing writers without an answer for 15 s; patience grows with the lease.
@@ -33,7 +33,7 @@ fn a_real_store_that_loses_races_is_refused_and_its_mended_version_works() {
 
 #[test]
 fn google_and_azure_get_their_own_conditions() {
-    let Some(site) = Site::open("sb_clouds") else { return };
+    let Some(site) = Site::open(server::database()) else { return };
     let google = r#"secret_key = '{"private_key":"","private_key_id":"","client_email":"","disable_oauth":true}'"#;
     for (scheme, keys) in [("gs://", google), ("az://", "access_key = \"account\"\nsecret_key = \"a2V5\"")] {
         let mut machine = site.machine();
@@ -45,7 +45,7 @@ fn google_and_azure_get_their_own_conditions() {
 
 #[test]
 fn what_will_not_do_is_refused_by_name() {
-    let Some(site) = Site::open("sb_refused") else { return };
+    let Some(site) = Site::open(server::database()) else { return };
     let mut machine = site.machine();
     site.ends_exact(&machine);
     assert!(!site.store.inside().objects.keys().any(|path| path.contains("check")));

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use millstream_tests::doris::{Fault, Knob, LostAt, Op};
-use millstream_tests::server::{Server, ServerOptions, or_skip};
+use millstream_tests::server::{self, Server, ServerOptions, or_skip};
+use millstream_tests::wait;
 use serde_json::Value;
 
-use crate::standby::{Machine, Site, is_long, until};
+use crate::standby::{Machine, Site, is_long};
 
 /// Writes until the channel is closed. Each writer has every other key; the second one leaves XA transactions prepared for a while.
 fn write(site: &Site<'_>, lane: u32, rows: u32, end: &mpsc::Receiver<()>) {
@@ -60,7 +61,7 @@ fn take_over(site: &Site<'_>, machines: &mut [Machine], rng: &mut Rng) {
     // Most owners get as far as a commit; the others are struck while they start.
     let history = || site.rig.sim().row_count(&format!("log_{}", site.database), "t");
     let (before, early, mut at) = (history(), rng.u8(..4) == 0, None);
-    until("a commit", || {
+    wait::until("a commit", || {
         at = owner(site, machines, None);
         at.is_some() && (early || history() > before)
     });
@@ -70,7 +71,7 @@ fn take_over(site: &Site<'_>, machines: &mut [Machine], rng: &mut Rng) {
         Some(signal) => machines[at].engine().signal(signal).unwrap(),
         None => machines[at].store.freeze(),
     }
-    until("a successor", || owner(site, machines, Some(at)).is_some());
+    wait::until("a successor", || owner(site, machines, Some(at)).is_some());
     pause(rng, 700);
     match kind {
         0 | 1 => {
@@ -86,7 +87,7 @@ fn take_over(site: &Site<'_>, machines: &mut [Machine], rng: &mut Rng) {
 fn torture(database: &'static str, [short, long]: [u32; 2], settings: &str) {
     let (count, seed) = if is_long() { (long, fastrand::u64(..)) } else { (short, 1) };
     // Its own, as prepared transactions concern every pipeline of a server.
-    let Some(server) = or_skip(Server::start(ServerOptions::new().durable(false))) else { return };
+    let Some(server) = or_skip(Server::start(ServerOptions::new())) else { return };
     server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
     let Some(mut site) = Site::on(&server, database) else { return };
     let rows = count * 40;
@@ -95,7 +96,7 @@ fn torture(database: &'static str, [short, long]: [u32; 2], settings: &str) {
     site.rig.snapshot = "chunk_rows = 10\nworkers = 2\nrows_per_second = 100".to_owned();
     let (mut machines, mut rng) = ([site.machine(), site.machine(), site.machine()], Rng::with_seed(seed));
     machines.iter_mut().for_each(Machine::start);
-    until("the first rows", || site.rig.row_count(&format!("log_{database}"), "t") > 0);
+    wait::until("the first rows", || site.rig.row_count(&format!("log_{database}"), "t") > 0);
     site.store.inside().fault_rate = 5;
     std::thread::scope(|scope| {
         let _writers = [0, 1].map(|lane| {
@@ -119,12 +120,12 @@ fn torture(database: &'static str, [short, long]: [u32; 2], settings: &str) {
 
 #[test]
 fn two_phase_commits_bring_every_row_once() {
-    torture("sb_phases", [8, 200], "");
+    torture(server::database(), [8, 200], "");
 }
 
 #[test]
 fn labels_bring_every_row_once() {
-    torture("sb_labels", [3, 40], "delivery = \"label\"");
+    torture(server::database(), [3, 40], "delivery = \"label\"");
 }
 
 #[test]

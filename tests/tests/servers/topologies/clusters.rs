@@ -3,6 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::AtomicU64;
 
+use millstream_tests::wait;
 use millstream_tests::workload::Workload;
 
 use super::*;
@@ -45,7 +46,7 @@ fn survives(writer: &Server, first: &Server, sync: impl Fn(), cut_off: impl FnOn
 
 #[test]
 fn the_end_of_a_replica_chain() {
-    for flavor in [Flavor::Mysql57, Flavor::Mysql97, Flavor::Mariadb118].into_iter().filter(|_| is_wanted()) {
+    for flavor in [Flavor::Mysql57, Flavor::Mysql9, Flavor::Mariadb118].into_iter().filter(|_| is_wanted()) {
         let [Some(primary), Some(middle), Some(last)] = [(); 3].map(|()| start(flavor)) else { continue };
         follow(&middle, &primary);
         follow(&last, &middle);
@@ -69,7 +70,7 @@ fn a_member_that_leaves_its_group() {
             "--group-replication-ssl-mode=REQUIRED",
             "--group-replication-recovery-use-ssl=ON",
         ];
-        flags.into_iter().fold(options(Flavor::Mysql97), ServerOptions::flag)
+        flags.into_iter().fold(options(Flavor::Mysql9), ServerOptions::flag)
     };
     let [Some(primary), Some(member)] = [(); 2].map(|()| server::or_skip(Server::start(options()))) else { return };
     for (server, bootstrap) in [(&primary, "ON"), (&member, "OFF")] {
@@ -82,9 +83,9 @@ fn a_member_that_leaves_its_group() {
         ));
         let state =
             "SELECT member_state FROM performance_schema.replication_group_members WHERE member_id = @@server_uuid";
-        eventually("ONLINE member", || server.value(state) == "ONLINE");
+        wait::until("ONLINE member", || server.value(state) == "ONLINE");
     }
-    eventually("writable primary", || primary.value("SELECT @@super_read_only") == "0");
+    wait::until("writable primary", || primary.value("SELECT @@super_read_only") == "0");
     survives(&primary, &member, || catch_up(&member, &primary), || drop(member.sql("STOP GROUP_REPLICATION")));
 }
 
@@ -126,7 +127,7 @@ fn a_galera_node_that_leaves_its_cluster() {
         let common = ["--wsrep-on=ON", "--wsrep-sst-method=position", "--innodb-autoinc-lock-mode=2", "--server-id=1"];
         let gtids = ["--wsrep-gtid-mode=ON", "--wsrep-gtid-domain-id=5"];
         node.start_with(&[&common[..], &gtids, &[&provider, &address, &listen, &own]].concat()).unwrap();
-        eventually("ready node", || {
+        wait::until("ready node", || {
             node.try_sql("SHOW STATUS LIKE 'wsrep_ready'").is_ok_and(|rows| rows[0][1] == "ON")
         });
     };

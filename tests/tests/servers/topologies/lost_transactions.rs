@@ -13,7 +13,7 @@ fn insert(server: &Server, ids: std::ops::Range<u32>) {
 
 #[test]
 fn reused_gtids_are_noticed_on_the_server_and_on_its_replica() {
-    for flavor in flavors(Flavor::Mysql57, &[Flavor::Mysql97, Flavor::Mariadb1011, Flavor::Mariadb118]) {
+    for flavor in flavors(Flavor::Mysql57, &[Flavor::Mysql9, Flavor::Mariadb1011, Flavor::Mariadb118]) {
         let (Some(primary), Some(replica)) = (start(flavor), start(flavor)) else { continue };
         primary.sql(TABLE);
         let Some(mut rig) = Rig::simulated(&primary, &["d.*"]) else { return };
@@ -55,7 +55,7 @@ fn reused_gtids_are_noticed_on_the_server_and_on_its_replica() {
 
 #[test]
 fn a_replica_that_fetches_its_lost_transactions_again_is_followed() {
-    for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql57, Flavor::Mysql97]) {
+    for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql57, Flavor::Mysql9]) {
         let (Some(primary), Some(replica)) = (start(flavor), start(flavor)) else { continue };
         primary.sql(TABLE);
         follow(&replica, &primary);

@@ -7,18 +7,16 @@ mod recovery;
 mod replicas;
 mod start_time;
 
-use std::time::{Duration, Instant};
-
 use millstream_tests::engine::{Engine, Output};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, REPL_PASSWORD, Server, ServerOptions};
 
-use crate::schema_changes::bed::{assert_says, is_long, wait_until};
+use crate::schema_changes::bed::{assert_says, is_long};
 
 const TABLE: &str = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, v INT); INSERT INTO d.t VALUES (1, 1)";
 
 fn options(flavor: Flavor) -> ServerOptions {
-    let options = ServerOptions::new().flavor(flavor).durable(false);
+    let options = ServerOptions::new().flavor(flavor);
     if flavor.is_mysql_since((8, 0)) { options } else { options.flag("--log-slave-updates") }
 }
 
@@ -103,7 +101,7 @@ fn status(rig: &Rig) -> serde_json::Value {
 fn wait_until_equal(rig: &Rig, engine: &mut Engine, server: &Server) {
     let is_equal =
         || rig.table("up_d", "t").is_some() && rig.upsert_differences(&server.endpoint(), "d", "t").is_empty();
-    wait_until(engine, "equal table", is_equal);
+    engine.wait_until("equal table", is_equal);
 }
 
 #[track_caller]
@@ -112,13 +110,4 @@ fn stop(mut engine: Engine) -> Output {
     let output = engine.finish(PATIENCE);
     assert!(output.exit.success(), "{}", output.stderr);
     output
-}
-
-#[track_caller]
-fn eventually(what: &str, reached: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !reached() {
-        assert!(Instant::now() < deadline, "no {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }

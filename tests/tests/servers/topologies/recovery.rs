@@ -1,10 +1,12 @@
 //! `resync --all --rebuild` and `accept`: recovery that empties no target.
 
+use millstream_tests::wait;
+
 use super::*;
 
 /// MariaDB keeps a file until its transactions are durable in InnoDB.
 fn purge(server: &Server) {
-    eventually("purge", || {
+    wait::until("purge", || {
         server.sql(&format!("PURGE BINARY LOGS TO '{}'", server.position().0));
         server.sql("SHOW BINARY LOGS").len() == 1
     });
@@ -12,7 +14,7 @@ fn purge(server: &Server) {
 
 #[test]
 fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
-    for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql97]) {
+    for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql9]) {
         let Some(server) = start(flavor) else { continue };
         let rows: Vec<String> = (2..=300).map(|id| format!("({id}, 0)")).collect();
         server
@@ -33,7 +35,7 @@ fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
         for round in 1..=3 {
             let mut engine = rig.spawn();
             let before = rig.row_count("log_d", "t");
-            wait_until(&mut engine, "snapshot rows", || {
+            engine.wait_until("snapshot rows", || {
                 assert!(rig.row_count("up_d", "t") >= 290, "readers have lost rows");
                 rig.row_count("log_d", "t") > before || before >= 590
             });
@@ -63,7 +65,7 @@ fn after_purged_binlogs_readers_keep_their_rows_and_histories_report_the_gap() {
 
 #[test]
 fn harmless_gtids_are_accepted_without_a_new_snapshot() {
-    let (Some(primary), Some(replica)) = (start(Flavor::Mysql97), start(Flavor::Mysql97)) else { return };
+    let (Some(primary), Some(replica)) = (start(Flavor::Mysql9), start(Flavor::Mysql9)) else { return };
     primary.sql(TABLE);
     follow(&replica, &primary);
     catch_up(&replica, &primary);

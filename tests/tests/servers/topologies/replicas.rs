@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn a_replica_that_would_hide_changes_is_rejected_at_the_start_and_at_failover() {
     let flavor = Flavor::Mariadb1011;
-    let Some(replica) = server::or_skip(Server::start(ServerOptions::new().flavor(flavor).durable(false))) else {
+    let Some(replica) = server::or_skip(Server::start(ServerOptions::new().flavor(flavor))) else {
         return;
     };
     let Some(primary) = start(flavor) else { return };
@@ -37,7 +37,7 @@ fn a_replica_that_would_hide_changes_is_rejected_at_the_start_and_at_failover() 
 
 #[test]
 fn the_delay_of_a_replica_is_lag_and_a_stopped_one_is_left() {
-    for flavor in flavors(Flavor::Mysql57, &[Flavor::Mysql97, Flavor::Mariadb118]) {
+    for flavor in flavors(Flavor::Mysql57, &[Flavor::Mysql9, Flavor::Mariadb118]) {
         let (Some(primary), Some(replica)) = (start(flavor), start(flavor)) else { continue };
         primary.sql(TABLE);
         if flavor.is_mariadb() {
@@ -56,20 +56,20 @@ fn the_delay_of_a_replica_is_lag_and_a_stopped_one_is_left() {
         lock.sql("LOCK TABLES d.t READ").unwrap();
         primary.sql("SET TIMESTAMP = UNIX_TIMESTAMP() - 600; INSERT INTO d.t VALUES (2, 2)");
         let least = if flavor.is_mysql_since((8, 0)) { 3.0 } else { 600.0 };
-        wait_until(&mut engine, "lag", || status(&rig)["lag_seconds"].as_f64() >= Some(least));
+        engine.wait_until("lag", || status(&rig)["lag_seconds"].as_f64() >= Some(least));
         lock.sql("UNLOCK TABLES").unwrap();
         catch_up(&replica, &primary);
 
         replication(&replica, "STOP REPLICA SQL_THREAD");
         primary.sql("INSERT INTO d.t VALUES (3, 3)");
-        wait_until(&mut engine, "an outage", || {
+        engine.wait_until("an outage", || {
             let status = status(&rig);
             let reason = status["source"]["reason"].as_str().unwrap_or_default();
             reason.contains("applier thread is not running") && status["lag_seconds"].as_f64() >= Some(5.0)
         });
         proxy.pass().unwrap();
         wait_until_equal(&rig, &mut engine, &primary);
-        wait_until(&mut engine, "no lag", || status(&rig)["lag_seconds"] == 0.0 && status(&rig)["state"] == "running");
+        engine.wait_until("no lag", || status(&rig)["lag_seconds"] == 0.0 && status(&rig)["state"] == "running");
         stop(engine);
         rig.assert_exact(&primary.endpoint(), "d", &["t"]);
     }
@@ -91,7 +91,7 @@ fn a_name_that_moves_to_another_server_is_followed() {
     name.retarget(([127, 0, 0, 1], new.port()).into());
     new.sql("INSERT INTO d.t VALUES (2, 2)");
     wait_until_equal(&rig, &mut engine, &new);
-    wait_until(&mut engine, "no lag", || status(&rig)["lag_seconds"] == 0.0 && status(&rig)["state"] == "running");
+    engine.wait_until("no lag", || status(&rig)["lag_seconds"] == 0.0 && status(&rig)["state"] == "running");
     assert_says(&stop(engine).stderr, &["now leads to a different server"]);
     rig.assert_exact(&new.endpoint(), "d", &["t"]);
 }

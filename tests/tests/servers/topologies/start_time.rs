@@ -1,15 +1,17 @@
 //! `source.start` as a time.
 
+use millstream_tests::wait;
+
 use super::*;
 
 #[test]
 fn a_pipeline_starts_at_the_first_transaction_after_a_time() {
-    for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql56, Flavor::Mysql57, Flavor::Mysql97]) {
+    for flavor in flavors(Flavor::Mariadb1011, &[Flavor::Mysql56, Flavor::Mysql57, Flavor::Mysql9]) {
         let Some(server) = start(flavor) else { continue };
         let next_second = || {
             let now = || server.value("SELECT DATE_FORMAT(UTC_TIMESTAMP() + INTERVAL 8 HOUR, '%Y-%m-%dT%T+08:00')");
             let before = now();
-            eventually("next second", || now() != before);
+            wait::until("next second", || now() != before);
             now()
         };
         server.sql(TABLE);

@@ -5,7 +5,7 @@
 //! table exact. A failure prints its seed; `TORTURE_SEED=n` makes the same choices again (how they fall together is up to the
 //! machine). `MILLSTREAM_LONG=1` runs many more rounds from a random seed, `TORTURE_SERVER=name` one server alone.
 
-mod chaos;
+pub(crate) mod chaos;
 pub(crate) mod tables;
 pub(crate) mod writer;
 
@@ -41,8 +41,8 @@ const fn each(name: &'static str, options: fn() -> ServerOptions) -> Case {
 
 /// The servers that the engine takes, one after the other.
 const CASES: &[Case] = &[
-    each("mysql-9.7", ServerOptions::new),
-    each("mysql-9.7-positions", || ServerOptions::new().gtid_mode(false)),
+    each("mysql-9.6", ServerOptions::new),
+    each("mysql-9.6-positions", || ServerOptions::new().gtid_mode(false)),
     each("mysql-5.6", || ServerOptions::new().flavor(Flavor::Mysql56)),
     each("mariadb-10.5", || ServerOptions::new().flavor(Flavor::Mariadb105)),
     each("mariadb-10.11", || ServerOptions::new().flavor(Flavor::Mariadb1011)),
@@ -87,7 +87,7 @@ fn whatever_happens_both_targets_are_exact() {
         let _told = Told { seed, case: case.name };
         let began = Instant::now();
         // What is written survives the server's end well enough: nobody kills it.
-        let Some(server) = server::or_skip(Server::start((case.options)().durable(false))) else { continue };
+        let Some(server) = server::or_skip(Server::start((case.options)())) else { continue };
         let mut rng = Rng::with_seed(seed);
         let mut sum = Sum::default();
         for round in 0..rounds {

@@ -2,9 +2,10 @@
 
 use millstream_engine::checkpoint::{Backend as _, FileBackend};
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::server;
 
 use super::{rows, verify};
-use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report, wait_until};
+use crate::schema_changes::bed::{Bed, assert_says, beds, plain, report};
 
 const DATED: &str = "SET time_zone = '+00:00'; CREATE TABLE t (id INT PRIMARY KEY, ts TIMESTAMP NULL, b VARBINARY(4));
     INSERT INTO t VALUES (1, '2024-01-01 00:00:00', 'ab'), (2, NULL, NULL);";
@@ -122,7 +123,7 @@ fn columns_and_filters_change_in_place() {
 fn no_row_inside_a_narrowed_filter_is_ever_missing_under_writes_and_kills() {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT);
         INSERT INTO t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200) SELECT i, 0 FROM n";
-    for mut bed in beds("val_narrow", tables) {
+    for mut bed in beds(server::database(), tables) {
         bed.rig.appends = false;
         shape(&mut bed, "filter = \"v >= 0\"");
         bed.rig.run_well();
@@ -135,7 +136,7 @@ fn no_row_inside_a_narrowed_filter_is_ever_missing_under_writes_and_kills() {
         for refilled in [0, 30, 100] {
             let mut engine = bed.start();
             bed.sql("UPDATE t SET v = v + 1 WHERE id % 7 = 0");
-            wait_until(&mut engine, "progress", || {
+            engine.wait_until("progress", || {
                 assert_eq!(count("id % 2 = 0"), 100);
                 count("twice IS NOT NULL") >= refilled
             });
@@ -177,7 +178,7 @@ fn a_new_mask_rebuilds_and_a_removed_one_waits() {
 
 #[test]
 fn another_hash_key_refills() {
-    for mut bed in beds("val_rehash", PEOPLE) {
+    for mut bed in beds(server::database(), PEOPLE) {
         bed.rig.appends = false;
         shape(&mut bed, "columns.phone = \"hash(phone)\"");
         let [first, second] = ["first-secret", "second-secret"].map(|key| {

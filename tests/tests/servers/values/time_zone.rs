@@ -1,7 +1,7 @@
 //! `sink.time_zone`.
 
 use millstream_tests::engine::Home;
-use millstream_tests::server::{Server, ServerOptions, or_skip};
+use millstream_tests::server::{self, Server, ServerOptions, or_skip};
 
 use super::{lose_and_repair, rows, verify};
 use crate::schema_changes::bed::{Bed, assert_says, beds};
@@ -49,7 +49,7 @@ fn timestamps_are_local_times_across_clock_changes() {
 fn a_timestamp_key_needs_a_fixed_offset() {
     let tables = "SET time_zone = '+00:00'; CREATE TABLE t (ts TIMESTAMP(1) PRIMARY KEY, v INT);
         INSERT INTO t VALUES ('1991-09-14 16:30:00.5', 1), ('1991-09-14 17:30:00.5', 2)";
-    for mut bed in beds("val_zone_key", tables) {
+    for mut bed in beds(server::database(), tables) {
         bed.rig.sink = "time_zone = \"CST\"".to_owned();
         assert_says(&bed.rig.run().stderr, &["sink.time_zone", "is not a time zone"]);
         bed.rig.sink = "time_zone = \"Asia/Shanghai\"".to_owned();

@@ -1,7 +1,9 @@
 //! Zero dates in a new pipeline.
 
+use millstream_tests::server;
+
 use super::rows;
-use crate::schema_changes::bed::{assert_says, beds, report, wait_until};
+use crate::schema_changes::bed::{assert_says, beds, report};
 
 #[test]
 fn zero_dates_become_null_and_other_invalid_dates_quarantine() {
@@ -9,12 +11,12 @@ fn zero_dates_become_null_and_other_invalid_dates_quarantine() {
         CREATE TABLE t (id INT PRIMARY KEY, d DATE NOT NULL, at DATETIME(3) NOT NULL, ts TIMESTAMP NULL);
         CREATE TABLE keyed (d DATE PRIMARY KEY); CREATE TABLE partly (id INT PRIMARY KEY, at DATETIME);
         INSERT INTO t VALUES (1, 0, 0, 0)";
-    for bed in beds("val_zero", tables) {
+    for bed in beds(server::database(), tables) {
         assert_says(&bed.command(&["check"]), &["zero dates (0000-00-00) become NULL in 4 non-key date columns"]);
         let mut engine = bed.start();
         bed.rig.wait_for_rows(&mut engine, &bed.log, "t", 1);
         bed.sql("SET sql_mode = ''; INSERT INTO t VALUES (2, '2024-02-29', 0, NULL)");
-        wait_until(&mut engine, "the count", || bed.status().contains("4 zero dates written as NULL"));
+        engine.wait_until("the count", || bed.status().contains("4 zero dates written as NULL"));
         bed.sql(
             "SET sql_mode = ''; ALTER TABLE t ADD later DATE NOT NULL; INSERT INTO t VALUES (3, 0, 0, 0, '2020-01-01')",
         );

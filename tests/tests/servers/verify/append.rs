@@ -2,8 +2,9 @@
 
 use millstream_tests::doris::Damage;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::wait;
 
-use crate::verify::bed::{Bed, fill, wait_until};
+use crate::verify::bed::{Bed, fill};
 use crate::verify::command::rig;
 
 #[test]
@@ -33,7 +34,7 @@ fn loads_of_an_interrupted_full_scan_are_not_missed() {
     server.sql("GRANT LOCK TABLES ON rescanned.* TO repl@'%'");
     rig.snapshot = "rows_per_second = 20".to_owned();
     let mut bed = Bed::running(rig, "[[table]]\nmatch = \"rescanned.bag\"\nmode = \"append\"\n");
-    wait_until("partial scan", || bed.rig.row_count("log_rescanned", "bag") > 0);
+    wait::until("partial scan", || bed.rig.row_count("log_rescanned", "bag") > 0);
     bed.says("resync --truncate rescanned.bag", 0);
     bed.engine.wait_for_log("the second scan", PATIENCE, |log| log.contains("emptied"));
     bed.says("set rows_per_second=0", 0);

@@ -1,10 +1,9 @@
 //! A pipeline that runs, and the command beside it.
 
-use std::time::{Duration, Instant};
-
 use millstream_tests::doris::Damage;
 use millstream_tests::engine::{Engine, Output};
 use millstream_tests::rig::{PATIENCE, Rig};
+use millstream_tests::wait;
 use serde_json::Value;
 
 /// A statement that fills `table (id, v)` with so many rows.
@@ -13,15 +12,6 @@ pub(crate) fn fill(table: &str, rows: u32) -> String {
         "SET cte_max_recursion_depth = 1000000; INSERT INTO {table} (id, v) WITH RECURSIVE r(n) AS \
          (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < {rows}) SELECT n, CONCAT('secret', n) FROM r;"
     )
-}
-
-#[track_caller]
-pub(crate) fn wait_until(what: &str, mut reached: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !reached() {
-        assert!(began.elapsed() < PATIENCE, "no {what}");
-        std::thread::sleep(Duration::from_millis(30));
-    }
 }
 
 /// What `verify --json` has printed.
@@ -78,7 +68,7 @@ impl Bed {
     }
 
     pub(crate) fn wait_until_live(&self, table: &str) {
-        wait_until("live table", || self.status_of(table)["state"] == "live");
+        wait::until("live table", || self.status_of(table)["state"] == "live");
     }
 
     pub(crate) fn kill_and_start(&mut self) {

@@ -6,9 +6,10 @@ use millstream_doris_sink::table::SEQUENCE_COL;
 use millstream_tests::doris::{Damage, Fault, Knob};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Server};
+use millstream_tests::wait;
 use serde_json::{Value, json};
 
-use crate::verify::bed::{Bed, Results, assert_has, fill, wait_until};
+use crate::verify::bed::{Bed, Results, assert_has, fill};
 
 /// With a table `t (id, v)` of so many rows.
 pub(crate) fn rig(database: &str, rows: u32) -> Option<(&'static Server, Rig)> {
@@ -82,7 +83,7 @@ fn an_append_target_holds_each_load_and_nothing_else() {
     assert_eq!(bed.verify("--repair", 3).ids(), ["- extra", "- changed", "- missing", "- extra", "- extra"]);
     assert_has(&bed.says("verify", 3), &["1 row loaded, Doris has 2", "resync"]);
     bed.says("resync --truncate history.t", 0);
-    wait_until("new copy", || bed.rig.row_count("log_history", "t") == 103);
+    wait::until("new copy", || bed.rig.row_count("log_history", "t") == 103);
     assert_eq!(bed.verify("", 0).target("log_history.t")["equal"], 103);
 
     bed.engine.kill9().unwrap();
@@ -171,7 +172,7 @@ fn a_kill_costs_only_the_cells_under_way() {
     let mut first = bed.spawn("verify up_killed.t --rows-per-second 100");
     first.wait_for_log("progress", PATIENCE, |log| log.contains(" left "));
     assert_has(&bed.says("verify --repair", 2), &["another verification"]);
-    wait_until("settled cell", || settled(&bed) > 0);
+    wait::until("settled cell", || settled(&bed) > 0);
     bed.engine.kill9().unwrap();
     assert_has(&bed.ends(first, 1).stdout, &["not finished: the pipeline has stopped", "each verified at or after"]);
     // The first row is settled, and is not looked at again.
@@ -199,10 +200,10 @@ fn continuous_sweeps_outlive_a_kill_until_they_are_stopped() {
     let mut bed = Bed::start(rig, "");
     let proof = |bed: &Bed| bed.saved()["proofs"]["always.t"]["up_always.t"].clone();
     bed.says("verify --continuous --every 1s", 0);
-    wait_until("proof", || proof(&bed)["proved_since"].is_number());
+    wait::until("proof", || proof(&bed)["proved_since"].is_number());
     bed.kill_and_start();
     bed.damage("up_always.t", "id = 9", &Damage::Lose);
-    wait_until("difference", || proof(&bed)["differing"] == 1);
+    wait::until("difference", || proof(&bed)["differing"] == 1);
     assert_has(&bed.says("verify --repair", 3), &["1 repaired", "repairs.jsonl"]);
     assert_has(&bed.says("verify --stop", 0), &["verification stopped"]);
     assert_eq!((&proof(&bed)["differing"], &proof(&bed)["repairs"]), (&json!(0), &json!(1)));
@@ -215,7 +216,7 @@ fn loads_are_committed_while_doris_does_not_answer_a_comparison() {
     let mut bed = Bed::start(rig, "");
     bed.rig.sim().set(Knob::once(Fault::SlowSelect { before_ms: 3_600_000, after_ms: 0 }).label("MD5"));
     bed.says("verify --detach", 0);
-    wait_until("comparison", || bed.rig.sim().knobs_fired() > 0);
+    wait::until("comparison", || bed.rig.sim().knobs_fired() > 0);
     server.sql("INSERT INTO unheld.t VALUES (11, 'x')");
     bed.rig.wait_for_rows(&mut bed.engine, "up_unheld", "t", 11);
     assert_has(&bed.says("verify --stop", 0), &["verification stopped"]);
@@ -231,7 +232,7 @@ fn a_statement_about_the_table_begins_its_sweep_again() {
         ("TRUNCATE t; INSERT INTO t VALUES (500, 'a', 'b')", 1),
     ] {
         bed.says("verify --detach --rows-per-second 10", 0);
-        wait_until("settled cell", || bed.saved()["once"]["targets"][0]["outcome"]["cells"] != 0);
+        wait::until("settled cell", || bed.saved()["once"]["targets"][0]["outcome"]["cells"] != 0);
         let following = bed.spawn("verify --json --rows-per-second 400");
         server.sql(&format!("USE altered; {statement}"));
         bed.ends(following, 0);
@@ -277,7 +278,7 @@ fn a_sweep_waits_for_a_rebuild_or_a_replacement_of_its_table() {
         assert_has(&bed.says("verify up_rebuilt.t", 2), &["rebuilt.t -> up_rebuilt.t", "its snapshot is not complete"]);
         bed.says("set rows_per_second=0", 0);
         // Lifts the sweep's limit, as soon as the table can be verified.
-        wait_until("new table", || bed.spawn("verify rebuilt.t --detach").finish(PATIENCE).exit.success());
+        wait::until("new table", || bed.spawn("verify rebuilt.t --detach").finish(PATIENCE).exit.success());
         assert_eq!(Results::of(&bed.ends(sweep, 0)).target("up_rebuilt.t")["equal"], rows, "{statements}");
     }
 }

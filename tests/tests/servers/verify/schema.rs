@@ -2,8 +2,9 @@
 
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{Flavor, Server, ServerOptions, or_skip};
+use millstream_tests::wait;
 
-use crate::verify::bed::{Bed, Results, assert_has, wait_until};
+use crate::verify::bed::{Bed, Results, assert_has};
 use crate::verify::command::rig;
 
 #[test]
@@ -70,10 +71,10 @@ fn logged_schema_changes_and_hidden_columns_are_no_difference() {
         "ADD UNIQUE (v), ADD FULLTEXT (t)",
     ];
     for (flavor, own) in [
-        (Flavor::Mysql97, &["ADD INDEX ((id + 1))"][..]),
+        (Flavor::Mysql9, &["ADD INDEX ((id + 1))"][..]),
         (Flavor::Mariadb1011, &["ADD UNIQUE (t)", "ADD SYSTEM VERSIONING", "ADD a UUID, ADD b INET6"]),
     ] {
-        let Some(server) = or_skip(Server::start(ServerOptions::new().flavor(flavor).durable(false))) else { continue };
+        let Some(server) = or_skip(Server::start(ServerOptions::new().flavor(flavor))) else { continue };
         let alters = || ALTERS.iter().chain(own).enumerate();
         server.sql("CREATE DATABASE predicted");
         for (n, _) in alters() {
@@ -87,7 +88,7 @@ fn logged_schema_changes_and_hidden_columns_are_no_difference() {
             server.sql(&format!("ALTER TABLE predicted.t{n} {alter}"));
         }
         // Some of the tables are read again first.
-        wait_until("verification", || {
+        wait::until("verification", || {
             let output = bed.spawn("verify --json").finish(PATIENCE);
             assert_ne!(
                 output.exit.code,

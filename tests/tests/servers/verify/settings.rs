@@ -2,8 +2,9 @@
 
 use millstream_tests::doris::Damage;
 use millstream_tests::rig::PATIENCE;
+use millstream_tests::wait;
 
-use crate::verify::bed::{Bed, Results, assert_has, wait_until};
+use crate::verify::bed::{Bed, Results, assert_has};
 use crate::verify::command::rig;
 
 #[test]
@@ -94,7 +95,7 @@ fn tables_that_are_not_replicated_are_named_and_the_copy_is_not_called_equal() {
     server
         .sql("USE partly; CREATE TABLE odd (id DOUBLE PRIMARY KEY); SET sql_mode = ''; INSERT INTO bad VALUES (1, '2024-00-00')");
     let verify = || bed.spawn("verify partly.odd partly.bad").finish(PATIENCE).stderr;
-    wait_until("refusal", || ["it is not replicated", "it is quarantined"].iter().all(|why| verify().contains(why)));
+    wait::until("refusal", || ["it is not replicated", "it is quarantined"].iter().all(|why| verify().contains(why)));
     let results = bed.verify("", 1);
     assert_eq!(
         ["partly.odd", "up_partly.bad", "up_partly.t"].map(|name| results.target(name)["result"].clone()),
@@ -114,8 +115,8 @@ fn a_quarantine_clears_the_proof_and_fails_a_sweep_that_had_passed_the_table() {
     sweep.wait_for_log("the second table", PATIENCE, |log| log.contains("(target 3 of 4)"));
     server
         .sql("USE spoiled; CREATE TABLE odd (id DOUBLE PRIMARY KEY); SET sql_mode = ''; UPDATE a SET d = '2024-00-00'");
-    wait_until("quarantine", || bed.status_of("spoiled.a")["state"] == "quarantined");
-    wait_until("refusal", || bed.status_of("spoiled.odd")["state"] == "refused");
+    wait::until("quarantine", || bed.status_of("spoiled.a")["state"] == "quarantined");
+    wait::until("refusal", || bed.status_of("spoiled.odd")["state"] == "refused");
     bed.says("verify --detach", 0);
     let results = Results::of(&bed.ends(sweep, 1));
     assert_eq!(

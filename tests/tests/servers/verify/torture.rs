@@ -32,7 +32,7 @@ fn rng() -> Rng {
 }
 
 fn start(options: ServerOptions) -> Option<Server> {
-    server::or_skip(Server::start(options.durable(false)))
+    server::or_skip(Server::start(options))
 }
 
 fn make_late(rig: &Rig, rng: &mut Rng) {
@@ -179,7 +179,7 @@ fn with_a_failover(mut rng: Rng) {
 fn on_other_servers(only: Option<&str>, rng: &mut Rng) {
     let of = |flavor| ServerOptions::new().flavor(flavor);
     for (name, options) in [
-        ("mysql-9.7-positions", ServerOptions::new().gtid_mode(false)),
+        ("mysql-9.6-positions", ServerOptions::new().gtid_mode(false)),
         ("mysql-5.6", of(Flavor::Mysql56)),
         ("mysql-5.7", of(Flavor::Mysql57)),
         ("mysql-8.4", of(Flavor::Mysql84).full_row_metadata(false)),

@@ -132,20 +132,26 @@ fn as_keys(server: &Server, cases: &[Case], database: &str) {
 #[test]
 fn every_type_of_mysql_is_compared() {
     let Some(server) = server::shared() else { return };
-    as_values(server, MYSQL, "values_new", "4.0", "on_invalid_date = \"null\"\nformat = \"json\"");
-    as_values(server, MYSQL, "values_old", "2.1", "on_invalid_date = \"epoch\"\nformat = \"csv\"\nbinary = \"base64\"");
+    as_values(server, MYSQL, server::database(), "4.0", "on_invalid_date = \"null\"\nformat = \"json\"");
+    as_values(
+        server,
+        MYSQL,
+        server::database(),
+        "2.1",
+        "on_invalid_date = \"epoch\"\nformat = \"csv\"\nbinary = \"base64\"",
+    );
 }
 
 #[test]
 fn every_type_of_mysql_is_a_key() {
     let Some(server) = server::shared() else { return };
-    as_keys(server, MYSQL, "all_keys");
+    as_keys(server, MYSQL, server::database());
 }
 
 #[test]
 fn so_are_the_types_of_mariadb() {
-    let options = ServerOptions::new().flavor(Flavor::Mariadb1011).durable(false);
+    let options = ServerOptions::new().flavor(Flavor::Mariadb1011);
     let Some(server) = server::or_skip(Server::start(options)) else { return };
-    as_values(&server, MARIADB, "maria_values", "3.0", "");
-    as_keys(&server, MARIADB, "maria_keys");
+    as_values(&server, MARIADB, server::database(), "3.0", "");
+    as_keys(&server, MARIADB, server::database());
 }

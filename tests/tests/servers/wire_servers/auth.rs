@@ -122,7 +122,7 @@ fn create(server: &Server, user: &str, plugin: &str) {
             return;
         }
         (Flavor::Mysql56, _) => format!("BY '{PASSWORD}'"),
-        (Flavor::Mysql97, _) => format!("WITH {plugin} BY '{PASSWORD}'"),
+        (Flavor::Mysql9, _) => format!("WITH {plugin} BY '{PASSWORD}'"),
         _ => format!("VIA {plugin} USING PASSWORD('{PASSWORD}')"),
     };
     server.sql(&format!("CREATE USER {user} IDENTIFIED {identified}"));
@@ -165,8 +165,8 @@ async fn every_way(server: &Server, plugin: &str) {
 
 /// Conformance: W1, W2, W3, W4, W5, W7
 #[test]
-async fn mysql_9_7() {
-    let Some(server) = server::shared_of(Flavor::Mysql97) else { return };
+async fn mysql_9() {
+    let Some(server) = server::shared_of(Flavor::Mysql9) else { return };
     // Native passwords are gone from the server; its plugin of that name is for clients.
     for plugin in ["caching_sha2_password", "sha256_password"] {
         every_way(server, plugin).await;
@@ -319,7 +319,7 @@ async fn empty_passwords(server: &Server, plugins: &[&str]) {
         let user = format!("w_empty_{plugin:.8}");
         server.sql(&match (server.flavor(), *plugin) {
             (Flavor::Mysql56, _) => format!("CREATE USER {user}"),
-            (Flavor::Mysql97, _) => format!("CREATE USER {user} IDENTIFIED WITH {plugin} BY ''"),
+            (Flavor::Mysql9, _) => format!("CREATE USER {user} IDENTIFIED WITH {plugin} BY ''"),
             _ => format!("CREATE USER {user} IDENTIFIED VIA {plugin} USING PASSWORD('')"),
         });
         for way in [Way::Plain, Way::Preferred] {

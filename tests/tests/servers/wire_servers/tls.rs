@@ -87,7 +87,7 @@ async fn somebody_in_between_is_refused() {
 /// Conformance: W2
 #[test]
 async fn a_tls_that_is_too_old_is_named() {
-    let options = ServerOptions::new().flavor(Flavor::Mysql56).durable(false);
+    let options = ServerOptions::new().flavor(Flavor::Mysql56);
     let file = |name| fixture(name).display().to_string();
     let options = options
         .flag(format!("--ssl-ca={}", file("ca.pem")))

@@ -81,8 +81,8 @@ mod shows_what_the_file_holds {
 
     /// Conformance: D7
     #[test]
-    fn mysql_9_7() {
-        super::shows_what_the_file_holds(Flavor::Mysql97);
+    fn mysql_9() {
+        super::shows_what_the_file_holds(Flavor::Mysql9);
     }
 
     #[test]
@@ -109,7 +109,7 @@ mod shows_what_the_file_holds {
 #[test]
 fn a_dump_by_gtid_begins_behind_the_set() {
     for (flavor, state) in
-        [(Flavor::Mysql97, "SELECT @@GLOBAL.gtid_executed"), (Flavor::Mariadb118, "SELECT @@GLOBAL.gtid_binlog_pos")]
+        [(Flavor::Mysql9, "SELECT @@GLOBAL.gtid_executed"), (Flavor::Mariadb118, "SELECT @@GLOBAL.gtid_binlog_pos")]
     {
         let Some(server) = server::shared_of(flavor) else { continue };
         server.sql("CREATE DATABASE tool_gtid; CREATE TABLE tool_gtid.t (id INT PRIMARY KEY); INSERT INTO tool_gtid.t VALUES (1)");

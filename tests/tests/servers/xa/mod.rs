@@ -59,19 +59,9 @@ fn pass(rig: &Rig, server: &Server, engine: &mut Engine, database: &str, id: u32
     // the one before it are.
     for id in [id, 1000 + id] {
         server.sql(&format!("INSERT INTO {database}.other VALUES ({id}, 0)"));
-        wait_for(engine, "a row that came later", || {
+        engine.wait_until("a row that came later", || {
             rig.rows(&format!("up_{database}"), "other").iter().any(|row| row[0].as_deref() == Some(&*id.to_string()))
         });
-    }
-}
-
-#[track_caller]
-fn wait_for(engine: &mut Engine, what: &str, reached: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE / 2;
-    while !reached() {
-        assert!(engine.try_wait().unwrap().is_none(), "it ended before {what}\n{}", engine.stderr());
-        assert!(Instant::now() < deadline, "no {what}\n{}", engine.stderr());
-        std::thread::sleep(Duration::from_millis(10));
     }
 }
 
@@ -156,14 +146,14 @@ fn an_engine_killed_between_prepare_and_commit_delivers_the_rows_once() {
     // Decided while it is away, in another file of the log.
     server.sql("FLUSH BINARY LOGS; XA COMMIT 'xa2-a'");
     let mut engine = rig.spawn();
-    wait_for(&mut engine, "the rows", || value(&rig, "xa2", "1").as_deref() == Some("101"));
+    engine.wait_until("the rows", || value(&rig, "xa2", "1").as_deref() == Some("101"));
     pass(&rig, server, &mut engine, "xa2", 2);
     engine.kill9().unwrap();
     let mut engine = rig.spawn();
     // Decided while it runs.
     pass(&rig, server, &mut engine, "xa2", 3);
     server.sql("XA COMMIT 'xa2-b'");
-    wait_for(&mut engine, "the row", || value(&rig, "xa2", "50").is_some());
+    engine.wait_until("the row", || value(&rig, "xa2", "50").is_some());
     server.sql("XA ROLLBACK 'xa2-c'");
     pass(&rig, server, &mut engine, "xa2", 4);
     engine.kill9().unwrap();
@@ -195,10 +185,10 @@ fn what_was_prepared_before_the_start_is_waited_for() {
         .wait_for_log("that it waits", PATIENCE / 4, |log| log.contains("were prepared before this pipeline started"));
     server.sql("XA ROLLBACK 'xa3-back'; XA ROLLBACK 'xa3-no'");
     engine.wait_for_log("the snapshot", PATIENCE / 4, |log| log.contains("every table is live"));
-    wait_for(&mut engine, "its rows", || value(&rig, "xa3", "3").is_some());
+    engine.wait_until("its rows", || value(&rig, "xa3", "3").is_some());
     assert_eq!(value(&rig, "xa3", "3").as_deref(), Some("3"));
     server.sql("XA COMMIT 'xa3-later'");
-    wait_for(&mut engine, "the row", || value(&rig, "xa3", "3").as_deref() == Some("300"));
+    engine.wait_until("the row", || value(&rig, "xa3", "3").as_deref() == Some("300"));
     ended(&mut engine);
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "xa3", &["t", "other"]);
@@ -346,7 +336,7 @@ fn a_prepared_transaction_larger_than_its_share_of_memory_goes_to_a_file() {
     pass(&rig, server, &mut engine, "xa7", 2);
     assert_eq!(kept_files(&rig).len(), 1, "the old one is gone");
     server.sql("XA COMMIT 'xa7'");
-    wait_for(&mut engine, "the rows", || rig.row_count("up_xa7", "t") == 4001);
+    engine.wait_until("the rows", || rig.row_count("up_xa7", "t") == 4001);
     // They went out in several loads, and nothing is left.
     pass(&rig, server, &mut engine, "xa7", 3);
     assert_eq!(kept_files(&rig), Vec::<PathBuf>::new());
@@ -377,8 +367,8 @@ fn a_table_that_is_added_waits_for_transactions_that_were_prepared_before_it() {
     pass(&rig, server, &mut engine, "xa8", 3);
     assert_eq!(rig.row_count("up_xa8", "late"), 0, "the other was prepared before the table was captured, too");
     server.sql("XA COMMIT 'xa8-both'");
-    wait_for(&mut engine, "the snapshot", || rig.row_count("up_xa8", "late") == 2);
-    wait_for(&mut engine, "the row", || value(&rig, "xa8", "2").as_deref() == Some("200"));
+    engine.wait_until("the snapshot", || rig.row_count("up_xa8", "late") == 2);
+    engine.wait_until("the row", || value(&rig, "xa8", "2").as_deref() == Some("200"));
     ended(&mut engine);
     rig.run_well();
     rig.assert_exact(&server.endpoint(), "xa8", &["t", "other", "late"]);

@@ -4,7 +4,7 @@ use millstream_tests::engine::Engine;
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{self, Flavor, Server, ServerOptions};
 
-use super::{decide, ended, pass, prepare, prepared_while_chunks_are_read, tables, value, wait_for};
+use super::{decide, ended, pass, prepare, prepared_while_chunks_are_read, tables, value};
 
 fn own(options: ServerOptions) -> Option<Server> {
     server::or_skip(Server::start(options))
@@ -34,7 +34,7 @@ fn every_way(server: &Server, database: &str, fence: &str) {
     let mut engine = rig.spawn();
     waits_for_prepared(&mut engine);
     decide("ROLLBACK", "early-back");
-    wait_for(&mut engine, "the snapshot", || rig.row_count(&format!("up_{database}"), "t") == 10);
+    engine.wait_until("the snapshot", || rig.row_count(&format!("up_{database}"), "t") == 10);
     assert_eq!(values(&["1", "2"]), texts(&["100", "2"]));
 
     // While it runs.
@@ -67,7 +67,7 @@ fn every_way(server: &Server, database: &str, fence: &str) {
     server.sql("FLUSH BINARY LOGS");
     decide("COMMIT", "c");
     let mut engine = rig.spawn();
-    wait_for(&mut engine, "the row", || value(&rig, database, "7").as_deref() == Some("100"));
+    engine.wait_until("the row", || value(&rig, database, "7").as_deref() == Some("100"));
     decide("ROLLBACK", "d");
     pass(&rig, server, &mut engine, database, 4);
     assert_eq!(values(&["8", "9"]), texts(&["8", "9"]));
@@ -79,7 +79,7 @@ fn every_way(server: &Server, database: &str, fence: &str) {
 }
 
 #[test]
-fn mysql_9_7_without_gtids() {
+fn mysql_9_without_gtids() {
     let Some(server) = own(ServerOptions::new().gtid_mode(false).flag("--performance-schema=ON")) else { return };
     server.sql("GRANT XA_RECOVER_ADMIN ON *.* TO repl@'%'");
     every_way(&server, "locked", "locking reads (shared");
@@ -146,7 +146,7 @@ fn mysql_5_6_logs_nothing_before_the_commit() {
     let mut engine = rig.spawn();
     engine.wait_for_log("its start", PATIENCE / 4, |log| log.contains("running"));
     early.sql("XA COMMIT 'early'").unwrap();
-    wait_for(&mut engine, "the snapshot", || rig.row_count("up_old", "t") == 10);
+    engine.wait_until("the snapshot", || rig.row_count("up_old", "t") == 10);
     assert_eq!(value(&rig, database, "1").as_deref(), Some("100"));
     let mut commit = prepared("commit", "UPDATE old.t SET v = 100 WHERE id = 2");
     let mut back = prepared("back", "UPDATE old.t SET v = 100 WHERE id = 3");
@@ -158,9 +158,9 @@ fn mysql_5_6_logs_nothing_before_the_commit() {
     commit.sql("XA COMMIT 'commit'").unwrap();
     let mut engine = rig.spawn();
     back.sql("XA ROLLBACK 'back'").unwrap();
-    wait_for(&mut engine, "the row", || value(&rig, database, "2").as_deref() == Some("100"));
+    engine.wait_until("the row", || value(&rig, database, "2").as_deref() == Some("100"));
     server.sql("XA START 'one'; UPDATE old.t SET v = 100 WHERE id = 5; XA END 'one'; XA COMMIT 'one' ONE PHASE");
-    wait_for(&mut engine, "the row", || value(&rig, database, "5").as_deref() == Some("100"));
+    engine.wait_until("the row", || value(&rig, database, "5").as_deref() == Some("100"));
     ended(&mut engine);
     rig.run_well();
     rig.assert_exact(&server.endpoint(), database, &["t", "other"]);

@@ -3,18 +3,16 @@
 
 pub(crate) mod record;
 
-use std::fs;
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::time::Duration;
 
-use millstream_tests::doris::{Fault, JournalEntry, Knob, Profile, SimOptions};
+use millstream_tests::doris::{Fault, Knob, Profile, SimOptions};
 use millstream_tests::engine::{Engine, Home, Output};
 use millstream_tests::rig::{PATIENCE, Rig};
 use millstream_tests::server::{Seaweed, Server};
 use serde_json::Value;
 
-use crate::released::source;
+use crate::released::{source, stored};
 use crate::standby::store::Store;
 
 /// The source before the pipeline began. `solo` has only an upsert target, so it can be resynced without `--truncate`.
@@ -110,6 +108,10 @@ impl Site {
         Some(Self { form, server, rig, store: Store::start() })
     }
 
+    fn store(&self) -> Option<&Store> {
+        (self.form == Form::ObjectStore).then_some(&self.store)
+    }
+
     fn config(&self) -> String {
         let config = self.rig.config().replace("match = \"*.*\"\nto = \"log_", "match = \"rel.*\"\nto = \"log_");
         // That release does not know this key.
@@ -161,48 +163,14 @@ impl Site {
         for statements in [POISON, ALTERS, MEANWHILE, LAST] {
             source::run(&self.server, statements);
         }
-        let journal = fs::read_to_string(self.form.fixture().join("doris.jsonl")).unwrap();
-        let journal: Vec<JournalEntry> = journal.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        self.rig.sim().replay(&journal).unwrap();
-        for (name, packed) in files(&self.form.fixture().join("state")) {
-            let (name, mut bytes) = (name.strip_suffix(".zst").unwrap(), Vec::new());
-            zstd::Decoder::new(packed.as_slice()).unwrap().take(16 << 20).read_to_end(&mut bytes).unwrap();
-            if self.form == Form::ObjectStore {
-                self.store.inside().put(format!("/states/{name}"), bytes);
-                continue;
-            }
-            if name == "millstream.redb" {
-                let has_bases = memchr::memmem::find(&bytes, b"gtid_base/").is_some();
-                assert_eq!(has_bases, self.form == Form::Format2, "the fixture has another format");
-            }
-            let path = self.rig.home.path().join("state").join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, bytes).unwrap();
+        stored::restore(&self.form.fixture(), &self.rig, self.store());
+        if self.store().is_none() {
+            assert_eq!(
+                stored::has_key(&self.rig, "gtid_base/"),
+                self.form == Form::Format2,
+                "the fixture has another format"
+            );
         }
-    }
-}
-
-/// The regular files below a directory: relative path and content.
-fn files(directory: &Path) -> Vec<(String, Vec<u8>)> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
-        let (name, path) = (entry.file_name().into_string().unwrap(), entry.path());
-        if path.is_dir() {
-            found.extend(files(&path).into_iter().map(|(inner, bytes)| (format!("{name}/{inner}"), bytes)));
-        } else if path.is_file() {
-            found.push((name, fs::read(path).unwrap()));
-        }
-    }
-    found
-}
-
-#[track_caller]
-fn wait_until(engine: &mut Engine, what: &str, reached: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !reached() {
-        assert!(engine.try_wait().unwrap().is_none(), "ended while waiting for {what}:\n{}", engine.stderr());
-        assert!(Instant::now() < deadline, "timeout while waiting for {what}:\n{}", engine.stderr());
-        std::thread::sleep(Duration::from_millis(50));
     }
 }
 
@@ -217,13 +185,13 @@ fn continues_exactly(form: Form) {
     // Everything finishes except the quarantine and the job in Doris.
     let mut engine = site.start();
     for table in unfinished {
-        wait_until(&mut engine, table, || site.is_equal(table) && site.state_of(table) == "live");
+        engine.wait_until(table, || site.is_equal(table) && site.state_of(table) == "live");
     }
     assert_eq!(site.state_of("rel.poisoned"), "quarantined");
     assert_eq!(rig.rows("up_rel", "poisoned"), poisoned);
     assert_eq!(rig.row_count("up_rel", "altered"), 3);
     rig.sim().advance(JOB);
-    wait_until(&mut engine, "rel.altered", || site.is_equal("rel.altered"));
+    engine.wait_until("rel.altered", || site.is_equal("rel.altered"));
     engine.sigterm().unwrap();
     engine.finish(PATIENCE);
 

@@ -1,13 +1,12 @@
 //! The recipe for the fixtures: runs the binary of afdbf27 through the scenario, kills it, and saves what it left.
 
-use std::fs;
 use std::path::Path;
 
 use millstream_tests::doris::{Fault, Knob, Op};
 use millstream_tests::engine::Home;
 
-use super::{ALTERS, Form, LAST, MEANWHILE, POISON, Site, files, wait_until};
-use crate::released::source;
+use super::{ALTERS, Form, LAST, MEANWHILE, POISON, Site};
+use crate::released::{source, stored};
 
 /// Names the binary. With it set, the test program writes the fixtures instead of running tests.
 pub(crate) const BINARY: &str = "MILLSTREAM_RECORD_AFDBF27";
@@ -16,7 +15,7 @@ pub(crate) fn write_fixtures(binary: &Path) {
     for form in [Form::Format1, Form::Format2, Form::ObjectStore] {
         let site = Site::new(form, Home::new().unwrap().program(binary)).expect("a MySQL server");
         run_and_kill(&site);
-        save(&site);
+        stored::save(&form.fixture(), &site.rig, site.store());
     }
 }
 
@@ -28,11 +27,11 @@ fn run_and_kill(site: &Site) {
     rig.sim().start_journal();
     let mut engine = site.start();
     for table in ["rel.live", "rel.altered", "rel.poisoned", "rel.rebuilt", "rel.resynced", "solo.refilled"] {
-        wait_until(&mut engine, table, || site.is_equal(table) && site.state_of(table) == "live");
+        engine.wait_until(table, || site.is_equal(table) && site.state_of(table) == "live");
     }
 
     source::run(server, POISON);
-    wait_until(&mut engine, "the quarantine", || site.state_of("rel.poisoned") == "quarantined");
+    engine.wait_until("the quarantine", || site.state_of("rel.poisoned") == "quarantined");
     site.command(&["set", "rows_per_second=10"]);
     // Tables are read one after another. Each form has another one half read, and the other two queued.
     let rebuild: Read<'_> =
@@ -48,36 +47,16 @@ fn run_and_kill(site: &Site) {
         Form::ObjectStore => [refill, rebuild, reload],
     };
     start();
-    wait_until(&mut engine, "the first rows", has_rows);
+    engine.wait_until("the first rows", has_rows);
     site.command(&["set", "rows_per_second=1"]);
     queued.iter().for_each(|(start, _)| start());
 
     source::run(server, MEANWHILE);
-    wait_until(&mut engine, "the changes", || site.is_equal("rel.live") && rig.row_count("log_rel", "live") == 4);
+    engine.wait_until("the changes", || site.is_equal("rel.live") && rig.row_count("log_rel", "live") == 4);
     let op = if site.form == Form::ObjectStore { Op::Load } else { Op::Commit };
     rig.sim().set(Knob::always(Fault::NotMaster { op, text: None }).table("up_rel.live"));
     source::run(server, LAST);
-    wait_until(&mut engine, "half of the last epoch", || rig.row_count("log_rel", "live") == 6);
+    engine.wait_until("half of the last epoch", || rig.row_count("log_rel", "live") == 6);
     println!("{:?}:\n{}", site.form, site.run(&["status"]).stdout);
     engine.kill9().unwrap();
-}
-
-fn save(site: &Site) {
-    let fixture = site.form.fixture();
-    if fixture.exists() {
-        fs::remove_dir_all(&fixture).unwrap();
-    }
-    let state = if site.form == Form::ObjectStore {
-        let objects = site.store.inside().objects.clone();
-        objects.into_iter().map(|(path, (_, bytes))| (path.replacen("/states/", "", 1), bytes)).collect()
-    } else {
-        files(&site.rig.home.path().join("state"))
-    };
-    for (name, bytes) in state {
-        let path = fixture.join(format!("state/{name}.zst"));
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, zstd::encode_all(bytes.as_slice(), 19).unwrap()).unwrap();
-    }
-    let lines = site.rig.sim().journal().into_iter().map(|entry| serde_json::to_string(&entry).unwrap() + "\n");
-    fs::write(fixture.join("doris.jsonl"), lines.collect::<String>()).unwrap();
 }

@@ -178,8 +178,8 @@ fn mysql_8_4() {
 }
 
 #[test]
-fn mysql_9_7() {
-    run(Flavor::Mysql97);
+fn mysql_9() {
+    run(Flavor::Mysql9);
 }
 
 #[test]

@@ -3,14 +3,14 @@
 use serde_json::Value;
 
 /// A quarantined target, or a refused table.
-pub(super) struct Advice {
-    pub(super) table: String,
+pub(crate) struct Advice {
+    pub(crate) table: String,
     /// The reason and the way out, as `status` has them.
-    pub(super) text: String,
+    pub(crate) text: String,
 }
 
 impl Advice {
-    pub(super) fn all(status: &Value) -> Vec<Self> {
+    pub(crate) fn all(status: &Value) -> Vec<Self> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let mut all = Vec::new();
         for table in status["tables"].as_array().into_iter().flatten() {
@@ -28,18 +28,17 @@ impl Advice {
     }
 
     /// Whether `status` promises that the target recovers without a person.
-    pub(super) fn is_automatic(&self) -> bool {
+    pub(crate) fn is_automatic(&self) -> bool {
         self.text.contains("rebuilds this target automatically")
     }
 
     /// The first `resync` that it names, without the configuration file.
-    pub(super) fn command(&self) -> Option<String> {
-        let (arguments, _) = self.text.split_once("`millstream resync -c FILE ")?.1.split_once('`')?;
-        Some(format!("resync {arguments}"))
+    pub(crate) fn command(&self) -> Option<String> {
+        resyncs_in(&self.text).next()
     }
 
     /// The beginning of the reason without names, numbers and quoted text, so that equal causes can be counted together.
-    pub(super) fn cause(&self) -> String {
+    pub(crate) fn cause(&self) -> String {
         let unquoted: Vec<&str> = self.text.split(['"', '`']).step_by(2).collect();
         let is_code = |word: &str| word.trim_start_matches(['[', '(']).starts_with("E0");
         let is_plain = |word: &&str| {
@@ -47,4 +46,10 @@ impl Advice {
         };
         unquoted.concat().split_whitespace().filter(is_plain).take(18).collect::<Vec<_>>().join(" ")
     }
+}
+
+/// Each `resync` that a message names, without the configuration file.
+pub(crate) fn resyncs_in(message: &str) -> impl Iterator<Item = String> {
+    let rests = message.split("`millstream resync -c FILE ").skip(1);
+    rests.filter_map(|rest| Some(format!("resync {}", rest.split_once('`')?.0)))
 }

@@ -23,6 +23,9 @@ pub(super) const EVENTS: &[Kind<Event>] = &[
     kind("sigterm", 2, |run, rng| end_engine(run, "TERM", rng)),
     kind("freeze_engine", 2, freeze_engine),
     kind("doris_fault", 7, doris_fault),
+    kind("sql_fault", 3, sql_fault),
+    kind("stop_be", 2, stop_be),
+    kind("compact", 1, |run, _| run.rig.sim().compact()),
     kind("reject_rows", 2, reject_rows),
     kind("freeze_doris", 1, freeze_doris),
     kind("store_faults", 1, store_faults),
@@ -118,6 +121,24 @@ fn doris_fault(run: &mut Run<'_>, rng: &mut Rng) {
     let knob = rng.choice(knobs).unwrap();
     run.trace.note(format!("{knob:?}"));
     run.rig.sim().set(knob);
+}
+
+fn sql_fault(run: &mut Run<'_>, rng: &mut Rng) {
+    let message = "an error of a future version".to_owned();
+    let knob = match rng.u8(..3) {
+        0 => Knob::always(Fault::QueryQueueFull).lasting(a_few_seconds(rng)),
+        1 => Knob::always(Fault::StatementFails { message }).lasting(a_few_seconds(rng)),
+        _ => Knob::once(Fault::NthStatementFails { skip: rng.u32(..30), message, applied: rng.bool() }),
+    };
+    run.trace.note(format!("{knob:?}"));
+    run.rig.sim().set(knob);
+}
+
+/// One of three, as in a rolling upgrade.
+fn stop_be(run: &mut Run<'_>, rng: &mut Rng) {
+    let be = rng.usize(..3);
+    run.rig.sim().stop_be(be);
+    run.later(a_few_seconds(rng), move |run| run.rig.sim().start_be(be));
 }
 
 /// Quarantines an upsert target, which has to recover without a person.

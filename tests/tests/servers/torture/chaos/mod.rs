@@ -24,7 +24,7 @@
 //! | `CHAOS_WITHOUT=name,…` | events, writes and schema changes to omit |
 //! | `CHAOS_PATIENCE` | seconds until a check fails |
 
-mod advice;
+pub(crate) mod advice;
 mod cascades;
 mod engines;
 mod events;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use fastrand::Rng;
-use millstream_tests::doris::SimOptions;
+use millstream_tests::doris::{BeHosts, SimOptions};
 use millstream_tests::engine::{Engine, Output};
 use millstream_tests::proxy::Proxy;
 use millstream_tests::rig::Rig;
@@ -50,7 +50,9 @@ pub(super) fn run(seed: u64, rounds: u64) -> Result<(), Failure> {
     let settings = Settings::choose(&mut rng);
     let Some(server) = server::or_skip(Server::start(settings.server())) else { return Ok(()) };
     let patterns = [format!("{DATABASE}.*")];
-    let Some(rig) = Rig::simulated_with(&server, &[&patterns[0]], SimOptions::profile(settings.doris())) else {
+    let cluster =
+        SimOptions { be_ports: vec![0; 3], be_hosts: BeHosts::Distinct, ..SimOptions::profile(settings.doris()) };
+    let Some(rig) = Rig::simulated_with(&server, &[&patterns[0]], cluster) else {
         return Ok(());
     };
     let (trace, began) = (Trace::new(seed), Instant::now());

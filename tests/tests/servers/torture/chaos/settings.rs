@@ -12,7 +12,7 @@ use super::table::{DATABASE, KEEP_DELETED, Key, SHAPE, Table};
 
 /// Each setting with its values. A value that is listed twice is twice as likely.
 pub(super) const CHOICES: &[(&str, &[&str])] = &[
-    ("source", &["mysql-9.7", "mariadb-10.11"]),
+    ("source", &["mysql-9.6", "mariadb-10.11"]),
     // `mixed`: FULL, but some sessions use MINIMAL.
     ("image", &["FULL", "FULL", "FULL", "mixed", "MINIMAL"]),
     ("compress", &["OFF", "OFF", "ON"]),
@@ -58,7 +58,7 @@ impl Settings {
         let flavor =
             Flavor::ALL.into_iter().find(|flavor| flavor.name() == self.get("source")).expect("a known source");
         let image = if self.get("image") == "MINIMAL" { "MINIMAL" } else { "FULL" };
-        let options = ServerOptions::new().flavor(flavor).durable(false).full_row_metadata(false);
+        let options = ServerOptions::new().flavor(flavor).full_row_metadata(false);
         let options = options.flag(format!("--binlog-row-image={image}")).flag("--max-allowed-packet=64M");
         // MySQL 9.7 then does not write cascades to the binlog, like the other servers.
         let options =

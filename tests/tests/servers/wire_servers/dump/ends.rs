@@ -60,7 +60,7 @@ async fn the_same_replica_twice(flavor: Flavor) {
 async fn positions_that_are_none(flavor: Flavor) {
     let Some(server) = server::shared_of(flavor) else { return };
     // MariaDB asks for a GTID only in a domain that its log has something of.
-    table(server, "dump_positions").await;
+    table(server, server::database()).await;
     let (file, _) = server.position();
     let at = |file: &str, position| DumpStart::Position { file: file.into(), position };
     let future = match flavor.is_mariadb() {

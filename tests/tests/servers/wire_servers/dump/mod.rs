@@ -13,8 +13,8 @@ macro_rules! on_every_server {
 
             $(#[$doc])*
             #[test]
-            async fn mysql_9_7() {
-                super::$name(Flavor::Mysql97).await;
+            async fn mysql_9() {
+                super::$name(Flavor::Mysql9).await;
             }
 
             #[test]

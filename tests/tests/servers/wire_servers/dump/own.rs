@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use millstream_binlog::event::EventBody;
 use millstream_binlog::{DecoderOptions, EventDecoder, MariaGtidList};
-use millstream_tests::server::{Flavor, Server, ServerOptions, or_skip};
+use millstream_tests::server::{self, Flavor, Server, ServerOptions, or_skip};
+use millstream_tests::wait;
 use millstream_wire::{BinlogDump, Compression, Connection, DumpChecksum, DumpStart};
 
-use super::log::{Log, Place, dump, eventually, everything, insert, root, table, texts, uuid};
+use super::log::{Log, Place, dump, everything, insert, root, table, texts, uuid};
 
 super::on_every_server! {
     /// Conformance: D4, D6, D8
@@ -15,7 +16,7 @@ super::on_every_server! {
 }
 
 async fn a_server_of_its_own(flavor: Flavor) {
-    let Some(server) = or_skip(Server::start(ServerOptions::new().flavor(flavor).durable(false))) else { return };
+    let Some(server) = or_skip(Server::start(ServerOptions::new().flavor(flavor))) else { return };
     if flavor.is_mariadb() {
         binlog_state(&server).await;
     }
@@ -27,7 +28,7 @@ async fn a_server_of_its_own(flavor: Flavor) {
 
 /// A log of several domains and servers, as the server sums it up.
 async fn binlog_state(server: &Server) {
-    let mut c = table(server, "own_state").await;
+    let mut c = table(server, server::database()).await;
     for (domain, id, sequence) in [(0, 5, 100), (7, 1, 1), (7, 5, 2), (0, 1, 101), (7, 1, 3), (9, 9, 9)] {
         c.execute(&format!("SET gtid_domain_id = {domain}, server_id = {id}, gtid_seq_no = {sequence}")).await.unwrap();
         insert(&mut c, "state-00").await;
@@ -101,11 +102,11 @@ async fn semi_sync(server: &Server) {
     // MariaDB's thread for acknowledgements does not notice that a replica left or came while it listens to others.
     drop(log);
     let dumps = "SELECT COUNT(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'";
-    eventually("no dump is open", async || c.query_all(dumps).await.unwrap().scalar() == Some("0")).await;
+    wait::until_async("no dump is open", async || c.query_all(dumps).await.unwrap().scalar() == Some("0")).await;
     assert!(off.iter().all(|s| !s.wants_ack) && texts(&off, "semi-") == ["semi-00"], "{}", server.flavor());
 
     let (prefix, plugin) = match server.flavor() {
-        Flavor::Mysql97 => ("rpl_semi_sync_source", Some("semisync_source.so")),
+        Flavor::Mysql9 => ("rpl_semi_sync_source", Some("semisync_source.so")),
         // This build has no semi-sync plugin, so only the part above applies to it.
         Flavor::Mysql56 => return,
         _ => ("rpl_semi_sync_master", None),
@@ -126,7 +127,7 @@ async fn semi_sync(server: &Server) {
     let before = counts(&mut c).await;
     // MariaDB is connected to once: its thread for acknowledgements may not notice a replica that comes after another left.
     let by_compression = match server.flavor() {
-        Flavor::Mysql97 => vec![Compression::None, Compression::Zlib],
+        Flavor::Mysql9 => vec![Compression::None, Compression::Zlib],
         Flavor::Mariadb1011 => vec![Compression::Zlib],
         _ => vec![Compression::None],
     };
@@ -165,14 +166,14 @@ async fn semi_sync(server: &Server) {
 
 async fn purged(server: &Server) {
     let flavor = server.flavor();
-    let mut c = table(server, "own_purged").await;
+    let mut c = table(server, server::database()).await;
     insert(&mut c, "purged-00").await;
     let (file, position) = server.position();
     c.execute("FLUSH BINARY LOGS").await.unwrap();
     insert(&mut c, "purged-01").await;
     // Files that may be needed to recover stay until a checkpoint is written: MariaDB's purge takes them a moment later.
     let last = server.position().0;
-    eventually("all but one file are purged", async || {
+    wait::until_async("all but one file are purged", async || {
         c.execute(&format!("PURGE BINARY LOGS TO '{last}'")).await.unwrap();
         c.query_all("SHOW BINARY LOGS").await.unwrap().len() == 1
     })
@@ -189,7 +190,7 @@ async fn purged(server: &Server) {
 }
 
 async fn without_checksums(server: &Server) {
-    let mut c = table(server, "own_checksums").await;
+    let mut c = table(server, server::database()).await;
     c.execute("SET GLOBAL binlog_checksum = NONE").await.unwrap();
     let place = Place::now(&mut c).await;
     insert(&mut c, "plain-00").await;

@@ -29,7 +29,7 @@ super::on_every_server! {
 
 async fn starts_by_position_and_by_gtid(flavor: Flavor) {
     let Some(server) = server::shared_of(flavor) else { return };
-    let mut c = table(server, "dump_starts").await;
+    let mut c = table(server, server::database()).await;
     let (first, mut first_place) = (server.position(), Place::now(&mut c).await);
     insert(&mut c, "starts-00").await;
     insert(&mut c, "starts-01").await;
@@ -106,7 +106,7 @@ async fn tagged(c: &mut Connection, server: &server::Server) {
 
 async fn checksums_are_as_declared(flavor: Flavor) {
     let Some(server) = server::shared_of(flavor) else { return };
-    let mut c = table(server, "dump_checksums").await;
+    let mut c = table(server, server::database()).await;
     let place = Place::now(&mut c).await;
     insert(&mut c, "checksum-00").await;
     for checksum in [DumpChecksum::Crc32, DumpChecksum::None] {
@@ -129,7 +129,7 @@ async fn heartbeats_come_while_nothing_happens(flavor: Flavor) {
     let mut idle = dump(DumpStart::Position { file, position }, 5003);
     (idle.non_blocking, idle.heartbeat) = (false, Duration::from_millis(20));
     let mut log = Log::open(server, idle).await.unwrap();
-    let version = if flavor == Flavor::Mysql97 { EventType::HEARTBEAT_V2 } else { EventType::HEARTBEAT };
+    let version = if flavor == Flavor::Mysql9 { EventType::HEARTBEAT_V2 } else { EventType::HEARTBEAT };
     for _ in 0..3 {
         let beat = log.until(|s| s.is_heartbeat()).await;
         assert_eq!(beat.event_type, version, "{flavor}");
@@ -172,7 +172,7 @@ async fn forty_mebibytes_in_one_event(flavor: Flavor) {
 
 async fn a_cut_in_the_middle_of_a_group_loses_and_repeats_nothing(flavor: Flavor) {
     let Some(server) = server::shared_of(flavor) else { return };
-    let mut c = table(server, "dump_cuts").await;
+    let mut c = table(server, server::database()).await;
     let mut place = Place::now(&mut c).await;
     let want: Vec<_> = (10..30).map(|n| format!("cut-{n}")).collect();
     for group in want.chunks(4) {
@@ -239,7 +239,7 @@ async fn a_cut_in_the_middle_of_a_group_loses_and_repeats_nothing(flavor: Flavor
 /// Bug: 90, 91
 #[test]
 async fn gtid_sets_are_what_mysql_says() {
-    for flavor in [Flavor::Mysql97, Flavor::Mysql56] {
+    for flavor in [Flavor::Mysql9, Flavor::Mysql56] {
         let Some(server) = server::shared_of(flavor) else { continue };
         let mut c = root(server).await;
         let mut rng = fastrand::Rng::with_seed(7);
@@ -248,7 +248,7 @@ async fn gtid_sets_are_what_mysql_says() {
             for _ in 0..rng.u8(0..12) {
                 let uuid = ["3e11fa47-71ca-11e1-9e33-c80aa9429562", "4E11FA47-71CA-11E1-9E33-C80AA9429562"];
                 text += uuid[rng.usize(..2)];
-                if flavor == Flavor::Mysql97 {
+                if flavor == Flavor::Mysql9 {
                     text += ["", ":a", ":_b2"][rng.usize(..3)];
                 }
                 let start = rng.u64(1..40);

@@ -152,7 +152,7 @@ fn strings(flavor: Flavor) -> Vec<Case> {
         let json = "{\"a\": [1, 1.5, null, \"é\"]}";
         cases.push(case("JSON", vec![("'{\"a\":[1,1.5,null,\"é\"]}'", text(json)), ("'null'", text("null"))]));
     }
-    if flavor == Flavor::Mysql97 {
+    if flavor == Flavor::Mysql9 {
         let vector = Value::Bytes(b"\0\0\x80\x3f\0\0\0\xc0");
         cases.push(case("VECTOR(2)", vec![("STRING_TO_VECTOR('[1,-2]')", vector)]));
     }

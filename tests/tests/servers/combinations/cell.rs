@@ -1,0 +1,149 @@
+//! One combination of a condition, an event and a kind of target, with the tables and settings that it has during a run.
+
+use std::fmt;
+
+use super::condition::Condition;
+use super::events::{self, Event};
+use super::kind::{Feature, Kind};
+use super::table::{Step, Table};
+
+/// The database of all targets.
+pub(super) const DORIS_DATABASE: &str = "ods";
+
+/// It is printed as `condition/event/kind`.
+#[derive(Clone, Copy)]
+pub(super) struct Combination {
+    pub(super) condition: Condition,
+    pub(super) event: &'static Event,
+    pub(super) kind: Kind,
+}
+
+impl Combination {
+    pub(super) fn all() -> Vec<Self> {
+        let (mut all, kinds) = (Vec::new(), Kind::all());
+        for condition in Condition::ALL {
+            for event in events::all() {
+                let kinds = kinds.iter().filter(|kind| condition.fits(**kind) && (event.fits)(**kind));
+                all.extend(kinds.map(|&kind| Self { condition, event, kind }));
+            }
+        }
+        all
+    }
+}
+
+impl fmt::Display for Combination {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}/{}", self.condition, self.event.name, self.kind)
+    }
+}
+
+/// What the configuration says about the tables of a cell.
+#[derive(Clone)]
+pub(super) struct Settings {
+    pub(super) kind: Kind,
+    pub(super) is_captured: bool,
+    /// One route for each. It is appended to the names of the route's targets.
+    pub(super) routes: Vec<&'static str>,
+    /// The filter rejects the rows with this `flag`.
+    pub(super) rejected_flag: u32,
+    /// How many digits the mask keeps at the end.
+    pub(super) mask_tail: u32,
+    pub(super) shard_prefix: &'static str,
+    pub(super) follows_drops: bool,
+    /// `exclude = ["note"]`.
+    pub(super) excludes: bool,
+    /// `columns.twice = "a * 2"`.
+    pub(super) computes: bool,
+    /// `rename = { a = "amount" }`.
+    pub(super) renames: bool,
+    /// `key = ["uid"]`.
+    pub(super) is_keyed_by_uid: bool,
+    /// `types` maps `BIGINT UNSIGNED`.
+    pub(super) maps_types: bool,
+}
+
+/// Where the rows of one source table go.
+pub(super) struct Target<'c> {
+    pub(super) table: &'c Table,
+    /// Without the database.
+    pub(super) name: String,
+    pub(super) shard: Option<String>,
+}
+
+impl fmt::Display for Target<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{DORIS_DATABASE}.{}", self.name)
+    }
+}
+
+pub(super) struct Cell {
+    pub(super) combination: Combination,
+    /// The names of all its tables contain this, such as `c017_`.
+    pub(super) prefix: String,
+    /// The condition and the event happen to the first one. A shard has a sibling.
+    pub(super) tables: Vec<Table>,
+    pub(super) settings: Settings,
+    /// The first rule that it broke. It is not checked any further.
+    pub(super) failure: Option<String>,
+    /// Why a person had to act after the event.
+    pub(super) interventions: Vec<String>,
+}
+
+impl Cell {
+    pub(super) fn new(number: usize, combination: Combination) -> Self {
+        let (prefix, kind) = (format!("c{number:03}_"), combination.kind);
+        let names = if kind.has(Feature::Shard) { &["t", "sibling"][..] } else { &["t"] };
+        let tables = names.iter().map(|name| Table::new(format!("{prefix}{name}"), kind)).collect();
+        let settings = Settings {
+            kind,
+            is_captured: true,
+            routes: vec![""],
+            rejected_flag: 0,
+            mask_tail: 4,
+            shard_prefix: "",
+            follows_drops: false,
+            excludes: false,
+            computes: false,
+            renames: false,
+            is_keyed_by_uid: false,
+            maps_types: false,
+        };
+        let mut cell = Self { combination, prefix, tables, settings, failure: None, interventions: Vec::new() };
+        (combination.event.prepare)(&mut cell);
+        cell
+    }
+
+    pub(super) const fn has(&self, feature: Feature) -> bool {
+        self.settings.kind.has(feature)
+    }
+
+    pub(super) const fn is_append(&self) -> bool {
+        self.settings.kind.is_append()
+    }
+
+    pub(super) fn subject(&mut self) -> &mut Table {
+        &mut self.tables[0]
+    }
+
+    pub(super) fn fail(&mut self, failure: String) {
+        self.failure.get_or_insert(failure);
+    }
+
+    pub(super) fn targets(&self) -> Vec<Target<'_>> {
+        let mut targets = Vec::new();
+        for table in self.tables.iter().filter(|_| self.settings.is_captured) {
+            let shard = self.has(Feature::Shard).then(|| format!("{}{}", self.settings.shard_prefix, table.name));
+            let name = if shard.is_some() { format!("{}merged", self.prefix) } else { table.name.clone() };
+            let target = |route| Target { table, name: format!("{name}{route}"), shard: shard.clone() };
+            targets.extend(self.settings.routes.iter().map(target));
+        }
+        targets
+    }
+
+    pub(super) fn write(&self, step: Step) -> String {
+        // A sibling must notice the loss of the merged table without a change of its own.
+        let has_idle_sibling = step == Step::AfterEvent && self.combination.event.is_in_doris();
+        let tables = self.tables.iter().take(if has_idle_sibling { 1 } else { usize::MAX });
+        tables.filter(|table| !table.is_gone).map(|table| table.write(step)).collect()
+    }
+}

@@ -1,0 +1,85 @@
+//! Each kind of `ALTER TABLE` in docs/schema-changes.md.
+
+use super::super::cell::Cell;
+use super::super::kind::Feature::{Filter, Keyless, Mask, Shard};
+use super::super::table::Step::BeforeEvent;
+use super::{Event, follow_drops, in_history, settings, source};
+
+pub(super) const EVENTS: &[Event] = &[
+    source("add_index", |cell| alter(cell, "ADD INDEX (a), COMMENT 'indexed'")),
+    source("move_column", |cell| alter(cell, "MODIFY b INT FIRST")),
+    source("add_label", |cell| alter(cell, "MODIFY size ENUM('m', 'l', 's')")),
+    source("convert_charset", |cell| alter(cell, "CONVERT TO CHARACTER SET utf8mb4")),
+    source("add_column", |cell| add(cell, "added", "INT AFTER uid")),
+    source("add_default", |cell| add(cell, "added", "INT NOT NULL DEFAULT 7")),
+    source("add_generated", |cell| add(cell, "", "INT AS (a + 1) STORED")),
+    source("shorten", |cell| alter(cell, "MODIFY code VARCHAR(5)")),
+    source("widen", |cell| alter(cell, "MODIFY a BIGINT, MODIFY code VARCHAR(100)")),
+    source("widen_inputs", |cell| alter(cell, "MODIFY flag BIGINT NOT NULL, MODIFY phone VARCHAR(100)")),
+    source("widen_key", |cell| alter(cell, "MODIFY id BIGINT NOT NULL")),
+    source("retype", |cell| {
+        differs(cell, &["code"]);
+        alter(cell, "MODIFY code INT")
+    }),
+    // A shard with another key needs another target.
+    source("other_key", |cell| alter(cell, "DROP PRIMARY KEY, ADD PRIMARY KEY (uid, id)"))
+        .only(|kind| !kind.has(Keyless) && !kind.has(Shard)),
+    source("add_key", |cell| alter(cell, "ADD PRIMARY KEY (id)")).only(|kind| kind.has(Keyless)),
+    source("rename_column", |cell| rename(cell, &[("a", "a2")])),
+    source("rename_key", |cell| rename(cell, &[("id", "id2")])).only(|kind| !kind.has(Shard)),
+    source("rename_inputs", |cell| rename(cell, &[("flag", "flag2"), ("phone", "phone2"), ("day", "day2")])),
+    source("swap_columns", |cell| rename(cell, &[("a", "b"), ("b", "a")])),
+    source("drop_column", |cell| drop_column(cell, "a")),
+    source("drop_column_follow", |cell| drop_column(cell, "a")).after(follow_drops),
+    source("drop_filter_input", |cell| drop_column(cell, "flag"))
+        .only(|kind| kind.has(Filter))
+        .corrected_by(settings::toggle_filter),
+    source("drop_masked_column", |cell| drop_column(cell, "phone"))
+        .only(|kind| kind.has(Mask))
+        .corrected_by(settings::toggle_mask),
+    source("reuse_dropped_name", |cell| {
+        cell.subject().drop_column("a");
+        reuse(cell, "DROP a")
+    }),
+    source("reuse_renamed_name", |cell| {
+        rename(cell, &[("a", "old_a")]);
+        reuse(cell, "RENAME COLUMN a TO old_a")
+    }),
+];
+
+fn alter(cell: &mut Cell, clauses: &str) -> String {
+    format!("ALTER TABLE {} {clauses};\n", cell.subject())
+}
+
+fn differs(cell: &mut Cell, columns: &[&'static str]) {
+    in_history(cell, |leeway| columns.iter().for_each(|column| leeway.may_differ(column, BeforeEvent)));
+}
+
+fn add(cell: &mut Cell, origin: &'static str, definition: &str) -> String {
+    cell.subject().add_column("added", origin);
+    differs(cell, &["added"]);
+    alter(cell, &format!("ADD added {definition}"))
+}
+
+fn rename(cell: &mut Cell, names: &[(&'static str, &'static str)]) -> String {
+    for (old, new) in names {
+        cell.subject().rename_column(old, new);
+        // A merged table only gets the new name.
+        if cell.has(Shard) {
+            differs(cell, &[new]);
+        }
+    }
+    alter(cell, &Vec::from_iter(names.iter().map(|(old, new)| format!("RENAME COLUMN {old} TO {new}"))).join(", "))
+}
+
+fn drop_column(cell: &mut Cell, name: &str) -> String {
+    cell.subject().drop_column(name);
+    alter(cell, &format!("DROP {name}"))
+}
+
+/// Adds another column `a`, after `clause` has freed the name.
+fn reuse(cell: &mut Cell, clause: &str) -> String {
+    cell.subject().add_column("a", "added");
+    differs(cell, &["a"]);
+    alter(cell, &format!("{clause}, ADD a INT"))
+}

@@ -1,0 +1,93 @@
+//! What can happen to a table. An event also grants the [`Leeway`] that the manual announces for it.
+
+mod alters;
+mod operations;
+mod settings;
+mod tables;
+
+use super::cell::Cell;
+use super::kind::Kind;
+use super::oracle::Leeway;
+
+pub(super) struct Event {
+    pub(super) name: &'static str,
+    pub(super) action: Action,
+    /// The kinds that it can happen to.
+    pub(super) fits: fn(Kind) -> bool,
+    /// Changes the tables or the settings that the cell starts with.
+    pub(super) prepare: fn(&mut Cell),
+    /// How a person corrects the configuration, if the advice asks for that.
+    pub(super) correction: Option<fn(&mut Cell)>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Action {
+    /// Statements at the source.
+    Source(fn(&mut Cell) -> String),
+    /// A statement in Doris, for the name of the target.
+    Doris(fn(&str) -> String),
+    /// A row is damaged in Doris, and `resync` with these options must repair it.
+    Resync(&'static str),
+    /// A restart with other settings for the cell.
+    Settings(fn(&mut Cell)),
+    /// A restart that affects every table, so other events cannot share its pipeline.
+    Restart(Restart),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Restart {
+    Killed,
+    /// After this command.
+    Resync(&'static str),
+    TimeZone(&'static str),
+}
+
+impl Event {
+    const fn new(name: &'static str, action: Action) -> Self {
+        Self { name, action, fits: |_| true, prepare: |_| (), correction: None }
+    }
+
+    const fn only(self, fits: fn(Kind) -> bool) -> Self {
+        Self { fits, ..self }
+    }
+
+    const fn after(self, prepare: fn(&mut Cell)) -> Self {
+        Self { prepare, ..self }
+    }
+
+    const fn corrected_by(self, correction: fn(&mut Cell)) -> Self {
+        Self { correction: Some(correction), ..self }
+    }
+
+    pub(super) const fn is_in_doris(&self) -> bool {
+        matches!(self.action, Action::Doris(_))
+    }
+
+    /// Events of one group can share a pipeline.
+    pub(super) const fn group(&self) -> &'static str {
+        match self.action {
+            Action::Source(_) | Action::Doris(_) | Action::Resync(_) => "tables",
+            Action::Settings(_) => "settings",
+            Action::Restart(_) => self.name,
+        }
+    }
+}
+
+pub(super) fn all() -> impl Iterator<Item = &'static Event> {
+    [alters::EVENTS, tables::EVENTS, operations::EVENTS, settings::EVENTS].into_iter().flatten()
+}
+
+const fn source(name: &'static str, statements: fn(&mut Cell) -> String) -> Event {
+    Event::new(name, Action::Source(statements))
+}
+
+fn follow_drops(cell: &mut Cell) {
+    cell.settings.follows_drops = true;
+}
+
+/// Grants leeway to the cell's first table if it has a history, whose old rows never change.
+fn in_history(cell: &mut Cell, grant: impl FnOnce(&mut Leeway)) {
+    if cell.is_append() {
+        grant(&mut cell.subject().leeway);
+    }
+}

@@ -1,0 +1,14 @@
+//! What an operator does to Doris or to the process.
+
+use super::{Action, Event, Restart};
+
+pub(super) const EVENTS: &[Event] = &[
+    Event::new("doris_drop_table", Action::Doris(|target| format!("DROP TABLE {target}"))),
+    Event::new("doris_drop_column", Action::Doris(|target| format!("ALTER TABLE {target} DROP COLUMN a"))),
+    Event::new("resync", Action::Resync("")),
+    Event::new("resync_sweep", Action::Resync("--sweep")),
+    Event::new("resync_truncate", Action::Resync("--truncate")),
+    Event::new("resync_all_rebuild", Action::Restart(Restart::Resync("resync --all --rebuild"))),
+    Event::new("resync_all_truncate", Action::Restart(Restart::Resync("resync --all --truncate"))),
+    Event::new("kill", Action::Restart(Restart::Killed)),
+];

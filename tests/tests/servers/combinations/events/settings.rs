@@ -1,0 +1,109 @@
+//! Each change in "Changing the configuration" of docs/configuration.md that affects targets.
+
+use super::super::cell::Cell;
+use super::super::kind::Feature::{self, Filter, History, KeepDeleted, Keyless, Mask, Never, Partitioned, Shard};
+use super::super::oracle::Leeway;
+use super::super::table::Step::{AfterEvent, BeforeEvent};
+use super::{Action, Event, Restart};
+
+pub(super) const EVENTS: &[Event] = &[
+    change("remove_table", |cell| cell.settings.is_captured = false),
+    change("add_target", |cell| route_to(cell, &["", "_second"])),
+    change("remove_target", |cell| cell.settings.routes = vec![""])
+        .after(|cell| cell.settings.routes = vec!["", "_second"]),
+    change("rename_target", |cell| route_to(cell, &["_second"])),
+    change("set_mode", |cell| {
+        toggle(cell, History);
+        route_to(cell, &["_second"]);
+    })
+    .only(|kind| !kind.has(Keyless) && kind.toggled(History).is_valid()),
+    change("set_key", |cell| cell.settings.is_keyed_by_uid = true)
+        .only(|kind| !kind.has(Shard))
+        .after(|cell| cell.subject().keys.extend(["UNIQUE (uid)".to_owned()])),
+    change("set_shard_name", |cell| {
+        cell.settings.shard_prefix = "new_";
+        starts_again(cell);
+    })
+    .only(|kind| kind.has(Shard)),
+    change("add_exclude", |cell| cell.settings.excludes = true),
+    change("remove_exclude", |cell| {
+        cell.settings.excludes = false;
+        differs(cell, "note");
+    })
+    .after(|cell| cell.settings.excludes = true),
+    change("add_computed", |cell| {
+        cell.settings.computes = true;
+        differs(cell, "twice");
+    }),
+    change("remove_computed", |cell| cell.settings.computes = false).after(|cell| cell.settings.computes = true),
+    change("set_rename", |cell| {
+        cell.settings.renames = true;
+        // A merged table only gets the new name.
+        if cell.has(Shard) {
+            differs(cell, "amount");
+        }
+    }),
+    change("set_types", |cell| {
+        cell.settings.maps_types = true;
+        differs(cell, "big");
+    }),
+    change("toggle_filter", toggle_filter),
+    change("set_filter", |cell| {
+        cell.settings.rejected_flag = 2;
+        has_other_rows(cell);
+    })
+    .only(|kind| kind.has(Filter)),
+    change("toggle_mask", toggle_mask),
+    change("set_mask", |cell| {
+        cell.settings.mask_tail = 2;
+        differs(cell, "phone");
+    })
+    .only(|kind| kind.has(Mask)),
+    change("toggle_keep_deleted", |cell| toggle(cell, KeepDeleted)).only(|kind| kind.toggled(KeepDeleted).is_valid()),
+    // A merged table is never rebuilt.
+    change("toggle_partition", |cell| toggle(cell, Partitioned)).only(|kind| !kind.has(Shard)),
+    Event::new("set_time_zone", Action::Restart(Restart::TimeZone("+08:00"))),
+];
+
+const fn change(name: &'static str, edit: fn(&mut Cell)) -> Event {
+    Event::new(name, Action::Settings(edit))
+}
+
+fn grant(cell: &mut Cell, applies: bool, grant: impl Fn(&mut Leeway)) {
+    cell.tables.iter_mut().filter(|_| applies).for_each(|table| grant(&mut table.leeway));
+}
+
+fn differs(cell: &mut Cell, column: &'static str) {
+    grant(cell, cell.is_append(), |leeway| leeway.may_differ(column, BeforeEvent));
+}
+
+/// In a history, a filter applies to later rows.
+fn has_other_rows(cell: &mut Cell) {
+    grant(cell, cell.is_append(), |leeway| {
+        leeway.may_keep(BeforeEvent);
+        leeway.may_lack(BeforeEvent);
+    });
+}
+
+/// Without snapshots, a new target gets only later changes.
+fn starts_again(cell: &mut Cell) {
+    grant(cell, cell.has(Never), |leeway| leeway.may_lack(AfterEvent));
+}
+
+fn route_to(cell: &mut Cell, routes: &[&'static str]) {
+    cell.settings.routes = routes.to_vec();
+    starts_again(cell);
+}
+
+fn toggle(cell: &mut Cell, feature: Feature) {
+    cell.settings.kind = cell.settings.kind.toggled(feature);
+}
+
+pub(super) fn toggle_filter(cell: &mut Cell) {
+    toggle(cell, Filter);
+    has_other_rows(cell);
+}
+
+pub(super) fn toggle_mask(cell: &mut Cell) {
+    toggle(cell, Mask);
+}

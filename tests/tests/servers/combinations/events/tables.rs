@@ -1,0 +1,105 @@
+//! Statements that remove rows without row events, or give a name to another table.
+
+use super::super::cell::Cell;
+use super::super::kind::Feature::{Cascade, MyIsam, Never, Shard};
+use super::super::kind::Kind;
+use super::super::table::Step::{AfterEvent, BeforeEvent};
+use super::super::table::{ASIDE, DATABASE, Table};
+use super::{Event, follow_drops, in_history, source};
+
+pub(super) const EVENTS: &[Event] = &[
+    source("truncate", |cell| {
+        in_history(cell, |leeway| leeway.may_keep(BeforeEvent));
+        format!("TRUNCATE {};\n", cell.subject())
+    }),
+    source("drop_partition", drop_partition).only(can_have_partitions).after(partition),
+    source("drop_partition_follow", drop_partition).only(can_have_partitions).after(|cell| {
+        partition(cell);
+        follow_drops(cell);
+    }),
+    source("drop", drop_table),
+    source("drop_follow", drop_table).after(follow_drops),
+    source("drop_create", drop_and_create),
+    source("drop_create_follow", drop_and_create).after(follow_drops),
+    source("rename", rename),
+    source("swap", swap),
+    // The tools do not support foreign keys.
+    source("migration", migration).only(|kind| !kind.has(Cascade)),
+];
+
+fn can_have_partitions(kind: Kind) -> bool {
+    !kind.has(Cascade) && !kind.has(MyIsam)
+}
+
+fn partition(cell: &mut Cell) {
+    cell.subject().options = "PARTITION BY RANGE (id) (PARTITION low VALUES LESS THAN (100000), \
+                              PARTITION high VALUES LESS THAN (200000), PARTITION rest VALUES LESS THAN MAXVALUE)";
+}
+
+fn keep_dropped_rows(cell: &mut Cell) {
+    if cell.is_append() || !cell.settings.follows_drops {
+        cell.subject().leeway.may_keep(BeforeEvent);
+    }
+}
+
+fn drop_partition(cell: &mut Cell) -> String {
+    keep_dropped_rows(cell);
+    format!("ALTER TABLE {} DROP PARTITION high;\n", cell.subject())
+}
+
+fn drop_table(cell: &mut Cell) -> String {
+    keep_dropped_rows(cell);
+    cell.subject().is_gone = true;
+    format!("DROP TABLE {};\n", cell.subject())
+}
+
+/// Without snapshots, a new table is replicated from the moment at which millstream has added it.
+fn is_new(cell: &mut Cell) {
+    if cell.has(Never) {
+        cell.subject().leeway.may_lack(AfterEvent);
+    }
+}
+
+fn is_replaced(cell: &mut Cell) -> &Table {
+    is_new(cell);
+    in_history(cell, |leeway| leeway.may_keep(BeforeEvent));
+    cell.subject()
+}
+
+fn drop_and_create(cell: &mut Cell) -> String {
+    let table = is_replaced(cell);
+    format!("DROP TABLE {table};\n{}", table.create(&table.to_string()))
+}
+
+fn swap(cell: &mut Cell) -> String {
+    let table = is_replaced(cell);
+    let [new, old] = ["new", "old"].map(|suffix| format!("{ASIDE}.{}_{suffix}", table.name));
+    let (create, insert) = (table.create(&new), table.insert(&new, BeforeEvent, 900));
+    format!("{create}{insert}RENAME TABLE {table} TO {old}, {new} TO {table};\n")
+}
+
+fn rename(cell: &mut Cell) -> String {
+    let mut old = Table::clone(cell.subject());
+    old.is_gone = true;
+    if cell.is_append() || !cell.has(Shard) {
+        old.leeway.may_keep(BeforeEvent);
+    }
+    cell.subject().name += "2";
+    is_new(cell);
+    let statement = format!("RENAME TABLE {old} TO {};\n", cell.subject());
+    cell.tables.push(old);
+    statement
+}
+
+/// What gh-ost does to add a column. Its helper tables are not captured here.
+fn migration(cell: &mut Cell) -> String {
+    in_history(cell, |leeway| leeway.may_differ("added", BeforeEvent));
+    let table = cell.subject();
+    table.add_column("added", "added");
+    let [copy, old] = ["gho", "del"].map(|suffix| format!("{DATABASE}._{}_{suffix}", table.name));
+    format!(
+        "CREATE TABLE {copy} LIKE {table}; ALTER TABLE {copy} ADD added INT DEFAULT 7;\n\
+         INSERT INTO {copy} SELECT *, 7 FROM {table};\n\
+         RENAME TABLE {table} TO {old}, {copy} TO {table}; DROP TABLE {old};\n"
+    )
+}

@@ -1,0 +1,91 @@
+//! The kinds of target: plain, each feature alone, and each valid pair of features.
+
+use std::fmt;
+
+use Feature::{Cascade, Filter, History, KeepDeleted, Keyless, Mask, MyIsam, Never, Partitioned, Shard, TakenOver};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Feature {
+    History,
+    Filter,
+    Mask,
+    KeepDeleted,
+    Partitioned,
+    Shard,
+    /// The child of a foreign key whose cascades are not in the binlog.
+    Cascade,
+    Keyless,
+    MyIsam,
+    /// Another tool has filled the Doris table before the first start.
+    TakenOver,
+    /// `snapshot.mode = "never"`.
+    Never,
+}
+
+const FEATURES: [(Feature, &str); 11] = [
+    (History, "history"),
+    (Filter, "filter"),
+    (Mask, "mask"),
+    (KeepDeleted, "keep_deleted"),
+    (Partitioned, "partitioned"),
+    (Shard, "shard"),
+    (Cascade, "cascade"),
+    (Keyless, "keyless"),
+    (MyIsam, "myisam"),
+    (TakenOver, "taken_over"),
+    (Never, "never"),
+];
+
+/// The pairs that the manual or the server rules out.
+const INVALID: [(Feature, Feature); 9] = [
+    // A table without a key always has a history.
+    (History, Keyless),
+    // These need an upsert target.
+    (History, KeepDeleted),
+    (History, Cascade),
+    (Keyless, KeepDeleted),
+    (Keyless, Cascade),
+    // `keep_deleted` cannot be combined with a full table scan.
+    (MyIsam, KeepDeleted),
+    (MyIsam, Cascade),
+    // `on_existing = "replace"` needs a snapshot and a table of its own.
+    (TakenOver, Shard),
+    (TakenOver, Never),
+];
+
+/// A set of features.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Kind(u16);
+
+impl Kind {
+    pub(super) const PLAIN: Self = Self(0);
+
+    pub(super) fn all() -> Vec<Self> {
+        let singles = FEATURES.map(|(feature, _)| Self::PLAIN.toggled(feature));
+        let pairs = singles.iter().enumerate().flat_map(|(n, a)| singles[n + 1..].iter().map(|b| Self(a.0 | b.0)));
+        [Self::PLAIN].into_iter().chain(singles).chain(pairs).filter(|kind| kind.is_valid()).collect()
+    }
+
+    pub(super) const fn has(self, feature: Feature) -> bool {
+        self.0 & 1 << feature as u16 != 0
+    }
+
+    pub(super) const fn toggled(self, feature: Feature) -> Self {
+        Self(self.0 ^ 1 << feature as u16)
+    }
+
+    pub(super) fn is_valid(self) -> bool {
+        !INVALID.iter().any(|(a, b)| self.has(*a) && self.has(*b))
+    }
+
+    pub(super) const fn is_append(self) -> bool {
+        self.has(History) || self.has(Keyless)
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = Vec::from_iter(FEATURES.iter().filter(|(feature, _)| self.has(*feature)).map(|(_, name)| *name));
+        if names.is_empty() { f.write_str("plain") } else { f.write_str(&names.join("+")) }
+    }
+}

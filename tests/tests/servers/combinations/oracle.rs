@@ -1,0 +1,149 @@
+//! Compares a target with its source, and shares no code with the engine.
+//!
+//! The source server computes what the target must contain, filters and masks included. Doris is read from inside the simulator. A
+//! history is replayed first. Rows that `keep_deleted` has marked are ignored, and so are columns that only Doris has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_tests::doris::DorisSim;
+use millstream_tests::server::Session;
+
+use super::cell::{Cell, DORIS_DATABASE, Target};
+use super::kind::Feature;
+use super::table::{Column, Step};
+
+/// Values by column name, as the `mysql` program prints them.
+pub(super) type Row = BTreeMap<String, String>;
+
+/// The differences that the manual announces. Each is limited to rows that were last written in a given step or earlier.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Leeway {
+    extra: Option<Step>,
+    missing: Option<Step>,
+    /// Columns of the target.
+    values: Vec<(&'static str, Step)>,
+}
+
+impl Leeway {
+    /// The target may keep rows that it would not get from a new snapshot.
+    pub(super) fn may_keep(&mut self, until: Step) {
+        self.extra = self.extra.max(Some(until));
+    }
+
+    pub(super) fn may_lack(&mut self, until: Step) {
+        self.missing = self.missing.max(Some(until));
+    }
+
+    pub(super) fn may_differ(&mut self, column: &'static str, until: Step) {
+        self.values.push((column, until));
+    }
+}
+
+fn number(row: &Row, column: &str) -> u64 {
+    // A damaged value then matches nothing.
+    row.get(column).and_then(|value| value.parse().ok()).unwrap_or(u64::MAX)
+}
+
+fn is_covered(row: &Row, until: Option<Step>) -> bool {
+    until.is_some_and(|until| number(row, "step") <= until as u64)
+}
+
+/// The rows that a new snapshot would give the target.
+pub(super) fn expected(source: &mut Session, cell: &Cell, target: &Target<'_>, time_zone: &str) -> Vec<Row> {
+    let (table, settings) = (target.table, &cell.settings);
+    if table.is_gone {
+        return Vec::new();
+    }
+    let shaped = |&Column { name, origin, .. }: &Column| match origin {
+        "note" if settings.excludes => None,
+        "a" if settings.renames => Some(("amount", name.to_owned())),
+        "stamp" => Some((name, format!("CONVERT_TZ({name}, '+00:00', '{time_zone}')"))),
+        "phone" if cell.has(Feature::Mask) => {
+            let tail = settings.mask_tail;
+            Some((name, format!("CONCAT(RPAD(LEFT({name}, 3), LENGTH({name}) - {tail}, '*'), RIGHT({name}, {tail}))")))
+        }
+        _ => Some((name, name.to_owned())),
+    };
+    let computed = settings.computes.then(|| ("twice", "a + a".to_owned()));
+    let (names, values): (Vec<_>, Vec<_>) = table.columns.iter().filter_map(shaped).chain(computed).unzip();
+    let flag = table.column("flag").filter(|_| cell.has(Feature::Filter));
+    let filter = flag.map_or_else(String::new, |flag| format!("WHERE {flag} <> {}", settings.rejected_flag));
+    let rows = source.sql(&format!("SELECT {} FROM {table} {filter}", values.join(", "))).unwrap();
+    rows.into_iter().map(|values| names.iter().map(ToString::to_string).zip(values).collect()).collect()
+}
+
+/// All rows of a Doris table, or `None` if it does not exist.
+fn read(doris: &DorisSim, name: &str) -> Option<Vec<Row>> {
+    let schema = doris.schema(DORIS_DATABASE, name)?;
+    let named = |values: Vec<Option<String>>| {
+        let texts = values.into_iter().map(|value| value.unwrap_or_else(|| "NULL".to_owned()));
+        schema.visible().map(|column| column.name.clone()).zip(texts).collect()
+    };
+    Some(doris.rows(DORIS_DATABASE, name).into_iter().map(named).collect())
+}
+
+/// The first few differences, or `None` if the target is correct.
+pub(super) fn difference(doris: &DorisSim, cell: &Cell, target: &Target<'_>, expected: &[Row]) -> Option<String> {
+    let Some(mut rows) = read(doris, &target.name) else {
+        return (!target.table.is_gone).then(|| format!("{target} does not exist"));
+    };
+    let mut wrong = Vec::new();
+    if let Some(shard) = &target.shard {
+        let shards = BTreeSet::from_iter(cell.targets().into_iter().filter_map(|target| target.shard));
+        let stranger = rows.iter().find(|row| !row.get("_ms_shard").is_some_and(|shard| shards.contains(shard)));
+        wrong.extend(stranger.map(|row| format!("a row has the unknown shard {:?}", row.get("_ms_shard"))));
+        rows.retain(|row| row.get("_ms_shard") == Some(shard));
+    }
+    rows.retain(|row| row.get("_ms_deleted_at").is_none_or(|time| time == "NULL"));
+    if cell.is_append() {
+        rows = replay(rows, &mut wrong);
+    }
+    compare(expected, rows, &target.table.leeway, &mut wrong);
+    let first = wrong.iter().take(3).cloned().collect::<Vec<_>>().join("; ");
+    (!wrong.is_empty()).then(|| format!("{target} has {} difference(s) from {}: {first}", wrong.len(), target.table))
+}
+
+/// The rows that a history ends with. A row may be in several snapshots, but no change may be repeated.
+fn replay(mut history: Vec<Row>, wrong: &mut Vec<String>) -> Vec<Row> {
+    history.sort_by_key(|row| number(row, "_ms_seq"));
+    let (mut state, mut seen) = (BTreeMap::new(), BTreeSet::new());
+    for row in history {
+        let (uid, step, op) =
+            (number(&row, "uid"), number(&row, "step"), row.get("_ms_op").cloned().unwrap_or_default());
+        if op != "r" && !seen.insert((uid, step, op.clone())) {
+            wrong.push(format!("change {op:?} of uid {uid} is repeated"));
+        }
+        if op == "d" {
+            state.remove(&uid)
+        } else {
+            state.insert(uid, row)
+        };
+    }
+    state.into_values().collect()
+}
+
+fn compare(expected: &[Row], rows: Vec<Row>, leeway: &Leeway, wrong: &mut Vec<String>) {
+    let mut by_uid: BTreeMap<u64, Vec<Row>> = BTreeMap::new();
+    for row in rows {
+        by_uid.entry(number(&row, "uid")).or_default().push(row);
+    }
+    for row in expected {
+        let uid = number(row, "uid");
+        match by_uid.remove(&uid).unwrap_or_default().as_slice() {
+            [] if is_covered(row, leeway.missing) => {}
+            [] => wrong.push(format!("uid {uid} is missing")),
+            [found] => {
+                let may_differ = |column: &str| {
+                    leeway.values.iter().any(|(name, until)| *name == column && is_covered(row, Some(*until)))
+                };
+                let unequal = row.iter().find(|(name, value)| found.get(*name) != Some(value) && !may_differ(name));
+                wrong.extend(
+                    unequal.map(|(name, value)| format!("uid {uid}: {name} is {:?}, not {value:?}", found.get(name))),
+                );
+            }
+            found => wrong.push(format!("uid {uid} is there {} times", found.len())),
+        }
+    }
+    let extra = by_uid.values().flatten().filter(|row| !is_covered(row, leeway.extra));
+    wrong.extend(extra.map(|row| format!("uid {} is only in the target", number(row, "uid"))));
+}

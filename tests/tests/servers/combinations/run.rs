@@ -1,0 +1,286 @@
+//! Takes one pipeline with many cells through their condition and their events.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use millstream_tests::doris::Damage;
+use millstream_tests::proxy::Proxy;
+use millstream_tests::rig::Rig;
+use millstream_tests::server::{Server, Session};
+use millstream_tests::wait;
+
+use super::Stop;
+use super::cell::{Cell, Combination, DORIS_DATABASE};
+use super::config::{self, BYSTANDER, Shared};
+use super::events::{Action, Restart};
+use super::kind::Feature;
+use super::pipeline::{Pipeline, error_in};
+use super::settle::Goal;
+use super::table::{ASIDE, DATABASE, QUIET_ROW, Step};
+use crate::torture::chaos::advice::resyncs_in;
+
+/// The tables of another tool are replaced only at the first start.
+const FIRST_START: &str = "--on-existing replace";
+
+pub(super) struct Run<'s> {
+    pub(super) pipeline: Pipeline,
+    pub(super) cells: Vec<Cell>,
+    pub(super) server: &'s Server,
+    pub(super) source: Session,
+    pub(super) rig: Rig,
+    pub(super) shared: Shared,
+    /// How long something may stay wrong without any change.
+    pub(super) patience: Duration,
+    /// The value that was last written to the bystander.
+    pub(super) tick: u32,
+    /// Between the pipeline and the source, if a start had to be held.
+    proxy: Option<Proxy>,
+    /// Whether the next start may ask for a resync of everything.
+    has_lost_binlog: bool,
+    /// Whether the next start may ask for a resync of single tables.
+    has_new_settings: bool,
+}
+
+impl<'s> Run<'s> {
+    /// The combinations must have the same condition, group of events and snapshot mode. `None`: the test is skipped.
+    pub(super) fn new(server: &'s Server, combinations: &[Combination], patience: Duration) -> Option<Self> {
+        let rig = Rig::simulated(server, &["*.*"])?;
+        let takes_snapshots = !combinations[0].kind.has(Feature::Never);
+        let mut run = Self {
+            pipeline: Pipeline::new(),
+            cells: combinations.iter().enumerate().map(|(number, it)| Cell::new(number, *it)).collect(),
+            server,
+            source: server.session().unwrap(),
+            shared: Shared { source_url: rig.source_url.clone(), takes_snapshots, time_zone: "+00:00" },
+            rig,
+            patience,
+            tick: 0,
+            proxy: None,
+            has_lost_binlog: false,
+            has_new_settings: false,
+        };
+        run.create_tables();
+        Some(run)
+    }
+
+    fn create_tables(&mut self) {
+        self.sql(&format!(
+            "SET foreign_key_checks = 0; DROP DATABASE IF EXISTS {DATABASE}; DROP DATABASE IF EXISTS {ASIDE};
+             SET foreign_key_checks = 1; CREATE DATABASE {DATABASE}; CREATE DATABASE {ASIDE};
+             GRANT LOCK TABLES ON {DATABASE}.* TO repl@'%';
+             CREATE TABLE {DATABASE}.{BYSTANDER} (id INT PRIMARY KEY, tick INT); INSERT INTO {DATABASE}.{BYSTANDER} VALUES (1, 0)"
+        ));
+        let tables = self.cells.iter().flat_map(|cell| &cell.tables);
+        self.sql(&tables.map(|table| table.create_with_parent()).collect::<String>());
+        self.write(Step::BeforeStart);
+
+        let doris = self.rig.sim();
+        doris.create_database(DORIS_DATABASE);
+        for cell in self.cells.iter().filter(|cell| cell.has(Feature::TakenOver)) {
+            let (target, model) = (&cell.targets()[0], if cell.has(Feature::Keyless) { "DUPLICATE" } else { "UNIQUE" });
+            let layout =
+                format!("{model} KEY(id) DISTRIBUTED BY HASH(id) BUCKETS 1 PROPERTIES ('replication_num' = '1')");
+            doris.sql(&format!("CREATE TABLE {target} (id INT NOT NULL, uid INT, step INT, a INT) {layout}")).unwrap();
+            doris.sql(&format!("INSERT INTO {target} (id, uid, step, a) VALUES (8888, 8888, 0, 0)")).unwrap();
+        }
+    }
+
+    pub(super) fn sql(&mut self, statements: &str) {
+        self.source.sql(statements).unwrap_or_else(|error| panic!("{error}\nin: {statements:.2000}"));
+    }
+
+    pub(super) fn write(&mut self, step: Step) {
+        self.pipeline.note(format!("writes {step:?}"));
+        self.sql(&self.cells.iter().map(|cell| cell.write(step)).collect::<String>());
+    }
+
+    /// Each cell notes its own failure. An error is a failure of the whole pipeline.
+    pub(super) fn play(&mut self) -> Result<(), Stop> {
+        let condition = self.cells[0].combination.condition;
+        condition.enter(self)?;
+        self.cells.iter_mut().for_each(|cell| cell.interventions.clear());
+        self.write(Step::BeforeEvent);
+        if self.pipeline.is_running() {
+            self.settle(Goal::CaughtUp)?;
+        }
+        self.events()?;
+        self.write(Step::AfterEvent);
+        condition.leave(self)?;
+        self.settle(Goal::EqualOrNamed)?;
+
+        self.correct_settings()?;
+        self.settle(Goal::Recovered)?;
+        self.write(Step::AfterRecovery);
+        self.settle(Goal::Equal)?;
+
+        self.start()?;
+        self.write(Step::AfterRestart);
+        self.settle(Goal::Equal)?;
+        self.pipeline.stop()
+    }
+
+    fn events(&mut self) -> Result<(), Stop> {
+        let (mut statements, mut restart) = (String::new(), None);
+        for number in 0..self.cells.len() {
+            let cell = &mut self.cells[number];
+            match cell.combination.event.action {
+                Action::Source(happen) => statements += &happen(cell),
+                Action::Doris(statement) => {
+                    // A table that is being taken over or rebuilt may lack the column.
+                    let result = self.rig.sim().sql(&statement(&cell.targets()[0].to_string()));
+                    self.pipeline.note(format!("{} in Doris: {result:?}", cell.prefix));
+                }
+                Action::Resync(options) => self.damage_and_resync(number, options)?,
+                Action::Settings(edit) => {
+                    edit(cell);
+                    self.has_new_settings = true;
+                }
+                Action::Restart(how) => restart = Some(how),
+            }
+        }
+        self.pipeline.note(format!("events\n{statements}"));
+        self.sql(&statements);
+
+        let was_running = self.pipeline.is_running();
+        match restart {
+            Some(Restart::Killed) => self.pipeline.kill(),
+            Some(Restart::TimeZone(zone)) => (self.shared.time_zone, self.has_new_settings) = (zone, true),
+            Some(Restart::Resync(command)) => {
+                self.pipeline.stop()?;
+                self.pipeline.command(command)?;
+                self.skip_changes();
+            }
+            None => {}
+        }
+        if was_running && (restart.is_some() || self.has_new_settings) { self.start() } else { Ok(()) }
+    }
+
+    /// If `resync` rejects the options for this kind of target, it must advise `--truncate`.
+    fn damage_and_resync(&mut self, number: usize, options: &str) -> Result<(), Stop> {
+        let cell = &mut self.cells[number];
+        let (table, target) = (cell.tables[0].to_string(), cell.targets()[0].name.clone());
+        // During the first snapshot, the row is not there yet.
+        self.rig.sim().damage(DORIS_DATABASE, &target, &quiet_row(cell), &Damage::alter("a", "-1")).ok();
+        if cell.has(Feature::Never) && options == "--truncate" {
+            cell.subject().leeway.may_lack(Step::AfterEvent);
+        }
+        let mut output = self.pipeline.attempt(&format!("resync {options} {table}"))?;
+        if !output.exit.success() {
+            output = self.pipeline.attempt(&format!("resync --truncate {table}"))?;
+        }
+        if !output.exit.success() {
+            cell.fail(format!("`resync --truncate` is rejected: {}", error_in(&output.stderr)));
+        }
+        Ok(())
+    }
+
+    /// The changes around the event are never read. Histories lack them, and so does every target if there are no snapshots.
+    pub(super) fn skip_changes(&mut self) {
+        self.has_lost_binlog = true;
+        for cell in &mut self.cells {
+            let (is_append, is_never) = (cell.is_append(), cell.has(Feature::Never));
+            for leeway in cell.tables.iter_mut().map(|table| &mut table.leeway) {
+                if is_append {
+                    leeway.may_keep(Step::AfterEvent);
+                }
+                if is_never {
+                    leeway.may_lack(Step::AfterEvent);
+                }
+            }
+        }
+    }
+
+    fn correct_settings(&mut self) -> Result<(), Stop> {
+        for cell in &mut self.cells {
+            if let Some(correct) = cell.combination.event.correction {
+                correct(cell);
+                self.has_new_settings = true;
+            }
+        }
+        if self.has_new_settings { self.start() } else { Ok(()) }
+    }
+
+    fn configure(&mut self) {
+        self.pipeline.configure(&config::file(&self.shared, &self.rig.cluster, &self.cells));
+    }
+
+    pub(super) fn start_first(&mut self) -> Result<(), Stop> {
+        self.start_with(if self.shared.takes_snapshots { FIRST_START } else { "" })
+    }
+
+    /// Runs `check`, also beside a running process, and then starts or restarts the pipeline.
+    pub(super) fn start(&mut self) -> Result<(), Stop> {
+        self.start_with("")
+    }
+
+    fn start_with(&mut self, options: &str) -> Result<(), Stop> {
+        self.configure();
+        let mut followed = BTreeSet::new();
+        loop {
+            let check = self.pipeline.attempt(&format!("check {options}"))?;
+            let rejection = (!check.exit.success()).then(|| error_in(&check.stderr));
+            self.pipeline.stop()?;
+            self.pipeline.launch(options);
+            let error = match (self.wait_for_start(), rejection) {
+                (Ok(()), None) => {
+                    (self.has_lost_binlog, self.has_new_settings) = (false, false);
+                    return Ok(());
+                }
+                (Ok(()), Some(why)) => return Err(format!("`check` rejects a start that succeeds: {why}")),
+                (Err(error), None) => return Err(format!("`check` accepts a start that fails: {error}")),
+                (Err(error), Some(_)) => error,
+            };
+            let is_fair =
+                |command: &String| if command.contains("--all") { self.has_lost_binlog } else { self.has_new_settings };
+            let advised = Vec::from_iter(resyncs_in(&error.replace("-c millstream.toml", "-c FILE")).filter(is_fair));
+            let commands = Vec::from_iter(advised.into_iter().filter(|command| followed.insert(command.clone())));
+            if commands.is_empty() {
+                return Err(error);
+            }
+            for command in commands {
+                self.pipeline.command(&command)?;
+                for cell in self.cells.iter_mut().filter(|cell| command.contains(&cell.prefix)) {
+                    cell.interventions.push("the start is rejected until a resync".to_owned());
+                }
+            }
+        }
+    }
+
+    /// The start has succeeded when a new change of the bystander has reached Doris.
+    fn wait_for_start(&mut self) -> Result<(), Stop> {
+        let mut result = Ok(false);
+        let is_in_time = wait::within(wait::TIMEOUT, || {
+            result = self.pipeline.supervise().and_then(|()| self.pipeline.status()).map(|status| {
+                matches!(status["state"].as_str(), Some("running" | "paused")) && status["position"].is_string()
+            });
+            result != Ok(false)
+        });
+        if !is_in_time {
+            return Err("the start does not end".to_owned());
+        }
+        result.and_then(|_| self.settle(Goal::Started))
+    }
+
+    /// The bystander is live, and no row of a cell has been read.
+    pub(super) fn start_with_paused_snapshots(&mut self) -> Result<(), Stop> {
+        self.pipeline.configure(&config::file(&self.shared, &self.rig.cluster, &[]));
+        self.pipeline.command("run --until current")?;
+
+        // The start waits for the source, and meanwhile accepts the command.
+        let (proxy, direct) = (Proxy::to_port(self.server.port()).unwrap(), self.shared.source_url.clone());
+        self.shared.source_url = direct.replace(&format!(":{}", self.server.port()), &format!(":{}", proxy.port()));
+        self.configure();
+        proxy.freeze();
+        self.pipeline.launch(FIRST_START);
+        wait::until("`pause` during the start", || self.pipeline.command("pause snapshots").is_ok());
+        proxy.thaw();
+        self.proxy = Some(proxy);
+        self.wait_for_start()
+    }
+}
+
+/// Selects a row of the cell's first table that no step changes.
+pub(super) fn quiet_row(cell: &Cell) -> String {
+    let shard = cell.targets()[0].shard.as_ref().map(|shard| format!(" AND _ms_shard = '{shard}'"));
+    format!("uid = {QUIET_ROW}{}", shard.unwrap_or_default())
+}
