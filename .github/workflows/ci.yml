@@ -41,3 +41,19 @@ jobs:
           key: ci-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'fuzz/Cargo.lock') }}
       - run: rustup component add rustfmt clippy
       - run: .ci/run
+
+  # A separate job, because a new advisory can fail it without any change in the repository.
+  advisories:
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-bookworm
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: .ci/licenses "$RUNNER_TEMP/tools" advisories
