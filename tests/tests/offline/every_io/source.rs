@@ -149,6 +149,7 @@ impl Source {
             _ if sql.starts_with("SHOW CREATE TABLE") => {
                 rows(&["Create Table"], &[&[Some("CREATE TABLE t (id INT PRIMARY KEY)")]])
             }
+            _ if sql.starts_with("SELECT IF(GET_LOCK(") => rows(&["l"], &[&[Some("1")]]),
             "XA RECOVER" => rows(&["formatID", "gtrid_length", "bqual_length", "data"], &[]),
             _ if sql.contains("@@GLOBAL.gtid_executed AS executed") => {
                 let names = ["executed", "purged", "mode", "name_case"];
