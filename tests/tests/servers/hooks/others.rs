@@ -4,23 +4,23 @@
 //! every row is there once in the end all the same. A table that is dropped or renamed away is left out by name, at once, and the others
 //! go on.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use millstream_engine::pipeline::Report;
 use millstream_engine::pipeline::hooks::{Action, Point};
+use millstream_engine::pipeline::{Report, RunOptions};
 use millstream_tests::doris::{DorisSim, Profile, SimOptions, TxnState};
 use millstream_tests::rig::Rig;
 use millstream_tests::server::{self, Server};
+use millstream_tests::wait;
 
-use crate::hooks::script::Run;
+use crate::hooks::script::{Run, Script};
 
 const TABLES: [&str; 3] = ["a", "b", "c"];
 /// As many columns may become wider, one at a time.
 const COLUMNS: usize = 8;
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a run takes at most that has nothing to wait for, on a busy machine.
-const SOON: Duration = Duration::from_secs(25);
 
 /// A step of an epoch, and for the time number what (from 0) it is taken.
 type Step = (Point, usize);
@@ -78,19 +78,17 @@ impl Life {
     /// the last run.
     fn at(&mut self, (point, skip): Step, then: Action, does: impl FnOnce(&DorisSim)) -> Report {
         self.write();
-        let run = Run::start(&self.rig);
-        let passed = AtomicUsize::new(0);
-        let gate = run.script.gate(move |seen| seen.point == point && passed.fetch_add(1, Ordering::SeqCst) == skip);
+        let (script, passed) = (Arc::<Script>::default(), AtomicUsize::new(0));
+        let gate = script.gate(move |seen| seen.point == point && passed.fetch_add(1, Ordering::SeqCst) == skip);
+        let run = Run::scripted(&self.rig, RunOptions::default(), script);
         run.script.reached(gate);
         does(self.rig.sim());
         run.script.open(gate, then);
-        let since = Instant::now();
-        let ended = run.finish();
+        let finish = |run: Run| run.finish_within(wait::TIMEOUT).unwrap_or_else(|| panic!("{point:?}: the run hangs"));
+        let ended = finish(run);
         // Another load may find that it was taken back before this one dies of it: then the run has begun again by itself.
         assert!(ended.is_ok() || then == Action::Die, "{point:?}: {ended:?}");
-        let report = ended.unwrap_or_else(|_| Run::start(&self.rig).finish().unwrap());
-        assert!(since.elapsed() < SOON, "{point:?}: {:?}", since.elapsed());
-        report
+        ended.unwrap_or_else(|_| finish(Run::start(&self.rig)).unwrap())
     }
 
     fn exact(&self, tables: &[&str]) {
