@@ -8,7 +8,6 @@ mod add_table;
 mod claims;
 mod clock;
 mod driver;
-mod gone;
 mod memory_tables;
 mod prepare;
 mod progress;

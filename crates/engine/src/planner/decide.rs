@@ -1,9 +1,9 @@
 //! Decides what happens to the Doris table of a target.
 
+use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::layout::TableLayout;
-use millstream_doris_sink::table::{FoundTable, Partitions};
-use millstream_doris_sink::{Cluster, TargetTable};
+use millstream_doris_sink::table::FoundTable;
 
 use super::replacement::Replacement;
 use super::spec::TableSpec;
@@ -30,7 +30,6 @@ pub(crate) enum Decision {
     /// A new table with these `columns` is filled and swapped in. Readers see these `changes`.
     Replace {
         columns: Vec<String>,
-        further_keys: Vec<String>,
         changes: Vec<String>,
     },
     Reject {
@@ -67,8 +66,14 @@ impl Target<'_> {
     pub(crate) fn decide(&self, layout: &TableLayout, observed: &Observed) -> Result<Decision, RunError> {
         let (plan, name) = (self.plan()?, format!("{}.{}", self.sink.0, self.sink.1));
         let Some(found) = &observed.table else {
-            let why = cannot_create(observed.cluster, &plan, layout);
-            return Ok(why.map_or(Decision::Create, |why| Decision::Reject { code: StopReason::DorisRefuses, why }));
+            let names = observed.cluster.refused_names(&plan).into_iter().map(|name| name.to_string());
+            let settings = layout.problems(&plan).into_iter().map(|problem| format!("{name}: {problem}"));
+            let why = names.chain(settings).collect::<Vec<_>>().join("; ");
+            return Ok(if why.is_empty() {
+                Decision::Create
+            } else {
+                Decision::Reject { code: StopReason::DorisRefuses, why }
+            });
         };
         if let Some(replacement) = self.replacement(observed)? {
             return Ok(replacement);
@@ -108,15 +113,7 @@ impl Target<'_> {
         else {
             return Ok(None);
         };
-        // Doris requires the partition column in the key, so the partitions stay only if that key does.
-        let is_partitioned = self.mode == TableMode::Upsert && found.partitions != Partitions::None;
-        let further_keys = if is_partitioned { self.spec.further_keys(self.sink, found)? } else { Vec::new() };
-        let (plan, further_keys) =
-            match self.with_key(&further_keys).and_then(|spec| Target { spec: &spec, ..*self }.plan()) {
-                Ok(plan) => (plan, further_keys),
-                Err(_) => (self.plan()?, Vec::new()),
-            };
-        let replacement = Replacement { plan: &plan, found };
+        let replacement = Replacement { plan: &self.plan()?, found };
         if !observed.has_rows && replacement.plan.compare_found(found).is_empty() {
             return Ok(None);
         }
@@ -124,7 +121,6 @@ impl Target<'_> {
             Some(why) => Decision::Reject { code: StopReason::TargetChanged, why },
             None => Decision::Replace {
                 columns: replacement.plan.columns.iter().map(|column| column.name.clone()).collect(),
-                further_keys,
                 changes: replacement.changes(),
             },
         }))
@@ -151,13 +147,6 @@ impl Target<'_> {
     fn plan(&self) -> Result<TargetTable, RunError> {
         self.spec.plan(&self.spec.mapping(self.sink)?, self.sink, self.mode)
     }
-}
-
-/// Why Doris would reject a new table, if so.
-pub(super) fn cannot_create(cluster: Cluster, plan: &TargetTable, layout: &TableLayout) -> Option<String> {
-    let names = cluster.refused_names(plan).into_iter().map(|name| name.to_string());
-    let settings = layout.problems(plan).into_iter().map(|why| format!("{}.{}: {why}", plan.database, plan.table));
-    names.chain(settings).reduce(|all, next| format!("{all}; {next}"))
 }
 
 /// What happens to the rows that a merged table has of a new shard.

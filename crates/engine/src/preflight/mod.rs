@@ -327,7 +327,6 @@ impl Findings {
     fn shape_problem(&mut self, database: &str, table: &str, problem: String) {
         if self.known.is_some() && self.is_known(database, table) {
             self.warnings.push(format!("{problem} (the other tables continue)"));
-            self.predictions.unfit.insert(QualifiedName::new(database, table), problem);
         } else {
             self.table_problem(database, table, problem);
         }
@@ -498,7 +497,37 @@ async fn examine(
     let logs = facts.setting("log_bin").eq_ignore_ascii_case("ON");
     replication_grants(connection, (config, address), &mut facts, &account, logs, found).await?;
 
-    let Some(catalog) = read_catalog(config, connection, &account, found).await else { return Ok(None) };
+    let known = |_: &str, _: &str| found.known.is_none();
+    let catalog = match catalog::read_known(connection, &config.source.tables, &config.table_rules, known).await {
+        Ok(mut catalog) => {
+            keys::configure(config, &mut catalog, found);
+            // They are not captured, so nothing about them keeps a run from starting.
+            let mut helpers = catalog.migration_helpers(&config.source.tables);
+            helpers.retain(|name| !found.columns.contains_key(name));
+            catalog.tables.retain(|t| !helpers.contains(&(t.schema.database.clone(), t.schema.table.clone())));
+            catalog
+        }
+        Err(e) => {
+            match e.connection() {
+                Some(connection) => {
+                    found.failed(
+                        Side::Source,
+                        found.is_outage(connection),
+                        format!("cannot read the table definitions from the source: {}", chain(connection)),
+                    );
+                }
+                None if e.problems().is_empty() => found.problems.push(e.to_string()),
+                None => found.problems.extend(e.problems().iter().map(|p| account.describe(p))),
+            }
+            return Ok(None);
+        }
+    };
+    for (database, table, problems) in &catalog.left_out {
+        for problem in problems {
+            found.shape_problem(database, table, account.describe(problem));
+        }
+    }
+    found.warnings.extend(catalog.warnings.iter().cloned());
     full_scan::open_memory_tables(connection, &catalog).await?;
     replication::check(connection, (&config.source.tables, &catalog), &account, found).await?;
     let to_try = found.to_try(&catalog);
@@ -530,62 +559,6 @@ async fn examine(
         catalog.tables.len(),
         if catalog.tables.len() == 1 { "table" } else { "tables" }
     ));
-    let Some(dialect) = choose_read_mode(connection, &facts, found).await else { return Ok(None) };
-    cascades::look(connection, (config, &facts, &catalog), found).await;
-    keys::prove(connection, &catalog, found).await?;
-    if config.snapshot.mode != SnapshotMode::Never {
-        full_scan::look(connection, &catalog, &account, found).await?;
-    }
-    tables::look(
-        connection,
-        &tables::Context { config, catalog: &catalog, facts: &facts, account: &account, dialect },
-        found,
-    )
-    .await?;
-    Ok(Some(catalog))
-}
-
-async fn read_catalog(
-    config: &Config,
-    connection: &mut Connection,
-    account: &Account,
-    found: &mut Findings,
-) -> Option<Catalog> {
-    let known = |_: &str, _: &str| found.known.is_none();
-    let catalog = match catalog::read_known(connection, &config.source.tables, &config.table_rules, known).await {
-        Ok(mut catalog) => {
-            keys::configure(config, &mut catalog, found);
-            // They are not captured, so nothing about them keeps a run from starting.
-            let mut helpers = catalog.migration_helpers(&config.source.tables);
-            helpers.retain(|name| !found.columns.contains_key(name));
-            catalog.tables.retain(|t| !helpers.contains(&(t.schema.database.clone(), t.schema.table.clone())));
-            catalog
-        }
-        Err(e) => {
-            match e.connection() {
-                Some(connection) => {
-                    found.failed(
-                        Side::Source,
-                        found.is_outage(connection),
-                        format!("cannot read the table definitions from the source: {}", chain(connection)),
-                    );
-                }
-                None if e.problems().is_empty() => found.problems.push(e.to_string()),
-                None => found.problems.extend(e.problems().iter().map(|p| account.describe(p))),
-            }
-            return None;
-        }
-    };
-    for (database, table, problems) in &catalog.left_out {
-        for problem in problems {
-            found.shape_problem(database, table, account.describe(problem));
-        }
-    }
-    found.warnings.extend(catalog.warnings.iter().cloned());
-    Some(catalog)
-}
-
-async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mut Findings) -> Option<ChunkReadMode> {
     let kind = facts.kind();
     let dialect = match dialect_facts(connection, kind).await {
         Ok(facts) => ChunkReadMode::choose(&facts),
@@ -595,7 +568,7 @@ async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mu
                 e.connection().is_some_and(|e| found.is_outage(e)),
                 format!("cannot determine the snapshot method for the source: {}", chain(&e)),
             );
-            return None;
+            return Ok(None);
         }
     };
     found.lines.push(format!(
@@ -608,7 +581,18 @@ async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mu
         },
         dialect.describe()
     ));
-    Some(dialect)
+    cascades::look(connection, (config, &facts, &catalog), found).await;
+    keys::prove(connection, &catalog, found).await?;
+    if config.snapshot.mode != SnapshotMode::Never {
+        full_scan::look(connection, &catalog, &account, found).await?;
+    }
+    tables::look(
+        connection,
+        &tables::Context { config, catalog: &catalog, facts: &facts, account: &account, dialect },
+        found,
+    )
+    .await?;
+    Ok(Some(catalog))
 }
 
 /// What images of rows that lack columns lead to.

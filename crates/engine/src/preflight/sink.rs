@@ -11,7 +11,7 @@ use millstream_doris_sink::{Cluster, DorisClient, Mode, SinkError, TargetTable};
 use super::planned::Planned;
 use super::{partitions, replicas};
 use crate::config::{Config, Delivery, Doris, Jsonl};
-use crate::planner::merged::MergedTable;
+use crate::planner::merged;
 use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
 use crate::schema::catalog::Catalog;
@@ -68,8 +68,61 @@ pub(crate) async fn doris(
             return;
         }
     };
-    if !check_cluster((doris, &client), &targets, found).await {
-        return;
+    match client.probe().await {
+        Ok(probe) => {
+            let alive = probe.backends.iter().filter(|b| b.alive).count();
+            let sql: Vec<String> = doris.sql.iter().map(ToString::to_string).collect();
+            // It begins with "Doris version" or "doris version" itself.
+            let version = probe.version.as_deref().unwrap_or("Doris (unknown version)");
+            let backends = if alive == 1 { "BE" } else { "BEs" };
+            found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
+            if Cluster::of(version).is_cloud() && doris.delivery == Delivery::ExactlyOnce {
+                let upserts = targets.iter().filter(|t| t.target.mode == Mode::Upsert);
+                let upserts: Vec<String> =
+                    upserts.map(|t| format!("{}.{}", t.target.database, t.target.table)).collect();
+                if !upserts.is_empty() {
+                    found.problems.push(format!(
+                        "this cluster is in compute-storage decoupled mode, which does not support two-phase commit \
+                         for upsert targets ({}). Set sink.delivery = \"label\", which also loads each row once",
+                        upserts.join(", ")
+                    ));
+                }
+            }
+            found.lines.push(format!("delivery {}", doris.delivery.describe()));
+            found.warnings.extend(probe.warnings);
+            if Cluster::of(version).has_partition_bugs() && targets.iter().any(|t| t.layout.partition.is_some()) {
+                found.warnings.push(
+                    "early Doris 2.1 releases have bugs in loads into automatic partitions, and the first ones lack \
+                     weeks; use 2.1.5 or later with the setting \"partition\""
+                        .to_owned(),
+                );
+            }
+            let layouts: Vec<_> = targets.iter().map(|t| (&t.target, &t.layout)).collect();
+            match replicas::check(&client, &layouts, found).await {
+                Ok(defaults) => found.ddl = ddl(&defaults, Cluster::of(version), &targets),
+                Err(e) => return found.failed(Side::Doris, e.is_retryable(), chain(&e)),
+            }
+            if let Some(Planned { target, .. }) = targets.first().filter(|_| !doris.allow_hosts.is_empty())
+                && let Some(e) = refused_redirect(&client, target, alive).await
+            {
+                found.problems.push(chain(&e));
+                return;
+            }
+            if let Some(database) = &doris.atomic {
+                let count = targets.iter().filter(|t| t.target.database == *database).count();
+                if let Err(e) = atomic(&client, probe.version.as_deref(), database, count, found).await {
+                    found.failed(
+                        Side::Doris,
+                        e.is_retryable(),
+                        format!("cannot check whether {database} can be atomic: {}", chain(&e)),
+                    );
+                }
+            }
+        }
+        Err(e) => {
+            found.failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
+            return;
+        }
     }
     let mut databases: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let mut seen = BTreeSet::new();
@@ -90,7 +143,7 @@ pub(crate) async fn doris(
         Some(catalog) => super::claims::check(config, &client, (catalog, plans), found).await,
         None => BTreeSet::new(),
     };
-
+    let mut replaces = false;
     let open = targets.iter().filter(|planned| !closed.contains(&*planned.target.database));
     let open = open.filter(|planned| !claimed.contains(&QualifiedName::of(planned.schema)));
     let (shards, others): (Vec<_>, Vec<_>) = open.partition(|planned| planned.target.is_merged());
@@ -101,80 +154,12 @@ pub(crate) async fn doris(
             format!("cannot inspect a merged table in Doris: {}", chain(&e)),
         );
     }
-    check_targets((config, &client), others, found).await;
-}
-
-/// Checks the cluster's version, mode and BEs. Returns whether its tables can be checked.
-async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Planned<'_>], found: &mut Findings) -> bool {
-    let probe = match client.probe().await {
-        Ok(probe) => probe,
-        Err(e) => {
-            found.failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
-            return false;
-        }
-    };
-    let alive = probe.backends.iter().filter(|b| b.alive).count();
-    let sql: Vec<String> = doris.sql.iter().map(ToString::to_string).collect();
-    // It begins with "Doris version" or "doris version" itself.
-    let version = probe.version.as_deref().unwrap_or("Doris (unknown version)");
-    let backends = if alive == 1 { "BE" } else { "BEs" };
-    found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
-    if Cluster::of(version).is_cloud() && doris.delivery == Delivery::ExactlyOnce {
-        let upserts = targets.iter().filter(|t| t.target.mode == Mode::Upsert);
-        let upserts: Vec<String> = upserts.map(|t| format!("{}.{}", t.target.database, t.target.table)).collect();
-        if !upserts.is_empty() {
-            found.problems.push(format!(
-                "this cluster is in compute-storage decoupled mode, which does not support two-phase commit \
-                 for upsert targets ({}). Set sink.delivery = \"label\", which also loads each row once",
-                upserts.join(", ")
-            ));
-        }
-    }
-    found.lines.push(format!("delivery {}", doris.delivery.describe()));
-    found.warnings.extend(probe.warnings);
-    if Cluster::of(version).has_partition_bugs() && targets.iter().any(|t| t.layout.partition.is_some()) {
-        found.warnings.push(
-            "early Doris 2.1 releases have bugs in loads into automatic partitions, and the first ones lack \
-             weeks; use 2.1.5 or later with the setting \"partition\""
-                .to_owned(),
-        );
-    }
-    let layouts: Vec<_> = targets.iter().map(|t| (&t.target, &t.layout)).collect();
-    match replicas::check(client, &layouts, found).await {
-        Ok(defaults) => found.ddl = ddl(&defaults, Cluster::of(version), targets),
-        Err(e) => {
-            found.failed(Side::Doris, e.is_retryable(), chain(&e));
-            return false;
-        }
-    }
-    if let Some(Planned { target, .. }) = targets.first().filter(|_| !doris.allow_hosts.is_empty())
-        && let Some(e) = refused_redirect(client, target, alive).await
-    {
-        found.problems.push(chain(&e));
-        return false;
-    }
-    if let Some(database) = &doris.atomic {
-        let count = targets.iter().filter(|t| t.target.database == *database).count();
-        if let Err(e) = atomic(client, probe.version.as_deref(), database, count, found).await {
-            found.failed(
-                Side::Doris,
-                e.is_retryable(),
-                format!("cannot check whether {database} can be atomic: {}", chain(&e)),
-            );
-        }
-    }
-    true
-}
-
-/// Checks the targets that have a Doris table of their own.
-async fn check_targets((config, client): (&Config, &DorisClient), targets: Vec<&Planned<'_>>, found: &mut Findings) {
-    let mut replaces = false;
-    for planned in targets {
+    for planned in others {
         if found.was_tried(&planned.schema.database, &planned.schema.table) {
             continue;
         }
         let target = &planned.target;
-        let fate = super::target::fate((config, client), planned, found).await;
+        let fate = super::target::fate((config, &client), planned, found).await;
         replaces |= fate.as_ref().is_ok_and(|fate| *fate == super::target::REPLACED);
         match fate {
             Ok(fate) => found.lines.push(format!(
@@ -209,8 +194,9 @@ fn ddl(replicas: &replicas::Defaults<'_>, cluster: Cluster, targets: &[Planned<'
     targets.iter().for_each(|planned| tables.entry(planned.sink()).or_default().push(planned));
     statements.extend(targets.iter().filter_map(|first| {
         let shards = tables.remove(&first.sink())?;
-        let MergedTable { definition, layout, .. } = MergedTable::of(shards.iter().map(|it| (&it.target, &it.layout)))?;
-        Some(layout.replicated(replicas.get(&*definition.database)?).create_sql(&definition, cluster))
+        let (index, table) = merged::definition(&shards.iter().map(|shard| &shard.target).collect::<Vec<_>>())?;
+        let layout = shards.get(index)?.layout.clone().replicated(replicas.get(&*table.database)?);
+        Some(layout.create_sql(&table, cluster))
     }));
     if !statements.iter().all(|statement| statement.is_ascii()) {
         statements.insert(0, "SET enable_unicode_name_support = true".to_owned());

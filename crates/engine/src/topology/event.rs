@@ -110,16 +110,6 @@ pub(crate) enum Described {
     Refused(String),
 }
 
-/// Why the new destinations of a table cannot be used.
-#[derive(Clone, Debug)]
-pub(crate) enum NotCreated {
-    /// The cause is temporary.
-    Later(String),
-    Refused(String),
-    /// Another pipeline owns these.
-    Owned(String, Vec<(QualifiedName, TableMode)>),
-}
-
 /// What a failure is about. It decides whether the run may continue without the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
@@ -162,8 +152,6 @@ pub(crate) enum Outcome {
         steps: Vec<Step>,
         kept: Vec<String>,
     },
-    /// The old table's rows up to this sequence number are in the rebuilt table. The step continues.
-    Carried(i64),
     /// The rebuilt table is in place. It has these columns beside those of the source, and the old table is kept under this name, if at all.
     Swapped {
         extra: Vec<String>,
@@ -171,8 +159,6 @@ pub(crate) enum Outcome {
     },
     /// A rebuild would lose the values of these columns, which a user has added.
     WouldLose(Vec<String>),
-    /// The step would remove rows that the source cannot supply again.
-    Denied,
     /// The step would remove data of another pipeline that shares the table.
     Shared(String),
     /// A merged table has the new column already, with another default.
@@ -180,8 +166,6 @@ pub(crate) enum Outcome {
     /// A shard is to be emptied for a full table scan, and its rows have higher numbers than that scan would use. The run
     /// must restart first, which gives it higher ones.
     NeedsRestart,
-    /// The step would hide that members of its merged table are [damaged](TableEvent::Damaged). It runs after that is stored.
-    Damaged(Vec<(TargetNo, String)>),
     Refused(String),
 }
 
@@ -231,10 +215,11 @@ pub(crate) enum TableEvent {
     /// The stream has reached this position.
     Passed(Position),
     Barrier(Barrier),
-    /// The answer to [`TableAction::Create`]: whether the tables keep rows from before, or why they cannot be used.
+    /// The answer to [`TableAction::Create`]: whether the tables keep rows from before, or why they cannot be used. `Err(None)`: not
+    /// now.
     Created {
         table: QualifiedName,
-        result: Result<bool, NotCreated>,
+        result: Result<bool, Option<String>>,
     },
     /// A statement changed a captured table. A target without a plan needs a decision, for the given reason.
     Changed {
@@ -259,12 +244,11 @@ pub(crate) enum TableEvent {
         gone: bool,
         emptied: bool,
     },
-    /// The stream skips part of the binlog, which `gap` describes. `gone` and `emptied` are as for `Replaced`.
+    /// The stream skips part of the binlog, which `gap` describes. `gone`: the source no longer has the table.
     ChangesLost {
         table: QualifiedName,
         gap: String,
         gone: bool,
-        emptied: bool,
     },
     /// The binlog's rows do not match the schema.
     RowsDoNotMatch {
@@ -282,8 +266,6 @@ pub(crate) enum TableEvent {
         result: CheckResult,
     },
     Failed(TargetNo, Failure),
-    /// These members of a merged table have lost rows or values in Doris, each for its reason.
-    Damaged(Vec<(TargetNo, String)>),
     ResyncRequested(Vec<(QualifiedName, Request)>),
     /// The time has come to retry a quarantined target.
     Retry(TargetNo),

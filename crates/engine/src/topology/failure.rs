@@ -56,7 +56,7 @@ impl Topology {
             let request = self.request(name);
             request.truncate
                 || request.discard
-                || request.is_any() && self.source(name).is_ok_and(|s| !s.notes.keeps_rows)
+                || request.is_any() && self.source(name).is_ok_and(|s| !s.notes.rebuild_loses_rows())
         };
         if !(is_atomic && self.started) && targets.iter().all(|no| source(no).is_some_and(is_recovered)) {
             return true;
@@ -69,9 +69,7 @@ impl Topology {
             Cause::Destination | Cause::Decision | Cause::Rejection => !targets.contains(no),
         };
         // With nothing else to replicate, a stop is better: the cause can be fixed, and no resync is needed.
-        // If the next start still finds it, that start continues.
-        !self.started
-            || matches!(cause, Cause::Decision | Cause::Rejection)
+        matches!(cause, Cause::Decision | Cause::Rejection)
             || self.targets.keys().any(|no| is_spared(no) && self.gate(*no).takes_rows())
             || self.pending.iter().any(|name| self.sources.get(name).is_some_and(|source| source.renewal.is_some()))
     }
@@ -161,6 +159,7 @@ impl Topology {
             return self.release(name, statement, context, |renewal| {
                 (renewal.gone, renewal.altered) = (gone, was_idle);
                 renewal.notes.keeps_rows &= !emptied;
+                renewal.notes.keeps_deleted &= !emptied;
             });
         }
         // A resync released the table while the statement waited.
@@ -224,17 +223,13 @@ impl Topology {
         &mut self,
         name: &QualifiedName,
         gap: String,
-        (gone, emptied): (bool, bool),
+        gone: bool,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        if !self.source(name)?.is_captured() {
-            return if gone { self.vanished(name, context) } else { Ok(()) };
-        }
         let has_history = self.targets_of(self.source(name)?).any(|(_, d)| d.mode == TableMode::Append);
         self.persist(TableWrite::Requests(vec![(name.clone(), Request::REFILL)]));
         self.release(name, "resync --rebuild", context, |renewal| {
             (renewal.altered, renewal.gone) = (true, gone);
-            renewal.notes.keeps_rows &= !emptied;
             renewal.notes.gaps.extend(has_history.then_some(gap));
         })
     }

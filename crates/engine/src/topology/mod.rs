@@ -57,8 +57,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use change::{KEEPS_ROWS, MUST_ASK};
 pub(crate) use event::{
-    AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, NewTarget, NotCreated, Origin,
-    Outcome, Planned, TableAction, TableEvent, TargetPlan,
+    AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, NewTarget, Origin, Outcome,
+    Planned, TableAction, TableEvent, TargetPlan,
 };
 pub(crate) use report::{MUST_EMPTY, QuarantinedTarget};
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
@@ -118,8 +118,6 @@ pub(crate) struct Topology {
     sources: BTreeMap<QualifiedName, SourceTable>,
     targets: BTreeMap<TargetNo, Target>,
     destinations: BTreeMap<DestinationId, Destination>,
-    /// Each Doris table with its target, or with its shards as members.
-    tables: Writers<TargetNo>,
     /// Accepted resync requests.
     requests: BTreeMap<QualifiedName, Request>,
     sweep_fence: sweep::Fence,
@@ -128,9 +126,11 @@ pub(crate) struct Topology {
     /// The highest target number ever used, and the last ticket of a description.
     last_target: u32,
     last_ticket: u64,
-    /// Indexes, so that no turn of the loop visits every table: sources with work to do, and targets that are altered or rebuilt.
+    /// Indexes, so that no turn of the loop visits every table: sources with work to do, targets that are altered or rebuilt, and
+    /// who writes to each Doris table.
     pending: BTreeSet<QualifiedName>,
     changing: BTreeSet<TargetNo>,
+    taken: Writers<QualifiedName>,
     /// When quarantined targets are retried, in Unix seconds. It has none whose retry only waits for a barrier.
     retry_times: BTreeMap<TargetNo, u64>,
     /// Captured tables that must be compared with the source, and those of them that were found to differ, with why.
@@ -183,13 +183,10 @@ impl Topology {
             TableEvent::Replaced { table, statement, gone, emptied, .. } => {
                 self.replaced(&table, &statement, (gone, emptied), context)?;
             }
-            TableEvent::ChangesLost { table, gap, gone, emptied } => {
-                self.changes_lost(&table, gap, (gone, emptied), context)?
-            }
+            TableEvent::ChangesLost { table, gap, gone } => self.changes_lost(&table, gap, gone, context)?,
             TableEvent::RowsDoNotMatch { table, what } => self.rows_do_not_match(&table, &what, context)?,
             TableEvent::RowsDoNotFit { table, what } => self.rows_do_not_fit(&table, &what, context)?,
             TableEvent::Failed(target, failure) => self.failed(target, &failure, context)?,
-            TableEvent::Damaged(members) => self.damaged(members, context)?,
             TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,
             TableEvent::Retry(target) => self.retry(target, context)?,
             TableEvent::RetryCancelled(target) => self.set_retry(target, None)?,
@@ -311,7 +308,7 @@ impl Topology {
 
     fn add_target(&mut self, source: &QualifiedName, no: TargetNo, destination: Destination) {
         let id = DestinationId::of(no);
-        self.tables.add(&destination.name.to_string(), destination.shard.as_deref(), no);
+        self.taken.add(&destination.name.to_string(), destination.shard.as_deref(), source.clone());
         self.destinations.insert(id, destination);
         self.targets.insert(no, Target { source: source.clone(), destination: id });
         self.last_target = self.last_target.max(no.0);
@@ -324,7 +321,7 @@ impl Topology {
     fn remove_target(&mut self, no: TargetNo) -> Result<Destination, RunError> {
         let destination = self.targets.remove(&no).and_then(|target| self.destinations.remove(&target.destination));
         let destination = destination.ok_or_else(|| impossible(format_args!("there is no target {}", no.0)))?;
-        self.tables.remove(&destination.name.to_string(), destination.shard.as_deref());
+        self.taken.remove(&destination.name.to_string(), destination.shard.as_deref());
         self.changing.remove(&no);
         self.retry_times.remove(&no);
         Ok(destination)
@@ -332,7 +329,7 @@ impl Topology {
 
     fn is_pending(&self, name: &QualifiedName) -> bool {
         self.sources.get(name).is_some_and(|source| match source.state {
-            CaptureState::Refused { .. } => false,
+            CaptureState::Refused => false,
             CaptureState::Captured { .. } => {
                 self.requests.contains_key(name)
                     || self.differing.contains_key(name)

@@ -38,7 +38,7 @@ impl Topology {
             if request.truncate {
                 source.notes.history_end = None;
             }
-            let is_refused = matches!(source.state, CaptureState::Refused { .. });
+            let is_refused = matches!(source.state, CaptureState::Refused);
             self.requests.entry(name.clone()).or_default().join(request);
             if is_refused {
                 self.describe(&name);
@@ -138,7 +138,7 @@ impl Topology {
                     destination.alter(vec![Step::Reset], "resync --truncate");
                 } else if request.is_any()
                     && !destination.keeps_history(request)
-                    && !(before.keeps_rows && mode == TableMode::Upsert)
+                    && !(before.rebuild_loses_rows() && mode == TableMode::Upsert)
                 {
                     self.rebuild(no, (true, "resync"), context)?;
                 } else if retried.contains(&no) {

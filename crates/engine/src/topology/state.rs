@@ -31,16 +31,6 @@ impl SourceTable {
         Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None }
     }
 
-    /// Whether its upsert targets have unmarked rows that the source no longer has.
-    pub(crate) fn keeps_rows(&self) -> bool {
-        self.renewal.as_ref().map_or(&self.notes, |renewal| &renewal.notes).keeps_rows
-    }
-
-    /// Its routes to Doris tables that another pipeline must release first.
-    pub(crate) fn awaited(&self) -> &[(QualifiedName, TableMode)] {
-        if let CaptureState::Refused { awaited } = &self.state { awaited } else { &[] }
-    }
-
     pub(crate) const fn is_captured(&self) -> bool {
         matches!(self.state, CaptureState::Captured { .. })
     }
@@ -57,16 +47,11 @@ pub(crate) enum CaptureState {
     Invisible { until: Position },
     /// Its new destinations are being created, during a barrier.
     Creating { description: Box<Description>, barrier: Box<super::Barrier> },
-    /// It cannot be captured. A statement about it, a resync request or a start describes it again. So does the
-    /// release of the `awaited` Doris tables, which another pipeline owns.
-    Refused { awaited: Vec<(QualifiedName, TableMode)> },
+    /// It cannot be captured. A statement about it, a resync request or a start describes it again.
+    Refused,
     /// Its rows go to the targets that are not quarantined. If there is none, statements are not applied and `schema` may be out of
     /// date.
     Captured { schema: Arc<TableSchema>, whole: bool },
-}
-
-impl CaptureState {
-    pub(super) const REFUSED: Self = Self::Refused { awaited: Vec::new() };
 }
 
 /// A destination has one target, and is numbered like it.

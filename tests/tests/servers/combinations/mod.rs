@@ -5,9 +5,8 @@
 //!
 //! - the target equals its source ([`oracle`]), or `status` names it;
 //! - after the advice of `status` is followed, it equals its source, also after more writes and after a restart ([`settle`]);
-//! - marked rows and histories stay, unless a command removes them ([`kept`]);
 //! - other tables keep running;
-//! - `check` predicts whether each start succeeds, and which tables it reads or stops ([`prediction`]).
+//! - `check` predicts whether each start succeeds.
 //!
 //! | Variable | Effect |
 //! |---|---|
@@ -22,13 +21,11 @@ mod cell;
 mod condition;
 mod config;
 mod events;
-mod kept;
 mod kind;
 mod lists;
 mod oracle;
 mod pipeline;
 mod planted;
-mod prediction;
 mod report;
 mod run;
 mod settle;

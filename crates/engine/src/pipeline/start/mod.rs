@@ -9,7 +9,6 @@ mod executor;
 mod identify;
 mod layout;
 mod lines;
-mod missing;
 mod offset;
 mod owner;
 mod persist;
