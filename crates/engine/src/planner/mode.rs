@@ -3,7 +3,7 @@
 use crate::checkpoint::{ResyncRequest, StoredState, StoredTable};
 use crate::config::{Config, NameCase};
 
-/// What a start goes on from.
+/// The state from which a start continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StartMode {
     /// Nothing: the pipeline is new.

@@ -43,7 +43,7 @@ pub(crate) struct TableSpec {
     pub(crate) defaults: Arc<[ColumnDefault]>,
     /// Ordinals of columns that no target gets, ascending.
     pub(crate) excluded: Vec<usize>,
-    /// It is read in one piece: no key leads through it.
+    /// It needs a full table scan, because it cannot be read in chunks.
     whole: bool,
     /// How its server compares names.
     pub(crate) case: NameCase,
@@ -186,7 +186,7 @@ impl TableSpec {
         Unseen::of(&self.schema, &self.defaults)
     }
 
-    /// Whether it is read in one piece: no key leads through it.
+    /// Whether it needs a full table scan, because it cannot be read in chunks.
     pub(crate) const fn is_whole(&self) -> bool {
         self.whole
     }
