@@ -497,37 +497,7 @@ async fn examine(
     let logs = facts.setting("log_bin").eq_ignore_ascii_case("ON");
     replication_grants(connection, (config, address), &mut facts, &account, logs, found).await?;
 
-    let known = |_: &str, _: &str| found.known.is_none();
-    let catalog = match catalog::read_known(connection, &config.source.tables, &config.table_rules, known).await {
-        Ok(mut catalog) => {
-            keys::configure(config, &mut catalog, found);
-            // They are not captured, so nothing about them keeps a run from starting.
-            let mut helpers = catalog.migration_helpers(&config.source.tables);
-            helpers.retain(|name| !found.columns.contains_key(name));
-            catalog.tables.retain(|t| !helpers.contains(&(t.schema.database.clone(), t.schema.table.clone())));
-            catalog
-        }
-        Err(e) => {
-            match e.connection() {
-                Some(connection) => {
-                    found.failed(
-                        Side::Source,
-                        found.is_outage(connection),
-                        format!("cannot read the table definitions from the source: {}", chain(connection)),
-                    );
-                }
-                None if e.problems().is_empty() => found.problems.push(e.to_string()),
-                None => found.problems.extend(e.problems().iter().map(|p| account.describe(p))),
-            }
-            return Ok(None);
-        }
-    };
-    for (database, table, problems) in &catalog.left_out {
-        for problem in problems {
-            found.shape_problem(database, table, account.describe(problem));
-        }
-    }
-    found.warnings.extend(catalog.warnings.iter().cloned());
+    let Some(catalog) = read_catalog(config, connection, &account, found).await else { return Ok(None) };
     full_scan::open_memory_tables(connection, &catalog).await?;
     replication::check(connection, (&config.source.tables, &catalog), &account, found).await?;
     let to_try = found.to_try(&catalog);
@@ -559,28 +529,7 @@ async fn examine(
         catalog.tables.len(),
         if catalog.tables.len() == 1 { "table" } else { "tables" }
     ));
-    let kind = facts.kind();
-    let dialect = match dialect_facts(connection, kind).await {
-        Ok(facts) => ChunkReadMode::choose(&facts),
-        Err(e) => {
-            found.failed(
-                Side::Source,
-                e.connection().is_some_and(|e| found.is_outage(e)),
-                format!("cannot determine the snapshot method for the source: {}", chain(&e)),
-            );
-            return Ok(None);
-        }
-    };
-    found.lines.push(format!(
-        "         tracked by {}; chunks: {}",
-        match kind {
-            SourceKind::Gtid => "GTID",
-            SourceKind::Position if facts.number().is_mariadb() => "binlog position, with failover by GTID",
-            SourceKind::Position =>
-                "binlog position (gtid_mode is not ON, so failover to another server is not possible)",
-        },
-        dialect.describe()
-    ));
+    let Some(dialect) = choose_read_mode(connection, &facts, found).await else { return Ok(None) };
     cascades::look(connection, (config, &facts, &catalog), found).await;
     keys::prove(connection, &catalog, found).await?;
     if config.snapshot.mode != SnapshotMode::Never {
@@ -593,6 +542,72 @@ async fn examine(
     )
     .await?;
     Ok(Some(catalog))
+}
+
+async fn read_catalog(
+    config: &Config,
+    connection: &mut Connection,
+    account: &Account,
+    found: &mut Findings,
+) -> Option<Catalog> {
+    let known = |_: &str, _: &str| found.known.is_none();
+    let catalog = match catalog::read_known(connection, &config.source.tables, &config.table_rules, known).await {
+        Ok(mut catalog) => {
+            keys::configure(config, &mut catalog, found);
+            // They are not captured, so nothing about them keeps a run from starting.
+            let mut helpers = catalog.migration_helpers(&config.source.tables);
+            helpers.retain(|name| !found.columns.contains_key(name));
+            catalog.tables.retain(|t| !helpers.contains(&(t.schema.database.clone(), t.schema.table.clone())));
+            catalog
+        }
+        Err(e) => {
+            match e.connection() {
+                Some(connection) => {
+                    found.failed(
+                        Side::Source,
+                        found.is_outage(connection),
+                        format!("cannot read the table definitions from the source: {}", chain(connection)),
+                    );
+                }
+                None if e.problems().is_empty() => found.problems.push(e.to_string()),
+                None => found.problems.extend(e.problems().iter().map(|p| account.describe(p))),
+            }
+            return None;
+        }
+    };
+    for (database, table, problems) in &catalog.left_out {
+        for problem in problems {
+            found.shape_problem(database, table, account.describe(problem));
+        }
+    }
+    found.warnings.extend(catalog.warnings.iter().cloned());
+    Some(catalog)
+}
+
+async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mut Findings) -> Option<ChunkReadMode> {
+    let kind = facts.kind();
+    let dialect = match dialect_facts(connection, kind).await {
+        Ok(facts) => ChunkReadMode::choose(&facts),
+        Err(e) => {
+            found.failed(
+                Side::Source,
+                e.connection().is_some_and(|e| found.is_outage(e)),
+                format!("cannot determine the snapshot method for the source: {}", chain(&e)),
+            );
+            return None;
+        }
+    };
+    found.lines.push(format!(
+        "         tracked by {}; chunks: {}",
+        match kind {
+            SourceKind::Gtid => "GTID",
+            SourceKind::Position if facts.number().is_mariadb() => "binlog position, with failover by GTID",
+            SourceKind::Position =>
+                "binlog position (gtid_mode is not ON, so failover to another server is not possible)",
+        },
+        dialect.describe()
+    ));
+    Some(dialect)
 }
 
 /// What images of rows that lack columns lead to.

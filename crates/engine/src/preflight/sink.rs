@@ -68,61 +68,8 @@ pub(crate) async fn doris(
             return;
         }
     };
-    match client.probe().await {
-        Ok(probe) => {
-            let alive = probe.backends.iter().filter(|b| b.alive).count();
-            let sql: Vec<String> = doris.sql.iter().map(ToString::to_string).collect();
-            // It begins with "Doris version" or "doris version" itself.
-            let version = probe.version.as_deref().unwrap_or("Doris (unknown version)");
-            let backends = if alive == 1 { "BE" } else { "BEs" };
-            found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
-            if Cluster::of(version).is_cloud() && doris.delivery == Delivery::ExactlyOnce {
-                let upserts = targets.iter().filter(|t| t.target.mode == Mode::Upsert);
-                let upserts: Vec<String> =
-                    upserts.map(|t| format!("{}.{}", t.target.database, t.target.table)).collect();
-                if !upserts.is_empty() {
-                    found.problems.push(format!(
-                        "this cluster is in compute-storage decoupled mode, which does not support two-phase commit \
-                         for upsert targets ({}). Set sink.delivery = \"label\", which also loads each row once",
-                        upserts.join(", ")
-                    ));
-                }
-            }
-            found.lines.push(format!("delivery {}", doris.delivery.describe()));
-            found.warnings.extend(probe.warnings);
-            if Cluster::of(version).has_partition_bugs() && targets.iter().any(|t| t.layout.partition.is_some()) {
-                found.warnings.push(
-                    "early Doris 2.1 releases have bugs in loads into automatic partitions, and the first ones lack \
-                     weeks; use 2.1.5 or later with the setting \"partition\""
-                        .to_owned(),
-                );
-            }
-            let layouts: Vec<_> = targets.iter().map(|t| (&t.target, &t.layout)).collect();
-            match replicas::check(&client, &layouts, found).await {
-                Ok(defaults) => found.ddl = ddl(&defaults, Cluster::of(version), &targets),
-                Err(e) => return found.failed(Side::Doris, e.is_retryable(), chain(&e)),
-            }
-            if let Some(Planned { target, .. }) = targets.first().filter(|_| !doris.allow_hosts.is_empty())
-                && let Some(e) = refused_redirect(&client, target, alive).await
-            {
-                found.problems.push(chain(&e));
-                return;
-            }
-            if let Some(database) = &doris.atomic {
-                let count = targets.iter().filter(|t| t.target.database == *database).count();
-                if let Err(e) = atomic(&client, probe.version.as_deref(), database, count, found).await {
-                    found.failed(
-                        Side::Doris,
-                        e.is_retryable(),
-                        format!("cannot check whether {database} can be atomic: {}", chain(&e)),
-                    );
-                }
-            }
-        }
-        Err(e) => {
-            found.failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
-            return;
-        }
+    if !check_cluster((doris, &client), &targets, found).await {
+        return;
     }
     let mut databases: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let mut seen = BTreeSet::new();
@@ -143,7 +90,7 @@ pub(crate) async fn doris(
         Some(catalog) => super::claims::check(config, &client, (catalog, plans), found).await,
         None => BTreeSet::new(),
     };
-    let mut replaces = false;
+
     let open = targets.iter().filter(|planned| !closed.contains(&*planned.target.database));
     let open = open.filter(|planned| !claimed.contains(&QualifiedName::of(planned.schema)));
     let (shards, others): (Vec<_>, Vec<_>) = open.partition(|planned| planned.target.is_merged());
@@ -154,12 +101,80 @@ pub(crate) async fn doris(
             format!("cannot inspect a merged table in Doris: {}", chain(&e)),
         );
     }
-    for planned in others {
+    check_targets((config, &client), others, found).await;
+}
+
+/// Checks the cluster's version, mode and BEs. Returns whether its tables can be checked.
+async fn check_cluster((doris, client): (&Doris, &DorisClient), targets: &[Planned<'_>], found: &mut Findings) -> bool {
+    let probe = match client.probe().await {
+        Ok(probe) => probe,
+        Err(e) => {
+            found.failed(Side::Doris, e.is_retryable(), login::doris(doris, &e));
+            return false;
+        }
+    };
+    let alive = probe.backends.iter().filter(|b| b.alive).count();
+    let sql: Vec<String> = doris.sql.iter().map(ToString::to_string).collect();
+    // It begins with "Doris version" or "doris version" itself.
+    let version = probe.version.as_deref().unwrap_or("Doris (unknown version)");
+    let backends = if alive == 1 { "BE" } else { "BEs" };
+    found.lines.push(format!("sink     {version} at {}, {alive} live {backends}", sql.join(", ")));
+    if Cluster::of(version).is_cloud() && doris.delivery == Delivery::ExactlyOnce {
+        let upserts = targets.iter().filter(|t| t.target.mode == Mode::Upsert);
+        let upserts: Vec<String> = upserts.map(|t| format!("{}.{}", t.target.database, t.target.table)).collect();
+        if !upserts.is_empty() {
+            found.problems.push(format!(
+                "this cluster is in compute-storage decoupled mode, which does not support two-phase commit \
+                 for upsert targets ({}). Set sink.delivery = \"label\", which also loads each row once",
+                upserts.join(", ")
+            ));
+        }
+    }
+    found.lines.push(format!("delivery {}", doris.delivery.describe()));
+    found.warnings.extend(probe.warnings);
+    if Cluster::of(version).has_partition_bugs() && targets.iter().any(|t| t.layout.partition.is_some()) {
+        found.warnings.push(
+            "early Doris 2.1 releases have bugs in loads into automatic partitions, and the first ones lack \
+             weeks; use 2.1.5 or later with the setting \"partition\""
+                .to_owned(),
+        );
+    }
+    let layouts: Vec<_> = targets.iter().map(|t| (&t.target, &t.layout)).collect();
+    match replicas::check(client, &layouts, found).await {
+        Ok(defaults) => found.ddl = ddl(&defaults, Cluster::of(version), targets),
+        Err(e) => {
+            found.failed(Side::Doris, e.is_retryable(), chain(&e));
+            return false;
+        }
+    }
+    if let Some(Planned { target, .. }) = targets.first().filter(|_| !doris.allow_hosts.is_empty())
+        && let Some(e) = refused_redirect(client, target, alive).await
+    {
+        found.problems.push(chain(&e));
+        return false;
+    }
+    if let Some(database) = &doris.atomic {
+        let count = targets.iter().filter(|t| t.target.database == *database).count();
+        if let Err(e) = atomic(client, probe.version.as_deref(), database, count, found).await {
+            found.failed(
+                Side::Doris,
+                e.is_retryable(),
+                format!("cannot check whether {database} can be atomic: {}", chain(&e)),
+            );
+        }
+    }
+    true
+}
+
+/// Checks the targets that have a Doris table of their own.
+async fn check_targets((config, client): (&Config, &DorisClient), targets: Vec<&Planned<'_>>, found: &mut Findings) {
+    let mut replaces = false;
+    for planned in targets {
         if found.was_tried(&planned.schema.database, &planned.schema.table) {
             continue;
         }
         let target = &planned.target;
-        let fate = super::target::fate((config, &client), planned, found).await;
+        let fate = super::target::fate((config, client), planned, found).await;
         replaces |= fate.as_ref().is_ok_and(|fate| *fate == super::target::REPLACED);
         match fate {
             Ok(fate) => found.lines.push(format!(

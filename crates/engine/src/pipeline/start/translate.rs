@@ -94,25 +94,7 @@ pub(super) async fn to_mariadb(
     };
     let found = match search.run(control).await {
         Ok(found) => found,
-        Err(NotFound::Scan(e)) => return Err(e),
-        Err(NotFound::Purged) => {
-            return Ok(Err(unusable(
-                StopReason::LogPurged,
-                "the source has purged binlogs that this pipeline still needs",
-            )));
-        }
-        Err(NotFound::Differs(gtid)) => {
-            let text = format!("the source's transaction {gtid} is not the one that was replicated under this GTID");
-            return Ok(Err(unusable(StopReason::OtherSource, &text)));
-        }
-        Err(NotFound::Unseen(gtid)) => {
-            let text = format!(
-                "the source has a transaction ({gtid}) that changed a captured table before the last checkpoint, and \
-                 that the previous server did not have. To skip it, {}",
-                accept_hint(gtid)
-            );
-            return Ok(Err(unusable(StopReason::OtherSource, &text)));
-        }
+        Err(why) => return explain(why).map(Err),
     };
     let new: BTreeMap<_, _> = needed.iter().cloned().zip(found).collect();
     for offset in offsets(&mut to) {
@@ -139,6 +121,27 @@ pub(super) async fn to_mariadb(
     to.history.gtids = gtids.into_values().collect();
     tracing::info!(position = %to.stream.passed, "found the last checkpoint in this server's binlog by its GTIDs");
     Ok(Ok(in_other_binlog(to, facts)))
+}
+
+fn explain(why: NotFound) -> Result<Unfit, ScanError> {
+    Ok(match why {
+        NotFound::Scan(e) => return Err(e),
+        NotFound::Purged => {
+            unusable(StopReason::LogPurged, "the source has purged binlogs that this pipeline still needs")
+        }
+        NotFound::Differs(gtid) => {
+            let text = format!("the source's transaction {gtid} is not the one that was replicated under this GTID");
+            unusable(StopReason::OtherSource, &text)
+        }
+        NotFound::Unseen(gtid) => {
+            let text = format!(
+                "the source has a transaction ({gtid}) that changed a captured table before the last checkpoint, and \
+                 that the previous server did not have. To skip it, {}",
+                accept_hint(gtid)
+            );
+            unusable(StopReason::OtherSource, &text)
+        }
+    })
 }
 
 /// Waits a moment for a replica that is still applying what its old primary has sent.
