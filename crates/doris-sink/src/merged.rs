@@ -4,7 +4,9 @@
 //! one that Doris runs late or twice does no harm.
 
 use crate::schema_step::SchemaStep;
-use crate::table::{ExistingColumn, FoundTable, Mode, Source, TargetColumn, TargetTable};
+use crate::table::{
+    ExistingColumn, ExistingTable, FoundTable, Mode, Model, Partitions, Source, TargetColumn, TargetTable,
+};
 use crate::types::{DorisType, VARCHAR_MAX};
 
 /// The first key column of a merged table. It has the name of the row's shard.
@@ -83,6 +85,28 @@ impl TargetTable {
     #[must_use]
     pub fn is_merged(&self) -> bool {
         self.columns.first().is_some_and(|column| column.name == SHARD)
+    }
+
+    /// The columns and keys that Doris describes for a table that was created like this.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn as_created(&self) -> FoundTable {
+        let is_upsert = self.mode == Mode::Upsert;
+        let column = |(at, column): (usize, &TargetColumn)| ExistingColumn {
+            name: column.name.clone(),
+            type_text: column.doris_type.to_string(),
+            nullable: column.nullable,
+            key: at < self.key_columns,
+        };
+        let table = ExistingTable {
+            model: if is_upsert { Model::Unique } else { Model::Duplicate },
+            columns: self.columns.iter().enumerate().map(column).collect(),
+            keys: self.keys().map(|key| key.name.clone()).collect(),
+            sequence_type: is_upsert.then(|| "bigint".to_owned()),
+            sequence_col: None,
+            merge_on_write: is_upsert,
+        };
+        FoundTable { table, filled: Vec::new(), clustered: false, partitions: Partitions::None }
     }
 
     /// The steps after which the merged table `found` can take this shard's rows.

@@ -132,12 +132,11 @@ reasons! {
          resync -c FILE --truncate DB.TABLE` to skip the old value. For a quarantined target, run the command that \
          `millstream status` shows.";
     Quarantined "E0206" "replication cannot continue because of quarantined targets"
-        "Either every target is quarantined, or a target in an atomic database is. An atomic database needs all of \
-         its tables."
+        "A target in an atomic database is quarantined. An atomic database needs all of its tables."
         "Fix the cause, then run the `millstream resync` command that `millstream status` shows.";
     TransactionsChanged "E0207" "Doris transactions were changed manually"
         "A later load of a table is visible in Doris, but an earlier one is not."
-        "To copy every table again, run `millstream resync -c FILE --all --truncate`, then start millstream again.";
+        "Run the `millstream resync` command that the message or `millstream status` names for this table.";
     TooManyLoads "E0208" "a transaction needs too many loads"
         "One source transaction is larger than 65,536 loads of the configured size."
         "Increase `sink.flush.bytes` and `memory`, then start millstream again.";

@@ -30,6 +30,12 @@ impl<T> Writers<T> {
         }
     }
 
+    /// The writers of a merged table.
+    pub(crate) fn shards(&self, table: &str) -> impl Iterator<Item = &T> + use<'_, T> {
+        let all = self.0.get(&table.to_lowercase()).into_iter().flat_map(|table| &table.shards);
+        all.filter(|(shard, _)| shard.is_some()).map(|(_, writer)| writer)
+    }
+
     pub(crate) fn add(&mut self, table: &str, shard: Option<&str>, writer: T) {
         let new = || Table { spelling: table.to_owned(), shards: BTreeMap::new() };
         self.0.entry(table.to_lowercase()).or_insert_with(new).shards.insert(shard.map(str::to_owned), writer);

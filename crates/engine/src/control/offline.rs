@@ -141,7 +141,7 @@ impl From<Status> for Tables {
 pub(crate) fn uncaptured(topology: &Topology) -> impl Iterator<Item = TableStatus> {
     topology.sources().filter(|(_, source)| !source.is_captured()).map(|(name, source)| {
         let (state, reason) = match source.state {
-            CaptureState::Refused => (TableState::Refused, source.refusal.clone()),
+            CaptureState::Refused { .. } => (TableState::Refused, source.refusal.clone()),
             _ if topology.request(name).is_any() => (TableState::Requested, None),
             _ => (TableState::Adding, None),
         };

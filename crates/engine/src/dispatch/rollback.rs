@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use millstream_binlog::event::{Event, EventBody};
 
 use crate::dispatch::Dispatcher;
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::{REBUILD_HINT, RunError};
 use crate::metrics::Report;
 
 /// Counts the rollbacks that undid captured rows. The count outlives an attempt.
@@ -78,7 +78,7 @@ impl Dispatcher {
             Some(&at) => self.undo(at),
             None if progress == 0 => Ok(()),
             None => Err(self.stop(format_args!(
-                "ROLLBACK TO names the savepoint {name:?}, which is not in the binlog. To recover, {RESYNC_HINT}"
+                "ROLLBACK TO names the savepoint {name:?}, which is not in the binlog. To recover, {REBUILD_HINT}"
             ))),
         }
     }

@@ -276,7 +276,7 @@ fn target(no: u32, schema: &TableSchema, mode: TableMode) -> OpenLoad {
         staging: None,
         source: 0,
         group: GroupId(no),
-        writer: Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Box::new(planned) },
+        writer: Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Arc::new(planned) },
         mapping: RowMapping::new(schema, &[]),
         last: live,
         dirty: false,

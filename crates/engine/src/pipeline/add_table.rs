@@ -1,5 +1,6 @@
 //! Prepares a table that matches the configuration but is not captured yet: reads its schema and creates its targets.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millstream_binlog::{Position, TableSchema};
@@ -10,13 +11,13 @@ use millstream_wire::{ConnectOptions, Connection};
 
 use crate::planner::siblings::Siblings;
 
-use crate::checkpoint::{PendingChanges, Renewal, StoredTarget, TableNotes};
+use crate::checkpoint::{Renewal, TableNotes};
 use crate::config::{Config, NameCase, TablePatterns};
-use crate::delivery::{TableMode, TargetNo};
+use crate::delivery::TableMode;
 use crate::error::{RunError, RunErrorKind};
 use crate::key::Collations;
-use crate::pipeline::prepare::prepare_targets;
-use crate::planner::{Decision, TableKey, TableSpec, Target, follow_configuration, name_shard, new_target, targets_of};
+use crate::pipeline::prepare::{NewRoute, prepare_targets};
+use crate::planner::{Decision, TableKey, TableSpec, Target, follow_configuration, name_shard, targets_of};
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
@@ -275,26 +276,23 @@ impl TablePreparer {
         destinations: Vec<(QualifiedName, TableMode)>,
     ) -> Result<(u32, bool), PrepareError> {
         let source = QualifiedName::of(&table.schema).pair();
-        let tables = [TableSpec::new(&self.config, self.case, table, &notes)?];
-        let new = |(sink, mode): (QualifiedName, _)| new_target(TargetNo(0), source.clone(), sink.pair(), mode);
-        let targets: Vec<StoredTarget> =
-            destinations.into_iter().map(new).filter(|target| !notes.must_replace(target)).collect();
+        let spec = &TableSpec::new(&self.config, self.case, table, &notes)?;
+        let routes = destinations.into_iter().map(|(sink, mode)| NewRoute { spec, sink: sink.pair(), mode });
+        let targets = Vec::from_iter(routes.filter(|route| !notes.replaces.contains(&route.sink)));
         let Some(client) = self.client.as_deref().filter(|_| !targets.is_empty()) else { return Ok((0, false)) };
         let annotations = self.annotations(&[(&source.0, &source.1)], true).await?;
-        let mut pending = PendingChanges::default();
-        pending.notes.entry(source.clone()).or_default().adopted_keys.clone_from(&notes.adopted_keys);
-        let (floor, unfit) =
-            prepare_targets((&self.config, client), (&tables, &annotations), &targets, &mut pending).await?;
+        let mut all_notes = BTreeMap::from([(source.clone(), notes.clone())]);
+        let (floor, unfit) = prepare_targets((&self.config, client), (&targets, &annotations), &mut all_notes).await?;
         if let Some((_, problem)) = unfit.into_iter().next() {
             return Err(PrepareError::Refused(problem));
         }
-        let found = pending.notes(&source.0, &source.1);
-        if !found.replaces.is_empty() {
+        let found = all_notes.remove(&source).unwrap_or_default();
+        if found.replaces != notes.replaces {
             return Err(PrepareError::Later(
                 "its table in Doris has just been created or loaded by someone else".to_owned(),
             ));
         }
-        if pending.notes.get(&source).is_some_and(|now| now.adopted_keys != notes.adopted_keys) {
+        if found.adopted_keys != notes.adopted_keys {
             return Err(PrepareError::Later("the key of its table in Doris has changed".to_owned()));
         }
         Ok((floor, found.keeps_rows))

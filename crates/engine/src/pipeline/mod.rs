@@ -8,6 +8,7 @@ mod add_table;
 mod claims;
 mod clock;
 mod driver;
+mod gone;
 mod memory_tables;
 mod prepare;
 mod progress;

@@ -1,5 +1,6 @@
 //! Carries out the planner's decisions about Doris tables, at a start and for a table that is added later.
 
+use std::collections::BTreeMap;
 use std::collections::hash_map::{Entry, HashMap};
 
 use millstream_doris_sink::SinkError;
@@ -7,12 +8,13 @@ use millstream_doris_sink::client::DorisClient;
 
 use super::shards::{self, PlannedShard, failed};
 use super::targets::source_of;
-use crate::checkpoint::{PendingChanges, StoredTarget};
+use crate::checkpoint::{PendingChanges, StoredTarget, TableNotes};
 use crate::config::Config;
 use crate::delivery::{TableMode, TargetNo, sink_mode};
 use crate::error::RunError;
-use crate::planner::{Decision, Rows, TableSpec, Target, by_name};
+use crate::planner::{Decision, Rows, TableKey, TableSpec, Target, by_name};
 use crate::schema::annotations::Annotations;
+use crate::schema::ident::QualifiedName;
 use crate::sink::doris::empty::empty_for_snapshot;
 use crate::sink::doris::observed::Observed;
 use crate::sink::sequence::era_above;
@@ -24,7 +26,7 @@ fn unread(e: SinkError) -> RunError {
 }
 
 /// The source table of each target.
-fn with_sources<'t>(
+pub(super) fn with_sources<'t>(
     tables: &'t [TableSpec],
     targets: impl Iterator<Item = &'t StoredTarget>,
 ) -> Result<Vec<(&'t StoredTarget, &'t TableSpec)>, RunError> {
@@ -72,18 +74,25 @@ pub(crate) async fn unfit_targets(
     Ok(unfit)
 }
 
+/// The route from a source table to a Doris table that it has not loaded before.
+pub(crate) struct NewRoute<'t> {
+    pub(crate) spec: &'t TableSpec,
+    pub(crate) sink: TableKey,
+    pub(crate) mode: TableMode,
+}
+
 /// Creates, empties or keeps the tables of new targets. Returns the least era allowed, and the shards that do not fit
-/// their merged table, each with the reason.
+/// their merged table, by index and with the reason. `all_notes` are those of the source tables.
 pub(crate) async fn prepare_targets(
     (config, client): (&Config, &DorisClient),
-    (tables, annotations): (&[TableSpec], &Annotations),
-    targets: &[StoredTarget],
-    pending: &mut PendingChanges,
-) -> Result<(u32, Vec<(TargetNo, String)>), RunError> {
+    (targets, annotations): (&[NewRoute<'_>], &Annotations),
+    all_notes: &mut BTreeMap<TableKey, TableNotes>,
+) -> Result<(u32, Vec<(usize, String)>), RunError> {
     let (mut floor, mut unfit, mut replicas, mut shards) = (0, Vec::new(), HashMap::new(), Vec::new());
     let (logs_each, mut created) = (targets.len() <= crate::dispatch::LOGGED_TABLES, 0usize);
-    for (done, (target, spec)) in with_sources(tables, targets.iter())?.into_iter().enumerate() {
-        log_progress(done, targets.len());
+    for (index, target) in targets.iter().enumerate() {
+        log_progress(index, targets.len());
+        let (spec, source) = (target.spec, QualifiedName::of(&target.spec.schema).pair());
         let (database, table) = &target.sink;
         let mapping = spec.mapping((database, table))?;
         let plan = spec.plan(&mapping, (database, table), target.mode)?;
@@ -98,10 +107,10 @@ pub(crate) async fn prepare_targets(
             }
         };
         if let Some(name) = spec.shard((database, table)) {
-            shards.push(PlannedShard { target, name, plan, layout, spec });
+            shards.push(PlannedShard { index, name, plan, layout, spec });
             continue;
         }
-        let notes = pending.notes(&target.source.0, &target.source.1);
+        let notes = all_notes.get(&source).cloned().unwrap_or_default();
         let planned = Target { config, spec, notes: &notes, sink: (database, table), mode: target.mode };
         let observed = Observed::read(client, planned.sink).await.map_err(unread)?;
         let name = format!("{database}.{table}");
@@ -118,11 +127,11 @@ pub(crate) async fn prepare_targets(
                 }
             }
             Decision::Replace { columns, .. } => {
-                pending.notes.entry(target.source.clone()).or_default().replace(target.sink.clone(), columns);
+                all_notes.entry(source).or_default().replace(target.sink.clone(), columns);
                 tracing::info!(table = name, "filling a new table, which will replace the existing one");
             }
             Decision::Use { rows, further_keys } => {
-                let notes = pending.notes.entry(target.source.clone()).or_default();
+                let notes = all_notes.entry(source).or_default();
                 notes.adopt_key(planned.sink, further_keys);
                 notes.keeps_rows |= rows == Rows::Keep && target.mode == TableMode::Upsert;
                 floor = floor.max(use_table((config, client), target, rows).await?);
@@ -132,7 +141,7 @@ pub(crate) async fn prepare_targets(
     if !logs_each && created > 0 {
         tracing::info!(tables = created, "created target tables");
     }
-    let shard_floor = shards::prepare((config, client), &shards, pending, &mut unfit).await?;
+    let shard_floor = shards::prepare((config, client), &shards, all_notes, &mut unfit).await?;
     Ok((floor.max(shard_floor), unfit))
 }
 
@@ -150,7 +159,7 @@ async fn changed_in_doris(client: &DorisClient, target: Target<'_>, table: &str)
 /// Returns the least era whose sequence numbers are above those of the table's rows.
 async fn use_table(
     (config, client): (&Config, &DorisClient),
-    target: &StoredTarget,
+    target: &NewRoute<'_>,
     rows: Rows,
 ) -> Result<u32, RunError> {
     let (database, table) = &target.sink;

@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use millstream_doris_sink::client::{Shard, StaleRows};
 use millstream_doris_sink::layout::TableLayout;
-use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::table::FoundTable;
 use millstream_doris_sink::{DorisClient, Mode, SinkError, TargetTable};
 
-use crate::checkpoint::{PendingChanges, StoredTarget, era_of};
+use crate::checkpoint::{TableNotes, era_of};
 use crate::config::Config;
-use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
-use crate::planner::{Rows, TableSpec, merged, shard_rows};
+use crate::planner::merged::MergedTable;
+use crate::planner::{Rows, TableKey, TableSpec, shard_rows};
 use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::rows_name;
-use crate::sink::shards::{does_not_fit, not_merged, remove_rows};
+use crate::sink::shards::{does_not_fit, remove_rows};
 use crate::verify::kept;
 
 /// How long one attempt waits for a schema change job. The next one finds the job again.
@@ -25,7 +25,8 @@ const JOB_PATIENCE: Duration = Duration::from_secs(10);
 
 /// A shard whose table is to be prepared.
 pub(super) struct PlannedShard<'t> {
-    pub(super) target: &'t StoredTarget,
+    /// Its index among the new targets.
+    pub(super) index: usize,
     pub(super) name: &'t str,
     pub(super) plan: TargetTable,
     pub(super) layout: TableLayout,
@@ -41,34 +42,32 @@ pub(super) fn failed(e: SinkError) -> RunError {
 pub(super) async fn prepare(
     (config, client): (&Config, &DorisClient),
     shards: &[PlannedShard<'_>],
-    pending: &mut PendingChanges,
-    unfit: &mut Vec<(TargetNo, String)>,
+    notes: &mut BTreeMap<TableKey, TableNotes>,
+    unfit: &mut Vec<(usize, String)>,
 ) -> Result<u32, RunError> {
     let mut tables: BTreeMap<_, Vec<&PlannedShard<'_>>> = BTreeMap::new();
-    shards.iter().for_each(|shard| tables.entry(&shard.target.sink).or_default().push(shard));
+    shards.iter().for_each(|shard| tables.entry((&shard.plan.database, &shard.plan.table)).or_default().push(shard));
     let mut floor = 0;
     for ((database, table), new) in tables {
         let found = client.find_table(database, table).await.map_err(crate::sink::unanswered)?;
-        let plans: Vec<&TargetTable> = new.iter().map(|shard| &shard.plan).collect();
-        let chosen = merged::definition(&plans).and_then(|(index, plan)| Some((plan, &new.get(index)?.layout)));
-        let Some((plan, layout)) = chosen else { continue };
+        let Some(merged) = MergedTable::of(new.iter().map(|shard| (&shard.plan, &shard.layout))) else { continue };
+        let cluster = client.cluster().await.map_err(failed)?;
+        let misfits = merged.decide(cluster, found.as_ref()).map_err(|(code, why)| code.refused(why))?;
         let mut found = match found {
             Some(found) => found,
-            None => create(client, (&plan, layout), &new).await?,
+            None => create(client, merged, new.len()).await?,
         };
-        if !found.table.keys.iter().any(|key| key == SHARD) {
-            return Err(StopReason::TargetChanged.refused(not_merged(&plan)));
-        }
         let mode = if found.table.sequence_type.is_some() { Mode::Upsert } else { Mode::Append };
         // A table without such numbers fits no shard.
         let has_rows = match client.max_sequence(database, table, mode).await {
             Err(e) if e.is_retryable() => return Err(failed(e)),
             greatest => greatest.is_ok_and(|greatest| greatest.is_some()),
         };
-        for shard in new {
-            match grow(client, &shard.plan, &mut found).await? {
-                Some(problem) => unfit.push((shard.target.target, problem)),
-                None => floor = floor.max(existing_rows((config, client), shard, has_rows, pending).await?),
+        for (shard, misfit) in new.into_iter().zip(misfits) {
+            let misfit = if misfit.is_some() { misfit } else { grow(client, &shard.plan, &mut found).await? };
+            match misfit {
+                Some(problem) => unfit.push((shard.index, problem)),
+                None => floor = floor.max(existing_rows((config, client), shard, has_rows, notes).await?),
             }
         }
     }
@@ -87,16 +86,12 @@ pub(super) fn changed(plan: &TargetTable, found: Option<&FoundTable>) -> Option<
     Some(format!("{name} was changed in Doris: {}", differences.join("; ")))
 }
 
-async fn create(
-    client: &DorisClient,
-    (plan, layout): (&TargetTable, &TableLayout),
-    all: &[&PlannedShard<'_>],
-) -> Result<FoundTable, RunError> {
-    let mut layout = layout.clone().replicated(&client.replication(&plan.database).await.map_err(failed)?);
-    layout.estimated_bytes = all.iter().filter_map(|shard| shard.layout.estimated_bytes).reduce(u64::saturating_add);
-    client.create_table_with(plan, &layout).await.map_err(failed)?;
-    tracing::info!(table = format!("{}.{}", plan.database, plan.table), shards = all.len(), "created merged table");
-    describe(client, plan).await
+async fn create(client: &DorisClient, table: MergedTable<'_>, shards: usize) -> Result<FoundTable, RunError> {
+    let MergedTable { definition: plan, layout, .. } = table;
+    let layout = layout.replicated(&client.replication(&plan.database).await.map_err(failed)?);
+    client.create_table_with(&plan, &layout).await.map_err(failed)?;
+    tracing::info!(table = format!("{}.{}", plan.database, plan.table), shards, "created merged table");
+    describe(client, &plan).await
 }
 
 async fn describe(client: &DorisClient, plan: &TargetTable) -> Result<FoundTable, RunError> {
@@ -122,9 +117,9 @@ async fn grow(client: &DorisClient, plan: &TargetTable, found: &mut FoundTable) 
 /// Applies `sink.on_existing` to a new shard. Returns the least era whose numbers are above those of its rows.
 async fn existing_rows(
     (config, client): (&Config, &DorisClient),
-    PlannedShard { target, name, plan, spec, .. }: &PlannedShard<'_>,
+    PlannedShard { name, plan, spec, .. }: &PlannedShard<'_>,
     table_has_rows: bool,
-    pending: &mut PendingChanges,
+    notes: &mut BTreeMap<TableKey, TableNotes>,
 ) -> Result<u32, RunError> {
     let shard = Shard::new((&plan.database, &plan.table), name);
     let greatest =
@@ -139,7 +134,8 @@ async fn existing_rows(
                 remove_rows(client, (shard, plan.mode), greatest, StaleRows::Delete).await.map_err(failed)?;
             }
             Rows::Keep => {
-                pending.notes.entry(target.source.clone()).or_default().keeps_rows |= plan.mode == Mode::Upsert;
+                notes.entry(QualifiedName::of(&spec.schema).pair()).or_default().keeps_rows |=
+                    plan.mode == Mode::Upsert;
                 tracing::warn!(
                     table = format!("{}.{}", plan.database, plan.table),
                     shard = name,

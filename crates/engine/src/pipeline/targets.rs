@@ -97,7 +97,7 @@ pub(crate) fn output(
             values.shard = table.shard((&database, &visible)).map(str::to_owned);
             let encoder = RowEncoder::with_rules(schema, &plan, &options, values, auto);
             let columns = encoder.columns_header(&plan);
-            (Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Box::new(plan) }, columns)
+            (Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Arc::new(plan) }, columns)
         }
     };
     Ok(OpenLoad {

@@ -1,9 +1,9 @@
 //! Decides what happens to the Doris table of a target.
 
-use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::FoundTable;
+use millstream_doris_sink::{Cluster, TargetTable};
 
 use super::replacement::Replacement;
 use super::spec::TableSpec;
@@ -66,14 +66,8 @@ impl Target<'_> {
     pub(crate) fn decide(&self, layout: &TableLayout, observed: &Observed) -> Result<Decision, RunError> {
         let (plan, name) = (self.plan()?, format!("{}.{}", self.sink.0, self.sink.1));
         let Some(found) = &observed.table else {
-            let names = observed.cluster.refused_names(&plan).into_iter().map(|name| name.to_string());
-            let settings = layout.problems(&plan).into_iter().map(|problem| format!("{name}: {problem}"));
-            let why = names.chain(settings).collect::<Vec<_>>().join("; ");
-            return Ok(if why.is_empty() {
-                Decision::Create
-            } else {
-                Decision::Reject { code: StopReason::DorisRefuses, why }
-            });
+            let why = cannot_create(observed.cluster, &plan, layout);
+            return Ok(why.map_or(Decision::Create, |why| Decision::Reject { code: StopReason::DorisRefuses, why }));
         };
         if let Some(replacement) = self.replacement(observed)? {
             return Ok(replacement);
@@ -147,6 +141,13 @@ impl Target<'_> {
     fn plan(&self) -> Result<TargetTable, RunError> {
         self.spec.plan(&self.spec.mapping(self.sink)?, self.sink, self.mode)
     }
+}
+
+/// Why Doris would reject a new table, if so.
+pub(super) fn cannot_create(cluster: Cluster, plan: &TargetTable, layout: &TableLayout) -> Option<String> {
+    let names = cluster.refused_names(plan).into_iter().map(|name| name.to_string());
+    let settings = layout.problems(plan).into_iter().map(|why| format!("{}.{}: {why}", plan.database, plan.table));
+    names.chain(settings).reduce(|all, next| format!("{all}; {next}"))
 }
 
 /// What happens to the rows that a merged table has of a new shard.

@@ -1,13 +1,65 @@
-//! Chooses the definition of a new merged table.
+//! Decides what happens to a merged table, from all of its new shards.
 
-use millstream_doris_sink::{DorisType, TargetTable};
+use millstream_doris_sink::layout::TableLayout;
+use millstream_doris_sink::merged::SHARD;
+use millstream_doris_sink::table::FoundTable;
+use millstream_doris_sink::{Cluster, DorisType, TargetTable};
+
+use super::decide::cannot_create;
+use crate::reason::StopReason;
+use crate::sink::shards::does_not_fit;
 
 /// The largest precision of a DECIMAL.
 const MAX_DIGITS: u8 = 38;
 
+/// A merged table with the shards that join it.
+pub(crate) struct MergedTable<'s> {
+    shards: Vec<&'s TargetTable>,
+    /// What it is created with, if Doris does not have it.
+    pub(crate) definition: TargetTable,
+    pub(crate) layout: TableLayout,
+}
+
+impl<'s> MergedTable<'s> {
+    /// Takes the table and the layout that each shard would need alone. `None` if there is no shard.
+    pub(crate) fn of(shards: impl Iterator<Item = (&'s TargetTable, &'s TableLayout)>) -> Option<Self> {
+        let (shards, layouts): (Vec<_>, Vec<_>) = shards.unzip();
+        let (index, definition) = definition(&shards)?;
+        let mut layout = TableLayout::clone(layouts.get(index)?);
+        layout.estimated_bytes = layouts.iter().filter_map(|layout| layout.estimated_bytes).reduce(u64::saturating_add);
+        Some(Self { shards, definition, layout })
+    }
+
+    /// For each shard, why it does not fit, if so. `found` is the table in Doris; without one, it is created first.
+    ///
+    /// # Errors
+    /// No shard can be loaded.
+    pub(crate) fn decide(
+        &self,
+        cluster: Cluster,
+        found: Option<&FoundTable>,
+    ) -> Result<Vec<Option<String>>, (StopReason, String)> {
+        if found.is_none()
+            && let Some(why) = cannot_create(cluster, &self.definition, &self.layout)
+        {
+            return Err((StopReason::DorisRefuses, why));
+        }
+        let found = found.cloned().unwrap_or_else(|| self.definition.as_created());
+        if !found.table.keys.iter().any(|key| key == SHARD) {
+            let TargetTable { database, table, .. } = &self.definition;
+            let why = format!(
+                "{database}.{table} already exists in Doris without the key column {SHARD}, so it cannot be a merged \
+                 table. Drop it, or route to a different table"
+            );
+            return Err((StopReason::TargetChanged, why));
+        }
+        Ok(self.shards.iter().map(|shard| Some(does_not_fit(shard, &shard.growth(&found).err()?))).collect())
+    }
+}
+
 /// The definition that most of `shards` have, so that an odd one does not keep all others out, and the index of the
 /// first such shard. Doris can widen other types later, but decimals must hold every shard's scale from the start.
-pub(crate) fn definition(shards: &[&TargetTable]) -> Option<(usize, TargetTable)> {
+fn definition(shards: &[&TargetTable]) -> Option<(usize, TargetTable)> {
     let mut distinct: Vec<(usize, &TargetTable, usize)> = Vec::new();
     for (index, shard) in shards.iter().enumerate() {
         match distinct.iter_mut().find(|(_, other, _)| other == shard) {

@@ -1,6 +1,7 @@
 //! Decides what each table and target needs, for `check`, for a start and for a table that is added later. Does no I/O.
 
 mod decide;
+mod events;
 mod key;
 pub(crate) mod merged;
 mod mode;
@@ -12,11 +13,12 @@ mod shard_name;
 pub(crate) mod siblings;
 mod spec;
 mod start;
+#[cfg(test)]
+pub(crate) mod tests;
 mod upgrade;
 
 pub(crate) use decide::{Decision, Rows, Target, shard_rows};
 pub(crate) use mode::StartMode;
-pub(crate) use routes::new_target;
 pub(crate) use shard_name::name_shard;
 pub(crate) use spec::{TableKey, TableSpec, by_name, follow_configuration, name, targets_of};
 pub(crate) use start::{Start, StartPlan};

@@ -1,6 +1,6 @@
 //! Says what the next start does with each target, for `check`.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::Serialize;
 
@@ -161,6 +161,8 @@ pub(crate) struct Resumed<'r> {
     pub(crate) plan: &'r StartPlan,
     pub(crate) pending: &'r PendingChanges,
     pub(crate) reshaped: HashMap<TargetNo, Reshaped>,
+    /// The targets whose snapshot is not complete.
+    pub(crate) in_snapshot: HashSet<TargetNo>,
     /// The stream skips to the current binlog position.
     pub(crate) rebuilds_all: bool,
 }
@@ -196,7 +198,8 @@ impl Resumed<'_> {
         match reshaped {
             Some(Err(why)) => fate(Action::Rejected, format!("stops until you resync it: {why}")),
             Some(Ok(plan)) if plan.read != Read::No || !(request.refill && is_upsert) => {
-                let action = if plan.read == Read::No { Action::Altered } else { Action::ReadAgain };
+                let is_read = plan.read != Read::No || self.in_snapshot.contains(&no);
+                let action = if is_read { Action::ReadAgain } else { Action::Altered };
                 fate(action, format!("{} (changed: {})", plan.action, plan.changed))
             }
             _ if request.refill && is_upsert => fate(Action::ReadAgain, "is read again, as `resync` has asked"),
@@ -207,6 +210,7 @@ impl Resumed<'_> {
             _ if destination.has_last_step() || destination.is_reset() => {
                 fate(Action::ReadAgain, "continues to be read again")
             }
+            _ if self.in_snapshot.contains(&no) => fate(Action::ReadAgain, "continues its snapshot"),
             _ if destination.altering().is_some() => fate(Action::Altered, "finishes its schema change"),
             _ => (Action::Unchanged, None),
         }

@@ -23,12 +23,7 @@ pub(crate) struct Routing {
     pub(crate) released: Vec<StoredTarget>,
 }
 
-pub(crate) fn new_target(
-    target: TargetNo,
-    source: (String, String),
-    sink: (String, String),
-    mode: TableMode,
-) -> StoredTarget {
+fn new_target(target: TargetNo, source: (String, String), sink: (String, String), mode: TableMode) -> StoredTarget {
     StoredTarget { target, source, sink, mode, state: TargetState::default(), quarantine: None, emptying: false }
 }
 

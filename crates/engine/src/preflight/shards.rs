@@ -9,8 +9,10 @@ use millstream_doris_sink::{DorisClient, SinkError};
 use super::Findings;
 use super::planned::Planned;
 use crate::config::{Config, Doris};
+use crate::planner::merged::MergedTable;
+use crate::planner::prediction::Action;
 use crate::planner::{Rows, shard_rows};
-use crate::sink::shards::{does_not_fit, not_merged};
+use crate::schema::ident::QualifiedName;
 use crate::text::count;
 
 /// The shards that the findings about one merged table name.
@@ -69,65 +71,48 @@ async fn fate(
             format!("the shard name {:?} of {} {problem}. Change \"shard\" in its route", name(shard), source(shard));
         found.table_problem(&shard.schema.database, &shard.schema.table, problem);
     }
-    let Some(there) = client.find_table(&plan.database, &plan.table).await? else {
-        let names = client.cluster().await?.refused_names(plan).into_iter().map(|name| name.to_string());
-        let problems =
-            first.layout.problems(plan).into_iter().map(|why| format!("{}.{}: {why}", plan.database, plan.table));
-        let refused: Vec<String> = names.chain(problems).collect();
-        if !refused.is_empty() {
-            found.table_problem(&first.schema.database, &first.schema.table, refused.join("; "));
-            return Ok("cannot be created".to_owned());
-        }
-        let key = |shard: &Planned<'_>| {
-            (shard.target.mode, shard.target.keys().map(|key| key.name.to_lowercase()).collect::<Vec<_>>())
-        };
-        if let Some(other) = shards.iter().find(|shard| key(shard) != key(first)) {
-            found.warnings.push(format!(
-                "{} and {} are shards of {}.{}, but differ in their key or mode. The table is made for the most common \
-                 definition, and the shards that do not fit it are quarantined",
-                source(first),
-                source(other),
-                plan.database,
-                plan.table
-            ));
-        }
-        return Ok("will be created".to_owned());
-    };
-    match there.table.keys.iter().position(|key| key == SHARD) {
-        None if found.fresh => {
-            found.problems.push(not_merged(plan));
-            return Ok("differs".to_owned());
-        }
-        Some(1..) => found.warnings.push(format!(
+    let there = client.find_table(&plan.database, &plan.table).await?;
+    if there.as_ref().is_some_and(|there| there.table.keys.iter().skip(1).any(|key| key == SHARD)) {
+        found.warnings.push(format!(
             "{SHARD} is not the first key column of {}.{}, so `verify` and sweeps read the whole table for each shard",
             plan.database, plan.table
-        )),
-        _ => {}
-    }
-    if !found.fresh {
-        // The run compares it with the tables as the state has them.
-        return Ok("will be resumed".to_owned());
-    }
-    let unfit = shards.iter().filter_map(|shard| Some((shard, shard.target.growth(&there).err()?)));
-    for (shard, differences) in unfit.take(NAMED) {
-        found.warnings.push(format!(
-            "{} will be quarantined: {}",
-            source(shard),
-            does_not_fit(&shard.target, &differences)
         ));
     }
-    let (mut filled, mut rows) = (0_usize, Ok(Rows::None));
-    if client.has_rows(&plan.database, &plan.table).await? {
-        for (planned, shard) in shards.iter().map(|planned| (planned, Shard::new(planned.sink(), name(planned)))) {
-            if client.count_shard(shard).await? > 0 {
-                filled = filled.saturating_add(1);
-                let decided = shard_rows(config, &planned.spec, shard);
-                found.problems.extend(decided.clone().err().filter(|_| filled <= NAMED || rows.is_ok()));
-                rows = rows.and(decided);
+    // The start compares the others with Doris, by their stored schemas.
+    let new = Vec::from_iter(shards.iter().copied().filter(|shard| found.stored(shard.schema, shard.sink()).is_none()));
+    let Some(merged) = MergedTable::of(new.iter().map(|shard| (&shard.target, &shard.layout))) else {
+        return Ok(if there.is_some() { "will be resumed" } else { "missing" }.to_owned());
+    };
+    let misfits = match merged.decide(client.cluster().await?, there.as_ref()) {
+        Ok(misfits) => misfits,
+        Err((_, why)) => {
+            new.iter().for_each(|it| found.target_problem(&it.schema.database, &it.schema.table, why.clone()));
+            return Ok("rejected".to_owned());
+        }
+    };
+    let has_rows = there.is_some() && client.has_rows(&plan.database, &plan.table).await?;
+    let (mut unfit, mut filled, mut rows) = (0_usize, 0_usize, Ok(Rows::None));
+    for (planned, misfit) in new.into_iter().zip(misfits) {
+        let shard = Shard::new(planned.sink(), name(planned));
+        let names = (QualifiedName::of(planned.schema), QualifiedName::new(shard.database, shard.table));
+        if let Some(why) = misfit {
+            unfit = unfit.saturating_add(1);
+            found.warnings.extend((unfit <= NAMED).then(|| format!("{} will be quarantined: {why}", source(planned))));
+            found.predictions.set(names, Action::Rejected, Some(format!("rejects a shard: {why}")));
+        } else if has_rows && client.count_shard(shard).await? > 0 {
+            filled = filled.saturating_add(1);
+            let decided = shard_rows(config, &planned.spec, shard);
+            match &decided {
+                Ok(_) => found.predictions.set(names, Action::ReadAgain, None),
+                Err(_) if found.fresh && filled > NAMED && rows.is_err() => {}
+                Err(why) => found.target_problem(&planned.schema.database, &planned.schema.table, why.clone()),
             }
+            rows = rows.and(decided);
         }
     }
     Ok(match rows {
+        Ok(Rows::None) if there.is_none() => "will be created".to_owned(),
+        Ok(Rows::None) if !found.fresh => "will be resumed".to_owned(),
         Ok(Rows::None) => "exists, and has no rows of these shards".to_owned(),
         Ok(Rows::Truncate) => format!("the rows of {filled} of these shards will be removed"),
         Ok(Rows::Keep) => format!("keeps the rows of {filled} of these shards"),

@@ -11,7 +11,7 @@ use millstream_doris_sink::{Cluster, DorisClient, Mode, SinkError, TargetTable};
 use super::planned::Planned;
 use super::{partitions, replicas};
 use crate::config::{Config, Delivery, Doris, Jsonl};
-use crate::planner::merged;
+use crate::planner::merged::MergedTable;
 use crate::preflight::atomic::atomic;
 use crate::preflight::{Findings, Plan, chain, login};
 use crate::schema::catalog::Catalog;
@@ -209,9 +209,8 @@ fn ddl(replicas: &replicas::Defaults<'_>, cluster: Cluster, targets: &[Planned<'
     targets.iter().for_each(|planned| tables.entry(planned.sink()).or_default().push(planned));
     statements.extend(targets.iter().filter_map(|first| {
         let shards = tables.remove(&first.sink())?;
-        let (index, table) = merged::definition(&shards.iter().map(|shard| &shard.target).collect::<Vec<_>>())?;
-        let layout = shards.get(index)?.layout.clone().replicated(replicas.get(&*table.database)?);
-        Some(layout.create_sql(&table, cluster))
+        let MergedTable { definition, layout, .. } = MergedTable::of(shards.iter().map(|it| (&it.target, &it.layout)))?;
+        Some(layout.replicated(replicas.get(&*definition.database)?).create_sql(&definition, cluster))
     }));
     if !statements.iter().all(|statement| statement.is_ascii()) {
         statements.insert(0, "SET enable_unicode_name_support = true".to_owned());

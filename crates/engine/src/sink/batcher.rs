@@ -226,7 +226,7 @@ impl Batcher {
         t.gate = gate;
         table.clone_into(&mut t.table);
         if let Writer::Doris { plan, .. } = &mut t.writer {
-            table.clone_into(&mut plan.table);
+            table.clone_into(&mut Arc::make_mut(plan).table);
         }
     }
 

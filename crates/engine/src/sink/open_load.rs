@@ -84,7 +84,7 @@ pub(crate) fn rows_name((database, table): (&str, &str), shard: Option<&str>) ->
 #[allow(clippy::large_enum_variant, reason = "a box would cost a cache miss for each event")]
 pub(crate) enum Writer {
     /// Rows for Stream Load.
-    Doris { encoder: RowEncoder, batch: Batch, plan: Box<TargetTable> },
+    Doris { encoder: RowEncoder, batch: Batch, plan: Arc<TargetTable> },
     /// Change events, all tables in one buffer ([`Batcher::lines`](crate::sink::batcher::Outputs::lines)).
     Jsonl { encoder: Box<EventEncoder> },
 }

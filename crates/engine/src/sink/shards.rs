@@ -1,8 +1,13 @@
 //! What the start and the lifecycle both do for one shard of a merged table.
 
+use std::sync::Arc;
+
 use millstream_doris_sink::client::{Shard, StaleRows};
-use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::{DorisClient, Mode, SinkError, TargetTable};
+
+use crate::delivery::TargetNo;
+use crate::schema::ident::QualifiedName;
+use crate::topology::Topology;
 
 /// Removes the rows of a shard whose sequence numbers are at most `up_to`, and returns how many there were. Every load
 /// with such numbers must be visible. A statement that Doris runs late removes no newer row.
@@ -29,11 +34,40 @@ pub(crate) fn does_not_fit(plan: &TargetTable, differences: &[String]) -> String
     )
 }
 
-/// The message for a table in Doris that shards are routed to, and that is not a merged one.
-pub(crate) fn not_merged(plan: &TargetTable) -> String {
-    format!(
-        "{}.{} already exists in Doris without the key column {SHARD}, so it cannot be a merged table. Drop it, or route \
-         to a different table",
-        plan.database, plan.table
-    )
+/// The shards that have rows in a merged table, with the columns that each has loaded.
+#[derive(Clone, Default)]
+pub(crate) struct Members(Vec<(TargetNo, Option<Arc<TargetTable>>)>);
+
+impl Members {
+    /// `plan` gives the definition that a target's rows are encoded for.
+    pub(crate) fn of(
+        topology: &Topology,
+        table: &QualifiedName,
+        plan: impl Fn(TargetNo) -> Option<Arc<TargetTable>>,
+    ) -> Self {
+        let loaded = topology.members(table).filter(|(_, shard)| !shard.is_quarantined() && !shard.awaits_refill());
+        // A shard that is being altered may still wait for its columns.
+        Self(loaded.map(|(no, shard)| (no, plan(no).filter(|_| shard.altering().is_none()))).collect())
+    }
+
+    /// Those that have lost rows or values, because the table or a column was dropped in Doris, each with the reason.
+    /// Ask before the table is created or grown, since that hides the loss from idle shards.
+    pub(crate) async fn damaged(
+        &self,
+        client: &DorisClient,
+        table: &QualifiedName,
+    ) -> Result<Vec<(TargetNo, String)>, SinkError> {
+        if self.0.is_empty() {
+            return Ok(Vec::new());
+        }
+        let Some(found) = client.describe_table(&table.database, &table.table).await? else {
+            return Ok(self.0.iter().map(|(no, _)| (*no, format!("{table} no longer exists in Doris"))).collect());
+        };
+        let lacks = |name: &&str| !found.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
+        let damaged = self.0.iter().filter_map(|(no, plan)| {
+            let name = plan.as_ref()?.columns.iter().map(|column| column.name.as_str()).find(lacks)?;
+            Some((*no, format!("{table} is missing the column `{name}` (dropped or renamed in Doris)")))
+        });
+        Ok(damaged.collect())
+    }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use millstream_binlog::Position;
 
-use super::event::{Barrier, Context, Described, Description, TableAction};
+use super::event::{Barrier, Context, Described, Description, NotCreated, TableAction};
 use super::resumption::Resumption;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{Topology, impossible};
@@ -30,7 +30,7 @@ impl Topology {
     pub(super) fn describe(&mut self, name: &QualifiedName) {
         self.last_ticket = self.last_ticket.wrapping_add(1);
         let state = CaptureState::Describing { ticket: self.last_ticket };
-        self.sources.entry(name.clone()).or_insert_with(|| SourceTable::new(CaptureState::Refused)).state = state;
+        self.sources.entry(name.clone()).or_insert_with(|| SourceTable::new(CaptureState::REFUSED)).state = state;
         self.touched.insert(name.clone());
         self.actions.push(TableAction::Describe { table: name.clone(), ticket: self.last_ticket });
     }
@@ -85,7 +85,7 @@ impl Topology {
              after a DDL statement changes it, and at the next start"
         );
         let source = self.source_mut(name)?;
-        source.state = CaptureState::Refused;
+        source.state = CaptureState::REFUSED;
         if source.refusal.replace(reason.clone()) != Some(reason) {
             self.persist_refusals();
         }
@@ -170,7 +170,7 @@ impl Topology {
         let mut own = std::collections::BTreeSet::new();
         description.routes.iter().find_map(|(route, _)| {
             let shard = description.notes.shard((&route.database, &route.table));
-            match (self.taken.clash(&route.to_string(), shard), shard) {
+            match (self.tables.clash(&route.to_string(), shard).and_then(|no| self.source_of(*no).ok()), shard) {
                 (Some(other), Some(shard)) => {
                     Some(format!("its shard name {shard:?} in {route} clashes with the table {other}"))
                 }
@@ -183,10 +183,10 @@ impl Topology {
     pub(super) fn created(
         &mut self,
         name: &QualifiedName,
-        result: Result<bool, Option<String>>,
+        result: Result<bool, NotCreated>,
         context: &Context<'_>,
     ) -> Result<(), RunError> {
-        let state = core::mem::replace(&mut self.source_mut(name)?.state, CaptureState::Refused);
+        let state = core::mem::replace(&mut self.source_mut(name)?.state, CaptureState::REFUSED);
         let CaptureState::Creating { mut description, barrier } = state else {
             return Err(impossible(format_args!("targets of {name} were created, and it is not being added")));
         };
@@ -195,8 +195,13 @@ impl Topology {
                 description.notes.keeps_rows |= keeps_rows;
                 self.attach(name, *description, &barrier, context)
             }
-            Err(Some(reason)) => self.refuse(name, reason),
-            Err(None) => {
+            Err(NotCreated::Refused(reason)) => self.refuse(name, reason),
+            Err(NotCreated::Owned(reason, awaited)) => {
+                self.refuse(name, reason)?;
+                self.source_mut(name)?.state = CaptureState::Refused { awaited };
+                Ok(())
+            }
+            Err(NotCreated::Later(_)) => {
                 self.describe(name);
                 Ok(())
             }
@@ -276,8 +281,9 @@ impl Topology {
         self.source_mut(name)?.notes = notes;
         let source = self.source(name)?;
         // What replaces a table is filled first, whatever the mode.
-        let is_filled = |d: &Destination| d.rebuild.is_some() || d.is_reset();
-        let live = barrier.skips_snapshot && !self.targets_of(source).any(|(_, d)| is_filled(d));
+        let is_filled = |d: &Destination| d.is_replaced() || d.is_reset();
+        let is_resynced = renewal.is_some() && request.refill;
+        let live = barrier.skips_snapshot && !is_resynced && !self.targets_of(source).any(|(_, d)| is_filled(d));
         let state = TargetState { done: Vec::from_iter(live.then(KeyRange::default)), ..TargetState::default() };
         let mut update = self.update(name, source.targets.iter().map(|no| (*no, Some(state.clone()))))?;
         for target in &mut update.targets {

@@ -199,6 +199,10 @@ impl Topology {
             Outcome::Done if change.steps.get(change.next) == Some(&Step::Sweep) => {
                 return self.end_sweep(no, context.now);
             }
+            Outcome::Damaged(members) => {
+                self.damaged(members, context)?;
+                return if self.gate(no).takes_rows() { self.advance(no, false) } else { Ok(()) };
+            }
             Outcome::NeedsRefill => return self.needs_refill(no, &change.statement, context),
             Outcome::Done if !is_swap => {
                 if change.steps.get(change.next) == Some(&Step::Reset) {

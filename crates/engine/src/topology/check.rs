@@ -34,7 +34,7 @@ impl Topology {
             }
             CaptureState::Captured { .. } => None,
             _ if !source.targets.is_empty() => Some("has targets and is not captured"),
-            CaptureState::Refused if source.refusal.is_none() => Some("is refused without a reason"),
+            CaptureState::Refused { .. } if source.refusal.is_none() => Some("is refused without a reason"),
             _ => None,
         };
         if let Some(fault) = fault {
@@ -56,7 +56,7 @@ impl Topology {
     pub(super) fn check(&self) {
         self.sources.keys().for_each(|name| self.check_table(name).unwrap());
         let count = self.sources.values().map(|source| source.targets.len()).sum::<usize>();
-        assert_eq!([self.targets.len(), self.destinations.len(), self.taken.len()], [count; 3]);
+        assert_eq!([self.targets.len(), self.destinations.len(), self.tables.len()], [count; 3]);
         assert!(self.sources.keys().filter(|name| self.is_pending(name)).eq(&self.pending), "{self:#?}");
         assert!(self.targets.keys().filter(|no| self.destination(**no).unwrap().is_changing()).eq(&self.changing));
     }

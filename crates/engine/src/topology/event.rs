@@ -110,6 +110,16 @@ pub(crate) enum Described {
     Refused(String),
 }
 
+/// Why the new destinations of a table cannot be used.
+#[derive(Clone, Debug)]
+pub(crate) enum NotCreated {
+    /// The cause is temporary.
+    Later(String),
+    Refused(String),
+    /// Another pipeline owns these.
+    Owned(String, Vec<(QualifiedName, TableMode)>),
+}
+
 /// What a failure is about. It decides whether the run may continue without the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
@@ -166,6 +176,8 @@ pub(crate) enum Outcome {
     /// A shard is to be emptied for a full table scan, and its rows have higher numbers than that scan would use. The run
     /// must restart first, which gives it higher ones.
     NeedsRestart,
+    /// The step would hide that members of its merged table are [damaged](TableEvent::Damaged). It runs after that is stored.
+    Damaged(Vec<(TargetNo, String)>),
     Refused(String),
 }
 
@@ -215,11 +227,10 @@ pub(crate) enum TableEvent {
     /// The stream has reached this position.
     Passed(Position),
     Barrier(Barrier),
-    /// The answer to [`TableAction::Create`]: whether the tables keep rows from before, or why they cannot be used. `Err(None)`: not
-    /// now.
+    /// The answer to [`TableAction::Create`]: whether the tables keep rows from before, or why they cannot be used.
     Created {
         table: QualifiedName,
-        result: Result<bool, Option<String>>,
+        result: Result<bool, NotCreated>,
     },
     /// A statement changed a captured table. A target without a plan needs a decision, for the given reason.
     Changed {
@@ -244,11 +255,12 @@ pub(crate) enum TableEvent {
         gone: bool,
         emptied: bool,
     },
-    /// The stream skips part of the binlog, which `gap` describes. `gone`: the source no longer has the table.
+    /// The stream skips part of the binlog, which `gap` describes. `gone` and `emptied` are as for `Replaced`.
     ChangesLost {
         table: QualifiedName,
         gap: String,
         gone: bool,
+        emptied: bool,
     },
     /// The binlog's rows do not match the schema.
     RowsDoNotMatch {
@@ -266,6 +278,8 @@ pub(crate) enum TableEvent {
         result: CheckResult,
     },
     Failed(TargetNo, Failure),
+    /// These members of a merged table have lost rows or values in Doris, each for its reason.
+    Damaged(Vec<(TargetNo, String)>),
     ResyncRequested(Vec<(QualifiedName, Request)>),
     /// The time has come to retry a quarantined target.
     Retry(TargetNo),

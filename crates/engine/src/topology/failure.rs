@@ -69,7 +69,9 @@ impl Topology {
             Cause::Destination | Cause::Decision | Cause::Rejection => !targets.contains(no),
         };
         // With nothing else to replicate, a stop is better: the cause can be fixed, and no resync is needed.
-        matches!(cause, Cause::Decision | Cause::Rejection)
+        // If the next start still finds it, that start continues.
+        !self.started
+            || matches!(cause, Cause::Decision | Cause::Rejection)
             || self.targets.keys().any(|no| is_spared(no) && self.gate(*no).takes_rows())
             || self.pending.iter().any(|name| self.sources.get(name).is_some_and(|source| source.renewal.is_some()))
     }
@@ -223,13 +225,18 @@ impl Topology {
         &mut self,
         name: &QualifiedName,
         gap: String,
-        gone: bool,
+        (gone, emptied): (bool, bool),
         context: &Context<'_>,
     ) -> Result<(), RunError> {
+        if !self.source(name)?.is_captured() {
+            return if gone { self.vanished(name, context) } else { Ok(()) };
+        }
         let has_history = self.targets_of(self.source(name)?).any(|(_, d)| d.mode == TableMode::Append);
         self.persist(TableWrite::Requests(vec![(name.clone(), Request::REFILL)]));
         self.release(name, "resync --rebuild", context, |renewal| {
             (renewal.altered, renewal.gone) = (true, gone);
+            renewal.notes.keeps_rows &= !emptied;
+            renewal.notes.keeps_deleted &= !emptied;
             renewal.notes.gaps.extend(has_history.then_some(gap));
         })
     }

@@ -57,8 +57,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use change::{KEEPS_ROWS, MUST_ASK};
 pub(crate) use event::{
-    AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, NewTarget, Origin, Outcome,
-    Planned, TableAction, TableEvent, TargetPlan,
+    AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, NewTarget, NotCreated, Origin,
+    Outcome, Planned, TableAction, TableEvent, TargetPlan,
 };
 pub(crate) use report::{MUST_EMPTY, QuarantinedTarget};
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
@@ -118,6 +118,8 @@ pub(crate) struct Topology {
     sources: BTreeMap<QualifiedName, SourceTable>,
     targets: BTreeMap<TargetNo, Target>,
     destinations: BTreeMap<DestinationId, Destination>,
+    /// Each Doris table with its target, or with its shards as members.
+    tables: Writers<TargetNo>,
     /// Accepted resync requests.
     requests: BTreeMap<QualifiedName, Request>,
     sweep_fence: sweep::Fence,
@@ -126,11 +128,9 @@ pub(crate) struct Topology {
     /// The highest target number ever used, and the last ticket of a description.
     last_target: u32,
     last_ticket: u64,
-    /// Indexes, so that no turn of the loop visits every table: sources with work to do, targets that are altered or rebuilt, and
-    /// who writes to each Doris table.
+    /// Indexes, so that no turn of the loop visits every table: sources with work to do, and targets that are altered or rebuilt.
     pending: BTreeSet<QualifiedName>,
     changing: BTreeSet<TargetNo>,
-    taken: Writers<QualifiedName>,
     /// When quarantined targets are retried, in Unix seconds. It has none whose retry only waits for a barrier.
     retry_times: BTreeMap<TargetNo, u64>,
     /// Captured tables that must be compared with the source, and those of them that were found to differ, with why.
@@ -183,10 +183,13 @@ impl Topology {
             TableEvent::Replaced { table, statement, gone, emptied, .. } => {
                 self.replaced(&table, &statement, (gone, emptied), context)?;
             }
-            TableEvent::ChangesLost { table, gap, gone } => self.changes_lost(&table, gap, gone, context)?,
+            TableEvent::ChangesLost { table, gap, gone, emptied } => {
+                self.changes_lost(&table, gap, (gone, emptied), context)?
+            }
             TableEvent::RowsDoNotMatch { table, what } => self.rows_do_not_match(&table, &what, context)?,
             TableEvent::RowsDoNotFit { table, what } => self.rows_do_not_fit(&table, &what, context)?,
             TableEvent::Failed(target, failure) => self.failed(target, &failure, context)?,
+            TableEvent::Damaged(members) => self.damaged(members, context)?,
             TableEvent::ResyncRequested(requests) => self.resync_requested(requests, context)?,
             TableEvent::Retry(target) => self.retry(target, context)?,
             TableEvent::RetryCancelled(target) => self.set_retry(target, None)?,
@@ -308,7 +311,7 @@ impl Topology {
 
     fn add_target(&mut self, source: &QualifiedName, no: TargetNo, destination: Destination) {
         let id = DestinationId::of(no);
-        self.taken.add(&destination.name.to_string(), destination.shard.as_deref(), source.clone());
+        self.tables.add(&destination.name.to_string(), destination.shard.as_deref(), no);
         self.destinations.insert(id, destination);
         self.targets.insert(no, Target { source: source.clone(), destination: id });
         self.last_target = self.last_target.max(no.0);
@@ -321,7 +324,7 @@ impl Topology {
     fn remove_target(&mut self, no: TargetNo) -> Result<Destination, RunError> {
         let destination = self.targets.remove(&no).and_then(|target| self.destinations.remove(&target.destination));
         let destination = destination.ok_or_else(|| impossible(format_args!("there is no target {}", no.0)))?;
-        self.taken.remove(&destination.name.to_string(), destination.shard.as_deref());
+        self.tables.remove(&destination.name.to_string(), destination.shard.as_deref());
         self.changing.remove(&no);
         self.retry_times.remove(&no);
         Ok(destination)
@@ -329,7 +332,7 @@ impl Topology {
 
     fn is_pending(&self, name: &QualifiedName) -> bool {
         self.sources.get(name).is_some_and(|source| match source.state {
-            CaptureState::Refused => false,
+            CaptureState::Refused { .. } => false,
             CaptureState::Captured { .. } => {
                 self.requests.contains_key(name)
                     || self.differing.contains_key(name)

@@ -6,6 +6,8 @@
 //! recommends, once, and asks for a sweep of the tables from which rows were deleted without logging.
 #![allow(clippy::arithmetic_side_effects, reason = "an overflow in a test is a failure")]
 
+mod start;
+
 use fastrand::Rng;
 
 use super::tests::{ERA, barrier, description, failure, new_store, offset, position, proof, restored, table};
@@ -59,6 +61,8 @@ struct World {
     sequence: i64,
     /// Tables with rows that were deleted without logging, and for which no sweep was requested since.
     stale: BTreeSet<&'static str>,
+    /// The settings have changed, and no start has stored that yet.
+    has_new_settings: bool,
     /// Actions that are left before the crash, and how many there were.
     fuse: Option<usize>,
     actions: usize,
@@ -93,18 +97,11 @@ impl World {
             at: 0,
             sequence: 0,
             stale: BTreeSet::new(),
+            has_new_settings: false,
             fuse,
             actions: 0,
             run,
         }
-    }
-
-    fn start(&mut self) -> Result<(), Crash> {
-        self.run = Run { topology: restored(&self.store, self.rng.u64(..)), ..Run::default() };
-        self.run.topology.check();
-        let states = self.store.read().unwrap().unwrap().targets.into_iter().map(|t| (t.target, t.state)).collect();
-        self.apply(TableEvent::Started { states, new: BTreeSet::new() })?;
-        self.source.clone().into_keys().try_for_each(|table| self.apply(TableEvent::Appeared(name(table))))
     }
 
     fn apply(&mut self, event: TableEvent) -> Result<(), Crash> {
@@ -391,6 +388,8 @@ impl World {
                     self.apply(TableEvent::LogEnd { ticket, end: position(self.log.len()) })?;
                 }
             }
+            (33, _) if is_wild && self.rng.u8(..3) == 0 => self.restart_with_new_settings()?,
+            (34, _) if is_wild && self.rng.u8(..6) == 0 => self.restart_with_full_resync()?,
             (16, _) => self.apply(TableEvent::Passed(position(self.at)))?,
             (17..32, Some(no)) => self.step(no, is_wild)?,
             _ => self.read_event()?,

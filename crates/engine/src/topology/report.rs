@@ -48,7 +48,7 @@ impl Topology {
                 let Some(why) = destination.quarantine() else { continue };
                 add(&destination.name, &why.at, &why.reason, self.way_out(no, (name, source), &why.reason));
             }
-            if let (CaptureState::Refused, Some(reason), Some(renewal)) =
+            if let (CaptureState::Refused { .. }, Some(reason), Some(renewal)) =
                 (&source.state, &source.refusal, &source.renewal)
             {
                 let flag = if self.must_discard(source) { "--truncate " } else { "" };
@@ -64,17 +64,11 @@ impl Topology {
         all
     }
 
-    /// A quarantined target without which no run can begin, and which no request is about to recover: one of the atomic database, or
-    /// any if nothing else is left to do.
-    pub(crate) fn indispensable(&self, has_other_work: bool) -> Option<&super::Destination> {
+    /// A quarantined target of the atomic database that no request is about to recover. No run can begin without it.
+    pub(crate) fn indispensable(&self) -> Option<&super::Destination> {
         let unrequested = self.sources.iter().filter(|(name, _)| !self.request(name).is_any());
-        let mut quarantined =
-            unrequested.flat_map(|(_, source)| self.targets_of(source)).filter(|(_, d)| d.is_quarantined());
-        let is_idle = !has_other_work
-            && self.pending.is_empty()
-            && self.retry_times.is_empty()
-            && self.destinations.values().all(super::Destination::is_quarantined);
-        quarantined.find(|(_, d)| is_idle || d.is_atomic(&self.policy)).map(|(_, destination)| destination)
+        let mut destinations = unrequested.flat_map(|(_, source)| self.targets_of(source)).map(|(_, it)| it);
+        destinations.find(|it| it.is_quarantined() && it.is_atomic(&self.policy))
     }
 
     /// Whether a table's quarantined targets can only be recovered by emptying them.

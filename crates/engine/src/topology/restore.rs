@@ -38,7 +38,7 @@ impl Topology {
             let name = QualifiedName::new(&refused.database, &refused.table);
             if wants(&name) && !this.sources.contains_key(&name) {
                 let refusal = Some(refused.reason.clone());
-                this.sources.insert(name, SourceTable { state: CaptureState::Refused, refusal, ..waiting() });
+                this.sources.insert(name, SourceTable { state: CaptureState::REFUSED, refusal, ..waiting() });
             } else {
                 this.stale_refusals = true;
             }

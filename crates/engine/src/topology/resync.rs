@@ -38,7 +38,7 @@ impl Topology {
             if request.truncate {
                 source.notes.history_end = None;
             }
-            let is_refused = matches!(source.state, CaptureState::Refused);
+            let is_refused = matches!(source.state, CaptureState::Refused { .. });
             self.requests.entry(name.clone()).or_default().join(request);
             if is_refused {
                 self.describe(&name);

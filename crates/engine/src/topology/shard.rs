@@ -7,11 +7,13 @@
 //! | rebuilt, and its history kept under another name | left in quarantine until `resync --sweep` replaces its history |
 
 use super::state::Destination;
-use super::{Context, KEEPS_ROWS, MUST_ASK, Topology};
+use super::{Cause, Context, Failure, KEEPS_ROWS, MUST_ASK, Topology};
 use crate::checkpoint::{Request, Step, Sweep};
 use crate::config::Reread;
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
+use crate::reason::StopReason;
+use crate::schema::ident::QualifiedName;
 
 impl Destination {
     /// Begins to replace all rows of a shard. `next` is the next sequence number of a change.
@@ -29,6 +31,11 @@ impl Destination {
         self.rebuild.is_some() || self.shard.is_some() && (self.sweep.is_some() || self.is_reset())
     }
 
+    /// Whether it is a shard whose rows are about to be replaced, and has got none of the new ones.
+    pub(crate) fn awaits_refill(&self) -> bool {
+        self.is_replaced() && self.altering().is_some_and(|change| matches!(*change.steps, [Step::Adopt | Step::Reset]))
+    }
+
     /// Whether recovering it from quarantine would destroy a history that `request` does not give up.
     pub(crate) fn keeps_history(&self, request: Request) -> bool {
         self.shard.is_some() && self.mode == TableMode::Append && !request.sweep
@@ -36,6 +43,22 @@ impl Destination {
 }
 
 impl Topology {
+    /// The shards of a merged table.
+    pub(crate) fn members(&self, table: &QualifiedName) -> impl Iterator<Item = (TargetNo, &Destination)> {
+        self.tables.shards(&table.to_string()).filter_map(|no| Some((*no, self.destination(*no).ok()?)))
+    }
+
+    /// Quarantines the members of a merged table that have lost rows or values in Doris.
+    pub(super) fn damaged(&mut self, members: Vec<(TargetNo, String)>, context: &Context<'_>) -> Result<(), RunError> {
+        for (no, text) in members {
+            // Its table may have been released or resynced meanwhile.
+            if self.destination(no).is_ok_and(|shard| !shard.awaits_refill()) {
+                self.failed(no, &Failure { why: StopReason::TargetChanged, text, cause: Cause::Rejection }, context)?;
+            }
+        }
+        Ok(())
+    }
+
     /// A shard has a new column, and its rows in Doris do not have the source's value in it.
     pub(super) fn needs_refill(
         &mut self,

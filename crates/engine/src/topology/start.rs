@@ -129,6 +129,11 @@ impl Topology {
         for name in &tables {
             self.requests.remove(name);
             self.touched.insert(name.clone());
+            // The source no longer has it, and the stream skips the statement that says so.
+            if self.sources.get(name).is_some_and(|source| !source.is_captured()) {
+                self.persist(TableWrite::Gone(name.clone()));
+                self.forget(name);
+            }
         }
         self.persist(TableWrite::RequestsDone(tables));
     }

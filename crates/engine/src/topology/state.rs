@@ -31,6 +31,11 @@ impl SourceTable {
         Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None }
     }
 
+    /// Its routes to Doris tables that another pipeline must release first.
+    pub(crate) fn awaited(&self) -> &[(QualifiedName, TableMode)] {
+        if let CaptureState::Refused { awaited } = &self.state { awaited } else { &[] }
+    }
+
     pub(crate) const fn is_captured(&self) -> bool {
         matches!(self.state, CaptureState::Captured { .. })
     }
@@ -47,11 +52,16 @@ pub(crate) enum CaptureState {
     Invisible { until: Position },
     /// Its new destinations are being created, during a barrier.
     Creating { description: Box<Description>, barrier: Box<super::Barrier> },
-    /// It cannot be captured. A statement about it, a resync request or a start describes it again.
-    Refused,
+    /// It cannot be captured. A statement about it, a resync request or a start describes it again. So does the
+    /// release of the `awaited` Doris tables, which another pipeline owns.
+    Refused { awaited: Vec<(QualifiedName, TableMode)> },
     /// Its rows go to the targets that are not quarantined. If there is none, statements are not applied and `schema` may be out of
     /// date.
     Captured { schema: Arc<TableSchema>, whole: bool },
+}
+
+impl CaptureState {
+    pub(super) const REFUSED: Self = Self::Refused { awaited: Vec::new() };
 }
 
 /// A destination has one target, and is numbered like it.

@@ -218,8 +218,15 @@ fn every_event_in_every_state_keeps_the_invariants_or_is_an_internal_error() {
             (TableEvent::Passed(position(9)), &all),
             (barrier(10), &all),
             (TableEvent::Created { table: t(), result: Ok(true) }, &["creating"]),
-            (TableEvent::Created { table: t(), result: Err(None) }, &["creating"]),
-            (TableEvent::Created { table: t(), result: Err(Some("has rows".into())) }, &["creating"]),
+            (TableEvent::Created { table: t(), result: Err(NotCreated::Later("busy".into())) }, &["creating"]),
+            (TableEvent::Created { table: t(), result: Err(NotCreated::Refused("has rows".into())) }, &["creating"]),
+            (
+                TableEvent::Created {
+                    table: t(),
+                    result: Err(NotCreated::Owned("owned".into(), vec![(t(), TableMode::Upsert)])),
+                },
+                &["creating"],
+            ),
             (Bench::changed(vec![Step::Empty]), &OPEN),
             (Bench::changed(vec![Step::Create]), &served),
             (TableEvent::ChangedInPlace { schema, notes: Box::default() }, &captured),
@@ -332,7 +339,7 @@ fn a_replaced_table_with_kept_rows_is_refused_and_counts_as_quarantined() {
     bench.apply(bench.found("t"));
     bench.apply(barrier(10));
     let source = bench.topology.source(&t()).unwrap();
-    assert!(matches!(source.state, CaptureState::Refused) && bench.topology.must_discard(source));
+    assert!(matches!(source.state, CaptureState::Refused { .. }) && bench.topology.must_discard(source));
     let quarantined = bench.topology.quarantined();
     assert!(quarantined.len() == 2 && quarantined[0].way_out.contains("--truncate d.t`"));
 }

@@ -72,7 +72,7 @@ pub(crate) fn list<'n>(
             all.push(report(name.to_string(), destination.name.to_string(), destination.mode, refusal));
         }
         if !source.is_captured() {
-            let reason = if matches!(source.state, CaptureState::Refused) { NOT_FOLLOWED } else { BEING_READ };
+            let reason = if matches!(source.state, CaptureState::Refused { .. }) { NOT_FOLLOWED } else { BEING_READ };
             all.push(report(name.to_string(), name.to_string(), TableMode::Upsert, Some(reason)));
         }
     }
@@ -115,7 +115,7 @@ impl Subject {
             let known = dispatcher.topology().sources().find(|(name, _)| setup.case.same(&name.to_string(), source));
             return Err(match known.map(|(_, source)| &source.state) {
                 Some(CaptureState::Captured { .. }) => Halt::Failed(QUARANTINED.to_owned()),
-                Some(CaptureState::Refused) => Halt::Failed(NOT_FOLLOWED.to_owned()),
+                Some(CaptureState::Refused { .. }) => Halt::Failed(NOT_FOLLOWED.to_owned()),
                 Some(_) => Halt::Changed("the source table was replaced and is being added again".to_owned()),
                 None => Halt::Failed("the source table was dropped".to_owned()),
             });

@@ -2,6 +2,7 @@
 
 mod existing;
 mod idle;
+mod merged;
 mod ownership;
 mod routes;
 mod settings;

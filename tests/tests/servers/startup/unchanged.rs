@@ -30,3 +30,19 @@ fn a_general_rule_may_outlive_its_last_column() {
     bed.sql("UPDATE other SET v = 0");
     bed.ends_equal(&["other"]);
 }
+
+#[test]
+fn a_pipeline_starts_although_doris_has_lost_every_target() {
+    let Some(bed) = fixture(&["t"]) else { return };
+    bed.rig.run_well();
+    for database in [&bed.up, &bed.log] {
+        bed.rig.sql(&format!("DROP TABLE {database}.t")).unwrap();
+    }
+    for _ in 0..2 {
+        assert_eq!(super::predicted(&bed, &bed.rig.config()), ["log.t rejected", "up.t rejected"]);
+        assert_eq!(bed.rig.run().exit.code, 1);
+    }
+    let engine = bed.start();
+    bed.follow_advice("t");
+    bed.stop_when_equal(engine, &["t"]);
+}

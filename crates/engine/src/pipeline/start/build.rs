@@ -15,6 +15,7 @@ use crate::pipeline::start::{RetryState, lines};
 use crate::planner::StartPlan;
 use crate::source::identity::{SourceFacts, prints_plain_doubles, unavailable, unread};
 
+use crate::cascades::Scope;
 use crate::checkpoint::{Backend, Store, StoredState, StoredTarget};
 use crate::config::{self, Config, NameCase, SnapshotMode, TablePatterns, Until};
 use crate::delivery::{Delivery, SourceKind, TargetNo, TargetOffset};
@@ -26,9 +27,11 @@ use crate::failpoint::Hooks;
 use crate::key::Collations;
 use crate::key::weight_cache::Weights;
 use crate::merge::{Merge, RecentXaDecisions, XaTracker};
+use crate::metrics::Report;
+use crate::mutants::Rules;
 use crate::pipeline::RunOptions;
 use crate::pipeline::add_table::TablePreparer;
-use crate::pipeline::driver::{Driver, Inherited, Limits, Parts, StopCondition, chunk_bytes, stream_decoder};
+use crate::pipeline::driver::{Driver, Inherited, Limits, Parts, StopCondition, cascades, chunk_bytes, stream_decoder};
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -44,184 +47,169 @@ use crate::snapshot::xa_recover::{XaPoller, logs_prepare};
 use crate::source::StreamPlan;
 use crate::source::failover::FAILOVER_AFTER;
 use crate::source::monitor::Monitor;
-use crate::topology::TableEvent;
+use crate::topology::{TableEvent, Topology};
 
-/// Makes the loop of what the start has found and written down.
+/// Builds the loop from what the start has found and stored.
 pub(crate) async fn build<'r, B: Backend>(
-    known: Known,
+    mut known: Known,
     (layout, new): (Layout, BTreeSet<TargetNo>),
     offset: Offset,
     (store, options, stop): (&'r mut Store<B>, &RunOptions, watch::Receiver<bool>),
     session: &'r mut RunContext,
     carried: &mut RetryState,
 ) -> Result<Driver<'r, B>, RunError> {
-    let Known { mut control, connect, facts, upstream, fence, parts_are_logged, state, doris, config, .. } = known;
     let Layout { era, marks, claims, survey: Survey { plan, pending, .. }, executor, recovered, .. } = layout;
-    let (StartPlan { tables, appeared, vanished, routing, .. }, topology) = (plan, executor.into_topology());
-    let targets: Vec<StoredTarget> =
-        routing.targets.into_iter().filter(|t| recovered.contains_key(&t.target)).collect();
-    let Offset { begin, source, xa: xa_place, history } = offset;
-    let (config, hosts) = (&config, &mut carried.hosts);
-    let stream = TargetOffset::boundary(begin.clone());
-    let history = HistoryTracker::new(history, &begin);
-    let dialect = ChunkReadMode::choose(&dialect_facts(&mut control, facts.kind).await.map_err(unread)?);
+    let (StartPlan { tables, appeared, routing, .. }, topology) = (plan, executor.into_topology());
+    let targets = Vec::from_iter(routing.targets.into_iter().filter(|t| recovered.contains_key(&t.target)));
+    let Known { control, facts, state, config, .. } = &mut known;
+    let dialect = ChunkReadMode::choose(&dialect_facts(control, facts.kind).await.map_err(unread)?);
     let fencing = options.fence(WatermarkReader::new(dialect, facts.kind));
-    let goal = goal_of(config, options, &mut carried.goal, &facts)?;
-    if matches!(goal, StopCondition::Position(_)) && !hosts.is_first_server(&facts.server_uuid) {
-        return Err(StopReason::StartPosition.stopped(format!(
-            "the source is now {hosts}, where the file and offset in --until are not valid. Use a GTID set instead"
-        )));
-    }
-    let collations = Collations::read(&mut control, tables.iter().map(|t| &*t.schema)).await.map_err(unavailable)?;
-    let is_kept = |t: &&StoredTarget| !topology.request(&QualifiedName::from(&t.source)).refill;
-    check_bounds(
-        &mut control,
-        &tables,
-        &targets.iter().filter(is_kept).cloned().collect::<Vec<_>>(),
-        &recovered,
-        &collations,
-    )
-    .await?;
-    let xa = XaTracker::new(xa_place.clone(), fence, logs_prepare(control.version()));
-    let mut start_fence = source.fence();
-    let mut listed = BTreeSet::new();
-    if !fencing.dialect.covers_xa() {
-        listed = prepared_xa(&mut control).await.map_err(unread)?;
-        if !listed.is_empty() {
-            start_fence = Some(reader::high_watermark(&mut control).await.map_err(unread)?);
-        }
-    }
-    let plain_doubles = prints_plain_doubles(&mut control).await.map_err(unavailable)?;
-    let logs_xa_late = logs_xa_late(control.version());
-    let scope = crate::cascades::Scope::new(config, facts.case, store.follows_cascades()?);
-    let names =
-        tables.iter().map(|t| QualifiedName::of(&t.schema)).chain(appeared.iter().map(QualifiedName::from)).collect();
-    let cascades = crate::pipeline::driver::cascades::start(
-        &mut control,
-        store.suspects()?,
-        (scope, names),
-        state.record.is_some(),
-    )
-    .await?;
-    control.close().await;
-
-    let mut last_epoch = state.record.as_ref().map_or(0, |r| r.epoch);
-    if let (config::Sink::Doris(config::Doris { atomic: Some(database), .. }), Some(client)) = (&config.sink, &doris) {
-        // One that is shown already would count as moved.
-        let shown = client.shown_epoch(database, state.pipeline).await;
-        let shown = shown.map_err(sink::unanswered)?;
-        last_epoch = last_epoch.max(shown.unwrap_or(0));
-    }
-    let epoch = last_epoch.saturating_add(1);
-    let flush_bytes = usize::try_from(config.sink.flush().bytes).unwrap_or(usize::MAX);
-    let mut outputs = Batcher::new(state.pipeline, era, flush_bytes, config.state_dir.clone());
-    let mut merge = Merge::new(begin.clone(), start_fence, options.rules());
-    if !fencing.dialect.covers_xa() {
-        merge.lw_lacks_xa();
-    }
-    let wanted = Box::new(Patterns { patterns: config.source.tables.clone(), case: facts.case });
-    let delivery = Delivery::new(era, epoch);
-    let limits =
-        Limits { failover_after: hosts.are_several().then_some(FAILOVER_AFTER), ..limits(config, session.workers) };
-    outputs.set_room(limits.output);
-    outputs.set_log_values(config.operation().log_values);
-    let weights = Weights::new(limits.weights);
-    let room = XaBuffer::new(&config.state_dir, limits.xa).map_err(|e| {
-        StopReason::StateDirectory.stopped(format!("{} cannot be read: {e}", config.state_dir.display()))
-    })?;
-    let decided = RecentXaDecisions::new(!fencing.dialect.covers_xa(), &listed, &xa_place);
-    let xa = Xa::new(xa, room, begin, xa_place, decided);
-    let mut dispatcher =
-        Dispatcher::new(stream_decoder(), topology, merge, delivery, outputs, xa, stream, wanted, facts.case, weights);
-    let mut report = core::mem::take(&mut carried.total);
-    if let config::Sink::Doris(doris) = &config.sink {
-        report.delivery = Some(doris.delivery.describe());
-    }
-    dispatcher.carry(Carried {
-        report,
-        barrier: session.barrier.clone(),
-        rules: config.table_rules.clone(),
-        writes_lines: matches!(config.sink, config::Sink::Jsonl(_)),
-        plain_doubles,
-        xa_is_logged_late: logs_xa_late,
-        history,
-    });
+    let goal = stop_condition(config, options, carried, facts)?;
+    let collations = Collations::read(control, tables.iter().map(|t| &*t.schema)).await.map_err(unavailable)?;
+    let resumed = targets.iter().filter(|t| !topology.request(&QualifiedName::from(&t.source)).refill);
+    check_bounds(control, &tables, &Vec::from_iter(resumed.cloned()), &recovered, &collations).await?;
+    let scope = Scope::new(config, facts.case, store.follows_cascades()?);
+    let names = tables.iter().map(|t| QualifiedName::of(&t.schema)).chain(appeared.iter().map(QualifiedName::from));
+    let cascades =
+        cascades::start(control, store.suspects()?, (scope, names.collect()), state.record.is_some()).await?;
+    let failover_after = carried.hosts.are_several().then_some(FAILOVER_AFTER);
+    let limits = Limits { failover_after, ..limits(config, session.workers) };
+    let (dialect, rules, hooks) = (fencing.dialect, options.rules(), &options.hooks);
+    let stream = Stream { offset, era, dialect, rules, limits: &limits };
+    let mut dispatcher = Box::pin(stream.dispatcher(&mut known, topology, session, &mut carried.total)).await?;
     dispatcher.remember(&pending.migrations);
     *dispatcher.cascades_mut() = cascades;
-    let client = doris.clone();
-    if let Some(client) = &client {
-        // Whatever removes the rows of a shard waits for the last load of its table, and knows only those of this run.
-        let shards: BTreeMap<_, _> =
-            state.targets.iter().filter(|t| pending.shard(t).is_some()).map(|t| (t.target, &t.sink.0)).collect();
-        let loads = state.record.iter().flat_map(|record| &record.loads);
-        let loads: BTreeSet<_> = loads.filter_map(|load| Some((*shards.get(&load.id.target)?, &load.label))).collect();
-        let labels = loads.into_iter().filter_map(|(database, label)| Some((database.clone(), label.parse().ok()?)));
-        sink::wait_published(client, labels.collect::<Vec<_>>().into_iter()).await?;
-    }
-    let sink =
-        sink(config, CommitStrategy::of(config, store.lease()), &options.hooks, marks, &state, &targets, era).await?;
-    let plan = StreamPlan {
-        connect: connect.clone(),
-        server_id: config.source.server_id,
-        replica_uuid: state.replica_uuid.clone(),
-        server_uuid: facts.server_uuid.clone(),
-    };
-    let preparer = TablePreparer {
-        config: config.clone(),
-        client,
-        claims,
-        connect: connect.clone(),
-        server_uuid: facts.server_uuid.clone(),
-        case: facts.case,
-        dialect: fencing.dialect,
-    };
-    let monitor = Monitor::start(hosts.watched(), plan.server_uuid.clone(), &upstream, session.board.clone());
-    let parts = Parts {
-        monitor,
-        dispatcher,
-        sink,
-        store,
-        era,
-        workers: Workers::start(
-            session.workers,
-            &connect,
-            // A chunk ends behind a row that is larger than any chunk may be, so that no reader waits for another such row while it
-            // has one.
-            LargePackets::over(chunk_bytes(limits.chunks, 1)),
-            &plan.server_uuid,
-            (fencing, config.snapshot.backfill),
-            &options.hooks,
-            options.rules(),
-        ),
-        preparer: Arc::new(preparer),
-        session,
-        xa_poller: XaPoller::start(connect.clone(), plan.server_uuid.clone()),
+
+    let Known { control, connect, facts, upstream, parts_are_logged, state, doris: client, config, .. } = known;
+    control.close().await;
+    let sink = sink(&config, CommitStrategy::of(&config, store.lease()), hooks, marks, &state, &targets, era).await?;
+    let SourceFacts { server_uuid, case, .. } = facts;
+    // A chunk ends after a row that exceeds the chunk size, so that no reader waits for a second such row.
+    let large = LargePackets::over(chunk_bytes(limits.chunks, 1));
+    let reads = (fencing, config.snapshot.backfill);
+    let mut driver = Driver::new(Parts {
+        monitor: Monitor::start(carried.hosts.watched(), server_uuid.clone(), &upstream, session.board.clone()),
+        workers: Workers::start(session.workers, &connect, large, &server_uuid, reads, hooks, rules),
+        xa_poller: XaPoller::start(connect.clone(), server_uuid.clone()),
         weight_fetcher: WeightFetcher::start(
-            connect,
-            plan.server_uuid.clone(),
+            connect.clone(),
+            server_uuid.clone(),
             collations.clone(),
-            options.hooks.clone(),
-            limits.failover_after,
+            hooks.clone(),
+            failover_after,
         ),
-        collations,
-        rules: options.rules(),
-        hooks: options.hooks.clone(),
-        plan,
-        limits,
-        goal,
-        stop,
+        plan: StreamPlan {
+            connect: connect.clone(),
+            server_id: config.source.server_id,
+            replica_uuid: state.replica_uuid.clone(),
+            server_uuid: server_uuid.clone(),
+        },
+        preparer: Arc::new(TablePreparer { config, client, claims, connect, server_uuid, case, dialect }),
         inherited: Inherited {
             paces: core::mem::take(&mut carried.paces),
             parts_are_logged,
             partial_updates: carried.partial_updates.clone(),
         },
-    };
+        hooks: hooks.clone(),
+        dispatcher,
+        sink,
+        store,
+        era,
+        session,
+        collations,
+        rules,
+        limits,
+        goal,
+        stop,
+    });
     let mut events = vec![TableEvent::Started { states: recovered, new }];
-    events.extend(vanished.iter().map(|table| TableEvent::Vanished(table.into())));
     events.extend(appeared.iter().map(|table| TableEvent::Appeared(table.into())));
-    let mut driver = Driver::new(parts);
     driver.begin(events).await?;
     Ok(driver)
+}
+
+/// Where the stream begins, and how it is merged with snapshots.
+struct Stream<'l> {
+    offset: Offset,
+    era: u32,
+    dialect: ChunkReadMode,
+    rules: Rules,
+    limits: &'l Limits,
+}
+
+impl Stream<'_> {
+    /// The dispatcher continues to count in `report`.
+    async fn dispatcher(
+        self,
+        Known { control, facts, fence, state, doris, config, .. }: &mut Known,
+        topology: Topology,
+        session: &RunContext,
+        report: &mut Report,
+    ) -> Result<Dispatcher, RunError> {
+        let Self { offset: Offset { begin, source, xa: xa_place, history }, era, dialect, rules, limits } = self;
+        let listed = if dialect.covers_xa() { BTreeSet::new() } else { prepared_xa(control).await.map_err(unread)? };
+        let start_fence = if listed.is_empty() {
+            source.fence()
+        } else {
+            Some(reader::high_watermark(control).await.map_err(unread)?)
+        };
+        let plain_doubles = prints_plain_doubles(control).await.map_err(unavailable)?;
+        let mut last_epoch = state.record.as_ref().map_or(0, |r| r.epoch);
+        if let (config::Sink::Doris(config::Doris { atomic: Some(database), .. }), Some(client)) = (&config.sink, doris)
+        {
+            // An epoch that is visible already would count as published.
+            let shown = client.shown_epoch(database, state.pipeline).await.map_err(sink::unanswered)?;
+            last_epoch = last_epoch.max(shown.unwrap_or(0));
+        }
+        let delivery = Delivery::new(era, last_epoch.saturating_add(1));
+        let flush_bytes = usize::try_from(config.sink.flush().bytes).unwrap_or(usize::MAX);
+        let mut outputs = Batcher::new(state.pipeline, era, flush_bytes, config.state_dir.clone());
+        outputs.set_room(limits.output);
+        outputs.set_log_values(config.operation().log_values);
+        let mut merge = Merge::new(begin.clone(), start_fence, rules);
+        if !dialect.covers_xa() {
+            merge.lw_lacks_xa();
+        }
+        let buffer = XaBuffer::new(&config.state_dir, limits.xa).map_err(|e| {
+            StopReason::StateDirectory.stopped(format!("{} cannot be read: {e}", config.state_dir.display()))
+        })?;
+        let (stream, history) = (TargetOffset::boundary(begin.clone()), HistoryTracker::new(history, &begin));
+        let tracker = XaTracker::new(xa_place.clone(), fence.clone(), logs_prepare(control.version()));
+        let decided = RecentXaDecisions::new(!dialect.covers_xa(), &listed, &xa_place);
+        let xa = Xa::new(tracker, buffer, begin, xa_place, decided);
+        let (case, weights) = (facts.case, Weights::new(limits.weights));
+        let wanted = Box::new(Patterns { patterns: config.source.tables.clone(), case });
+        let mut dispatcher =
+            Dispatcher::new(stream_decoder(), topology, merge, delivery, outputs, xa, stream, wanted, case, weights);
+        if let config::Sink::Doris(doris) = &config.sink {
+            report.delivery = Some(doris.delivery.describe());
+        }
+        dispatcher.carry(Carried {
+            report: core::mem::take(report),
+            barrier: session.barrier.clone(),
+            rules: config.table_rules.clone(),
+            writes_lines: matches!(config.sink, config::Sink::Jsonl(_)),
+            plain_doubles,
+            xa_is_logged_late: logs_xa_late(control.version()),
+            history,
+        });
+        Ok(dispatcher)
+    }
+}
+
+fn stop_condition(
+    config: &Config,
+    options: &RunOptions,
+    RetryState { goal, hosts, .. }: &mut RetryState,
+    facts: &SourceFacts,
+) -> Result<StopCondition, RunError> {
+    let goal = goal_of(config, options, goal, facts)?;
+    if matches!(goal, StopCondition::Position(_)) && !hosts.is_first_server(&facts.server_uuid) {
+        return Err(StopReason::StartPosition.stopped(format!(
+            "the source is now {hosts}, where the file and offset in --until are not valid. Use a GTID set instead"
+        )));
+    }
+    Ok(goal)
 }
 
 /// Shares of the memory budget: an eighth for packets, a quarter for held changes, an eighth for chunk rows, and three

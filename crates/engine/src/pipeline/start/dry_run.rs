@@ -12,6 +12,7 @@ use crate::control::command::{Answer, Command};
 use crate::control::exchange;
 use crate::delivery::resume;
 use crate::error::RunError;
+use crate::key::KeyRange;
 use crate::mutants::Rules;
 use crate::planner::StartMode;
 use crate::planner::prediction::{Predictions, Resumed};
@@ -92,7 +93,7 @@ async fn predict(
     executor.persist(store)?;
     let state = &store.read()?.unwrap_or_else(|| state.clone());
     let survey = Survey::new(config, (control, facts), (store, state, past), executor.topology()).await?;
-    survey.unroute(config, &mut executor)?;
+    survey.unroute(&mut executor)?;
     survey.stop_unfit(&mut executor)?;
     if let Some(client) = &client {
         survey.stop_changed((config, client), (state, &|_| false), &mut executor).await?;
@@ -104,6 +105,7 @@ async fn predict(
         plan: &survey.plan,
         pending: &survey.pending,
         reshaped: reshaped.map(|target| (target.no, target)).collect(),
+        in_snapshot: state.targets.iter().filter(|t| t.state.done != [KeyRange::default()]).map(|t| t.target).collect(),
         rebuilds_all: rebuild == Some(RebuildWhen::Always),
     };
     for (no, why) in resumed.reshaped.values().filter_map(|t| Some((t.no, t.plan.as_ref()?.as_ref().err()?))) {

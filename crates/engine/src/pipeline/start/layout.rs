@@ -20,7 +20,7 @@ use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
 use crate::pipeline::RunOptions;
 use crate::pipeline::claims::{StartClaims, routes};
-use crate::pipeline::prepare::prepare_targets;
+use crate::pipeline::prepare::{NewRoute, prepare_targets, with_sources};
 use crate::planner::StartMode;
 use crate::random::random_bits;
 use crate::schema::annotations;
@@ -28,6 +28,7 @@ use crate::schema::ident::QualifiedName;
 use crate::sink::doris::claims::{Claimant, Ledger};
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::{Found, Hold, Marks, nothing_is_lost};
+use crate::sink::wait_published;
 use crate::topology::QuarantinedTarget;
 
 /// What was found of them.
@@ -72,7 +73,7 @@ pub(crate) async fn lay_out<B: Backend>(
         *state = now;
     }
     executor.read_positions(state);
-    let removal = survey.unroute(config, &mut executor)?;
+    let removal = survey.unroute(&mut executor)?;
     if *past != StartMode::Dropped {
         executor.topology().quarantined().iter().for_each(QuarantinedTarget::log);
     }
@@ -175,7 +176,14 @@ impl Layout {
             nothing_is_lost(client, (&plan.routing.targets, pending), &config.state_dir).await?;
         }
         self.executor.recovered(&state.stream, &self.recovered);
-        Ok(())
+        // Whatever removes the rows of a shard or of a dropped table waits for its last load, and knows only those of this run.
+        let swept = state.targets.iter().filter(|t| pending.shard(t).is_some() || plan.missing.contains(&t.source));
+        let databases: BTreeMap<_, _> = swept.map(|t| (t.target, &t.sink.0)).collect();
+        let loads = state.record.iter().flat_map(|record| &record.loads);
+        let loads: BTreeSet<_> =
+            loads.filter_map(|load| Some((*databases.get(&load.id.target)?, &load.label))).collect();
+        let labels = loads.into_iter().filter_map(|(database, label)| Some((database.clone(), label.parse().ok()?)));
+        wait_published(client, labels.collect::<Vec<_>>().into_iter()).await
     }
 
     /// Compares the stored targets with Doris, and claims and prepares the new ones. Returns the least era allowed.
@@ -202,10 +210,12 @@ impl Layout {
             .await
             .map_err(|e| RunError::away(format!("cannot read the comments of the source's tables: {e}")))?;
         let Survey { plan, pending, former, .. } = survey;
-        let prepare = async || prepare_targets((config, client), (&plan.tables, &annotations), &new, pending).await;
+        let routes = with_sources(&plan.tables, new.iter())?.into_iter();
+        let routes = Vec::from_iter(routes.map(|(to, spec)| NewRoute { spec, sink: to.sink.clone(), mode: to.mode }));
+        let prepare = async || prepare_targets((config, client), (&routes, &annotations), &mut pending.notes).await;
         let (least_era, unfit) = Box::pin(claims.claim_and_prepare((config, connect), prepare)).await?;
-        left.extend(unfit.iter().map(|(no, _)| *no));
-        self.unfit = unfit;
+        self.unfit = unfit.into_iter().filter_map(|(index, why)| Some((new.get(index)?.target, why))).collect();
+        left.extend(self.unfit.iter().map(|(no, _)| *no));
         unchanged.keep(client, store, |no| former.is_none() && !left.contains(&no)).await?;
         Ok(least_era.max(store.remark(Remark::LeastEra)?.unwrap_or(0)))
     }

@@ -9,6 +9,7 @@ mod executor;
 mod identify;
 mod layout;
 mod lines;
+mod missing;
 mod offset;
 mod owner;
 mod persist;

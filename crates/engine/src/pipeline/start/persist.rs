@@ -3,25 +3,24 @@
 //! The last checkpoint is settled first, or a restart would recover it over the targets' new positions. One write then
 //! stores the settings with every transition.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 
 use super::identify::Known;
 use super::layout::Layout;
 use super::offset::Offset;
-use super::reshape;
 use super::survey::Survey;
+use super::{missing, reshape};
 use crate::checkpoint::{Backend, Remark, Store, StoredTarget};
 use crate::config::{self, Config, SnapshotMode};
-use crate::delivery::{TargetNo, TargetOffset, TargetState};
+use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
-use crate::merge::KeyRange;
 use crate::planner::{StartMode, name};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::Hold;
 use crate::source::identity::check_xa;
-use crate::topology::{NewTarget, Origin, Planned, TableEvent};
+use crate::topology::{AllCommitted, TableEvent, impossible};
 
 /// Stores it. Returns the targets that begin with this start.
 pub(crate) async fn persist<B: Backend>(
@@ -64,11 +63,7 @@ pub(crate) async fn persist<B: Backend>(
     if past == StartMode::Dropped {
         // The requests are there until all of this is durable: a crash before that begins it again.
         store.forget_past(era, &stream)?;
-        // Only tables that are still to be added need their requests.
-        let Survey { plan, pending, .. } = &layout.survey;
-        let appeared: HashSet<QualifiedName> = plan.appeared.iter().map(QualifiedName::from).collect();
-        let done = pending.requests.keys().filter(|name| !appeared.contains(name)).cloned().collect();
-        layout.executor.apply(TableEvent::ResyncBegun(done))?;
+        layout.executor.apply(layout.survey.plan.resync_begun(&layout.survey.pending))?;
         store.write_tables(era, &layout.executor.take_writes(), Vec::new())?;
         tracing::warn!("resyncing all tables into emptied targets, starting from the current binlog position");
     }
@@ -77,7 +72,19 @@ pub(crate) async fn persist<B: Backend>(
     if store.remark::<Vec<String>>(Remark::ProtectedTables)?.unwrap_or_default() != protected {
         store.set_remark(Remark::ProtectedTables, &protected)?;
     }
+    release_vanished(known, layout).await?;
+    layout.executor.persist(store)?;
     Ok(new)
+}
+
+async fn release_vanished(known: &mut Known, layout: &mut Layout) -> Result<(), RunError> {
+    let proof = AllCommitted::when(true).ok_or_else(|| impossible("the last checkpoint is not settled"))?;
+    for table in Vec::from_iter(layout.survey.plan.vanished.iter().map(QualifiedName::from)) {
+        let emptied = missing::remove_rows(known, layout, &table).await?;
+        let statement = "DROP or RENAME of a quarantined table".to_owned();
+        layout.executor.apply(TableEvent::Replaced { proof, table, statement, gone: true, emptied })?;
+    }
+    Ok(())
 }
 
 /// Whether loads are visible before their checkpoint.
@@ -108,7 +115,7 @@ fn store_tables<B: Backend>(
         store.write_tables(*era, &core::mem::take(removal), Vec::new())?;
     }
     store.settle(*era, stream, &Vec::from_iter(recovered.clone()))?;
-    for planned in planned_tables((config, past), survey, &holds_more) {
+    for planned in plan.to_store((config, past), (pending, &survey.stored_notes), survey.new_targets(), &holds_more) {
         recovered.extend(planned.targets.iter().map(|target| (target.no, target.state.clone())));
         executor.apply(TableEvent::Planned(Box::new(planned)))?;
     }
@@ -123,42 +130,6 @@ fn store_tables<B: Backend>(
     }
     recovered.retain(|no, _| !executor.is_out(*no));
     Ok(store.reshape(*era, config.shaping(), &[core::mem::take(removal), executor.take_writes()].concat())?)
-}
-
-/// The tables for which the plan has something to store.
-fn planned_tables(
-    (config, past): (&Config, StartMode),
-    survey: &Survey,
-    holds_more: &dyn Fn(&StoredTarget) -> bool,
-) -> Vec<Planned> {
-    let Survey { plan, pending, stored_notes, .. } = survey;
-    let mut new: HashMap<_, Vec<NewTarget>> = HashMap::new();
-    for target in survey.new_targets() {
-        let origin = match target.emptying {
-            true => Origin::Resynced,
-            false if plan.routing.remoded.contains(&target.target) => Origin::OtherMode,
-            false => Origin::New,
-        };
-        // What replaces a table is filled first, whatever the mode.
-        let is_read = past == StartMode::Dropped || origin != Origin::New || pending.begins_empty(target);
-        let is_live = config.snapshot.mode == SnapshotMode::Never && !is_read;
-        let done = Vec::from_iter(is_live.then(KeyRange::default));
-        let state = TargetState { ahead: None, done, may_hold_more: holds_more(target) };
-        let (no, name, mode) = (target.target, QualifiedName::from(&target.sink), target.mode);
-        new.entry(&target.source).or_default().push(NewTarget { no, name, mode, state, origin });
-    }
-    let planned = plan.tables.iter().filter_map(|table| {
-        let key = QualifiedName::of(&table.schema).pair();
-        let (is_new, targets) = (plan.unstored.contains(&key), new.remove(&key).unwrap_or_default());
-        (is_new || !targets.is_empty() || pending.notes.get(&key) != stored_notes.get(&key)).then(|| Planned {
-            table: table.stored(),
-            is_new,
-            is_reset: past == StartMode::Dropped,
-            notes: pending.notes(&key.0, &key.1),
-            targets,
-        })
-    });
-    planned.collect()
 }
 
 fn log_removal(Survey { plan, pending, .. }: &Survey) {

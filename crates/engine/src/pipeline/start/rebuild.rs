@@ -10,6 +10,7 @@ use crate::offset::XaCheckpoint;
 use crate::offset::history::History;
 use crate::pipeline::start::identify::Known;
 use crate::pipeline::start::layout::Layout;
+use crate::pipeline::start::missing;
 use crate::schema::catalog;
 use crate::source::identity::unavailable;
 use crate::topology::TableEvent;
@@ -20,23 +21,25 @@ pub(super) async fn rebuild_all<B: Backend>(
     layout: &mut Layout,
     store: &mut Store<B>,
 ) -> Result<(), RunError> {
-    let (Known { control, facts, state, .. }, Layout { era, executor, removal, recovered, .. }) = (known, layout);
+    let (Known { facts, state, .. }, Layout { era, executor, removal, recovered, .. }) = (&*known, &mut *layout);
     let (era, from, now) = (*era, resume(&state.stream, recovered), facts.now());
     store.write_tables(era, removal, Vec::new())?;
     store.settle(era, &from, &Vec::from_iter(recovered.clone()))?;
     executor.recovered(&from, recovered);
     let gap =
         format!("{} (from {} to {now})", humantime::format_rfc3339_seconds(std::time::SystemTime::now()), from.passed);
-    let captured = executor.topology().sources().filter(|(_, source)| source.is_captured());
-    for table in captured.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
-        let found = catalog::is_table(control, &table.database, &table.table, facts.case).await.map_err(unavailable)?;
-        executor.apply(TableEvent::ChangesLost { table, gap: gap.clone(), gone: found.is_none() })?;
+    let loaded = executor.topology().sources().filter(|(_, source)| source.is_captured() || source.renewal.is_some());
+    for table in loaded.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+        let found = catalog::is_table(&mut known.control, &table.database, &table.table, known.facts.case);
+        let gone = found.await.map_err(unavailable)?.is_none();
+        let emptied = gone && missing::remove_rows(known, layout, &table).await?;
+        layout.executor.apply(TableEvent::ChangesLost { table, gap: gap.clone(), gone, emptied })?;
     }
-    executor.persist(store)?;
+    layout.executor.persist(store)?;
     store.relocate(
         era,
         &Relocation {
-            source: SourceState::followed(None, &facts.server_uuid, &facts.end),
+            source: SourceState::followed(None, &known.facts.server_uuid, &known.facts.end),
             stream: TargetOffset::boundary(now),
             targets: BTreeMap::new(),
             xa: XaCheckpoint::default(),

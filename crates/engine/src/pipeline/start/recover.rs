@@ -14,7 +14,7 @@ use crate::checkpoint::PendingChanges;
 use crate::checkpoint::{StoredState, StoredTarget};
 use crate::delivery::{EpochRecord, LoadAction, LoadFate, LoadRecord, TableMode, TargetNo, TargetState, fate};
 use crate::delivery::{in_order, plan_shared};
-use crate::error::{RESYNC_HINT, RunError};
+use crate::error::RunError;
 use crate::failpoint::Hooks;
 use crate::pipeline::start::executor::Executor;
 use crate::reason::StopReason;
@@ -75,14 +75,22 @@ pub(crate) async fn recover(
     };
     // A commit can fail between the look and the act; then everything is looked at again.
     for _ in 0..5 {
-        let fates = fates(record, (state, pending), client, staged).await?;
-        let plan = plan_shared(record, &fates).map_err(|e| {
-            StopReason::TransactionsChanged.stopped(format!(
+        let fates = fates(&without(record, executor), (state, pending), client, staged).await?;
+        let plan = loop {
+            let e = match plan_shared(&without(record, executor), &fates) {
+                Ok(plan) => break plan,
+                Err(e) => e,
+            };
+            let text = format!(
                 "load {} is visible in Doris, but the earlier load {} of the same table is not: Doris transactions \
-                 were changed manually. To recover, {RESYNC_HINT}",
+                 were changed manually",
                 e.visible, e.lost
-            ))
-        })?;
+            );
+            // The shards of a merged table share loads.
+            for load in record.loads.iter().filter(|load| load.label == e.lost) {
+                executor.fail(load.id.target, StopReason::TransactionsChanged, &text)?;
+            }
+        };
         let mut again = false;
         for (no, txn, action) in in_order(&plan) {
             let Some(stored) = state.targets.iter().find(|t| t.target == no) else { continue };

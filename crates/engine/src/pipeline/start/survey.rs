@@ -105,25 +105,22 @@ impl Survey {
     /// nothing can reject the start any more.
     ///
     /// # Errors
-    /// A run needs something to do, and all targets of an atomic database.
-    pub(super) fn unroute(&self, config: &Config, executor: &mut Executor) -> Result<Vec<TableWrite>, RunError> {
-        let StartPlan { routing, forgotten, appeared, missing, .. } = &self.plan;
+    /// A run needs all targets of an atomic database.
+    pub(super) fn unroute(&self, executor: &mut Executor) -> Result<Vec<TableWrite>, RunError> {
+        let StartPlan { routing, forgotten, .. } = &self.plan;
         if !forgotten.is_empty() || !routing.released.is_empty() {
             let tables = forgotten.iter().map(QualifiedName::from).collect();
             executor
                 .apply(TableEvent::Unrouted { tables, targets: routing.released.iter().map(|t| t.target).collect() })?;
         }
-        let has_news = !appeared.is_empty() || !missing.is_empty() || self.new_targets().next().is_some();
-        let Some(Destination { name, .. }) = executor.topology().indispensable(has_news) else {
+        let Some(Destination { name, .. }) = executor.topology().indispensable() else {
             return Ok(executor.take_writes());
         };
-        let why = if config.sink.is_atomic(&name.database) {
-            format!("{name} is quarantined, and the atomic database {} needs all of its tables", name.database)
-        } else {
-            "every target is quarantined".to_owned()
-        };
-        Err(StopReason::Quarantined
-            .refused(format!("{why}: run the `millstream resync` command that `millstream status` shows")))
+        Err(StopReason::Quarantined.refused(format!(
+            "{name} is quarantined, and the atomic database {} needs all of its tables: run the `millstream resync` \
+             command that `millstream status` shows",
+            name.database
+        )))
     }
 
     /// Quarantines the targets of tables that have lost their key.

@@ -18,6 +18,7 @@ use crate::failpoint::{Hooks, Point, Subject};
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::empty::{empty, empty_for_snapshot, sweep_all};
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
+use crate::sink::shards::Members;
 use crate::topology::names::{rebuild_name, rebuild_prefix};
 use crate::topology::{Destination, Outcome};
 
@@ -36,6 +37,8 @@ pub(crate) struct Work {
     /// The table that loads go into.
     pub(crate) plan: TargetTable,
     pub(crate) notes: TableNotes,
+    /// Of its merged table, if it is a shard.
+    pub(crate) members: Members,
     /// With `keep_deleted`, the time with which rows are marked instead of being removed.
     pub(crate) mark: Option<String>,
     /// Its last load.

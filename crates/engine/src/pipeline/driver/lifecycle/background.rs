@@ -99,8 +99,7 @@ impl Background {
         self.is_due = true;
     }
 
-    pub(super) fn postpone(&mut self, table: &QualifiedName, why: &PrepareError) {
-        let reason = if let PrepareError::Later(reason) = why { reason } else { "" };
+    pub(super) fn postpone(&mut self, table: &QualifiedName, reason: &str) {
         if self.not_added.get(table).is_none_or(|earlier| earlier.reason != reason) {
             tracing::warn!(%table, reason, "new table cannot be added yet; retrying");
         }
@@ -145,7 +144,8 @@ impl Background {
 
 impl<B: Backend> Lifecycle<'_, B> {
     pub(super) fn begin_descriptions(&mut self, now: Instant) -> Result<(), RunError> {
-        let is_waiting = |source: &SourceTable| !source.is_captured() && !matches!(source.state, CaptureState::Refused);
+        let is_waiting =
+            |source: &SourceTable| !source.is_captured() && !matches!(source.state, CaptureState::Refused { .. });
         self.background.not_added.retain(|table, _| self.dispatcher.topology().source(table).is_ok_and(is_waiting));
         if self.background.watching.is_empty() && self.preparer.config.table_rules.capture().allows_any_read_lock() {
             let preparer = Arc::clone(self.preparer);
@@ -218,8 +218,8 @@ impl<B: Backend> Lifecycle<'_, B> {
                 Described::NoTable
             }
             Err(PrepareError::Refused(reason)) => Described::Refused(reason),
-            Err(later @ PrepareError::Later(_)) => {
-                self.background.postpone(&table, &later);
+            Err(PrepareError::Later(reason)) => {
+                self.background.postpone(&table, &reason);
                 self.background.describe(table, ticket, Instant::now());
                 return Ok(());
             }

@@ -10,8 +10,9 @@ use tokio::time::Instant;
 
 use super::Lifecycle;
 use crate::checkpoint::{Backend, Remark, Step};
+use crate::config::{Config, TableMode};
 use crate::error::{RunError, RunErrorKind};
-use crate::pipeline::add_table::{PrepareError, TablePreparer};
+use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::claims::{remember, routes};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -20,7 +21,7 @@ use crate::sink::doris::claims::{History, Ledger, TableOwners, Wanted, obstacles
 use crate::sink::evolve::run::Work;
 use crate::sink::open_load::OpenLoad;
 use crate::sink::schedule::{Turns, millis};
-use crate::topology::{CaptureState, Outcome, TableAction, TableEvent};
+use crate::topology::{Description, NotCreated, Outcome, TableEvent};
 
 /// The time between two reads of the claims. It starts shorter where pipelines may be starting together.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -38,7 +39,6 @@ pub(crate) struct ClaimKeeper {
     refreshing: JoinSet<Result<Vec<QualifiedName>, RunError>>,
     /// When the last refresh began, and the time until the next one.
     schedule: Option<(Instant, Duration)>,
-    waiting: BTreeMap<QualifiedName, Vec<Wanted>>,
 }
 
 impl ClaimKeeper {
@@ -51,6 +51,16 @@ impl ClaimKeeper {
     pub(crate) fn is_busy(&self) -> bool {
         !self.is_tidy || !self.releasing.is_empty()
     }
+}
+
+/// The claims that the routes of a new table still need.
+fn unclaimed(
+    config: &Config,
+    ledger: &Ledger,
+    (source, routes): (&QualifiedName, &[(QualifiedName, TableMode)]),
+) -> Vec<Wanted> {
+    let wants = |(sink, mode): &_| ledger.claimant.wants(config, (source, sink, *mode), History::New);
+    routes.iter().map(wants).filter(|wanted| !ledger.has_won(wanted)).collect()
 }
 
 async fn refresh(
@@ -66,7 +76,7 @@ async fn refresh(
 }
 
 /// Reads the claims before rows of `target` are removed. Returns the name of another pipeline that would lose data.
-pub(super) async fn other_writer(
+async fn other_writer(
     preparer: &TablePreparer,
     source: &QualifiedName,
     target: &QualifiedName,
@@ -94,33 +104,21 @@ pub(super) async fn forbidden(
 }
 
 impl<B: Backend> Lifecycle<'_, B> {
-    /// Claims the targets of all tables that a barrier adds. Returns the tables that cannot be added, and why.
-    pub(super) async fn claim(
-        &mut self,
-        actions: &[TableAction],
-    ) -> Result<BTreeMap<QualifiedName, PrepareError>, RunError> {
-        let Some(ledger) = self.preparer.claims.clone() else { return Ok(BTreeMap::new()) };
-        let mut wanted = Vec::new();
-        for action in actions {
-            let TableAction::Create { description, .. } = action else { continue };
-            let source = QualifiedName::of(&description.table.schema);
-            self.background.claims.waiting.remove(&source);
-            let wants =
-                |(sink, mode): &_| ledger.claimant.wants(&self.preparer.config, (&source, sink, *mode), History::New);
-            wanted.extend(description.routes.iter().map(wants).filter(|wanted| !ledger.has_won(wanted)));
-        }
+    /// Claims the targets of a table that is being added. Returns why that is not possible, if so.
+    pub(super) async fn claim(&mut self, description: &Description) -> Result<Option<NotCreated>, RunError> {
+        let Some(ledger) = self.preparer.claims.clone() else { return Ok(None) };
+        let source = QualifiedName::of(&description.table.schema);
+        let wanted = unclaimed(&self.preparer.config, &ledger, (&source, &description.routes));
         if wanted.is_empty() {
-            return Ok(BTreeMap::new());
+            return Ok(None);
         }
         self.background.claims.touch();
         remember(self.store, &wanted)?;
         let acquired = match Box::pin(ledger.acquire(&wanted)).await {
             Ok(acquired) => acquired,
             Err(e) if e.kind() == RunErrorKind::Stopped => return Err(e),
-            Err(e) => {
-                let why = if e.kind() == RunErrorKind::Away { PrepareError::Later } else { PrepareError::Refused };
-                return Ok(wanted.into_iter().map(|wanted| (wanted.source, why(e.to_string()))).collect());
-            }
+            Err(e) if e.kind() == RunErrorKind::Away => return Ok(Some(NotCreated::Later(e.to_string()))),
+            Err(e) => return Ok(Some(NotCreated::Refused(e.to_string()))),
         };
         if acquired.least_era > self.era {
             return Err(self.restart_in(acquired.least_era, "a new target had another owner"));
@@ -130,15 +128,13 @@ impl<B: Backend> Lifecycle<'_, B> {
             let won = wanted.iter().filter(|wanted| ledger.has_won(wanted));
             sink.mark(self.store, self.era, &won.map(|wanted| wanted.sink.database.to_string()).collect()).await?;
         }
-        let mut refused = BTreeMap::new();
-        for (wanted, obstacle) in acquired.refused {
-            let text = format!("{}. The table is added automatically once that is fixed", wanted.explain(&obstacle));
-            refused.insert(wanted.source.clone(), PrepareError::Refused(StopReason::Claimed.marked(&text)));
-            let keeper = &mut self.background.claims;
-            keeper.schedule = Some((Instant::now(), FIRST_INTERVAL));
-            keeper.waiting.entry(wanted.source.clone()).or_default().push(wanted);
-        }
-        Ok(refused)
+        let Some((wanted, obstacle)) = acquired.refused.last() else { return Ok(None) };
+        let text = format!("{}. The table is added automatically once that is fixed", wanted.explain(obstacle));
+        self.background.claims.schedule = Some((Instant::now(), FIRST_INTERVAL));
+        let is_owned =
+            |(route, _): &&(QualifiedName, TableMode)| acquired.refused.iter().any(|(it, _)| it.sink == *route);
+        let owned = description.routes.iter().filter(is_owned).cloned().collect();
+        Ok(Some(NotCreated::Owned(StopReason::Claimed.marked(&text), owned)))
     }
 
     /// Ends the attempt, so that the next one has at least this era.
@@ -160,8 +156,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             self.background.claims.touch();
             self.share_loads(&ledger, now);
             for table in free? {
-                let is_refused = self.is_refused(&table);
-                if self.background.claims.waiting.remove(&table).is_some() && is_refused {
+                if self.dispatcher.topology().source(&table).is_ok_and(|source| !source.awaited().is_empty()) {
                     self.apply(TableEvent::Appeared(table))?;
                 }
             }
@@ -176,9 +171,10 @@ impl<B: Backend> Lifecycle<'_, B> {
         let first = || if ledger.has_merged_tables() || ledger.is_unchecked() { FIRST_INTERVAL } else { INTERVAL };
         let (last, interval) = *keeper.schedule.get_or_insert_with(|| (now, first()));
         if keeper.refreshing.is_empty() && now.saturating_duration_since(last) >= interval {
-            let longest = if keeper.waiting.is_empty() { INTERVAL } else { WAITING_INTERVAL };
+            let awaited = self.dispatcher.topology().sources().map(|(name, source)| (name, source.awaited()));
+            let waiting = Vec::from_iter(awaited.flat_map(|routes| unclaimed(&self.preparer.config, &ledger, routes)));
+            let longest = if waiting.is_empty() { INTERVAL } else { WAITING_INTERVAL };
             keeper.schedule = Some((now, interval.saturating_mul(2).min(longest)));
-            let waiting = keeper.waiting.values().flatten().cloned().collect();
             keeper.refreshing.spawn(refresh(Arc::clone(self.preparer), ledger, waiting));
         }
         Ok(())
@@ -204,10 +200,6 @@ impl<B: Backend> Lifecycle<'_, B> {
         self.commits.schedule.share(ledger.pipelines(), self.dispatcher.targets().filter_map(of_target));
     }
 
-    fn is_refused(&self, table: &QualifiedName) -> bool {
-        self.dispatcher.topology().source(table).is_ok_and(|source| matches!(source.state, CaptureState::Refused))
-    }
-
     /// Claims are released only while no table changes, as a table that is gone may still be swept.
     fn release_claims(&mut self, ledger: &Arc<Ledger>) -> Result<(), RunError> {
         let (keeper, topology) = (&mut self.background.claims, self.dispatcher.topology());
@@ -216,7 +208,6 @@ impl<B: Backend> Lifecycle<'_, B> {
             return Ok(());
         }
         keeper.is_tidy = true;
-        keeper.waiting.retain(|table, _| topology.source(table).is_ok());
         let slot = |(_, source, sink, _)| ledger.claimant.slot(&self.preparer.config, source, &sink);
         let needed: BTreeSet<_> = routes(topology).map(slot).collect();
         let writes = ledger.give_up(|slot| needed.contains(slot));

@@ -4,7 +4,6 @@
 mod background;
 mod claims;
 mod comments;
-mod shards;
 mod statements;
 mod steps;
 
@@ -38,7 +37,7 @@ use crate::sink::open_load::OpenLoad;
 use crate::sink::throttle::Throttles;
 use crate::snapshot::weights::WeightFetcher;
 use crate::status::Board;
-use crate::topology::{AllCommitted, Barrier, TableAction, TableEvent, impossible};
+use crate::topology::{AllCommitted, Barrier, Description, NotCreated, TableAction, TableEvent, impossible};
 use crate::verify::Verifier;
 
 /// What is known of targets from before this attempt.
@@ -139,32 +138,49 @@ impl<B: Backend> Lifecycle<'_, B> {
                 always_swept: Arc::clone(&always_swept),
             };
             let actions = self.dispatcher.transition(TableEvent::Barrier(barrier), unix_seconds())?;
-            let mut unclaimed = self.claim(&actions).await?;
             for action in actions {
                 let TableAction::Create { description, destinations } = action else {
                     self.perform(action)?;
                     continue;
                 };
                 let table = QualifiedName::of(&description.table.schema);
-                let made = match unclaimed.remove(&table) {
-                    Some(why) => Err(why),
-                    None => self.preparer.make_targets(*description, destinations).await,
-                };
-                let result = match made {
-                    Ok((floor, _)) if floor > self.era => {
-                        return Err(self.restart_in(floor, &format!("a target of {table} already has rows")));
-                    }
-                    Ok((_, keeps_rows)) => Ok(keeps_rows),
-                    Err(PrepareError::Refused(reason)) => Err(Some(reason)),
-                    Err(other) => {
-                        self.background.postpone(&table, &other);
-                        Err(None)
-                    }
-                };
+                let result = self.create(*description, destinations).await?;
+                if let Err(NotCreated::Later(reason)) = &result {
+                    self.background.postpone(&table, reason);
+                }
                 self.apply(TableEvent::Created { table, result })?;
             }
         }
         Ok(())
+    }
+
+    /// Claims and prepares the new destinations of a table. Returns whether they keep rows from before.
+    async fn create(
+        &mut self,
+        description: Description,
+        destinations: Vec<(QualifiedName, TableMode)>,
+    ) -> Result<Result<bool, NotCreated>, RunError> {
+        if let Some(why) = self.claim(&description).await? {
+            return Ok(Err(why));
+        }
+        for (table, _) in &destinations {
+            let Some(client) = &self.preparer.client else { break };
+            let members = self.members(table);
+            match members.damaged(client, table).await {
+                Ok(members) => self.apply_one(TableEvent::Damaged(members))?,
+                Err(e) => return Ok(Err(NotCreated::Later(e.to_string()))),
+            }
+        }
+        let table = QualifiedName::of(&description.table.schema);
+        Ok(match self.preparer.make_targets(description, destinations).await {
+            Ok((floor, _)) if floor > self.era => {
+                return Err(self.restart_in(floor, &format!("a target of {table} already has rows")));
+            }
+            Ok((_, keeps_rows)) => Ok(keeps_rows),
+            Err(PrepareError::Refused(reason)) => Err(NotCreated::Refused(reason)),
+            Err(PrepareError::Later(reason)) => Err(NotCreated::Later(reason)),
+            Err(other) => return Err(impossible(format_args!("the targets of {table} are {other:?}"))),
+        })
     }
 
     /// A captured table as the state has it.

@@ -5,29 +5,26 @@
 //! steps, and the targets' positions (after the statement, so that it is skipped if it is read again). Then the stream
 //! continues. Only a target whose Doris table still has to be altered holds back its rows.
 
-use millstream_doris_sink::SinkError;
-use millstream_doris_sink::client::StaleRows;
-
 use super::Lifecycle;
 use crate::checkpoint::Remark;
 use crate::checkpoint::{Backend, LogPlace, StoredTable, TableNotes};
-use crate::config::{Drops, SchemaPolicy};
+use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::dispatch::{ChangedTable, Held, TableVersion};
-use crate::error::{RunError, chain};
+use crate::error::RunError;
 use crate::merge::GroupId;
 use crate::mutants::Broken;
+use crate::pipeline::add_table::TablePreparer;
+use crate::pipeline::gone::{Fate, Removal};
 use crate::pipeline::targets::encode_options;
 use crate::planner::TableSpec;
 use crate::reason::StopReason;
 use crate::schema::ddl::{Evolution, Follow, Rows};
 use crate::schema::hidden::renamed_after;
 use crate::schema::ident::QualifiedName;
-use crate::sink::doris::empty::{empty, sweep_all};
 use crate::sink::evolve::columns::Shape;
 use crate::sink::evolve::plan::{Change, Plan, Read, Standing};
 use crate::sink::open_load::{OpenLoad, Writer};
-use crate::sink::wait_published;
 use crate::topology::{AllCommitted, TableEvent, TargetPlan};
 
 /// A table after a statement.
@@ -75,16 +72,17 @@ impl<B: Backend> Lifecycle<'_, B> {
     /// A table is dropped or renamed, or another one has its name.
     async fn replace(&mut self, changed: &ChangedTable, proof: AllCommitted) -> Result<(), RunError> {
         let ChangedTable { name, gone, statement, follow, .. } = changed.clone();
-        // What a stopped target keeps of deleted rows waits for a decision.
-        let topology = self.dispatcher.topology();
-        let is_archive =
-            topology.is_idle(&name) && topology.source(&name).is_ok_and(|source| topology.must_discard(source));
-        let emptied = gone && follow == Follow::Drop && self.policy(&name).drops == Drops::Follow && !is_archive;
-        self.empty_shards(&name, emptied, changed.renamed.as_ref()).await?;
+        let (TablePreparer { config, case, client, claims, .. }, dispatcher) = (&**self.preparer, &*self.dispatcher);
+        let renamed = changed.renamed.as_ref().filter(|new| dispatcher.wants(&new.database, &new.table));
+        let fate = if gone && follow == Follow::Drop { Fate::Dropped } else { Fate::Renamed(renamed) };
+        let removal = Removal::plan((config, *case), dispatcher.topology(), (&name, fate), |no| {
+            self.sink.last_label(dispatcher.numbered(no).map_or_else(|| dispatcher.delivery().lane(no), OpenLoad::lane))
+        });
+        removal.run(client.as_deref(), claims.as_deref()).await?;
+        let emptied = removal.empties;
         let done = if !gone {
             "another table now has this name: upsert targets are rebuilt, and append targets continue with its rows"
         } else if emptied {
-            self.empty_dropped(&name).await?;
             "table dropped in the source: replication stopped, and its upsert targets are emptied (schema.drops = \
              \"follow\")"
         } else {
@@ -94,36 +92,6 @@ impl<B: Backend> Lifecycle<'_, B> {
         tracing::warn!(table = %name, statement, "{done}");
         self.dispatcher.report_mut().followed();
         self.apply(TableEvent::Replaced { proof, table: name, statement, gone, emptied })
-    }
-
-    /// Empties the upsert targets of a dropped table. Nothing is stored yet: a run that ends here meets the statement again.
-    async fn empty_dropped(&self, name: &QualifiedName) -> Result<(), RunError> {
-        let Some(client) = self.preparer.client.clone() else { return Ok(()) };
-        let upserts = self.dispatcher.topology().upserts_of(name).into_iter().filter(|(.., shard)| shard.is_none());
-        for (table, last) in upserts.map(|(no, table, _)| (table, self.sink.last_label(no))).collect::<Vec<_>>() {
-            if let Some(pipeline) = super::claims::other_writer(self.preparer, name, &table).await? {
-                tracing::warn!(%table, pipeline, "the target of a dropped table keeps its rows, because another pipeline also writes to it");
-                continue;
-            }
-            let mut emptied = empty(&client, &table.database, &table.table).await;
-            // The stream waits here, and deleting the rows needs only a majority of the replicas.
-            if emptied.as_ref().is_err_and(SinkError::lacks_backends) {
-                wait_published(&client, last.map(|label| (table.database.to_string(), label)).into_iter()).await?;
-                emptied = sweep_all(&client, (&table.database, &table.table), StaleRows::Delete).await;
-            }
-            match emptied {
-                Ok(()) => {}
-                Err(e) if e.is_retryable() => return Err(crate::sink::unanswered(e)),
-                Err(e) => {
-                    tracing::warn!(
-                        %table,
-                        reason = chain(&e),
-                        "cannot empty the target of a dropped table; its rows stay in Doris"
-                    )
-                }
-            }
-        }
-        Ok(())
     }
 
     /// A table is what `evolution` says from `behind` on.

@@ -8,9 +8,11 @@ use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::planner::name;
+use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::run::{StepResult, Work};
 use crate::sink::layout::ColumnNames;
 use crate::sink::open_load::Writer;
+use crate::sink::shards::Members;
 use crate::topology::{AllCommitted, Destination, DestinationState, Outcome, TableEvent};
 use std::sync::Arc;
 use std::time::Duration;
@@ -114,6 +116,13 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(())
     }
 
+    pub(super) fn members(&self, table: &QualifiedName) -> Members {
+        Members::of(self.dispatcher.topology(), table, |no| match &self.dispatcher.numbered(no)?.writer {
+            Writer::Doris { plan, .. } => Some(Arc::clone(plan)),
+            Writer::Jsonl { .. } => None,
+        })
+    }
+
     /// `None`: JSON Lines have no table to change.
     fn work(&self, no: TargetNo) -> Result<Option<(Work, ColumnNames)>, RunError> {
         let (target, topology) = (self.target(no)?, self.dispatcher.topology());
@@ -141,6 +150,7 @@ impl<B: Backend> Lifecycle<'_, B> {
                 plan: (**plan).clone(),
                 present_rows: notes.history_end.filter(|_| continues).map(|end| outputs.sequence().given_since(end)),
                 notes,
+                members: self.members(&destination.name),
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::shaper::now())),
                 last: self.sink.last_label(target.lane()),
                 next_scan_row: table.is_whole().then(|| outputs.sequence().upcoming().0),

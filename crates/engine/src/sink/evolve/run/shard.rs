@@ -22,6 +22,12 @@ impl Work {
         {
             return Ok(None);
         }
+        if self.may_create() {
+            let damaged = self.members.damaged(&self.client, &self.destination.name).await?;
+            if !damaged.is_empty() {
+                return Ok(Some(Outcome::Damaged(damaged)));
+            }
+        }
         Ok(Some(match step {
             Step::Add { .. } => self.add_column(step).await?,
             Step::Adopt => self.grow().await?,

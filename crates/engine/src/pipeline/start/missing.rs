@@ -1,0 +1,35 @@
+//! Releases the tables that the source no longer has, where the binlog will not say what became of them.
+
+use millstream_wire::Connection;
+
+use super::identify::Known;
+use super::layout::Layout;
+use crate::error::RunError;
+use crate::pipeline::gone::{Fate, Removal};
+use crate::schema::ident::{QualifiedName, quoted};
+use crate::source::identity::unavailable;
+
+const ER_BAD_DB_ERROR: u16 = 1049;
+const ER_NO_SUCH_TABLE: u16 = 1146;
+
+/// Treats a table that the catalog lacks as dropped. Returns whether its upsert targets were emptied.
+pub(super) async fn remove_rows(known: &mut Known, layout: &Layout, table: &QualifiedName) -> Result<bool, RunError> {
+    let (settings, topology) = ((&known.config, known.facts.case), layout.executor.topology());
+    // The start has waited for the loads of the last checkpoint.
+    let removal = Removal::plan(settings, topology, (table, Fate::Dropped), |_| None);
+    if !removal.empties || !is_absent(&mut known.control, table).await? {
+        return Ok(false);
+    }
+    Box::pin(removal.run(known.doris.as_deref(), layout.claims.as_deref())).await?;
+    Ok(true)
+}
+
+/// The catalog also lacks a table on which the user has no privilege. A query tells the two apart.
+async fn is_absent(source: &mut Connection, table: &QualifiedName) -> Result<bool, RunError> {
+    let query = format!("SELECT 1 FROM {}.{} LIMIT 0", quoted(&table.database), quoted(&table.table));
+    let Err(error) = source.query_all(&query).await else { return Ok(false) };
+    match error.server_error() {
+        Some(error) => Ok(matches!(error.code, ER_BAD_DB_ERROR | ER_NO_SUCH_TABLE)),
+        None => Err(unavailable(error)),
+    }
+}

@@ -1,0 +1,58 @@
+//! Turns the plan of a start into events for the topology.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use super::mode::StartMode;
+use super::spec::TableKey;
+use super::start::StartPlan;
+use crate::checkpoint::{PendingChanges, StoredTarget, TableNotes};
+use crate::config::{Config, SnapshotMode};
+use crate::delivery::TargetState;
+use crate::key::KeyRange;
+use crate::schema::ident::QualifiedName;
+use crate::topology::{NewTarget, Origin, Planned, TableEvent};
+
+impl StartPlan {
+    /// Ends the requests for a full resync. Only tables that are still to be added need theirs.
+    pub(crate) fn resync_begun(&self, pending: &PendingChanges) -> TableEvent {
+        let appeared: HashSet<QualifiedName> = self.appeared.iter().map(QualifiedName::from).collect();
+        TableEvent::ResyncBegun(pending.requests.keys().filter(|name| !appeared.contains(name)).cloned().collect())
+    }
+
+    /// The tables that have something to store. `holds_more`: a target may have rows that the state does not know of.
+    pub(crate) fn to_store<'t>(
+        &self,
+        (config, past): (&Config, StartMode),
+        (pending, stored_notes): (&PendingChanges, &BTreeMap<TableKey, TableNotes>),
+        new_targets: impl Iterator<Item = &'t StoredTarget>,
+        holds_more: &dyn Fn(&StoredTarget) -> bool,
+    ) -> Vec<Planned> {
+        let mut new: HashMap<_, Vec<NewTarget>> = HashMap::new();
+        for target in new_targets {
+            let origin = match target.emptying {
+                true => Origin::Resynced,
+                false if self.routing.remoded.contains(&target.target) => Origin::OtherMode,
+                false => Origin::New,
+            };
+            // What replaces a table is filled first, whatever the mode.
+            let is_read = past == StartMode::Dropped || origin != Origin::New || pending.begins_empty(target);
+            let is_live = config.snapshot.mode == SnapshotMode::Never && !is_read;
+            let done = Vec::from_iter(is_live.then(KeyRange::default));
+            let state = TargetState { ahead: None, done, may_hold_more: holds_more(target) };
+            let (no, name, mode) = (target.target, QualifiedName::from(&target.sink), target.mode);
+            new.entry(&target.source).or_default().push(NewTarget { no, name, mode, state, origin });
+        }
+        let planned = self.tables.iter().filter_map(|table| {
+            let key = QualifiedName::of(&table.schema).pair();
+            let (is_new, targets) = (self.unstored.contains(&key), new.remove(&key).unwrap_or_default());
+            (is_new || !targets.is_empty() || pending.notes.get(&key) != stored_notes.get(&key)).then(|| Planned {
+                table: table.stored(),
+                is_new,
+                is_reset: past == StartMode::Dropped,
+                notes: pending.notes(&key.0, &key.1),
+                targets,
+            })
+        });
+        planned.collect()
+    }
+}

@@ -1,0 +1,121 @@
+//! The planner's decision for every `on_existing`, condition of the Doris table, mode, way of reading, and shard.
+
+use std::path::Path;
+
+use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
+use millstream_doris_sink::client::Shard;
+use millstream_doris_sink::layout::TableLayout;
+use millstream_doris_sink::{Cluster, DorisType, TargetTable};
+
+use super::merged::MergedTable;
+use super::*;
+use crate::checkpoint::{StoredTable, TableNotes};
+use crate::config::{Config, NameCase};
+use crate::delivery::TableMode::{self, Append, Upsert};
+use crate::reason::StopReason;
+use crate::sink::doris::observed::Observed;
+
+const SINK: (&str, &str) = ("ods", "t");
+const SETTINGS: [&str; 4] = ["fail", "truncate", "keep", "replace"];
+const INT: ColumnType = ColumnType::Int { unsigned: false };
+
+/// A configuration for the tables of `d`. `more` continues its `[sink]` section.
+pub(crate) fn config(more: &str) -> Config {
+    let text = format!(
+        "name = 'p'\n[source]\nurl = 'mysql://u@h'\ntables = ['d.*']\n[state]\ndir = 's'\n\
+         [sink]\ntype = 'doris'\nfe = ['http://h']\nsql = 'h:9030'\nuser = 'u'\n{more}"
+    );
+    Config::parse(Path::new("c.toml"), &text, &|_| None).unwrap()
+}
+
+fn cluster() -> Cluster {
+    Cluster::of("Doris version doris-3.0.8")
+}
+
+/// The table `(id INT PRIMARY KEY, v TYPE)`, and the Doris table that it needs.
+fn planned(config: &Config, ty: ColumnType, mode: TableMode, whole: bool) -> (TableSpec, TargetTable) {
+    let column =
+        |name: &str, ty| Column { name: name.into(), ty, nullable: false, charset: Charset::Binary, collation: 63 };
+    let columns = vec![column("id", INT), column("v", ty)];
+    let schema = TableSchema { database: "d".into(), table: "t".into(), columns, key: vec![0] };
+    let table = StoredTable { schema, index: None, defaults: Vec::new(), whole };
+    let spec = TableSpec::new(config, NameCase::Sensitive, table, &TableNotes::default()).unwrap();
+    let plan = spec.plan(&spec.mapping(SINK).unwrap(), SINK, mode).unwrap();
+    (spec, plan)
+}
+
+fn observed(condition: &str, mut table: TargetTable) -> Observed {
+    let column = table.columns.iter_mut().find(|column| column.name == "v").unwrap();
+    if condition.contains("other type") {
+        column.doris_type = DorisType::Date;
+    }
+    if condition.contains("other column") {
+        column.name = "w".into();
+    }
+    let table = (condition != "missing").then(|| table.as_created());
+    Observed { cluster: cluster(), table, has_rows: condition.contains("rows") }
+}
+
+fn summary(decision: &Decision) -> &'static str {
+    match decision {
+        Decision::Create => "create",
+        Decision::Use { rows: Rows::None, .. } => "use",
+        Decision::Use { rows: Rows::Truncate, .. } => "truncate",
+        Decision::Use { rows: Rows::Keep, .. } => "keep",
+        Decision::Replace { .. } => "replace",
+        Decision::Reject { code: StopReason::TargetHasRows, .. } => "has rows",
+        Decision::Reject { code: StopReason::TargetChanged, .. } => "differs",
+        Decision::Reject { .. } => "rejected",
+    }
+}
+
+#[test]
+fn each_existing_table_gets_the_documented_decision() {
+    for (mode, whole) in [(Upsert, false), (Upsert, true), (Append, false), (Append, true)] {
+        for (condition, expected) in [
+            ("missing", ["create"; 4]),
+            ("empty", ["use"; 4]),
+            ("rows", ["has rows", "truncate", if whole { "has rows" } else { "keep" }, "replace"]),
+            ("other type", ["differs", "differs", "differs", "replace"]),
+            ("other type, rows", ["differs", "differs", "differs", "replace"]),
+            ("other column", ["differs"; 4]),
+            ("other column, rows", ["differs"; 4]),
+        ] {
+            let decided = SETTINGS.map(|setting| {
+                let config = &config(&format!("on_existing = '{setting}'"));
+                let (spec, plan) = planned(config, INT, mode, whole);
+                let target = Target { config, spec: &spec, notes: &TableNotes::default(), sink: SINK, mode };
+                summary(&target.decide(&TableLayout::default(), &observed(condition, plan)).unwrap())
+            });
+            assert_eq!(decided, expected, "{condition}, {mode:?}, full scan: {whole}");
+        }
+    }
+}
+
+#[test]
+fn the_rows_of_a_new_shard_follow_on_existing() {
+    for (mode, whole) in [(Upsert, false), (Upsert, true), (Append, false), (Append, true)] {
+        let decided = SETTINGS.map(|setting| {
+            let config = &config(&format!("on_existing = '{setting}'"));
+            shard_rows(config, &planned(config, INT, mode, whole).0, Shard::new(SINK, "a")).ok()
+        });
+        assert_eq!(decided, [None, Some(Rows::Truncate), (!whole).then_some(Rows::Keep), None]);
+    }
+}
+
+#[test]
+fn a_merged_table_rejects_only_the_shards_that_it_cannot_hold() {
+    let (config, layout) = (config(""), TableLayout::default());
+    for mode in [Upsert, Append] {
+        let plan = |ty| planned(&config, ty, mode, false).1;
+        let shards = [ColumnType::Date, INT, INT, ColumnType::BigInt { unsigned: false }].map(|ty| plan(ty).merged());
+        let merged = MergedTable::of(shards.iter().map(|shard| (shard, &layout))).unwrap();
+        let fits = |found: Option<&TargetTable>| {
+            let misfits = merged.decide(cluster(), found.map(TargetTable::as_created).as_ref());
+            misfits.map(|all| Vec::from_iter(all.iter().map(Option::is_none))).map_err(|(code, _)| code)
+        };
+        assert_eq!(fits(None), Ok(vec![false, true, true, true]));
+        assert_eq!(fits(Some(&shards[0])), Ok(vec![true, false, false, false]));
+        assert_eq!(fits(Some(&plan(INT))), Err(StopReason::TargetChanged));
+    }
+}
