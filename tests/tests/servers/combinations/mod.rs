@@ -6,7 +6,7 @@
 //! - the target equals its source ([`oracle`]), or `status` names it;
 //! - after the advice of `status` is followed, it equals its source, also after more writes and after a restart ([`settle`]);
 //! - other tables keep running;
-//! - `check` predicts whether each start succeeds.
+//! - `check` predicts whether each start succeeds, and which tables it reads or stops ([`prediction`]).
 //!
 //! | Variable | Effect |
 //! |---|---|
@@ -26,6 +26,7 @@ mod lists;
 mod oracle;
 mod pipeline;
 mod planted;
+mod prediction;
 mod report;
 mod run;
 mod settle;

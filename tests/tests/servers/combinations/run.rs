@@ -11,6 +11,7 @@ use millstream_tests::wait;
 
 use super::Stop;
 use super::cell::{Cell, Combination, DORIS_DATABASE};
+use super::condition::Condition;
 use super::config::{self, BYSTANDER, Shared};
 use super::events::{Action, Restart};
 use super::kind::Feature;
@@ -33,6 +34,8 @@ pub(super) struct Run<'s> {
     pub(super) patience: Duration,
     /// The value that was last written to the bystander.
     pub(super) tick: u32,
+    /// The output of `check --json` before the last start, unless something has happened that it could not know.
+    pub(super) prediction: Option<serde_json::Value>,
     /// Between the pipeline and the source, if a start had to be held.
     proxy: Option<Proxy>,
     /// Whether the next start may ask for a resync of everything.
@@ -55,6 +58,7 @@ impl<'s> Run<'s> {
             rig,
             patience,
             tick: 0,
+            prediction: None,
             proxy: None,
             has_lost_binlog: false,
             has_new_settings: false,
@@ -103,10 +107,13 @@ impl<'s> Run<'s> {
         if self.pipeline.is_running() {
             self.settle(Goal::CaughtUp)?;
         }
+        self.prediction = None;
         self.events()?;
         self.write(Step::AfterEvent);
         condition.leave(self)?;
         self.settle(Goal::EqualOrNamed)?;
+        // `check` does not read the binlog.
+        self.compare_prediction(|event| condition == Condition::Purged || !matches!(event.action, Action::Source(_)))?;
 
         self.correct_settings()?;
         self.settle(Goal::Recovered)?;
@@ -116,6 +123,7 @@ impl<'s> Run<'s> {
         self.start()?;
         self.write(Step::AfterRestart);
         self.settle(Goal::Equal)?;
+        self.compare_prediction(|_| true)?;
         self.pipeline.stop()
     }
 
@@ -217,8 +225,9 @@ impl<'s> Run<'s> {
         self.configure();
         let mut followed = BTreeSet::new();
         loop {
-            let check = self.pipeline.attempt(&format!("check {options}"))?;
-            let rejection = (!check.exit.success()).then(|| error_in(&check.stderr));
+            let check = self.pipeline.attempt(&format!("check --json {options}"))?;
+            self.prediction = serde_json::from_str(&check.stdout).ok();
+            let rejection = (!check.exit.success()).then(|| error_in(&check.stderr) + &check.stdout);
             self.pipeline.stop()?;
             self.pipeline.launch(options);
             let error = match (self.wait_for_start(), rejection) {

@@ -1,0 +1,35 @@
+//! Compares what `check` predicted for each target with what the start then did.
+
+use super::Stop;
+use super::events::Event;
+use super::kind::Feature;
+use super::run::Run;
+use super::settle::table_in;
+use crate::torture::chaos::advice::Advice;
+
+impl Run<'_> {
+    /// The pipeline must be at rest, and nothing but writes may have happened since its start.
+    pub(super) fn compare_prediction(&mut self, is_predictable: impl Fn(&Event) -> bool) -> Result<(), Stop> {
+        let Some(check) = self.prediction.take() else { return Ok(()) };
+        let status = self.pipeline.status()?;
+        let (named, targets) = (Advice::all(&status), check["targets"].as_array().ok_or("`check` lists no targets")?);
+        for cell in self.cells.iter_mut().filter(|cell| is_predictable(cell.combination.event)) {
+            for table in
+                Vec::from_iter(cell.targets().iter().filter(|it| !it.table.is_gone).map(|it| it.table.to_string()))
+            {
+                let own = targets.iter().filter(|target| target["source"] == table);
+                let actions = Vec::from_iter(own.filter_map(|target| target["action"].as_str()));
+                let reads =
+                    actions.contains(&"read_again") || actions.contains(&"created") && !cell.has(Feature::Never);
+                let was_read = table_in(&status, &table)["snapshot_rows"].as_u64().is_some_and(|rows| rows > 0);
+                let is_stopped = named.iter().any(|advice| advice.table == table);
+                if actions.is_empty() || (reads, actions.contains(&"rejected")) != (was_read, is_stopped) {
+                    cell.fail(format!(
+                        "`check` predicted {actions:?} for {table}; read: {was_read}, stopped: {is_stopped}"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+}
