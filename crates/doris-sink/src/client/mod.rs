@@ -6,6 +6,7 @@ mod catalog;
 mod claims;
 mod comments;
 mod compression;
+mod copy;
 mod endpoint;
 mod fence;
 pub(crate) mod fresh;

@@ -3,6 +3,8 @@
 //! It inserts delete markers that carry a sequence number, so a statement that Doris repeats or runs late loses against
 //! every newer row. `DELETE` would not do: Doris runs it without the sequence column, and it wins against any row.
 
+use millstream_wire::Connection;
+
 use super::catalog::name;
 use super::fresh::{Rows, SCAN_TIMEOUT};
 use super::sql::literal;
@@ -97,6 +99,18 @@ impl DorisClient {
         self.sweep_where(table, (up_to, Some(&layout.is_key(key))), stale).await
     }
 
+    /// A session for `INSERT … SELECT`.
+    pub(super) async fn inserting_session(&self, what: &str) -> Result<Connection, SinkError> {
+        let mut session = self.sql.fresh_session(what, Rows::Live, SCAN_TIMEOUT).await?;
+        let seconds = SCAN_TIMEOUT.as_secs();
+        // Any of these may have another global value.
+        let settings = format!(
+            "SET enable_insert_strict = true, enable_unique_key_partial_update = false, insert_timeout = {seconds}"
+        );
+        session.execute(&settings).await.map_err(|error| self.sql.refused(&settings, what, error))?;
+        Ok(session)
+    }
+
     async fn sweep_where(
         &self,
         (database, table): (&str, &str),
@@ -110,13 +124,7 @@ impl DorisClient {
         };
         let [count, insert] = statements(&name(database, table), &found, rows, stale);
         let failed = |error| self.sql.refused(&count, &what, error);
-        let mut session = self.sql.fresh_session(&what, Rows::Live, SCAN_TIMEOUT).await?;
-        let seconds = SCAN_TIMEOUT.as_secs();
-        // Any of these may have another global value.
-        let settings = format!(
-            "SET enable_insert_strict = true, enable_unique_key_partial_update = false, insert_timeout = {seconds}"
-        );
-        session.execute(&settings).await.map_err(failed)?;
+        let mut session = self.inserting_session(&what).await?;
         let (mut first, mut before) = (None, None);
         loop {
             let left = Self::row_count(&what, &session.query_all(&count).await.map_err(failed)?)?;

@@ -41,6 +41,12 @@ pub(super) const CHECKS: &[Check] = &[
         "resync --sweep and a changed filter quarantine the target, or leave stale rows",
         |cx| Box::pin(sweep(cx)),
     ),
+    Check::new(
+        "upsert.copy",
+        "INSERT … SELECT copies rows to another table with their sequence numbers",
+        "a rebuild of a target with keep_deleted loses marked rows, or marks live ones",
+        |cx| Box::pin(copy(cx)),
+    ),
 ];
 
 async fn delete(cx: &Context<'_>) -> Verdict {
@@ -109,4 +115,21 @@ async fn sweep(cx: &Context<'_>) -> Verdict {
     table.expect("the rows after a sweep", &["4|a|NULL"]).await?;
     table.load(&[row(5, 1)]).await?;
     table.expect("the rows after a swept key was loaded again", &["1|a|NULL", "4|a|NULL"]).await
+}
+
+async fn copy(cx: &Context<'_>) -> Verdict {
+    let columns = [column("v", SHORT_TEXT), column("at", ColumnType::DateTime { fsp: 0 })];
+    let (old, new) = (Table::with(cx, Mode::Upsert, &columns).await?, Table::with(cx, Mode::Upsert, &columns).await?);
+    let row = |seq, id, v| Change::new(Op::Read, seq, [Int(id), text(v), Null]);
+    old.load(&[1, 2, 3].map(|id| row(id, id, "old"))).await?;
+    cx.client
+        .sweep((cx.database, old.name()), 1, StaleRows::Mark { column: "at", value: "2026-01-01 00:00:00" })
+        .await?;
+    new.load(&[row(9, 2, "new")]).await?;
+    let (tables, mark) = ((old.name(), new.name()), ("at", "2026-02-02 00:00:00"));
+    let [marked, live, missed] = ["1|old|2026-01-01 00:00:00", "2|new|NULL", "3|old|2026-02-02 00:00:00"];
+    let copied = cx.client.copy_as_deleted(cx.database, tables, (None, 2), mark).await?;
+    new.expect("the rows after the first part of a copy", &[marked, live]).await?;
+    cx.client.copy_as_deleted(cx.database, tables, (copied, 2), mark).await?;
+    new.expect("the rows after a copy", &[marked, live, missed]).await
 }
