@@ -113,6 +113,9 @@ pub(crate) struct Altering {
     /// For [`Step::Replace`]: the name under which the old table is kept, if it has values that the new one lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_as: Option<String>,
+    /// For [`Step::Replace`]: the sequence number up to which the old table's rows have been carried over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) carried: Option<i64>,
 }
 
 /// The table that is filled to replace a destination.
@@ -135,12 +138,15 @@ pub(crate) struct Sweep {
     pub(crate) up_to: i64,
     /// The target's shape has changed, so the source may still have the stale rows. Otherwise a resync asked for it.
     pub(crate) reshaped: bool,
+    /// With `reshaped`: the settings are the same, but deletes may have been missed, so `keep_deleted` marks the stale rows.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) missed_deletes: bool,
 }
 
 impl Sweep {
     /// For a refill whose rows are numbered from `next` on.
     pub(crate) const fn before(next: i64, reshaped: bool) -> Self {
-        Self { up_to: next.saturating_sub(1), reshaped }
+        Self { up_to: next.saturating_sub(1), reshaped, missed_deletes: false }
     }
 }
 

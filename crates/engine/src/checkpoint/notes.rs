@@ -42,7 +42,8 @@ pub(crate) struct TableNotes {
     pub(crate) kept_columns: Vec<String>,
     /// And those that append targets keep.
     pub(crate) kept_in_history: Vec<String>,
-    /// Upsert targets hold rows that the source has not: of dropped partitions, or from before the pipeline.
+    /// Upsert targets have rows that the source lacks, and that a rebuild cannot carry over: those of dropped partitions, from
+    /// before the pipeline, or marked under other settings. They are then never rebuilt automatically.
     pub(crate) keeps_rows: bool,
     /// An upsert target has `keep_deleted`. Each start sets this from the configuration.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
@@ -138,11 +139,6 @@ impl TableNotes {
         }
     }
 
-    /// Whether upsert targets hold rows that the source no longer has. They are then never rebuilt automatically.
-    pub(crate) const fn rebuild_loses_rows(&self) -> bool {
-        self.keeps_rows || self.keeps_deleted
-    }
-
     pub(crate) fn adopted_key(&self, sink: (&str, &str)) -> &[String] {
         let found = self.adopted_keys.iter().find(|((database, table), _)| (&**database, &**table) == sink);
         found.map_or(&[], |(_, columns)| columns)
@@ -180,7 +176,7 @@ impl TableNotes {
     /// Whether `resync --truncate --quarantined` empties a quarantined target. Where that is needed because of kept rows, a history is
     /// rebuilt instead, which keeps the old one.
     pub(crate) fn is_discarded(&self, mode: TableMode) -> bool {
-        mode == TableMode::Upsert || !self.rebuild_loses_rows() || self.rebuild_refused
+        mode == TableMode::Upsert || !self.keeps_rows || self.rebuild_refused
     }
 
     /// Whether a target that has no rows yet is to be filled in a new table (`sink.on_existing = "replace"`).
@@ -264,7 +260,7 @@ impl TableNotes {
             self.last.as_ref().map(|last| last.replace(Self::REBUILDING, "needed a rebuild")),
             self.unchecked.map(|_| "its upsert targets are being compared with the source".to_owned()),
             listed("its targets keep columns that were dropped in the source", &self.all_kept()),
-            listed("old tables kept after a rebuild, which you can drop", &old),
+            listed("old tables kept after a rebuild, which you can drop unless you need what only they have", &old),
             self.keeps_rows.then(|| {
                 "its targets keep rows that are not in the source (dropped partitions, sink.on_existing)".to_owned()
             }),

@@ -169,7 +169,10 @@ impl TablePreparer {
                 .replacement(&observed)?
             {
                 Some(Decision::Reject { code, why }) => return Err(code.refused(why).into()),
-                Some(Decision::Replace { columns, .. }) => notes.replace(route.pair(), columns),
+                Some(Decision::Replace { columns, further_keys, .. }) => {
+                    notes.adopt_key(sink, further_keys);
+                    notes.replace(route.pair(), columns);
+                }
                 _ => {}
             }
         }

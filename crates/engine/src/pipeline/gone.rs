@@ -2,19 +2,20 @@
 //!
 //! Nothing is stored before the rows are removed, so a run that ends meanwhile finds the table gone again.
 
-use millstream_doris_sink::client::{Shard, StaleRows};
+use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
 
 use crate::config::{Config, Drops, NameCase};
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
 use crate::schema::ident::QualifiedName;
-use crate::schema::shape::DELETED_AT;
+use crate::schema::shape::{DELETED_AT, deletion_mark};
 use crate::sink::doris::claims::Ledger;
-use crate::sink::doris::empty::{empty, sweep_all};
-use crate::sink::shards::remove_rows;
+use crate::sink::doris::empty::{empty, empty_shard, sweep_all};
+use crate::sink::removal::{Archive, Reason, grant};
+use crate::sink::shaper::now;
 use crate::sink::{unanswered, wait_published};
-use crate::topology::Topology;
+use crate::topology::{SourceTable, Topology};
 
 /// How a table has lost its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +31,9 @@ pub(super) struct Removal<'a> {
     source: &'a QualifiedName,
     /// Each with its shard name in a merged table, and its last load.
     targets: Vec<(QualifiedName, Option<String>, Option<Label>)>,
+    /// The time for `keep_deleted`, and whether the targets have other rows that the source no longer has.
+    mark: String,
+    keeps_rows: bool,
     /// All upsert targets lose the table's rows. Otherwise only merged tables do that get them again under the new name.
     pub(super) empties: bool,
 }
@@ -41,8 +45,9 @@ impl<'a> Removal<'a> {
         (source, fate): (&'a QualifiedName, Fate<'_>),
         last_load: impl Fn(TargetNo) -> Option<Label>,
     ) -> Self {
+        let keeps_rows = topology.source(source).is_ok_and(SourceTable::keeps_rows);
         // What a stopped target keeps of deleted rows waits for a decision.
-        let is_archive = topology.is_idle(source) && topology.source(source).is_ok_and(|it| topology.must_discard(it));
+        let is_archive = topology.is_idle(source) && keeps_rows;
         let follows = config.table_rules.schema(&source.database, &source.table, case).drops == Drops::Follow;
         let empties = fate == Fate::Dropped && follows && !is_archive;
         let moves_within = |table: &QualifiedName| {
@@ -52,7 +57,8 @@ impl<'a> Removal<'a> {
         let targets = topology.upserts_of(source).into_iter();
         let targets = targets.filter(|(_, table, shard)| empties || shard.is_some() && moves_within(table));
         let targets = targets.map(|(no, table, shard)| (table, shard, last_load(no))).collect();
-        Self { config, source, targets, empties }
+        let settings = config.expression_settings((&source.database, &source.table), case);
+        Self { config, source, targets, mark: deletion_mark(&settings, now()).unwrap_or_default(), keeps_rows, empties }
     }
 
     pub(super) async fn run(&self, client: Option<&DorisClient>, claims: Option<&Ledger>) -> Result<(), RunError> {
@@ -64,8 +70,14 @@ impl<'a> Removal<'a> {
                 continue;
             }
             wait_published(client, last.map(|label| (table.database.to_string(), label)).into_iter()).await?;
-            match remove(client, (&table.database, &table.table), shard.as_deref()).await {
-                Ok(()) => tracing::info!(%table, shard, "removed the rows of a table that the source no longer has"),
+            match self.remove(client, (&table.database, &table.table), shard.as_deref()).await {
+                Ok(false) => tracing::warn!(
+                    %table,
+                    shard,
+                    "a renamed shard keeps its rows under its old name too, because some of them exist only in Doris. \
+                     Delete those that you do not need"
+                ),
+                Ok(true) => tracing::info!(%table, shard, "removed the rows of a table that the source no longer has"),
                 Err(e) if e.is_retryable() => return Err(unanswered(e)),
                 Err(e) => {
                     tracing::warn!(%table, shard, reason = chain(&e), "cannot remove the rows of a table that the source no longer has; they stay in Doris");
@@ -74,20 +86,23 @@ impl<'a> Removal<'a> {
         }
         Ok(())
     }
-}
 
-async fn remove(client: &DorisClient, table: (&str, &str), shard: Option<&str>) -> Result<(), SinkError> {
-    let Some(shard) = shard.map(|name| Shard::new(table, name)) else {
-        return match empty(client, table.0, table.1).await {
-            // The stream waits here, and deleting the rows needs only a majority of the replicas.
-            Err(e) if e.lacks_backends() => sweep_all(client, table, StaleRows::Delete).await,
-            result => result,
-        };
-    };
-    let Some(last) = client.max_shard_sequence(shard, Mode::Upsert).await? else { return Ok(()) };
-    // The source cannot supply the rows that `keep_deleted` has marked.
-    let found = client.describe_table(table.0, table.1).await?;
-    let has_marks = found.iter().flat_map(|table| &table.columns).any(|column| column.name == DELETED_AT);
-    let rows = if has_marks { StaleRows::DeleteUnmarked(DELETED_AT) } else { StaleRows::Delete };
-    remove_rows(client, (shard, Mode::Upsert), last, rows).await.map(drop)
+    /// `false`: the rows stay, because some of them exist nowhere else.
+    async fn remove(&self, client: &DorisClient, table: (&str, &str), shard: Option<&str>) -> Result<bool, SinkError> {
+        let found = client.describe_table(table.0, table.1).await?;
+        let has_marks = found.iter().flat_map(|table| &table.columns).any(|column| column.name == DELETED_AT);
+        let archive =
+            Archive { is_history: false, mark: has_marks.then_some(&self.mark), has_unmarked: self.keeps_rows };
+        let reason = if self.empties { Reason::RemovedInSource } else { Reason::Reshaped };
+        let Some(permit) = grant(reason, archive) else { return Ok(false) };
+        match shard {
+            Some(name) => empty_shard(client, (Shard::new(table, name), Mode::Upsert), permit).await?,
+            None => match empty(client, table.0, table.1, permit).await {
+                // The stream waits here, and deleting the rows needs only a majority of the replicas.
+                Err(e) if e.lacks_backends() => sweep_all(client, table, permit).await?,
+                result => result?,
+            },
+        }
+        Ok(true)
+    }
 }

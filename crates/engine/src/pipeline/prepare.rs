@@ -126,8 +126,10 @@ pub(crate) async fn prepare_targets(
                     tracing::debug!(table = name, "created target table");
                 }
             }
-            Decision::Replace { columns, .. } => {
-                all_notes.entry(source).or_default().replace(target.sink.clone(), columns);
+            Decision::Replace { columns, further_keys, .. } => {
+                let notes = all_notes.entry(source).or_default();
+                notes.adopt_key(planned.sink, further_keys);
+                notes.replace(target.sink.clone(), columns);
                 tracing::info!(table = name, "filling a new table, which will replace the existing one");
             }
             Decision::Use { rows, further_keys } => {
@@ -167,7 +169,9 @@ async fn use_table(
     let mut greatest = None;
     match rows {
         Rows::None => {}
-        Rows::Truncate => empty_for_snapshot(client, database, table).await.map_err(failed)?,
+        Rows::Truncate => {
+            empty_for_snapshot(client, database, table, shards::permit_to_truncate()?).await.map_err(failed)?
+        }
         Rows::Keep => {
             greatest = client.max_sequence(database, table, sink_mode(target.mode)).await.map_err(failed)?;
             tracing::warn!(

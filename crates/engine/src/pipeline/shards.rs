@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use millstream_doris_sink::client::{Shard, StaleRows};
+use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::FoundTable;
 use millstream_doris_sink::{DorisClient, Mode, SinkError, TargetTable};
@@ -16,8 +16,11 @@ use crate::planner::merged::MergedTable;
 use crate::planner::{Rows, TableKey, TableSpec, shard_rows};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::sink::doris::empty::sweep_shard;
 use crate::sink::open_load::rows_name;
-use crate::sink::shards::{does_not_fit, remove_rows};
+use crate::sink::removal::{Archive, Permit, Reason, grant};
+use crate::sink::shards::does_not_fit;
+use crate::topology::impossible;
 use crate::verify::kept;
 
 /// How long one attempt waits for a schema change job. The next one finds the job again.
@@ -36,6 +39,12 @@ pub(super) struct PlannedShard<'t> {
 pub(super) fn failed(e: SinkError) -> RunError {
     if e.is_retryable() { RunError::away(e.to_string()) } else { StopReason::DorisRefuses.refused(e.to_string()) }
         .with_source(e)
+}
+
+/// For `on_existing = "truncate"`.
+pub(super) fn permit_to_truncate() -> Result<Permit<'static>, RunError> {
+    let archive = Archive { has_unmarked: true, ..Archive::default() };
+    grant(Reason::Requested, archive).ok_or_else(|| impossible("existing rows may not be removed on request"))
 }
 
 /// Creates or grows the merged tables. Returns the least era allowed, and adds the shards that do not fit to `unfit`.
@@ -131,7 +140,7 @@ async fn existing_rows(
         match shard_rows(config, spec, shard).map_err(|why| StopReason::TargetHasRows.refused(why))? {
             Rows::None => {}
             Rows::Truncate => {
-                remove_rows(client, (shard, plan.mode), greatest, StaleRows::Delete).await.map_err(failed)?;
+                sweep_shard(client, (shard, plan.mode), greatest, permit_to_truncate()?).await.map_err(failed)?;
             }
             Rows::Keep => {
                 notes.entry(QualifiedName::of(&spec.schema).pair()).or_default().keeps_rows |=

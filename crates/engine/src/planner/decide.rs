@@ -2,7 +2,7 @@
 
 use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::layout::TableLayout;
-use millstream_doris_sink::table::FoundTable;
+use millstream_doris_sink::table::{FoundTable, Partitions};
 use millstream_doris_sink::{Cluster, TargetTable};
 
 use super::replacement::Replacement;
@@ -30,6 +30,7 @@ pub(crate) enum Decision {
     /// A new table with these `columns` is filled and swapped in. Readers see these `changes`.
     Replace {
         columns: Vec<String>,
+        further_keys: Vec<String>,
         changes: Vec<String>,
     },
     Reject {
@@ -107,7 +108,15 @@ impl Target<'_> {
         else {
             return Ok(None);
         };
-        let replacement = Replacement { plan: &self.plan()?, found };
+        // Doris requires the partition column in the key, so the partitions stay only if that key does.
+        let is_partitioned = self.mode == TableMode::Upsert && found.partitions != Partitions::None;
+        let further_keys = if is_partitioned { self.spec.further_keys(self.sink, found)? } else { Vec::new() };
+        let (plan, further_keys) =
+            match self.with_key(&further_keys).and_then(|spec| Target { spec: &spec, ..*self }.plan()) {
+                Ok(plan) => (plan, further_keys),
+                Err(_) => (self.plan()?, Vec::new()),
+            };
+        let replacement = Replacement { plan: &plan, found };
         if !observed.has_rows && replacement.plan.compare_found(found).is_empty() {
             return Ok(None);
         }
@@ -115,6 +124,7 @@ impl Target<'_> {
             Some(why) => Decision::Reject { code: StopReason::TargetChanged, why },
             None => Decision::Replace {
                 columns: replacement.plan.columns.iter().map(|column| column.name.clone()).collect(),
+                further_keys,
                 changes: replacement.changes(),
             },
         }))

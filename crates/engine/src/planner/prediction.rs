@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::Serialize;
 
-use super::reshape::Reshaped;
+use super::reshape::{Reshaped, settings_differ};
 use super::start::StartPlan;
 use crate::checkpoint::{PendingChanges, Request};
+use crate::config::Config;
 use crate::delivery::{TableMode, TargetNo};
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::plan::Read;
@@ -59,6 +60,8 @@ pub(crate) struct Prediction<'p> {
 pub(crate) struct Predictions {
     /// By Doris table and source table.
     fates: BTreeMap<(QualifiedName, QualifiedName), Fate>,
+    /// Captured tables whose present schema does not fit the configuration, each with the reason.
+    pub(crate) unfit: HashMap<QualifiedName, String>,
     /// The estimated rows of each source table.
     pub(crate) rows: HashMap<QualifiedName, u64>,
 }
@@ -120,7 +123,10 @@ impl Predictions {
         for (name, source) in topology.sources() {
             let request = topology.request(name);
             for (no, destination) in topology.targets_of(source) {
-                let fate = resumed.captured((name, source, request), (no, destination), topology.may_retry(no));
+                let fate = match self.unfit.get(name).filter(|_| resumed.rebuilds_all) {
+                    Some(why) => fate(Action::Rejected, format!("is rejected: {why}")),
+                    None => resumed.captured((name, source, request), (no, destination), topology.may_retry(no)),
+                };
                 self.fates.insert((destination.name.clone(), name.clone()), fate);
             }
         }
@@ -161,6 +167,8 @@ pub(crate) struct Resumed<'r> {
     pub(crate) plan: &'r StartPlan,
     pub(crate) pending: &'r PendingChanges,
     pub(crate) reshaped: HashMap<TargetNo, Reshaped>,
+    /// The configuration of the last run and the present one, if they differ.
+    pub(crate) configs: Option<[&'r Config; 2]>,
     /// The targets whose snapshot is not complete.
     pub(crate) in_snapshot: HashSet<TargetNo>,
     /// The stream skips to the current binlog position.
@@ -175,7 +183,13 @@ impl Resumed<'_> {
         may_retry: bool,
     ) -> Fate {
         let is_upsert = destination.mode == TableMode::Upsert;
-        let keeps_rows = is_upsert && source.notes.rebuild_loses_rows();
+        let freezes_marks = if self.rebuilds_all {
+            let differ = |configs| settings_differ(configs, self.plan.case, (&name.database, &name.table));
+            source.notes.keeps_deleted && self.configs.is_some_and(differ)
+        } else {
+            self.reshaped.get(&no).is_some_and(|it| it.freezes_marks)
+        };
+        let keeps_rows = is_upsert && (source.notes.keeps_rows || freezes_marks);
         if self.plan.missing.contains(&name.pair()) {
             return fate(Action::Released, format!("is released, because the source no longer has {name}"));
         }

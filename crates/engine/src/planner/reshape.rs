@@ -8,7 +8,7 @@ use millstream_doris_sink::table::Source;
 use super::spec::{TableKey, TableSpec, name};
 use super::start::{CATCH_UP, StartPlan};
 use crate::checkpoint::{Backend, PendingChanges, Step, Store, StoredState, StoredTable, StoredTarget, TableNotes};
-use crate::config::{Config, Shaping, Sink};
+use crate::config::{Config, NameCase, Shaping, Sink};
 use crate::delivery::{TableMode, TargetNo};
 use crate::error::RunError;
 use crate::key::KeyRange;
@@ -28,8 +28,9 @@ pub(crate) struct Reshaped {
     /// The names of its columns so far, and those of them that get another name.
     pub(crate) columns: Vec<String>,
     pub(crate) renames: Vec<(String, String)>,
-    /// It has rows that were marked as deleted, and marks none from now on.
-    pub(crate) ends_marks: bool,
+    /// It has rows that were marked as deleted, and a rebuild must not carry them over: it marks none from now on, or it
+    /// is stopped, and they may have values that the new settings hide.
+    pub(crate) freezes_marks: bool,
     /// What it needs, or why it waits for a resync. `None`: it needs nothing, or starts empty anyway.
     pub(crate) plan: Option<Result<Reshape, String>>,
 }
@@ -48,6 +49,13 @@ pub(crate) fn with_settings(config: &Config, settings: &Shaping) -> Result<Confi
 pub(crate) fn former<B: Backend>(config: &Config, store: &Store<B>) -> Result<Option<Config>, RunError> {
     let stored = store.shaping(config.shaping())?.settings;
     (stored != *config.shaping()).then(|| with_settings(config, &stored)).transpose()
+}
+
+/// Whether any shape setting of a table differs. This is all that can be compared without its schema.
+pub(crate) fn settings_differ([old, new]: [&Config; 2], case: NameCase, (database, table): (&str, &str)) -> bool {
+    old.shaping().of_table(database, table, case) != new.shaping().of_table(database, table, case)
+        || old.table_rules.excluded_names(database, table, case)
+            != new.table_rules.excluded_names(database, table, case)
 }
 
 /// A target as `config` makes it.
@@ -152,18 +160,20 @@ fn plan_target(
         || steps.contains(&Step::Reset)
         || notes.must_replace(target)
         || pending.requests.get(&QualifiedName::from(&target.source)).is_some_and(|request| request.truncate);
+    let has_marks =
+        !is_emptied && old.as_ref().map_or(mode == TableMode::Upsert && notes.keeps_deleted, Form::has_marks);
     let mut reshaped = Reshaped {
         no,
         name: QualifiedName::new(sink.0, sink.1),
         mode,
         columns: Vec::new(),
         renames: Vec::new(),
-        ends_marks: false,
+        freezes_marks: has_marks,
         plan: None,
     };
     if let Ok(old) = &old {
         reshaped.columns = old.columns.iter().map(|column| column.name.clone()).collect();
-        reshaped.ends_marks = !is_emptied && old.has_marks() && !new.as_ref().is_ok_and(Form::has_marks);
+        reshaped.freezes_marks = has_marks && (target.quarantine.is_some() || !new.as_ref().is_ok_and(Form::has_marks));
         reshaped.renames.extend(new.iter().flat_map(|new| reshape::renames([old, new])));
     }
     if is_emptied || target.quarantine.is_some() {
@@ -199,5 +209,6 @@ fn plan_target(
     if is_shard {
         reshaped.plan = reshaped.plan.map(|plan| plan?.for_shard(&situation));
     }
+    reshaped.freezes_marks |= has_marks && matches!(reshaped.plan, Some(Err(_)));
     Ok((tables.is_rekeyed || reshaped.plan.is_some()).then_some(reshaped))
 }

@@ -41,6 +41,10 @@ pub(super) async fn fate(
         let names = (QualifiedName::of(schema), QualifiedName::new(database, table));
         found.predictions.set(names, Action::ReadAgain, Some(phrase.to_owned()));
     }
+    if let Ok(Decision::Use { further_keys, .. } | Decision::Replace { further_keys, .. }) = &decision {
+        let adopted = target.with_key(further_keys).and_then(|spec| spec.mapping(sink));
+        adopted.iter().filter(|_| !further_keys.is_empty()).for_each(|mapping| partitions::images(mapping, found));
+    }
     let mut reject = |why: String| {
         found.target_problem(&schema.database, &schema.table, why);
         "rejected"
@@ -60,20 +64,16 @@ pub(super) async fn fate(
             }
             REPLACED
         }
-        Ok(Decision::Use { rows, further_keys }) => {
-            let adopted = target.with_key(&further_keys).and_then(|spec| spec.mapping(sink));
-            adopted.iter().filter(|_| !further_keys.is_empty()).for_each(|mapping| partitions::images(mapping, found));
-            match rows {
-                Rows::None => "exists and is empty",
-                Rows::Truncate => "its rows will be removed",
-                Rows::Keep => {
-                    found.warnings.push(format!(
-                        "{database}.{table} keeps its rows: those that no longer exist in the source stay in Doris"
-                    ));
-                    "keeps its rows"
-                }
+        Ok(Decision::Use { rows, .. }) => match rows {
+            Rows::None => "exists and is empty",
+            Rows::Truncate => "its rows will be removed",
+            Rows::Keep => {
+                found.warnings.push(format!(
+                    "{database}.{table} keeps its rows: those that no longer exist in the source stay in Doris"
+                ));
+                "keeps its rows"
             }
-        }
+        },
     })
 }
 

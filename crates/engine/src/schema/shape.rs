@@ -130,8 +130,13 @@ impl Shape {
 
     /// With `keep_deleted`, the value of [`DELETED_AT`] for a row that is marked at `micros` since 1970 UTC.
     pub(crate) fn mark(&self, micros: u64) -> Option<String> {
-        let mut text = Vec::new();
-        self.keep_deleted.as_ref().and_then(|_| self.settings.civil(micros))?.write_to(6, &mut text);
-        String::from_utf8(text).ok()
+        self.keep_deleted.as_ref().and_then(|_| deletion_mark(&self.settings, micros))
     }
+}
+
+/// The value of [`DELETED_AT`] for `micros` since 1970 UTC.
+pub(crate) fn deletion_mark(settings: &Settings, micros: u64) -> Option<String> {
+    let mut text = Vec::new();
+    settings.civil(micros)?.write_to(6, &mut text);
+    String::from_utf8(text).ok()
 }

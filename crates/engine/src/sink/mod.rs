@@ -14,6 +14,7 @@ pub(crate) mod mapping;
 pub(crate) mod open_load;
 pub(crate) mod partition;
 pub(crate) mod periods;
+pub(crate) mod removal;
 pub(crate) mod schedule;
 pub(crate) mod sequence;
 pub(crate) mod shaper;

@@ -2,26 +2,11 @@
 
 use std::sync::Arc;
 
-use millstream_doris_sink::client::{Shard, StaleRows};
-use millstream_doris_sink::{DorisClient, Mode, SinkError, TargetTable};
+use millstream_doris_sink::{DorisClient, SinkError, TargetTable};
 
 use crate::delivery::TargetNo;
 use crate::schema::ident::QualifiedName;
 use crate::topology::Topology;
-
-/// Removes the rows of a shard whose sequence numbers are at most `up_to`, and returns how many there were. Every load
-/// with such numbers must be visible. A statement that Doris runs late removes no newer row.
-pub(crate) async fn remove_rows(
-    client: &DorisClient,
-    (shard, mode): (Shard<'_>, Mode),
-    up_to: i64,
-    stale: StaleRows<'_>,
-) -> Result<u64, SinkError> {
-    match mode {
-        Mode::Upsert => client.sweep_shard(shard, up_to, stale).await,
-        Mode::Append => client.delete_shard_history(shard, (0, up_to)).await,
-    }
-}
 
 /// Why a shard cannot be loaded into its merged table, and what to do about it.
 pub(crate) fn does_not_fit(plan: &TargetTable, differences: &[String]) -> String {

@@ -240,7 +240,7 @@ impl Topology {
                 match Resumption::of(renewal, (&destination.name, mode), request) {
                     Resumption::Reset => destination.alter(vec![Step::Reset], "resync --truncate"),
                     Resumption::Rebuild { .. } if destination.shard.is_some() => {
-                        destination.refill_shard((table.whole, barrier.sequence.1), &renewal.statement);
+                        destination.refill_shard((table.whole, barrier.sequence.1), true, &renewal.statement);
                         lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
                     }
                     Resumption::Rebuild { requested } => {

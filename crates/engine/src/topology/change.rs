@@ -67,7 +67,9 @@ impl Topology {
     ) -> Result<Option<QualifiedName>, RunError> {
         if self.destination(no)?.shard.is_some() {
             let whole = matches!(self.source(self.source_of(no)?)?.state, CaptureState::Captured { whole: true, .. });
-            self.destination_mut(no)?.refill_shard((whole, context.sequence), statement);
+            // Before that, the cause is a change of the settings.
+            let is_started = self.started;
+            self.destination_mut(no)?.refill_shard((whole, context.sequence), is_started, statement);
             return Ok(None);
         }
         let mut destination = self.destination(no)?.clone();
@@ -172,7 +174,7 @@ impl Topology {
             return self.begin_sweep(no, context);
         }
         let statement = "the end of its rebuild".to_owned();
-        let swap = Altering { steps: vec![Step::Replace], next: 0, statement, keep_as: Some(old) };
+        let swap = Altering { steps: vec![Step::Replace], next: 0, statement, keep_as: Some(old), carried: None };
         destination.state = DestinationState::Altering(swap);
         self.advance(no, true)
     }
@@ -216,6 +218,7 @@ impl Topology {
                 *self.source_mut(&name)?.notes.kept_mut(mode) = kept;
                 (change.steps, change.next) = (steps, 0);
             }
+            Outcome::Carried(up_to) if is_swap => change.carried = Some(up_to),
             Outcome::Swapped { extra, old } if is_swap => return self.swapped(no, &extra, old, context.now),
             Outcome::WouldLose(columns) => {
                 let why = format!(
@@ -223,6 +226,10 @@ impl Topology {
                     columns.join(", ")
                 );
                 self.wait_for_resync(no, (&change.statement, &why), context)?;
+                return self.recover_if_unserved(&name, context);
+            }
+            Outcome::Denied => {
+                self.wait_for_resync(no, (&change.statement, KEEPS_ROWS), context)?;
                 return self.recover_if_unserved(&name, context);
             }
             Outcome::Shared(why) => {
@@ -276,7 +283,7 @@ impl Topology {
         }
         if !(is_upsert
             && may_reread
-            && !notes.rebuild_loses_rows()
+            && !notes.keeps_rows
             && change.steps.iter().all(|step| step.of_columns().is_some()))
         {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));

@@ -64,7 +64,7 @@ impl Topology {
         let upserts = self.targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined());
         let upserts: Vec<_> = upserts.map(|(no, _)| no).collect();
         let must_ask = (context.policy)(name).reread == Reread::Ask;
-        let obstacle = must_ask.then_some(MUST_ASK).or_else(|| source.notes.rebuild_loses_rows().then_some(KEEPS_ROWS));
+        let obstacle = must_ask.then_some(MUST_ASK).or_else(|| source.notes.keeps_rows.then_some(KEEPS_ROWS));
         let (mut leftovers, mut rebuilt) = (Vec::new(), Vec::new());
         for no in upserts {
             if let Some(obstacle) = obstacle {

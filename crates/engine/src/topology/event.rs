@@ -162,6 +162,8 @@ pub(crate) enum Outcome {
         steps: Vec<Step>,
         kept: Vec<String>,
     },
+    /// The old table's rows up to this sequence number are in the rebuilt table. The step continues.
+    Carried(i64),
     /// The rebuilt table is in place. It has these columns beside those of the source, and the old table is kept under this name, if at all.
     Swapped {
         extra: Vec<String>,
@@ -169,6 +171,8 @@ pub(crate) enum Outcome {
     },
     /// A rebuild would lose the values of these columns, which a user has added.
     WouldLose(Vec<String>),
+    /// The step would remove rows that the source cannot supply again.
+    Denied,
     /// The step would remove data of another pipeline that shares the table.
     Shared(String),
     /// A merged table has the new column already, with another default.

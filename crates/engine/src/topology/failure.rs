@@ -56,7 +56,7 @@ impl Topology {
             let request = self.request(name);
             request.truncate
                 || request.discard
-                || request.is_any() && self.source(name).is_ok_and(|s| !s.notes.rebuild_loses_rows())
+                || request.is_any() && self.source(name).is_ok_and(|s| !s.notes.keeps_rows)
         };
         if !(is_atomic && self.started) && targets.iter().all(|no| source(no).is_some_and(is_recovered)) {
             return true;
@@ -161,7 +161,6 @@ impl Topology {
             return self.release(name, statement, context, |renewal| {
                 (renewal.gone, renewal.altered) = (gone, was_idle);
                 renewal.notes.keeps_rows &= !emptied;
-                renewal.notes.keeps_deleted &= !emptied;
             });
         }
         // A resync released the table while the statement waited.
@@ -236,7 +235,6 @@ impl Topology {
         self.release(name, "resync --rebuild", context, |renewal| {
             (renewal.altered, renewal.gone) = (true, gone);
             renewal.notes.keeps_rows &= !emptied;
-            renewal.notes.keeps_deleted &= !emptied;
             renewal.notes.gaps.extend(has_history.then_some(gap));
         })
     }

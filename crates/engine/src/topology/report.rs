@@ -75,8 +75,8 @@ impl Topology {
     pub(crate) fn must_discard(&self, source: &SourceTable) -> bool {
         let is_upsert =
             |(_, d): (_, &super::Destination)| d.is_quarantined() && d.mode == crate::delivery::TableMode::Upsert;
-        source.renewal.as_ref().is_some_and(|renewal| renewal.notes.rebuild_loses_rows())
-            || source.notes.rebuild_loses_rows() && self.targets_of(source).any(is_upsert)
+        source.renewal.as_ref().is_some_and(|renewal| renewal.notes.keeps_rows)
+            || source.notes.keeps_rows && self.targets_of(source).any(is_upsert)
     }
 
     pub(super) fn way_out(&self, no: TargetNo, (name, source): (&QualifiedName, &SourceTable), reason: &str) -> String {

@@ -31,9 +31,7 @@ impl<'r> Resumption<'r> {
         match (mode, quarantine) {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
             (_, Some(_)) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
-            (TableMode::Upsert, _) if renewal.notes.rebuild_loses_rows() => {
-                quarantine.map_or(Self::KeepsRows, Self::Wait)
-            }
+            (TableMode::Upsert, _) if renewal.notes.keeps_rows => quarantine.map_or(Self::KeepsRows, Self::Wait),
             (TableMode::Append, Some(why)) if !requested => Self::Wait(why),
             (TableMode::Append, None) if unfinished.is_none() => Self::Continue,
             _ => Self::Rebuild { requested },

@@ -138,7 +138,7 @@ impl Topology {
                     destination.alter(vec![Step::Reset], "resync --truncate");
                 } else if request.is_any()
                     && !destination.keeps_history(request)
-                    && !(before.rebuild_loses_rows() && mode == TableMode::Upsert)
+                    && !(before.keeps_rows && mode == TableMode::Upsert)
                 {
                     self.rebuild(no, (true, "resync"), context)?;
                 } else if retried.contains(&no) {

@@ -27,7 +27,7 @@ impl Topology {
         };
         destination.mode == TableMode::Upsert
             && !destination.is_atomic(policy)
-            && self.source(name).is_ok_and(|source| !source.notes.rebuild_loses_rows())
+            && self.source(name).is_ok_and(|source| !source.notes.keeps_rows)
             && policy.tables.schema(&name.database, &name.table, policy.case).reread != Reread::Ask
     }
 

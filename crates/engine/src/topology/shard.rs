@@ -17,12 +17,12 @@ use crate::schema::ident::QualifiedName;
 
 impl Destination {
     /// Begins to replace all rows of a shard. `next` is the next sequence number of a change.
-    pub(super) fn refill_shard(&mut self, (whole, next): (bool, i64), statement: &str) {
+    pub(super) fn refill_shard(&mut self, (whole, next): (bool, i64), missed_deletes: bool, statement: &str) {
         self.interrupted = false;
         if whole {
             return self.alter(vec![Step::Reset], statement);
         }
-        self.add_sweep(Sweep::before(next, true));
+        self.add_sweep(Sweep { missed_deletes, ..Sweep::before(next, true) });
         self.alter(vec![Step::Adopt], statement);
     }
 
@@ -68,7 +68,7 @@ impl Topology {
     ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
         let must_ask = (context.policy)(&name).reread == Reread::Ask;
-        let loses_rows = self.source(&name)?.notes.rebuild_loses_rows();
+        let loses_rows = self.source(&name)?.notes.keeps_rows;
         if let Some(why) = must_ask.then_some(MUST_ASK).or_else(|| loses_rows.then_some(KEEPS_ROWS)) {
             self.wait_for_resync(no, (statement, why), context)?;
             return self.recover_if_unserved(&name, context);

@@ -31,6 +31,11 @@ impl SourceTable {
         Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None }
     }
 
+    /// Whether its upsert targets have unmarked rows that the source no longer has.
+    pub(crate) fn keeps_rows(&self) -> bool {
+        self.renewal.as_ref().map_or(&self.notes, |renewal| &renewal.notes).keeps_rows
+    }
+
     /// Its routes to Doris tables that another pipeline must release first.
     pub(crate) fn awaited(&self) -> &[(QualifiedName, TableMode)] {
         if let CaptureState::Refused { awaited } = &self.state { awaited } else { &[] }

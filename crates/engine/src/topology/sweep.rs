@@ -48,7 +48,8 @@ impl Destination {
     /// A refill begins. Its sweep includes that of an earlier refill.
     pub(super) fn add_sweep(&mut self, sweep: Sweep) {
         let reshaped = sweep.reshaped || self.sweep.is_some_and(|earlier| earlier.reshaped);
-        self.sweep = Some(Sweep { reshaped, ..sweep });
+        let missed_deletes = sweep.missed_deletes || self.sweep.is_some_and(|earlier| earlier.missed_deletes);
+        self.sweep = Some(Sweep { reshaped, missed_deletes, ..sweep });
     }
 }
 

@@ -4,7 +4,7 @@ use millstream_tests::doris::Damage;
 use millstream_tests::server;
 
 use super::{attempt, rows, run_and_verify, shaped};
-use crate::schema_changes::bed::{Bed, assert_says, report};
+use crate::schema_changes::bed::{Bed, assert_says};
 
 /// The keys in the target. Those of marked rows have a star.
 fn keys(bed: &Bed<'_>) -> String {
@@ -50,15 +50,18 @@ fn old_rows_are_marked_and_young_ones_deleted() {
         run_and_verify(&bed);
         assert_eq!(rows(&bed, "t")[0], marked);
 
-        // A rebuild would lose the marked rows, so it needs a decision.
+        // A rebuild carries the marked rows over, and marks the row whose delete it has missed.
+        bed.sql("ALTER TABLE t MODIFY id BIGINT; DELETE FROM t WHERE id = 6; INSERT INTO t VALUES (2, NULL, 2)");
+        assert_says(&bed.rig.run_well().stderr, &["rebuild done"]);
+        run_and_verify(&bed);
+        assert_eq!((&*keys(&bed), &rows(&bed, "t")[0]), ("1* 2 3* 6* 7* 8* 9*", &marked));
+        assert_eq!(bed.old_tables(&bed.up, "t"), [""; 0]);
+
+        // Their values may not fit this type, so they stay in the old table.
         bed.sql("ALTER TABLE t MODIFY v DECIMAL(5,1)");
-        assert_says(&report(&bed.rig.run())["quarantined"].to_string(), &["would lose rows"]);
-        assert_eq!(keys(&bed), "1* 2* 3* 6 7* 8* 9*");
-        assert_says(&bed.follow_advice("t").concat(), &["--truncate"]);
         run_and_verify(&bed);
-        bed.sql("UPDATE t SET created = '2020-01-01'; DELETE FROM t");
-        run_and_verify(&bed);
-        assert_eq!(keys(&bed), "6*");
+        assert_eq!(keys(&bed), "2");
+        assert_eq!(bed.rig.row_count(&bed.up, &bed.old_tables(&bed.up, "t")[0]), 7);
     }
 }
 

@@ -1,5 +1,6 @@
 //! What a start does with its state, its configuration and the tables in Doris, and whether `check` predicts it.
 
+mod archive;
 mod existing;
 mod idle;
 mod merged;

@@ -9,7 +9,7 @@ use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::pipeline::clock::unix_seconds;
 use crate::planner::TableSpec;
-use crate::planner::reshape::Reshaped;
+use crate::planner::reshape::{Reshaped, settings_differ};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::plan::{Plan, Read};
@@ -45,7 +45,7 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     let mut done = Vec::new();
     for target in changed {
         notes.supersede(target.columns.iter().cloned());
-        notes.keeps_rows |= target.ends_marks;
+        notes.keeps_rows |= target.freezes_marks;
         notes.add_renames(target.renames.iter().cloned());
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
@@ -77,11 +77,12 @@ fn place(
 /// The history of a table that is not captured at present would continue when the table returns. Without a schema its
 /// shapes cannot be compared, so any change of its settings stops it.
 pub(super) fn end_histories([old, new]: [&Config; 2], case: NameCase, renewal: &Renewal) -> Option<Renewal> {
-    let settings = |config: &Config| config.shaping().of_table(&renewal.database, &renewal.table, case);
-    if settings(old) == settings(new) {
+    if !settings_differ([old, new], case, (&renewal.database, &renewal.table)) {
         return None;
     }
     let mut renewal = renewal.clone();
+    // Its marked rows may have values that the new settings hide.
+    renewal.notes.keeps_rows |= renewal.notes.keeps_deleted && !renewal.targets.is_empty();
     for section in old.shapes().of_table((&renewal.database, &renewal.table), case) {
         // A rebuild must not take these for columns that a user has added.
         let renamed = section.rename.iter().flat_map(|(from, to)| [from, to]);

@@ -1,7 +1,7 @@
 //! Adapts steps and rebuilds to the actual Doris table, which may have wider types than its source, columns that were
 //! kept, or columns that a user added. Does no I/O.
 
-use millstream_doris_sink::table::ExistingColumn;
+use millstream_doris_sink::table::{ExistingColumn, ExistingTable};
 use millstream_doris_sink::{DorisType, Mode, TargetTable};
 
 use crate::checkpoint::{Step, TableNotes};
@@ -68,6 +68,24 @@ pub(crate) fn for_another_table(
         }
     }
     fitted(&adds, columns, kept)
+}
+
+/// Whether the rows of an upsert table keep their values and their keys in the table `new` that is rebuilt from it.
+pub(crate) fn can_carry_rows(old: &ExistingTable, new: &ExistingTable, notes: &TableNotes) -> bool {
+    let names = Vec::from_iter(old.columns.iter().map(|column| column.name.clone()));
+    let fits = |was: &ExistingColumn| {
+        let now = new.columns.iter().find(|now| now.name == was.name)?;
+        let ty = DorisType::parse(&was.type_text).filter(|ty| ty.fits_described(&now.type_text));
+        // A longer text may be another form of the same value, as after TIME to TIME(3).
+        let is_text = |ty| matches!(ty, DorisType::Char(_) | DorisType::VarChar(_));
+        let holds = was.type_text == now.type_text || ty.is_some_and(|ty| !(was.key && is_text(ty)));
+        Some(holds && (now.nullable || !was.nullable))
+    };
+    old.keys == new.keys
+        && old.columns.iter().all(|was| fits(was) == Some(true))
+        && new.columns.iter().all(|now| now.nullable || is_among(&now.name, &names))
+        // Such a name may belong to another column now.
+        && !notes.renames.iter().any(|(from, _)| is_among(from, &names))
 }
 
 /// The columns of a table that do not get their values from the source.

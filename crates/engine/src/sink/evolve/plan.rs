@@ -80,7 +80,7 @@ fn may_read(read: Read, policy: SchemaPolicy, notes: &TableNotes) -> Result<(), 
     if read != Read::No && policy.reread == Reread::Ask {
         return Err(MUST_ASK.to_owned());
     }
-    if read == Read::Rebuild && notes.rebuild_loses_rows() {
+    if read == Read::Rebuild && notes.keeps_rows {
         return Err(KEEPS_ROWS.to_owned());
     }
     Ok(())

@@ -326,7 +326,7 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
     if read != Read::No && target.policy.reread == Reread::Ask && !target.is_rebuilding {
         return Err(MUST_ASK.to_owned());
     }
-    if read == Read::Rebuild && keeps_rows && !target.is_rebuilding {
+    if read == Read::Rebuild && keeps_rows && (!target.is_rebuilding || forms[0].has_marks()) {
         return Err(format!("{KEEPS_ROWS}, {MUST_EMPTY}"));
     }
     let steps = match read {

@@ -1,23 +1,23 @@
 //! Executes one step of a destination's schema change in Doris. Every step is safe to repeat.
 
 mod shard;
+mod swap;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_doris_sink::client::StaleRows;
 use millstream_doris_sink::client::{Carried, DorisClient, Right};
 use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model, Source, TargetColumn};
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisType, Label, Mode, SinkError, TargetTable};
 
-use crate::checkpoint::{Altering, Step, TableNotes};
+use crate::checkpoint::{Altering, Step, Sweep, TableNotes};
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
-use crate::schema::shape::DELETED_AT;
-use crate::sink::doris::empty::{empty, empty_for_snapshot, sweep_all};
+use crate::sink::doris::empty::{OldTable, empty, empty_for_snapshot, replace, sweep};
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
+use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::sink::shards::Members;
 use crate::topology::names::{rebuild_name, rebuild_prefix};
 use crate::topology::{Destination, Outcome};
@@ -114,16 +114,19 @@ impl Work {
                 let mut kept = self.kept();
                 Outcome::Fitted { steps: fitted(&self.change.steps, self.columns_of(table).await?, &mut kept), kept }
             }
-            (Step::Empty, _) if self.mark.is_some() => {
-                sweep_all(client, (database, table), self.stale_rows(false)).await.map(|()| Outcome::Done)?
-            }
-            (Step::Empty, _) => empty(client, database, table).await.map(|()| Outcome::Done)?,
             (Step::Create, _) => self.create().await?,
             (Step::Replace, _) => self.replace().await?,
-            (Step::Reset, _) => self.reset().await.map(|()| Outcome::Done)?,
-            (Step::Clear, _) => self.clear().await.map(|()| Outcome::Done)?,
             (Step::Adopt, _) => self.adopt().await?,
-            (Step::Sweep, _) => self.sweep().await.map(|()| Outcome::Done)?,
+            (Step::Empty | Step::Reset | Step::Clear | Step::Sweep, _) => {
+                let Some(permit) = self.permit(step) else { return Ok(Some(Outcome::Denied)) };
+                match step {
+                    Step::Empty => empty(client, database, table, permit).await?,
+                    Step::Reset => self.reset(permit).await?,
+                    Step::Clear => self.clear(permit).await?,
+                    _ => self.sweep(permit).await?,
+                }
+                Outcome::Done
+            }
             _ => Outcome::Refused(format!("the state contains a schema change step that cannot be executed: {step:?}")),
         }))
     }
@@ -201,35 +204,7 @@ impl Work {
         self.create_beside(&visible, &plan, &extra).await.map(|()| Outcome::Done)
     }
 
-    /// Puts the rebuilt table in place. An old table with values that the new one lacks is renamed first, so that for a moment neither
-    /// has the name: an atomic exchange would be undone if Doris ran it twice.
-    async fn replace(&self) -> Result<Outcome, SinkError> {
-        let (client, database, visible) = (&self.client, &self.plan.database, &*self.destination.name.table);
-        let new = self.columns_of(&self.plan.table).await?;
-        if !new.is_empty() {
-            let old = self.columns_of(visible).await?;
-            let extra = ExtraColumns::of(&old, &self.plan, &self.notes);
-            // A user may have added one while the new table was filled.
-            let added: Vec<String> =
-                extra.own.iter().filter(|name| new.iter().all(|c| c.name != **name)).cloned().collect();
-            if !added.is_empty() && !self.is_requested() {
-                return Ok(Outcome::WouldLose(added));
-            }
-            if let Some(dated) = self.change.keep_as.as_ref().filter(|_| !old.is_empty())
-                && (self.plan.mode != Mode::Upsert || client.has_values(database, visible, &extra.carried()).await?)
-            {
-                client.replace_table(database, dated, visible).await?;
-            }
-            client.replace_table(database, visible, &self.plan.table).await?;
-        }
-        let names = self.columns_of(visible).await?.into_iter().map(|column| column.name);
-        let extra = names
-            .filter(|name| !self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(name)))
-            .collect();
-        Ok(Outcome::Swapped { extra, old: kept_table(client, database, &self.change).await? })
-    }
-
-    async fn reset(&self) -> Result<(), SinkError> {
+    async fn reset(&self, permit: Permit<'_>) -> Result<(), SinkError> {
         let (client, TargetTable { database, table, .. }) = (&self.client, &self.plan);
         let Some(found) = client.find_table(database, table).await? else {
             self.create_plain(&self.plan).await?;
@@ -241,21 +216,19 @@ impl Work {
         if !former.is_empty() && client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_none() {
             differences.push(format!("columns dropped in the source or excluded: {}", former.join(", ")));
         }
-        if differences.is_empty() {
-            return self.clear().await;
-        }
+        let Some(full) = permit.full().filter(|_| !differences.is_empty()) else { return self.clear(permit).await };
         let replacement =
             TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
         self.create_beside(&found.table, &replacement, &ExtraColumns { own, ..ExtraColumns::default() }).await?;
-        client.replace_table(database, table, &replacement.table).await?;
+        replace(client, (database, table), &replacement.table, OldTable::Dropped(full)).await?;
         tracing::info!(table = %self.destination.name, "emptied and recreated the table: {}", differences.join("; "));
         Ok(())
     }
 
-    async fn clear(&self) -> Result<(), SinkError> {
+    async fn clear(&self, permit: Permit<'_>) -> Result<(), SinkError> {
         let (client, TargetTable { database, table, .. }) = (&self.client, &self.plan);
         let Some(ranges) = &self.present_rows else {
-            empty_for_snapshot(client, database, table).await?;
+            empty_for_snapshot(client, database, table, permit).await?;
             tracing::info!(table = %self.destination.name, "emptied");
             return Ok(());
         };
@@ -269,19 +242,32 @@ impl Work {
         Ok(())
     }
 
-    /// With `keep_deleted`, rows that the source no longer has are marked. Those that a new shape leaves out are deleted.
-    fn stale_rows(&self, reshaped: bool) -> StaleRows<'_> {
-        match &self.mark {
-            Some(_) if reshaped => StaleRows::DeleteUnmarked(DELETED_AT),
-            Some(value) => StaleRows::Mark { column: DELETED_AT, value },
-            None => StaleRows::Delete,
+    fn archive(&self) -> Archive<'_> {
+        Archive {
+            is_history: self.plan.mode == Mode::Append,
+            mark: self.mark.as_deref(),
+            has_unmarked: self.notes.keeps_rows,
         }
     }
 
-    async fn sweep(&self) -> Result<(), SinkError> {
-        let Some(sweep) = self.destination.sweep else { return Ok(()) };
-        let stale = self.stale_rows(sweep.reshaped);
-        let rows = self.client.sweep((&self.plan.database, &self.plan.table), sweep.up_to, stale).await?;
+    /// For a step that removes rows.
+    fn permit(&self, step: &Step) -> Option<Permit<'_>> {
+        let reason = match (step, self.destination.sweep) {
+            (Step::Empty, _) => Reason::RemovedInSource,
+            // These rows are those of the interrupted scan.
+            (Step::Clear, _) => return grant(Reason::ReadAgain, Archive::default()),
+            (Step::Reset, _) => Reason::Requested,
+            // Only `resync --sweep` replaces the history of a shard.
+            _ if self.plan.mode == Mode::Append => Reason::Requested,
+            (_, Some(Sweep { reshaped: true, missed_deletes: false, .. })) => Reason::Reshaped,
+            _ => Reason::ReadAgain,
+        };
+        grant(reason, self.archive())
+    }
+
+    async fn sweep(&self, permit: Permit<'_>) -> Result<(), SinkError> {
+        let Some(Sweep { up_to, .. }) = self.destination.sweep else { return Ok(()) };
+        let rows = sweep(&self.client, (&self.plan.database, &self.plan.table), up_to, permit).await?;
         tracing::info!(table = %self.destination.name, rows, "sweep done: the stale rows are removed");
         Ok(())
     }

@@ -165,7 +165,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let is_in_epoch = self.dispatcher.delivery().committed_state(no).is_some();
         let result = match result {
             Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why),
-            Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned()),
+            Ok(Outcome::NeedsRefill | Outcome::Denied) if is_in_epoch => Err("an epoch is being committed".to_owned()),
             Ok(Outcome::NeedsRestart) => {
                 let table = self.dispatcher.topology().source_of(no)?;
                 return Err(RunError::away(format!(

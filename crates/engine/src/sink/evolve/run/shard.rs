@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use millstream_doris_sink::client::{Shard, StaleRows};
+use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{Mode, SinkError};
 
 use super::{JOB_PATIENCE, Work};
 use crate::checkpoint::Step;
-use crate::sink::shards::{does_not_fit, remove_rows};
+use crate::sink::doris::empty::{empty_shard, sweep_shard};
+use crate::sink::removal::Permit;
+use crate::sink::shards::does_not_fit;
 use crate::topology::Outcome;
 
 /// How often the last load of the merged table is asked about in one try, and at which interval.
@@ -31,26 +33,31 @@ impl Work {
         Ok(Some(match step {
             Step::Add { .. } => self.add_column(step).await?,
             Step::Adopt => self.grow().await?,
-            Step::Reset => match self.grow().await? {
-                Outcome::Done => self.reset_shard(shard).await?,
-                other => other,
+            Step::Empty | Step::Reset | Step::Clear | Step::Sweep => match self.permit(step) {
+                Some(permit) => self.remove_from_shard(shard, step, permit).await?,
+                None => Outcome::Denied,
             },
-            Step::Clear => self.clear_shard(shard).await?,
-            Step::Empty => {
-                if let Some(last) = self.client.max_shard_sequence(shard, self.plan.mode).await? {
-                    remove_rows(&self.client, (shard, self.plan.mode), last, self.stale_rows(false)).await?;
-                }
-                Outcome::Done
-            }
-            Step::Sweep => {
-                let Some(sweep) = self.destination.sweep else { return Ok(Some(Outcome::Done)) };
-                let stale = self.stale_rows(sweep.reshaped);
-                let rows = remove_rows(&self.client, (shard, self.plan.mode), sweep.up_to, stale).await?;
-                tracing::info!(table = %self.destination.name, shard = name, rows, "sweep done: the stale rows are removed");
-                Outcome::Done
-            }
             _ => Outcome::Refused(format!("the state contains a step that a merged table does not allow: {step:?}")),
         }))
+    }
+
+    async fn remove_from_shard(&self, shard: Shard<'_>, step: &Step, permit: Permit<'_>) -> Result<Outcome, SinkError> {
+        match (step, self.destination.sweep) {
+            (Step::Reset, _) => match self.grow().await? {
+                Outcome::Done => self.reset_shard(shard, permit).await,
+                other => Ok(other),
+            },
+            (Step::Clear, _) => self.clear_shard(shard, permit).await,
+            (Step::Empty, _) => {
+                empty_shard(&self.client, (shard, self.plan.mode), permit).await.map(|()| Outcome::Done)
+            }
+            (_, None) => Ok(Outcome::Done),
+            (_, Some(sweep)) => {
+                let rows = sweep_shard(&self.client, (shard, self.plan.mode), sweep.up_to, permit).await?;
+                tracing::info!(table = %self.destination.name, shard = shard.name, rows, "sweep done: the stale rows are removed");
+                Ok(Outcome::Done)
+            }
+        }
     }
 
     /// The other shards keep loading, so the next try would have a later load to wait for.
@@ -96,18 +103,16 @@ impl Work {
         Ok(if found.as_ref() == Some(default) { Outcome::Done } else { Outcome::NeedsRefill })
     }
 
-    async fn reset_shard(&self, shard: Shard<'_>) -> Result<Outcome, SinkError> {
+    async fn reset_shard(&self, shard: Shard<'_>, permit: Permit<'_>) -> Result<Outcome, SinkError> {
         let former = self.notes.former_shards.iter().filter(|(sink, _)| *sink == self.destination.name.pair());
         for name in former.map(|(_, name)| name).filter(|name| *name != shard.name) {
             let former = Shard::new((shard.database, shard.table), name);
-            if let Some(last) = self.client.max_shard_sequence(former, self.plan.mode).await? {
-                remove_rows(&self.client, (former, self.plan.mode), last, StaleRows::Delete).await?;
-            }
+            empty_shard(&self.client, (former, self.plan.mode), permit).await?;
         }
-        self.clear_shard(shard).await
+        self.clear_shard(shard, permit).await
     }
 
-    async fn clear_shard(&self, shard: Shard<'_>) -> Result<Outcome, SinkError> {
+    async fn clear_shard(&self, shard: Shard<'_>, permit: Permit<'_>) -> Result<Outcome, SinkError> {
         if let Some(ranges) = self.present_rows.as_ref().filter(|_| self.plan.mode == Mode::Append) {
             for numbers in ranges {
                 self.client.delete_shard_history(shard, *numbers).await?;
@@ -117,7 +122,7 @@ impl Work {
             if self.next_scan_row.is_some_and(|next| next <= last) {
                 return Ok(Outcome::NeedsRestart);
             }
-            remove_rows(&self.client, (shard, self.plan.mode), last, StaleRows::Delete).await?;
+            sweep_shard(&self.client, (shard, self.plan.mode), last, permit).await?;
         }
         tracing::info!(table = %self.destination.name, shard = shard.name, "emptied");
         Ok(Outcome::Done)

@@ -1,0 +1,72 @@
+//! Ends a rebuild: carries over what only the old table has, or keeps that table, and puts the new one in its place.
+
+use millstream_doris_sink::SinkError;
+use millstream_doris_sink::table::ExistingTable;
+
+use super::{Work, kept_table};
+use crate::error::chain;
+use crate::schema::hidden::is_among;
+use crate::schema::shape::DELETED_AT;
+use crate::sink::doris::empty::{OldTable, replace};
+use crate::sink::evolve::fit::{ExtraColumns, can_carry_rows};
+use crate::sink::removal::{Archive, Permit, Reason, grant};
+use crate::topology::Outcome;
+
+/// The most rows that one statement copies.
+const ROWS_PER_COPY: u64 = 1_000_000;
+
+impl Work {
+    pub(super) async fn replace(&self) -> Result<Outcome, SinkError> {
+        let (client, database) = (&self.client, &self.plan.database);
+        if let Some(new) = client.describe_table(database, &self.plan.table).await?
+            && let Some(unfinished) = self.swap(&new).await?
+        {
+            return Ok(unfinished);
+        }
+        let names = self.columns_of(&self.destination.name.table).await?.into_iter().map(|column| column.name);
+        let extra = names
+            .filter(|name| !self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(name)))
+            .collect();
+        Ok(Outcome::Swapped { extra, old: kept_table(client, database, &self.change).await? })
+    }
+
+    /// `None`: the new table is in place.
+    async fn swap(&self, new: &ExistingTable) -> Result<Option<Outcome>, SinkError> {
+        let (client, database, visible) = (&self.client, &*self.plan.database, &*self.destination.name.table);
+        let (mut archive, mut has_own_values) = (Archive::default(), false);
+        if let Some(old) = client.describe_table(database, visible).await? {
+            let extra = ExtraColumns::of(&old.columns, &self.plan, &self.notes);
+            // A user may have added one while the new table was filled.
+            let added =
+                Vec::from_iter(extra.own.iter().filter(|name| new.columns.iter().all(|c| c.name != **name)).cloned());
+            if !added.is_empty() && !self.is_requested() {
+                return Ok(Some(Outcome::WouldLose(added)));
+            }
+            archive = self.archive();
+            let is_taken_over = self.notes.replaces.contains(&self.destination.name.pair());
+            if !is_taken_over && old.columns.iter().all(|column| column.name != DELETED_AT) {
+                // `keep_deleted` is newer than this table.
+                archive.mark = None;
+            }
+            let reuses_name = self.plan.columns.iter().any(|column| is_among(&column.name, &extra.kept));
+            let fits = !is_taken_over && !reuses_name && can_carry_rows(&old, new, &self.notes);
+            if let Some(mark) = archive.mark.filter(|_| fits) {
+                let (tables, range) = ((visible, &*self.plan.table), (self.change.carried, ROWS_PER_COPY));
+                match client.copy_as_deleted(database, tables, range, (DELETED_AT, mark)).await {
+                    Ok(Some(up_to)) => return Ok(Some(Outcome::Carried(up_to))),
+                    Ok(None) => archive.mark = None,
+                    Err(e) if e.is_retryable() => return Err(e),
+                    Err(e) => tracing::warn!(reason = chain(&e), "cannot copy the deleted rows into the rebuilt table"),
+                }
+            }
+            has_own_values = !archive.is_history && client.has_values(database, visible, &extra.carried()).await?;
+        }
+        let old = match (grant(Reason::ReadAgain, archive).and_then(Permit::full), &self.change.keep_as) {
+            (None, Some(dated)) => OldTable::KeptAs(dated),
+            (_, Some(dated)) if has_own_values => OldTable::KeptAs(dated),
+            (Some(permit), _) => OldTable::Dropped(permit),
+            (None, None) => return Ok(Some(Outcome::Denied)),
+        };
+        replace(client, (database, visible), &self.plan.table, old).await.map(|()| None)
+    }
+}
