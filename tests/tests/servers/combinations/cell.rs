@@ -87,6 +87,8 @@ pub(super) struct Cell {
     pub(super) failure: Option<String>,
     /// Why a person had to act after the event.
     pub(super) interventions: Vec<String>,
+    /// The advised commands that were run for it, also before the event.
+    pub(super) commands: Vec<String>,
 }
 
 impl Cell {
@@ -108,7 +110,15 @@ impl Cell {
             is_keyed_by_uid: false,
             maps_types: false,
         };
-        let mut cell = Self { combination, prefix, tables, settings, failure: None, interventions: Vec::new() };
+        let mut cell = Self {
+            combination,
+            prefix,
+            tables,
+            settings,
+            failure: None,
+            interventions: Vec::new(),
+            commands: Vec::new(),
+        };
         (combination.event.prepare)(&mut cell);
         cell
     }

@@ -5,6 +5,7 @@
 //!
 //! - the target equals its source ([`oracle`]), or `status` names it;
 //! - after the advice of `status` is followed, it equals its source, also after more writes and after a restart ([`settle`]);
+//! - marked rows and histories stay, unless a command removes them ([`kept`]);
 //! - other tables keep running;
 //! - `check` predicts whether each start succeeds, and which tables it reads or stops ([`prediction`]).
 //!
@@ -21,6 +22,7 @@ mod cell;
 mod condition;
 mod config;
 mod events;
+mod kept;
 mod kind;
 mod lists;
 mod oracle;

@@ -73,7 +73,7 @@ pub(super) fn expected(source: &mut Session, cell: &Cell, target: &Target<'_>, t
 }
 
 /// All rows of a Doris table, or `None` if it does not exist.
-fn read(doris: &DorisSim, name: &str) -> Option<Vec<Row>> {
+pub(super) fn read(doris: &DorisSim, name: &str) -> Option<Vec<Row>> {
     let schema = doris.schema(DORIS_DATABASE, name)?;
     let named = |values: Vec<Option<String>>| {
         let texts = values.into_iter().map(|value| value.unwrap_or_else(|| "NULL".to_owned()));

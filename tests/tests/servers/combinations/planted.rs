@@ -8,7 +8,7 @@ use super::oracle::{self, Leeway};
 use super::run::Run;
 use super::settle::Goal;
 use super::table::Step::{AfterStart, BeforeStart};
-use super::{lists, start_server};
+use super::{kept, lists, start_server};
 
 /// The kind, the rows to damage, the damage, the leeway, and what the oracle must say.
 type Case = (&'static str, &'static str, Damage, fn(&mut Leeway), Option<&'static str>);
@@ -39,6 +39,8 @@ fn cases() -> Vec<Case> {
         ("history", "uid = 1 AND _ms_op = 'u'", Damage::Lose, none, Some("uid 1: b is")),
         ("history", "uid = 107", Damage::Double, none, Some("uid 107 is repeated")),
         ("keyless", "uid = 1 AND _ms_op = 'c'", Damage::Lose, none, Some("uid 1 is missing")),
+        ("keep_deleted", "uid = 4", Damage::Lose, none, Some("a kept row is lost: uid 4")),
+        ("history", "uid = 4", Damage::Lose, none, Some("a kept row is lost: uid 4")),
         ("plain", "uid = 7", Damage::Lose, |it| it.may_lack(BeforeStart), None),
         ("plain", "uid = 107", Damage::Lose, |it| it.may_lack(BeforeStart), Some("uid 107 is missing")),
         ("plain", "uid = 7", wrong(), |it| it.may_lack(AfterStart), Some("uid 7: a is")),
@@ -68,10 +70,12 @@ fn the_oracle_finds_planted_damage() {
         assert_eq!(cell.failure, None);
         grant(&mut cell.subject().leeway);
         let (doris, targets) = (run.rig.sim(), cell.targets());
+        let kept = kept::rows(doris, cell);
         doris.damage(DORIS_DATABASE, &targets[0].name, rows, &damage).unwrap();
         let found = targets.iter().find_map(|target| {
             oracle::difference(doris, cell, target, &oracle::expected(&mut run.source, cell, target, "+00:00"))
         });
+        let found = found.or_else(|| kept::loss(doris, cell, &kept));
         let is_right =
             finding.map_or_else(|| found.is_none(), |text| found.as_ref().is_some_and(|found| found.contains(text)));
         assert!(is_right, "{damage:?} where {rows} in a {kind} target: expected {finding:?}, got {found:?}");

@@ -19,11 +19,13 @@ impl Run<'_> {
             {
                 let own = targets.iter().filter(|target| target["source"] == table);
                 let actions = Vec::from_iter(own.filter_map(|target| target["action"].as_str()));
-                let reads =
-                    actions.contains(&"read_again") || actions.contains(&"created") && !cell.has(Feature::Never);
+                let reads = actions.contains(&"read_again") || actions.contains(&"created");
+                // Without snapshots, a new target is read only for a resync.
+                let may_not_read = cell.has(Feature::Never) && !actions.contains(&"read_again");
                 let was_read = table_in(&status, &table)["snapshot_rows"].as_u64().is_some_and(|rows| rows > 0);
                 let is_stopped = named.iter().any(|advice| advice.table == table);
-                if actions.is_empty() || (reads, actions.contains(&"rejected")) != (was_read, is_stopped) {
+                let is_read_as_predicted = if was_read { reads } else { !reads || may_not_read || is_stopped };
+                if actions.is_empty() || actions.contains(&"rejected") != is_stopped || !is_read_as_predicted {
                     cell.fail(format!(
                         "`check` predicted {actions:?} for {table}; read: {was_read}, stopped: {is_stopped}"
                     ));

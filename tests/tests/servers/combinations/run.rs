@@ -14,6 +14,7 @@ use super::cell::{Cell, Combination, DORIS_DATABASE};
 use super::condition::Condition;
 use super::config::{self, BYSTANDER, Shared};
 use super::events::{Action, Restart};
+use super::kept;
 use super::kind::Feature;
 use super::pipeline::{Pipeline, error_in};
 use super::settle::Goal;
@@ -107,6 +108,7 @@ impl<'s> Run<'s> {
         if self.pipeline.is_running() {
             self.settle(Goal::CaughtUp)?;
         }
+        let kept = Vec::from_iter(self.cells.iter().map(|cell| kept::rows(self.rig.sim(), cell)));
         self.prediction = None;
         self.events()?;
         self.write(Step::AfterEvent);
@@ -124,6 +126,11 @@ impl<'s> Run<'s> {
         self.write(Step::AfterRestart);
         self.settle(Goal::Equal)?;
         self.compare_prediction(|_| true)?;
+        for (cell, before) in self.cells.iter_mut().zip(kept) {
+            if let Some(loss) = kept::loss(self.rig.sim(), cell, &before) {
+                cell.fail(loss);
+            }
+        }
         self.pipeline.stop()
     }
 
@@ -249,6 +256,7 @@ impl<'s> Run<'s> {
             for command in commands {
                 self.pipeline.command(&command)?;
                 for cell in self.cells.iter_mut().filter(|cell| command.contains(&cell.prefix)) {
+                    cell.commands.push(command.clone());
                     cell.interventions.push("the start is rejected until a resync".to_owned());
                 }
             }
