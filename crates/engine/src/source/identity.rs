@@ -154,28 +154,48 @@ pub(crate) async fn check_xa(control: &mut Connection) -> Result<(), RunError> {
     }
 }
 
-/// Where a pipeline begins that goes on from nothing.
+fn unreadable(at: &dyn core::fmt::Display, e: ScanError) -> RunError {
+    let text = format!("source.start: {at} cannot be read: {e}");
+    match e {
+        // The server is away, or has ended this dump for another one of the same id.
+        ScanError::Wire(e) if e.is_retryable() || e.is_transport() || e.is_duplicate_replica() => {
+            RunError::away(text).with_source(e)
+        }
+        _ => StopReason::StartPosition.refused(text),
+    }
+}
+
+/// Where a new pipeline begins.
 pub(crate) async fn first_position(
     config: &Config,
     start: &Start,
     connect: &ConnectOptions,
     facts: &SourceFacts,
 ) -> Result<SourceOffset, RunError> {
+    let position = locate(config, start, connect, facts).await?;
+    if *start == Start::Current {
+        return Ok(position);
+    }
+    match super::past_start::obstacle(config, connect, (&position, facts.case))
+        .await
+        .map_err(|e| unreadable(&position, e))?
+    {
+        Some(why) => Err(StopReason::StartPosition.refused(format!("source.start: {why}"))),
+        None => Ok(position),
+    }
+}
+
+async fn locate(
+    config: &Config,
+    start: &Start,
+    connect: &ConnectOptions,
+    facts: &SourceFacts,
+) -> Result<SourceOffset, RunError> {
     let server_id = config.source.server_id;
-    let unreadable = |at: &Position, e: ScanError| {
-        let text = format!("source.start: {at} cannot be read: {e}");
-        match e {
-            // The server is away, or has ended this dump for another one of the same id.
-            ScanError::Wire(e) if e.is_retryable() || e.is_transport() || e.is_duplicate_replica() => {
-                RunError::away(text).with_source(e)
-            }
-            _ => StopReason::StartPosition.refused(text),
-        }
-    };
     let by_time;
     let start = match config.start_time().filter(|_| *start != Start::Current) {
         Some(time) => {
-            let found = start_time::position(config, connect, (time, facts.case)).await;
+            let found = start_time::position(config, connect, time).await;
             let found = found.map_err(|e| unreadable(&facts.end, e))?;
             by_time = Start::Position(
                 found.map_err(|why| StopReason::StartPosition.refused(format!("source.start: {why}")))?,

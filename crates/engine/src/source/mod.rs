@@ -9,6 +9,7 @@ pub(crate) mod liveness;
 pub(crate) mod mariadb;
 pub(crate) mod monitor;
 pub(crate) mod pacer;
+mod past_start;
 mod payload;
 mod reader;
 mod scan;

@@ -7,17 +7,19 @@ use millstream_binlog::event::EventBody;
 use millstream_binlog::{Position, PositionTracker};
 use millstream_wire::ConnectOptions;
 
-use crate::config::{Config, NameCase};
+use crate::config::Config;
 use crate::schema::ddl;
 use crate::source::scan::{ScanError, dump, file_created, files};
 
-/// The start of the first transaction that was committed at or after `time`; the inner error says why there is none.
-/// Reads the binlog from that file to its end, because the tables' schemas come from the catalog and must not have
-/// changed since.
+/// Where the binlog has no commit times, a statement carries the time at which it began. Those that began within this
+/// margin before the start time are replicated too, since they may have been committed after it.
+const MARGIN: Duration = Duration::from_secs(300);
+
+/// The start of the first transaction that may have been committed at or after `time`; the inner error says why there is none.
 pub(super) async fn position(
     config: &Config,
     connect: &ConnectOptions,
-    (time, case): (SystemTime, NameCase),
+    time: SystemTime,
 ) -> Result<Result<Position, String>, ScanError> {
     if time > SystemTime::now() {
         return Ok(Err(format!("{} is in the future", utc(time))));
@@ -47,35 +49,37 @@ pub(super) async fn position(
     while let Some(raw) = stream.next().await? {
         let event = decoder.decode(&raw)?;
         at.follow(&event);
-        let is_late = u64::from(event.header.timestamp) >= wanted.as_secs();
+        let began = Duration::from_secs(event.header.timestamp.into());
         has_gtids |= matches!(event.body, EventBody::Gtid(_) | EventBody::MariaGtid(_));
-        let begins = match event.body {
+        let (earliest, margin) = match event.body {
             EventBody::Gtid(gtid) if gtid.immediate_commit_micros != 0 => {
-                Duration::from_micros(gtid.immediate_commit_micros) >= wanted
+                (Duration::from_micros(gtid.immediate_commit_micros), Duration::ZERO)
             }
-            EventBody::Gtid(_) | EventBody::MariaGtid(_) => is_late,
-            EventBody::Query(query) => !has_gtids && is_late && query.sql != b"COMMIT",
-            _ => false,
+            EventBody::Gtid(_) | EventBody::MariaGtid(_) => (began, MARGIN),
+            EventBody::Query(query)
+                if !has_gtids && (query.sql == b"BEGIN" || began >= wanted && query.sql != b"COMMIT") =>
+            {
+                (began, MARGIN)
+            }
+            EventBody::Query(query) => {
+                // DDL has its duration. If it ended before the time, so did everything before it.
+                let statement =
+                    ddl::read(&ddl::statement_text(&query), query.status.sql_mode().unwrap_or(0), is_mariadb);
+                if !statement.changed_tables().is_empty()
+                    && began.as_secs().saturating_add(query.exec_time.into()) < wanted.as_secs()
+                {
+                    found = None;
+                }
+                continue;
+            }
+            _ => continue,
         };
-        if begins && found.is_none() {
+        if earliest.saturating_add(margin) >= wanted {
             let Position { file, offset } = at.position().clone();
-            found = Some(Position { file, offset: offset.saturating_sub(event.header.length.into()) });
+            found.get_or_insert_with(|| Position { file, offset: offset.saturating_sub(event.header.length.into()) });
         }
-        let (EventBody::Query(query), Some(_)) = (event.body, &found) else { continue };
-        let statement = ddl::read(&ddl::statement_text(&query), query.status.sql_mode().unwrap_or(0), is_mariadb);
-        // These leave the columns of an existing table as they are.
-        if matches!(statement, ddl::Statement::Create { replace: false, .. } | ddl::Statement::Truncate(_)) {
-            continue;
-        }
-        let database = String::from_utf8_lossy(query.schema);
-        let mut changed = statement.changed_tables().into_iter().map(|table| table.in_database(&database));
-        if let Some((database, table)) = changed.find(|(d, t)| config.source.tables.captures(d, t, case)) {
-            let altered = UNIX_EPOCH.checked_add(Duration::from_secs(event.header.timestamp.into())).unwrap_or(time);
-            return Ok(Err(format!(
-                "{database}.{table} was altered, renamed or dropped at {}, so its earlier rows cannot be decoded. \
-                 Use a later time, exclude the table, or take a snapshot",
-                utc(altered)
-            )));
+        if earliest >= wanted {
+            break;
         }
     }
     Ok(Ok(found.unwrap_or_else(|| at.position().clone())))

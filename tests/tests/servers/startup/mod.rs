@@ -5,6 +5,7 @@ mod existing;
 mod idle;
 mod merged;
 mod ownership;
+mod past;
 mod routes;
 mod settings;
 mod unchanged;

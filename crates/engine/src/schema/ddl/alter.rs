@@ -56,6 +56,11 @@ pub(crate) enum Clause {
 }
 
 impl AlterTable {
+    /// Whether it drops, truncates or exchanges a partition.
+    pub(crate) fn loses_partition(&self) -> bool {
+        matches!(self.clauses.last(), Some(Clause::LosesRows | Clause::Exchanges(_)))
+    }
+
     /// What CONVERT TO names.
     pub(crate) fn converts(&self) -> Option<&Collating> {
         self.clauses.iter().find_map(|clause| if let Clause::Converts(to) = clause { Some(to) } else { None })

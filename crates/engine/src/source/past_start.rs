@@ -1,0 +1,82 @@
+//! Checks a start in the past. Its schemas come from today's catalog, so they must fit all rows from that position on.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, UNIX_EPOCH};
+
+use humantime::format_rfc3339_seconds as utc;
+use millstream_binlog::event::EventBody;
+use millstream_wire::{ConnectOptions, DumpStart};
+
+use crate::config::{Config, NameCase};
+use crate::offset::SourceOffset;
+use crate::schema::catalog;
+use crate::schema::ddl::{self, Classified, Name, Statement};
+use crate::source::scan::{ScanError, dump_from};
+
+/// Reads the binlog from `start` to its end, and returns why the pipeline cannot start there, if so.
+pub(super) async fn obstacle(
+    config: &Config,
+    connect: &ConnectOptions,
+    (start, case): (&SourceOffset, NameCase),
+) -> Result<Option<String>, ScanError> {
+    let start = match start {
+        SourceOffset::Gtids(set) => DumpStart::Gtid(set.encode()),
+        SourceOffset::Position(at) => {
+            DumpStart::Position { file: at.position.file.to_string(), position: at.position.offset }
+        }
+    };
+    let mut control = crate::connect::connect(connect).await?;
+    let (mut stream, mut decoder) = dump_from(connect, config.source.server_id, start).await?;
+    let (mut written, mut has_compressed_rows, mut prepared) = (BTreeSet::<Name>::new(), false, BTreeSet::new());
+    while let Some(raw) = stream.next().await? {
+        let event = decoder.decode(&raw)?;
+        has_compressed_rows |= matches!(event.body, EventBody::TransactionPayload(_));
+        if let EventBody::TableMap(map) = &event.body {
+            written.insert((map.database.to_owned(), map.table.to_owned()));
+        }
+        let EventBody::Query(query) = event.body else { continue };
+        let time =
+            utc(UNIX_EPOCH.checked_add(Duration::from_secs(event.header.timestamp.into())).unwrap_or(UNIX_EPOCH));
+        let statement = ddl::read(
+            &ddl::statement_text(&query),
+            query.status.sql_mode().unwrap_or(0),
+            control.version().is_mariadb(),
+        );
+        let database = String::from_utf8_lossy(query.schema);
+        let named = statement.changed_tables().into_iter().map(|table| table.in_database(&database));
+        let has_rows =
+            |(d, t): &Name| has_compressed_rows || written.iter().any(|w| case.same(&w.0, d) && case.same(&w.1, t));
+        let changed: Vec<Name> = match &statement {
+            Statement::Plain(Classified::XaEnd(xid)) => {
+                prepared.insert(xid.clone());
+                continue;
+            }
+            Statement::Plain(Classified::XaCommit { xid, .. }) if !prepared.remove(xid) && !has_compressed_rows => {
+                return Ok(Some(format!(
+                    "an XA transaction was prepared before this position and committed at {time}, so its rows would be \
+                     missing. Start before its XA PREPARE or after that time, or take a snapshot"
+                )));
+            }
+            Statement::Alter(alter) if !alter.loses_partition() => named.collect(),
+            Statement::Drop(_) | Statement::Rename(_) | Statement::Create { replace: true, .. } => {
+                named.filter(has_rows).collect()
+            }
+            Statement::DropDatabase(dropped) => {
+                written.iter().filter(|(of, _)| case.same(of, dropped)).cloned().collect()
+            }
+            _ => continue,
+        };
+        for (database, table) in changed {
+            if config.source.tables.captures(&database, &table, case)
+                && catalog::is_table(&mut control, &database, &table, case).await?.is_some()
+            {
+                return Ok(Some(format!(
+                    "{database}.{table} was altered, renamed or dropped at {time}, so its earlier rows cannot be decoded. \
+                     Start later, exclude the table, or take a snapshot"
+                )));
+            }
+        }
+    }
+    control.close().await;
+    Ok(None)
+}
