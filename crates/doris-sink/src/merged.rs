@@ -95,7 +95,7 @@ impl TargetTable {
         let column = |(at, column): (usize, &TargetColumn)| ExistingColumn {
             name: column.name.clone(),
             type_text: column.doris_type.to_string(),
-            nullable: column.nullable,
+            nullable: column.nullable || is_upsert && at >= self.key_columns,
             key: at < self.key_columns,
         };
         let table = ExistingTable {

@@ -1,56 +1,165 @@
-//! Copies rows between two upsert tables inside Doris.
+//! Copies rows between two tables inside Doris, in bounded ranges of their sequence numbers.
 //!
-//! The rows keep their sequence numbers, so they lose against every newer row, and a statement can be repeated.
+//! The rows keep those numbers. In an upsert table they therefore lose against every newer row.
 
-use super::DorisClient;
+use std::time::Duration;
+
 use super::catalog::name;
+use super::fresh::{Rows, SCAN_TIMEOUT};
 use super::sql::literal;
+use super::{DorisClient, is_shard};
 use crate::classify::{StatementRefusal, classify_statement};
 use crate::error::SinkError;
-use crate::table::{SEQUENCE_COL, quote_name};
+use crate::table::{APPEND_SEQ, Mode, SEQUENCE_COL, quote_name};
 
+/// Some rows of a target table.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct RowSet<'a> {
+    pub database: &'a str,
+    pub table: &'a str,
+    pub mode: Mode,
+    pub shard: Option<&'a str>,
+    /// The exclusive lower limit and the inclusive upper limit of their sequence numbers.
+    pub after: Option<i64>,
+    pub up_to: Option<i64>,
+    condition: Option<&'a str>,
+}
+
+/// What a copy stores in a column.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Copied<'a> {
+    Column(&'a str),
+    /// The same column, or this text where that is NULL.
+    OrElse(&'a str),
+    Text(&'a str),
+}
+
+impl<'a> RowSet<'a> {
+    /// All rows of a table, or of one of its shards.
+    #[must_use]
+    pub const fn new((database, table): (&'a str, &'a str), mode: Mode, shard: Option<&'a str>) -> Self {
+        Self { database, table, mode, shard, after: None, up_to: None, condition: None }
+    }
+
+    #[must_use]
+    pub fn after(self, after: Option<i64>) -> Self {
+        Self { after: self.after.max(after), ..self }
+    }
+
+    #[must_use]
+    pub fn up_to(self, up_to: Option<i64>) -> Self {
+        Self { up_to: self.up_to.into_iter().chain(up_to).min(), ..self }
+    }
+
+    /// Only those that meet an SQL condition.
+    #[must_use]
+    pub const fn matching(self, condition: &'a str) -> Self {
+        Self { condition: Some(condition), ..self }
+    }
+
+    fn sequence(self) -> String {
+        quote_name(if self.mode == Mode::Upsert { SEQUENCE_COL } else { APPEND_SEQ })
+    }
+
+    /// All conditions but the upper limit.
+    pub(super) fn filter(self) -> Option<String> {
+        let after = self.after.map(|after| format!("{} > {after}", self.sequence()));
+        let terms = [self.shard.map(is_shard), after, self.condition.map(|condition| format!("({condition})"))];
+        terms.into_iter().flatten().reduce(|all, term| format!("{all} AND {term}"))
+    }
+
+    /// What follows `FROM`.
+    fn sql(self) -> String {
+        let (table, sequence) = (name(self.database, self.table), self.sequence());
+        // Rows from before the pipeline may have no number.
+        let up_to = self.up_to.map(|up_to| match (self.after, self.mode) {
+            (None, Mode::Upsert) => format!("({sequence} <= {up_to} OR {sequence} IS NULL)"),
+            _ => format!("{sequence} <= {up_to}"),
+        });
+        let terms = Vec::from_iter(self.filter().into_iter().chain(up_to));
+        if terms.is_empty() { table } else { format!("{table} WHERE {}", terms.join(" AND ")) }
+    }
+}
+
+#[doc(hidden)]
 impl DorisClient {
-    /// Copies the next rows of `from` into `to`, which must have all of its columns, and sets `column` to `value` where it is
-    /// NULL. These are the `limit` rows with the lowest sequence numbers above `after`, and others with the same numbers.
-    /// Returns the highest number copied, or `None` if no row is left.
-    ///
-    /// # Errors
-    /// As for [`sweep`](Self::sweep).
-    #[doc(hidden)]
-    pub async fn copy_as_deleted(
+    pub async fn has_any(&self, rows: RowSet<'_>) -> Result<bool, SinkError> {
+        self.exists(&format!("checking for rows in {}.{}", rows.database, rows.table), &rows.sql()).await
+    }
+
+    pub async fn count_all(&self, rows: RowSet<'_>) -> Result<u64, SinkError> {
+        self.counted("counting copied rows", &format!("SELECT COUNT(*) FROM {}", rows.sql())).await
+    }
+
+    /// Copies the `limit` of `rows` that have the lowest sequence numbers, and others with the same numbers, into the
+    /// table `to`. Returns the highest number copied, or `None` if no row is left. The call is safe to repeat.
+    pub async fn copy_rows(
         &self,
-        database: &str,
-        (from, to): (&str, &str),
-        (after, limit): (Option<i64>, u64),
-        (column, value): (&str, &str),
+        rows: RowSet<'_>,
+        (to, columns): (&str, &[(&str, Copied<'_>)]),
+        limit: u64,
     ) -> Result<Option<i64>, SinkError> {
-        let what = format!("copying the deleted rows of {database}.{from}");
-        let Some(table) = self.describe_table(database, from).await? else { return Ok(None) };
-        let sequence = quote_name(SEQUENCE_COL);
-        let rows = format!("FROM {} WHERE {sequence} > {}", name(database, from), after.unwrap_or(-1));
-        let query = format!("SELECT MAX(n) FROM (SELECT {sequence} AS n {rows} ORDER BY {sequence} LIMIT {limit}) t");
-        let mut session = self.inserting_session(&what).await?;
-        let answer = session.query_all(&query).await.map_err(|error| self.sql.refused(&query, &what, error))?;
-        let last = Self::number(&what, &answer)?;
-        if let Some(last) = last {
-            let others = table.columns.iter().filter(|other| !other.name.eq_ignore_ascii_case(column));
-            let others = Vec::from_iter(others.map(|other| quote_name(&other.name))).join(", ");
-            let (to, column, value) = (name(database, to), quote_name(column), literal(value));
-            let insert = format!(
-                "INSERT INTO {to} ({others}, {column}, {sequence}) SELECT {others}, COALESCE({column}, {value}), \
-                 {sequence} {rows} AND {sequence} <= {last}"
-            );
-            self.fence_holds().await?;
-            if let Err(error) = session.execute(&insert).await
-                && !matches!(
-                    error.server_error().map(|e| classify_statement(&e.message)),
-                    Some(StatementRefusal::VisibleLater)
-                )
-            {
-                return Err(self.statement_failed(what, error));
-            }
+        let (what, sequence) = (format!("copying rows of {}.{}", rows.database, rows.table), rows.sequence());
+        let first = format!("SELECT {sequence} AS n FROM {} ORDER BY {sequence} LIMIT {limit}", rows.sql());
+        let found =
+            self.sql.read(&what, Rows::Live, &format!("SELECT MAX(n) AS m, COUNT(*) AS c FROM ({first}) t")).await?;
+        let is_full = found.text(0, "c") == Some(&*limit.to_string());
+        let last = found.text(0, "m").and_then(|last| last.parse().ok()).filter(|_| is_full);
+        let rows = rows.up_to(last);
+        let copies = RowSet { table: to, condition: None, ..rows };
+        if found.text(0, "c") == Some("0") || rows.mode == Mode::Append && self.has_any(copies).await? {
+            return Ok(last);
         }
+        let value = |(column, value): &(&str, Copied<'_>)| match value {
+            Copied::Column(from) => quote_name(from),
+            Copied::OrElse(text) => format!("COALESCE({}, {})", quote_name(column), literal(text)),
+            Copied::Text(text) => literal(text),
+        };
+        let hidden = (rows.mode == Mode::Upsert).then_some(sequence);
+        let names =
+            Vec::from_iter(columns.iter().map(|(column, _)| quote_name(column)).chain(hidden.clone())).join(", ");
+        let values = Vec::from_iter(columns.iter().map(value).chain(hidden)).join(", ");
+        let insert = format!("INSERT INTO {} ({names}) SELECT {values} FROM {}", name(rows.database, to), rows.sql());
+        self.insert(what, &insert, copies).await.map(|()| last)
+    }
+
+    /// Adds one row to an append table, unless it has `row` already.
+    pub async fn append_once(&self, row: RowSet<'_>, values: &[(String, String)]) -> Result<(), SinkError> {
+        if self.has_any(row).await? {
+            return Ok(());
+        }
+        let (names, values): (Vec<_>, Vec<_>) =
+            values.iter().map(|(name, value)| (quote_name(name), literal(value))).unzip();
+        let insert = format!(
+            "INSERT INTO {} ({}) VALUES ({})",
+            name(row.database, row.table),
+            names.join(", "),
+            values.join(", ")
+        );
+        self.insert(format!("adding a row to {}.{}", row.database, row.table), &insert, row).await
+    }
+
+    async fn insert(&self, what: String, statement: &str, rows: RowSet<'_>) -> Result<(), SinkError> {
+        let mut session = self.inserting_session(&what).await?;
+        self.fence_holds().await?;
+        let result = session.execute(statement).await;
         session.close().await;
-        Ok(last)
+        let Err(error) = result else { return Ok(()) };
+        if !matches!(error.server_error().map(|e| classify_statement(&e.message)), Some(StatementRefusal::VisibleLater))
+        {
+            return Err(self.statement_failed(what, error));
+        }
+        // Until the rows are visible, a repeated call would insert them again.
+        for _ in 0..SCAN_TIMEOUT.as_secs() {
+            if self.has_any(rows).await.unwrap_or(false) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        Ok(())
     }
 }

@@ -41,6 +41,7 @@ pub use alter::{Altered, ColumnChange};
 pub use body::{LoadBody, Parts, Stored};
 pub use claims::{CLAIMS, Claim, ClaimState, ClaimTable};
 pub use compression::Compression;
+pub use copy::{Copied, RowSet};
 pub use endpoint::Endpoint;
 pub use fence::{Admission, Fence, Scope, TableStatement};
 pub use load::{Load, LoadStyle, Loaded};

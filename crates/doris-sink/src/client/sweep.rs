@@ -8,7 +8,7 @@ use millstream_wire::Connection;
 use super::catalog::name;
 use super::fresh::{Rows, SCAN_TIMEOUT};
 use super::sql::literal;
-use super::{DorisClient, Shard, is_shard};
+use super::{DorisClient, RowSet, Shard, is_shard};
 use crate::classify::{FatalCause, StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
 use crate::table::{DELETE_SIGN, FoundTable, SEQUENCE_COL, quote_name};
@@ -97,6 +97,12 @@ impl DorisClient {
         stale: StaleRows<'_>,
     ) -> Result<u64, SinkError> {
         self.sweep_where(table, (up_to, Some(&layout.is_key(key))), stale).await
+    }
+
+    /// Like [`sweep`](Self::sweep), for those of `rows` that are numbered up to `up_to`.
+    #[doc(hidden)]
+    pub async fn sweep_rows(&self, rows: RowSet<'_>, up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
+        self.sweep_where((rows.database, rows.table), (up_to, rows.filter().as_deref()), stale).await
     }
 
     /// A session for `INSERT … SELECT`.

@@ -230,6 +230,7 @@ impl Session {
     }
 
     /// Like [`loaded`](Self::loaded). With a shard's name, it covers only that shard of a merged table.
+    /// Truncation markers are in no load, and are skipped.
     pub async fn loaded_in(
         &mut self,
         (target, shard): (&TargetTable, Option<&str>),
@@ -249,7 +250,7 @@ impl Session {
         let (database, table, seq) = (quote_name(&target.database), quote_name(&target.table), quote_name(APPEND_SEQ));
         let sql = format!(
             "SELECT COUNT(*), SUM(CAST({hash} AS LARGEINT)), MIN({seq}), MAX({seq}) FROM {database}.{table} \
-             WHERE {seq} >= {first} AND {seq} <= {last}{shard}"
+             WHERE {seq} >= {first} AND {seq} <= {last}{shard} AND (`_ms_op` IS NULL OR `_ms_op` <> 't')"
         );
         let read = |row: &[Option<&[u8]>]| {
             let [rows, hashes, least, greatest] = *row else { return None };

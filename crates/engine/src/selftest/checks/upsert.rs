@@ -3,12 +3,14 @@
 use millstream_binlog::ColumnType;
 use millstream_binlog::ColumnValue::{Int, Null};
 use millstream_doris_sink::client::StaleRows;
+use millstream_doris_sink::client::{Copied, RowSet};
+use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::{Mode, Op};
 
 use crate::selftest::check::Check;
 use crate::selftest::context::Context;
 use crate::selftest::table::{Change, Encoding, INT, SHORT_TEXT, Table, column, text};
-use crate::selftest::verdict::{Verdict, expect_rejection};
+use crate::selftest::verdict::{Verdict, expect, expect_rejection};
 
 pub(super) const CHECKS: &[Check] = &[
     Check::new(
@@ -126,10 +128,22 @@ async fn copy(cx: &Context<'_>) -> Verdict {
         .sweep((cx.database, old.name()), 1, StaleRows::Mark { column: "at", value: "2026-01-01 00:00:00" })
         .await?;
     new.load(&[row(9, 2, "new")]).await?;
-    let (tables, mark) = ((old.name(), new.name()), ("at", "2026-02-02 00:00:00"));
+    let rows = RowSet::new((cx.database, old.name()), Mode::Upsert, None);
+    let columns =
+        [("id", Copied::Column("id")), ("v", Copied::Column("v")), ("at", Copied::OrElse("2026-02-02 00:00:00"))];
     let [marked, live, missed] = ["1|old|2026-01-01 00:00:00", "2|new|NULL", "3|old|2026-02-02 00:00:00"];
-    let copied = cx.client.copy_as_deleted(cx.database, tables, (None, 2), mark).await?;
+    let copied = cx.client.copy_rows(rows, (new.name(), &columns), 2).await?;
     new.expect("the rows after the first part of a copy", &[marked, live]).await?;
-    cx.client.copy_as_deleted(cx.database, tables, (copied, 2), mark).await?;
-    new.expect("the rows after a copy", &[marked, live, missed]).await
+    cx.client.copy_rows(rows.after(copied), (new.name(), &columns), 2).await?;
+    new.expect("the rows after a copy", &[marked, live, missed]).await?;
+    cx.client.sweep_rows(rows.after(Some(2)), 3, StaleRows::Delete).await?;
+    old.expect("the rows after a sweep that spares the oldest", &[marked, "2|old|NULL"]).await?;
+
+    let (history, copy) = (Table::with(cx, Mode::Append, &[]).await?, Table::with(cx, Mode::Append, &[]).await?);
+    let [rows, copies] = [&history, &copy].map(|table| RowSet::new((cx.database, table.name()), Mode::Append, None));
+    for _ in 0..2 {
+        cx.client.append_once(rows, &[(APPEND_SEQ.to_owned(), "1".to_owned())]).await?;
+        cx.client.copy_rows(rows, (copy.name(), &[(APPEND_SEQ, Copied::Column(APPEND_SEQ))]), 2).await?;
+    }
+    expect("the number of rows after a repeated copy of a history", cx.client.count_all(copies).await?, 1)
 }
