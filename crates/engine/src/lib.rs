@@ -31,6 +31,7 @@ pub(crate) mod random;
 pub mod reason;
 pub mod schema;
 #[doc(hidden)]
+#[allow(clippy::disallowed_methods, reason = "it works only on its own scratch tables")]
 pub mod selftest;
 pub(crate) mod sink;
 pub(crate) mod slots;

@@ -100,7 +100,7 @@ reasons! {
     KeyOrder "E0110" "the sort order of a table's keys has changed"
         "The source sorts text with a different collation version than when the table's snapshot started, or does not \
          report its sort order."
-        "Run `millstream resync -c FILE DB.TABLE`. Add `--truncate` if the table has an append target.";
+        "Run `millstream resync -c FILE DB.TABLE`. Add `--rebuild` if the table has an append target.";
     SnapshotRow "E0111" "a snapshot row cannot be read"
         "The source sent a value that is not valid for its column, or the settings of the snapshot's session were \
          changed during the run."
@@ -113,7 +113,7 @@ reasons! {
     TargetChanged "E0202" "a target table is missing or incompatible"
         "The Doris table was dropped, or its columns or its mode do not match what the source table needs."
         "For a quarantined target, run the command that `millstream status` shows. If the run has stopped, alter the \
-         table as the message says, or run `millstream resync -c FILE --truncate DB.TABLE`.";
+         table as the message says, or run `millstream resync -c FILE --rebuild DB.TABLE`.";
     TargetHasRows "E0203" "a target table of a new pipeline already has rows"
         "The configuration does not say what to do with the existing rows."
         "If the pipeline has run before, look for its state first. Otherwise start once with `millstream run \
@@ -129,7 +129,7 @@ reasons! {
          its character set."
         "Set `sink.on_invalid_date` or `sink.string_limit` (see docs/types.md), or add the column to `exclude`, then \
          start millstream again. You can also fix the row in the source. If the run has stopped, then run `millstream \
-         resync -c FILE --truncate DB.TABLE` to skip the old value. For a quarantined target, run the command that \
+         resync -c FILE --rebuild DB.TABLE` to skip the old value. For a quarantined target, run the command that \
          `millstream status` shows.";
     Quarantined "E0206" "replication cannot continue because of quarantined targets"
         "A target in an atomic database is quarantined. An atomic database needs all of its tables."
@@ -163,7 +163,7 @@ reasons! {
     StateDamaged "E0305" "the state is damaged"
         "The disk lost data, or a file in the state directory was edited."
         "Restore the latest copy of the state directory. Or delete the directory and start once with `millstream run \
-         --on-existing truncate`, which copies every table again.";
+         --on-existing replace`, which copies every table again.";
     OutputFile "E0306" "the JSON Lines output cannot be used"
         "Standard output was closed, the disk is full, or the output file is not the one that the pipeline wrote \
          before."

@@ -21,7 +21,7 @@ pub(crate) struct Definition {
     pub(crate) keys: Vec<ForeignKey>,
     /// The user may not read the table's definition, so its foreign keys are not known.
     pub(crate) is_hidden: bool,
-    /// It has no primary key and no unique index.
+    /// No index identifies its rows.
     pub(crate) lacks_key: bool,
     /// Of a table that is not captured: its schema, and the column that ends a system-versioned row.
     pub(crate) schema: Option<(Arc<TableSchema>, Option<usize>)>,
@@ -59,6 +59,10 @@ pub(crate) async fn read(
             let read = catalog::read_table(connection, (&name.database, &name.table), &[], case).await?;
             table.schema = read.and_then(Result::ok).map(|t| (Arc::new(t.schema), versioned::row_end(&t.defaults)));
         }
+        if table.lacks_key && !table.keys.is_empty() {
+            let read = catalog::read_table(connection, (&name.database, &name.table), &[], case).await?;
+            table.lacks_key = !read.and_then(Result::ok).is_some_and(|table| table.has_identity());
+        }
         for key in &mut table.keys {
             if case != NameCase::Sensitive {
                 key.parent = QualifiedName::new(&key.parent.database.to_lowercase(), &key.parent.table.to_lowercase());
@@ -74,7 +78,7 @@ async fn show(connection: &mut Connection, name: &QualifiedName) -> Result<Defin
     match connection.query_all(&format!("SHOW CREATE TABLE {}.{}", quoted(&name.database), quoted(&name.table))).await {
         Ok(answer) => {
             let create = answer.value(0, "Create Table").unwrap_or_default();
-            let lacks_key = !has_keyword(create, 0, &["PRIMARY", "UNIQUE"]);
+            let lacks_key = !has_keyword(create, 0, &["PRIMARY"]);
             Ok(Definition { keys: foreign_keys(name, create), lacks_key, ..Definition::default() })
         }
         Err(e) if e.is_access_denied() => Ok(Definition { is_hidden: true, ..Definition::default() }),

@@ -8,12 +8,15 @@ pub(crate) mod catalog;
 mod graph;
 #[cfg(test)]
 mod model_tests;
+mod moves;
 mod rows;
 mod scope;
 mod suspects;
 mod tracker;
+mod unions;
 
 pub(crate) use rows::value_text;
 pub(crate) use scope::{Scope, Unfollowed};
 pub(crate) use suspects::{Stored, Value, Work};
 pub(crate) use tracker::Cascades;
+pub(crate) use unions::Unions;

@@ -3,6 +3,7 @@
 use millstream_binlog::event::{RowsEvent, RowsKind};
 use millstream_binlog::{Column, ColumnType, ColumnValue, Error, Row, RowChange, TableSchema};
 
+use super::moves::Moves;
 use crate::cascades::graph::Graph;
 use crate::cascades::suspects::{Origins, Suspects, Value};
 use crate::schema::ddl::{Action, ForeignKey};
@@ -67,7 +68,31 @@ pub(super) struct ParentEvent<'e> {
 }
 
 impl ParentEvent<'_> {
-    pub(super) fn note(&self, graph: &Graph, suspects: &mut Suspects, now: u64) -> Result<(), Error> {
+    /// Makes the keys that the event adds suspects of its own table.
+    pub(super) fn note_new_keys(&self, suspects: &mut Suspects, now: u64) -> Result<(), Error> {
+        let Some((schema, row_end)) = self.schema else { return Ok(()) };
+        let key = || schema.key.iter().filter_map(|at| schema.columns.get(*at));
+        let names = Vec::from_iter(key().map(|column| column.name.to_lowercase()));
+        for change in self.rows.rows(schema) {
+            let new = match versioned::current(change?, row_end) {
+                Some(RowChange::Insert(row)) => Some(image(&row, &schema.key)),
+                Some(RowChange::Update { before, after }) => changed(&before, &after, &schema.key).map(|[_, new]| new),
+                _ => None,
+            };
+            if let Some(new) = new {
+                let value = key().zip(new).map(|(column, value)| value_text(column, value?)).collect();
+                suspects.note(self.table, &names, value, Origins::at(now).last());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn note(
+        &self,
+        graph: &Graph,
+        (suspects, moves): (&mut Suspects, &mut Moves),
+        now: u64,
+    ) -> Result<(), Error> {
         let (cascades, stale) = (may_cascade(self.rows), suspects.origins(graph, self.table));
         if !cascades && stale.oldest().is_none() {
             return Ok(());
@@ -80,7 +105,7 @@ impl ParentEvent<'_> {
                 key.referenced.iter().map(|name| position(schema, name)).collect::<Option<Vec<usize>>>()
             });
             match ordinals {
-                Some(ordinals) => self.note_rows(key, &ordinals, suspects, (stale, now))?,
+                Some(ordinals) => self.note_rows((graph, key), &ordinals, (suspects, moves), (stale, now))?,
                 None if cascades && (self.rows.kind == RowsKind::Update || key.on_delete != Action::None) => {
                     suspects.parent_changed(key, None, now)
                 }
@@ -92,9 +117,9 @@ impl ParentEvent<'_> {
 
     fn note_rows(
         &self,
-        key: &ForeignKey,
+        (graph, key): (&Graph, &ForeignKey),
         ordinals: &[usize],
-        suspects: &mut Suspects,
+        (suspects, moves): (&mut Suspects, &mut Moves),
         (stale, now): (Origins, u64),
     ) -> Result<(), Error> {
         let Some((schema, row_end)) = self.schema else { return Ok(()) };
@@ -119,6 +144,13 @@ impl ParentEvent<'_> {
                 }
                 _ => continue,
             };
+            if let [old, new] = &images[..]
+                && let (Some(old), Some(new)) = (text(old), text(new))
+            {
+                for (column, (old, new)) in key.referenced.iter().zip(old.iter().zip(&new)) {
+                    moves.note(graph, (key, column), [old, new]);
+                }
+            }
             images.iter().filter(is_referenced).for_each(|image| suspects.parent_changed(key, text(image), now));
             if let Some(image) = inserted {
                 suspects.parent_inserted(key, text(&image).filter(|_| is_in_key), stale);

@@ -56,6 +56,14 @@ impl Scope {
         self.config.source.tables.captures(&name.database, &name.table, self.case)
     }
 
+    pub(crate) fn lacks_key(&self, name: &QualifiedName, table: &Definition) -> bool {
+        table.lacks_key && self.config.table_rules.key(&name.database, &name.table, self.case).is_none()
+    }
+
+    pub(super) fn may_capture_myisam(&self) -> bool {
+        self.config.table_rules.capture().allows_any_read_lock()
+    }
+
     /// Why no target of a captured table is repaired.
     fn refusal(&self, name: &QualifiedName) -> Option<Reason> {
         let Sink::Doris(_) = &self.config.sink else { return Some(Reason::Lines) };
@@ -86,7 +94,7 @@ impl Scope {
                 Some(reason) => has_keys.then_some(reason).into_iter().collect(),
                 None => {
                     let hidden = graph.with_ancestors(name).into_iter().filter(is_hidden).cloned().map(Reason::Hidden);
-                    let appends = has_keys && (table.lacks_key || self.has_target(name, TableMode::Append));
+                    let appends = has_keys && (self.lacks_key(name, table) || self.has_target(name, TableMode::Append));
                     hidden.chain(appends.then_some(Reason::Append)).collect()
                 }
             };

@@ -31,7 +31,7 @@ impl Origins {
     }
 
     /// The oldest origin on the last level, from which nothing follows.
-    fn last(self) -> Self {
+    pub(super) fn last(self) -> Self {
         Self(core::array::from_fn(|level| self.oldest().filter(|_| level == LEVELS - 1)))
     }
 
@@ -60,6 +60,9 @@ pub(crate) struct Work {
     /// Column names, each with its suspect values.
     pub(crate) values: Vec<(Vec<String>, BTreeSet<Value>)>,
     bytes: usize,
+    /// Set when its round begins: the columns that cascades update, each with whether they set it to NULL.
+    #[serde(skip)]
+    pub(crate) updated: BTreeMap<String, bool>,
 }
 
 impl Work {

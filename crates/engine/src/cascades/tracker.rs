@@ -7,11 +7,14 @@ use millstream_binlog::event::{RowsEvent, TableMap};
 use millstream_binlog::{Error, Position, TableSchema};
 use rustc_hash::FxHashMap;
 
+use super::moves::Moves;
+use super::unions::Unions;
 use crate::cascades::catalog::Definition;
 use crate::cascades::graph::Graph;
 use crate::cascades::rows::{ParentEvent, may_cascade};
 use crate::cascades::scope::{Scope, Unfollowed};
 use crate::cascades::suspects::{Origins, Stored, Suspects, Value, Work};
+use crate::schema::ddl::Action;
 use crate::schema::ddl::{ForeignKey, Statement, TableName, has_keyword};
 use crate::schema::ident::QualifiedName;
 
@@ -44,6 +47,10 @@ pub(crate) struct Cascades {
     /// By table id: the bytes of the map, and the parent that it names, if any.
     maps: FxHashMap<u64, (Box<[u8]>, Option<Parent>)>,
     suspects: Suspects,
+    moves: Moves,
+    unions: Unions,
+    /// Tables whose inserted keys are suspects of their own.
+    watched: BTreeSet<QualifiedName>,
     /// The number of row events, of any table, that can have caused cascades that are not in the binlog.
     unlogged: u64,
     /// The time in Unix milliseconds. It never goes back.
@@ -55,10 +62,10 @@ impl Cascades {
     pub(crate) fn new(
         scope: Scope,
         (tables, end): (BTreeMap<QualifiedName, Definition>, Position),
-        stored: Stored,
+        (stored, unions): (Stored, Unions),
         is_resumed: bool,
     ) -> Self {
-        let mut cascades = Self { scope: Some(scope), suspects: Suspects::restore(stored), ..Self::default() };
+        let mut cascades = Self { scope: Some(scope), unions, suspects: Suspects::restore(stored), ..Self::default() };
         cascades.learn(tables, end);
         cascades.unlogged = is_resumed.into();
         cascades
@@ -75,7 +82,32 @@ impl Cascades {
     }
 
     pub(crate) fn follows(&self, table: &QualifiedName) -> bool {
-        self.scope.as_ref().is_some_and(|scope| scope.follows(table))
+        self.watched.contains(table) || self.scope.as_ref().is_some_and(|scope| scope.follows(table))
+    }
+
+    /// The tables below a MERGE table.
+    pub(crate) fn members(&self, table: (&str, &str)) -> Vec<QualifiedName> {
+        self.scope.as_ref().map(|scope| self.unions.members(scope, table)).unwrap_or_default()
+    }
+
+    /// A change of the table was logged as a statement, so any row below it may have changed.
+    pub(crate) fn written_by_statement(&mut self, (database, table): (&str, &str)) {
+        let Some(scope) = &self.scope else { return };
+        self.suspects.note_whole(self.graph.descendants(&scope.name(database, table)), Origins::at(self.now));
+    }
+
+    /// Makes each key that is inserted into the table a suspect. `is_read`: a snapshot is inserting all of them.
+    pub(crate) fn watch_keys(&mut self, (database, table): (&str, &str), is_read: bool) {
+        let Some(name) = self.scope.as_ref().map(|scope| scope.name(database, table)) else { return };
+        self.suspects.note_whole(is_read.then_some(&name), Origins::at(self.now));
+        if self.watched.insert(name) {
+            self.maps.retain(|_, (_, parent)| parent.is_some());
+        }
+    }
+
+    /// The value that `ON UPDATE CASCADE` has recently put in the place of `old`.
+    pub(crate) fn moved(&self, table: &TableSchema, column: &str, old: &str) -> Option<String> {
+        self.moves.latest(&self.name(table), column, old)
     }
 
     pub(crate) fn set_time(&mut self, now: u64) {
@@ -131,6 +163,7 @@ impl Cascades {
         here: &Position,
     ) {
         let Some(scope) = &self.scope else { return };
+        self.unions.statement(scope, (statement, database), (sql, sql_mode));
         let name = |table: &TableName| scope.name(table.database.as_deref().unwrap_or(database), &table.table);
         let (named, renames): (Vec<QualifiedName>, bool) = match statement {
             Statement::Alter(alter) => {
@@ -183,7 +216,8 @@ impl Cascades {
 
     #[inline]
     pub(crate) fn table_map(&mut self, map: &TableMap<'_>) {
-        if !self.graph.is_empty() && self.maps.get(&map.table_id).is_none_or(|(known, _)| **known != *map.definition())
+        if !(self.graph.is_empty() && self.watched.is_empty())
+            && self.maps.get(&map.table_id).is_none_or(|(known, _)| **known != *map.definition())
         {
             self.new_table_map(map);
         }
@@ -191,15 +225,16 @@ impl Cascades {
 
     fn new_table_map(&mut self, map: &TableMap<'_>) {
         let name = self.scope.as_ref().map(|scope| scope.name(map.database, map.table));
-        let parent = name.filter(|name| !self.graph.keys_to(name).is_empty()).map(|name| {
-            let known = self.tables.get(&name).and_then(|table| table.schema.as_ref());
-            // The key is not needed, and the binlog may name another one than the catalog.
-            let key = map.schema().map(|logged| logged.key).unwrap_or_default();
-            let schema = known.and_then(|(schema, row_end)| {
-                Some((map.resolve(&TableSchema { key, ..(**schema).clone() }).ok()?, *row_end))
+        let parent =
+            name.filter(|name| !self.graph.keys_to(name).is_empty() || self.watched.contains(name)).map(|name| {
+                let known = self.tables.get(&name).and_then(|table| table.schema.as_ref());
+                // The key is not needed, and the binlog may name another one than the catalog.
+                let key = map.schema().map(|logged| logged.key).unwrap_or_default();
+                let schema = known.and_then(|(schema, row_end)| {
+                    Some((map.resolve(&TableSchema { key, ..(**schema).clone() }).ok()?, *row_end))
+                });
+                Parent { name, schema }
             });
-            Parent { name, schema }
-        });
         if self.maps.len() >= TABLE_MAPS {
             // The open statement may still need the maps of parents.
             self.maps.retain(|_, (_, parent)| parent.is_some());
@@ -244,7 +279,11 @@ impl Cascades {
     ) -> Result<(), Error> {
         let Some((_, Some(parent))) = self.maps.get(&rows.table_id) else { return Ok(()) };
         let schema = captured.or_else(|| parent.schema.as_ref().map(|(schema, row_end)| (schema, *row_end)));
-        ParentEvent { table: &parent.name, rows, schema }.note(&self.graph, &mut self.suspects, self.now)
+        let event = ParentEvent { table: &parent.name, rows, schema };
+        if self.watched.contains(&parent.name) {
+            event.note_new_keys(&mut self.suspects, self.now)?;
+        }
+        event.note(&self.graph, (&mut self.suspects, &mut self.moves), self.now)
     }
 
     /// A repair is about to delete a row. `value` returns the text of a column, if that is part of the row's key.
@@ -315,15 +354,25 @@ impl Cascades {
     }
 
     pub(crate) fn begin(&mut self, table: &QualifiedName) -> Option<Work> {
-        self.suspects.begin(table)
+        let mut work = self.suspects.begin(table)?;
+        for key in self.graph.keys_of(table).iter().filter(|key| key.updates_rows()) {
+            for column in &key.columns {
+                *work.updated.entry(column.clone()).or_default() |=
+                    [key.on_update, key.on_delete].contains(&Action::Set);
+            }
+        }
+        Some(work)
     }
 
-    pub(crate) fn abort(&mut self, table: &QualifiedName, whole: bool) {
-        self.suspects.abort(table, whole);
+    pub(crate) fn abort(&mut self, table: &QualifiedName) {
+        self.suspects.abort(table, false);
     }
 
     pub(crate) fn finish(&mut self, table: &QualifiedName) {
         self.suspects.finish(&self.graph, table);
+        if self.suspects.is_empty() {
+            self.moves = Moves::default();
+        }
     }
 
     /// The suspects, if they have changed since the last call.

@@ -22,6 +22,7 @@ pub(super) const BESIDE: &str = "beside/";
 pub(super) const REBUILD: &str = "rebuild/";
 pub(super) const SWEEP: &str = "sweep/";
 pub(super) const SWEEP_REQUEST: &str = "sweep_request/";
+pub(super) const REBUILD_REQUEST: &str = "rebuild_request/";
 pub(super) const RENEWAL: &str = "renewal/";
 pub(super) const RECOVER: &str = "recover/";
 pub(super) const LEFTOVER: &str = "leftover/";
@@ -71,6 +72,23 @@ pub(crate) enum Step {
     Adopt,
     /// Its [`Sweep`] is carried out.
     Sweep,
+    /// Its rows are copied into `table`, which then replaces it. That makes a change that Doris cannot make in place:
+    /// `change`, or else the types that a shard needs.
+    Rewrite {
+        table: String,
+        change: Option<Box<Self>>,
+        attempt: u32,
+    },
+    /// A history gets a row that says that its source table was emptied or replaced.
+    Mark(Marker),
+}
+
+/// The row of [`Step::Mark`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Marker {
+    pub(crate) sequence: i64,
+    /// In microseconds since 1970 UTC.
+    pub(crate) time: u64,
 }
 
 impl Step {
@@ -93,6 +111,8 @@ impl Step {
             | Self::Reset
             | Self::Clear
             | Self::Adopt
+            | Self::Rewrite { .. }
+            | Self::Mark(_)
             | Self::Sweep => {
                 return None;
             }
@@ -110,12 +130,24 @@ pub(crate) struct Altering {
     /// Since which statement.
     #[serde(default)]
     pub(crate) statement: String,
-    /// For [`Step::Replace`]: the name under which the old table is kept, if it has values that the new one lacks.
+    /// The dated table that keeps what the step would lose, if anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_as: Option<String>,
-    /// For [`Step::Replace`]: the sequence number up to which the old table's rows have been carried over.
+    /// The sequence number up to which the step has copied rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) carried: Option<i64>,
+    /// A user has asked for this shard to be read again, which allows rewriting a table that other pipelines share.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) requested: bool,
+}
+
+impl Altering {
+    /// The `statement` of a change that may remove every row.
+    pub(crate) const TRUNCATE: &str = "resync --truncate";
+
+    pub(crate) fn step(&self) -> Option<&Step> {
+        self.steps.get(self.next)
+    }
 }
 
 /// The table that is filled to replace a destination.
@@ -332,6 +364,8 @@ impl<B: Backend> Store<B> {
                 found.sweeps.insert(target, decode(&key, &text)?);
             } else if let Some(table) = name(&key, SWEEP_REQUEST) {
                 found.requests.entry(table).or_default().join(Request::SWEEP);
+            } else if let Some(table) = name(&key, REBUILD_REQUEST) {
+                found.requests.entry(table).or_default().join(Request::REBUILD);
             } else if let Some(table) = name(&key, RECOVER) {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
             } else if let Some(table) = name(&key, LEFTOVER) {

@@ -28,12 +28,12 @@ mod table_write;
 
 use std::collections::BTreeMap;
 
-pub(crate) use change::{Altering, PendingChanges, Rebuild, Rewind, Step, Sweep};
+pub(crate) use change::{Altering, Marker, PendingChanges, Rebuild, Rewind, Step, Sweep};
 pub use claim::{Claims, Mark, NoMark, Reach, SEQUENCE_BITS, Standing, era_of, first_number};
 pub(crate) use comments::CopiedComments;
 pub use file::FileBackend;
 pub use memory::MemoryBackend;
-pub(crate) use notes::{LogPlace, Retry, RetryPhase, TableNotes};
+pub(crate) use notes::{Alias, LogPlace, Retry, RetryPhase, TableNotes};
 pub(crate) use relocate::Relocation;
 pub(crate) use remark::{RebuildWhen, Remark};
 pub(crate) use renewal::{DetachedTarget, Renewal, Request, Unfinished};

@@ -42,9 +42,17 @@ pub(crate) struct TableNotes {
     pub(crate) kept_columns: Vec<String>,
     /// And those that append targets keep.
     pub(crate) kept_in_history: Vec<String>,
-    /// Upsert targets have rows that the source lacks, and that a rebuild cannot carry over: those of dropped partitions, from
-    /// before the pipeline, or marked under other settings. They are then never rebuilt automatically.
+    /// Upsert targets have unmarked rows that the source lacks: those of dropped partitions, or from before the pipeline.
     pub(crate) keeps_rows: bool,
+    /// The highest sequence number that such a row can have. Earlier releases did not store it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_kept: Option<i64>,
+    /// Upsert targets whose rows were written under other settings, until their next swap or sweep.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) outdated: BTreeSet<(String, String)>,
+    /// Key and partition columns that still have an earlier name in a merged table.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) aliases: Vec<Alias>,
     /// An upsert target has `keep_deleted`. Each start sets this from the configuration.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub(crate) keeps_deleted: bool,
@@ -88,6 +96,14 @@ pub(crate) struct TableNotes {
     /// Tables in Doris, each with its database, that are older than their targets and have not been replaced yet. They get no loads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) replaces: Vec<(String, String)>,
+}
+
+/// A shard's column `name` is loaded into the column `stored` of the merged table `sink`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Alias {
+    pub(crate) sink: (String, String),
+    pub(crate) name: String,
+    pub(crate) stored: String,
 }
 
 /// The automatic retries of one target. Times are in Unix seconds.
@@ -168,13 +184,23 @@ impl TableNotes {
     pub(crate) fn emptied(&mut self) {
         self.gaps.clear();
         self.replaces.clear();
+        self.outdated.clear();
         self.history_end = None;
         add_names(&mut self.superseded, self.kept_columns.drain(..).chain(self.kept_in_history.drain(..)));
         (self.keeps_rows, self.history_lacks_rows, self.rebuild_refused, self.last) = (false, false, false, None);
     }
 
-    /// Whether `resync --truncate --quarantined` empties a quarantined target. Where that is needed because of kept rows, a history is
-    /// rebuilt instead, which keeps the old one.
+    /// The upsert targets keep rows that the source lacks, with sequence numbers up to this one.
+    pub(crate) fn keep_rows(&mut self, up_to: i64) {
+        (self.last_kept, self.keeps_rows) = (self.last_kept.max(Some(up_to)), true);
+    }
+
+    pub(crate) fn kept_up_to(&self) -> Option<i64> {
+        self.keeps_rows.then_some(self.last_kept.unwrap_or(i64::MAX))
+    }
+
+    /// Whether `resync --truncate --quarantined` empties a quarantined target. Beside a target with kept rows, a
+    /// history is rebuilt instead, which keeps the old one.
     pub(crate) fn is_discarded(&self, mode: TableMode) -> bool {
         mode == TableMode::Upsert || !self.keeps_rows || self.rebuild_refused
     }
@@ -266,6 +292,10 @@ impl TableNotes {
             }),
             self.history_lacks_rows.then(|| "its append targets lack rows that EXCHANGE PARTITION added".to_owned()),
             listed("its append targets lack the changes of binlog gaps, which ended at", &self.gaps),
+            listed(
+                "its merged table keeps the earlier name of",
+                &Vec::from_iter(self.aliases.iter().map(|alias| alias.name.clone())),
+            ),
             listed("columns excluded under their old and new names", &self.excluded),
             listed("the configuration has outdated column names", &self.shaped.stale_names()),
             listed("skipped helper tables of its online schema migration", &of_tools),

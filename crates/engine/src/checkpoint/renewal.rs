@@ -14,6 +14,8 @@ pub(crate) struct Request {
     pub(crate) refill: bool,
     /// After that, remove the rows that were not written again.
     pub(crate) sweep: bool,
+    /// Rebuild all of its targets, with the schema of the catalog.
+    pub(crate) rebuild: bool,
     /// Empty all of its targets first.
     pub(crate) truncate: bool,
     /// Recover its quarantined targets. Every other request does that too.
@@ -24,8 +26,9 @@ pub(crate) struct Request {
 
 impl Request {
     pub(crate) const REFILL: Self =
-        Self { refill: true, sweep: false, truncate: false, recover: false, discard: false };
+        Self { refill: true, sweep: false, rebuild: false, truncate: false, recover: false, discard: false };
     pub(crate) const SWEEP: Self = Self { sweep: true, ..Self::REFILL };
+    pub(crate) const REBUILD: Self = Self { rebuild: true, ..Self::REFILL };
     pub(crate) const TRUNCATE: Self = Self { truncate: true, ..Self::REFILL };
 
     pub(crate) const fn recover(discard: bool) -> Self {
@@ -36,9 +39,15 @@ impl Request {
         self.refill || self.recover
     }
 
+    /// Whether the table is released and captured again.
+    pub(crate) const fn starts_over(self) -> bool {
+        self.truncate || self.rebuild
+    }
+
     pub(crate) const fn join(&mut self, other: Self) {
         self.refill |= other.refill;
         self.sweep |= other.sweep;
+        self.rebuild |= other.rebuild;
         self.truncate |= other.truncate;
         self.recover |= other.recover;
         self.discard |= other.discard;

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::change::Step;
 use crate::checkpoint::change::{
-    ALTERING, Altering, BEFORE, BESIDE, LEFTOVER, NOTES, REBUILD, RECOVER, RENEWAL, Rebuild, SWEEP, SWEEP_REQUEST,
-    Sweep, keys_of, keys_of_table, named, numbered, written,
+    ALTERING, Altering, BEFORE, BESIDE, LEFTOVER, NOTES, REBUILD, REBUILD_REQUEST, RECOVER, RENEWAL, Rebuild, SWEEP,
+    SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
 };
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTarget, Renewal, Request};
@@ -18,6 +19,8 @@ use crate::schema::ident::QualifiedName;
 #[derive(Clone, Debug)]
 pub(crate) enum TableWrite {
     Update(Box<TableUpdate>),
+    /// The same for several tables whose schemas stay.
+    Updates(Vec<TableUpdate>),
     /// A table is no longer captured, and its targets move into its renewal. Requests for it stay.
     Released {
         renewal: Box<Renewal>,
@@ -93,6 +96,7 @@ impl Batch {
         let resync = ResyncRequest { database, table, truncate: request.truncate };
         self.set(resync.key(), request.refill.then_some(&resync))?;
         self.set(key(SWEEP_REQUEST, name), request.sweep.then_some(&true))?;
+        self.set(key(REBUILD_REQUEST, name), request.rebuild.then_some(&true))?;
         self.set(key(RECOVER, name), request.recover.then_some(&request.discard))
     }
 
@@ -155,6 +159,7 @@ impl<B: Backend> Store<B> {
         let mut batch = Batch::default();
         match write {
             TableWrite::Update(update) => self.update(update, forgotten, &mut batch)?,
+            TableWrite::Updates(all) => all.iter().try_for_each(|update| self.update(update, forgotten, &mut batch))?,
             TableWrite::Rewound(update) => {
                 self.update(update, forgotten, &mut batch)?;
                 batch.removed.push(key(BEFORE, &update.name));
@@ -223,7 +228,10 @@ impl<B: Backend> Store<B> {
                 quarantine: target.quarantine.clone(),
                 emptying: false,
             };
-            batch.values.push(kept(&stored, last.max(target.last))?);
+            let steps = target.altering.iter().flat_map(|change| &change.steps);
+            let marked =
+                steps.filter_map(|step| if let Step::Mark(marker) = step { Some(marker.sequence) } else { None }).max();
+            batch.values.push(kept(&stored, last.max(target.last).max(marked))?);
             batch.set(numbered(ALTERING, target.no), target.altering.as_ref())?;
             batch.set(numbered(BESIDE, target.no), target.rebuild.as_ref().map(|_| &visible))?;
             batch.set(numbered(REBUILD, target.no), target.rebuild.as_ref())?;
@@ -254,6 +262,7 @@ impl<B: Backend> Store<B> {
             request.join(if stored.truncate { Request::TRUNCATE } else { Request::REFILL });
         }
         request.sweep |= self.backend.value(&key(SWEEP_REQUEST, name))?.is_some();
+        request.rebuild |= self.backend.value(&key(REBUILD_REQUEST, name))?.is_some();
         if let Some(discard) = self.decoded(&key(RECOVER, name))? {
             request.join(Request::recover(discard));
         }

@@ -254,6 +254,7 @@ pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, options: Option
     let asking = Asking { resync: &resync.clone(), options, running: false };
     let holder = match options {
         Options { only_quarantined: true, .. } => hold(pipeline, &Command::Recover(resync)),
+        Options { rebuild: true, .. } => hold(pipeline, &Command::Rebuild(resync)),
         Options { sweep: true, .. } => hold(pipeline, &Command::Sweep(resync)),
         _ => hold(pipeline, &Request::Resync(resync)),
     };

@@ -131,9 +131,10 @@ enum Commands {
         /// complete meanwhile. Append targets are not changed
         #[arg(long, conflicts_with_all = ["truncate", "quarantined"])]
         sweep: bool,
+        /// Fill new tables and swap them in. Rows that only Doris has are carried over, or kept in a dated table.
         /// With --all, for a stopped pipeline: continue from the current binlog position without emptying any target.
         /// Upsert targets are rebuilt, and append targets keep their rows. Use this after binlogs were purged or lost
-        #[arg(long, requires = "all", conflicts_with_all = ["truncate", "quarantined", "sweep", "tables"])]
+        #[arg(long, conflicts_with_all = ["truncate", "quarantined", "sweep"])]
         rebuild: bool,
     },
     /// Declare transactions harmless that the source lacks or has purged, so that the pipeline continues without them
@@ -170,11 +171,11 @@ impl Program {
                 return check::check(&args, check::Options { ddl, json, on_existing });
             }
             Commands::Set(args) => Command::Set(args),
-            Commands::Resync { args, rebuild: true, .. } => {
+            Commands::Resync { args, rebuild: true, .. } if args.all => {
                 return print_reply(recovery::rebuild_all(&locate(&args.config)?));
             }
-            Commands::Resync { args, quarantined, sweep, .. } => {
-                return resync(&args, ResyncOptions { only_quarantined: quarantined, sweep });
+            Commands::Resync { args, quarantined, sweep, rebuild } => {
+                return resync(&args, ResyncOptions { only_quarantined: quarantined, sweep, rebuild });
             }
 
             Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),

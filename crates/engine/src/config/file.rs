@@ -252,6 +252,7 @@ fn policy(r: &mut Reading<'_>, s: &mut Section) -> SomePolicy {
         changes: s.choice(r, "changes", &[("follow", Changes::Follow), ("stop", Changes::Stop)]),
         drops: s.choice(r, "drops", &[("keep", Drops::Keep), ("follow", Drops::Follow)]),
         reread: s.choice(r, "reread", &[("auto", Reread::Auto), ("ask", Reread::Ask)]),
+        marks_truncates: s.boolean(r, "truncate_markers"),
         cascades: None,
     }
 }

@@ -38,6 +38,8 @@ pub(crate) struct SchemaPolicy {
     pub(crate) changes: Changes,
     pub(crate) drops: Drops,
     pub(crate) reread: Reread,
+    /// `schema.truncate_markers`.
+    pub(crate) marks_truncates: bool,
 }
 
 /// The same as far as a section says it.
@@ -46,6 +48,7 @@ pub(crate) struct SomePolicy {
     pub(crate) changes: Option<Changes>,
     pub(crate) drops: Option<Drops>,
     pub(crate) reread: Option<Reread>,
+    pub(crate) marks_truncates: Option<bool>,
     /// Whether foreign key cascades are followed. It is set in `[source]` and `[[table]]`, not in `[schema]`.
     pub(crate) cascades: Option<bool>,
 }
@@ -76,6 +79,7 @@ impl SchemaRules {
         SchemaPolicy {
             changes: sections.iter().find_map(|s| s.changes).unwrap_or_default(),
             drops: sections.iter().find_map(|s| s.drops).unwrap_or_default(),
+            marks_truncates: sections.iter().find_map(|s| s.marks_truncates).unwrap_or_default(),
             reread: sections.iter().find_map(|s| s.reread).unwrap_or_default(),
         }
     }
@@ -96,6 +100,7 @@ mod tests {
                     pattern("shop.*"),
                     SomePolicy {
                         cascades: None,
+                        marks_truncates: None,
                         drops: Some(Drops::Keep),
                         reread: Some(Reread::Auto),
                         changes: Some(Changes::Stop),
@@ -106,7 +111,7 @@ mod tests {
             ..SchemaRules::default()
         };
         let of = |table| rules.of("shop", table, NameCase::Sensitive);
-        assert_eq!(of("log"), SchemaPolicy { changes: Changes::Stop, drops: Drops::Keep, reread: Reread::Ask });
+        assert_eq!(of("log"), SchemaPolicy { changes: Changes::Stop, reread: Reread::Ask, ..SchemaPolicy::default() });
         assert_eq!(of("orders").reread, Reread::Auto);
         let other = rules.of("crm", "log", NameCase::Sensitive);
         assert_eq!(other, SchemaPolicy { drops: Drops::Follow, ..SchemaPolicy::default() });

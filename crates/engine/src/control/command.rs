@@ -22,6 +22,8 @@ pub(crate) enum Command {
     Recover(Resync),
     /// `resync --sweep`.
     Sweep(Resync),
+    /// `resync --rebuild`.
+    Rebuild(Resync),
     /// The tables that the process's `exclude` rules name. `check` cannot read them from a locked state.
     Protected,
     /// A copy of the state, for `check`.

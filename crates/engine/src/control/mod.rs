@@ -200,10 +200,13 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
             ask_loop(observer, |reply| Asked::Verify(request, reply)).await.map_or_else(Answer::Error, Answer::Verify)
         }
         Command::Recover(resync) => {
-            ask_for_resync(observer, resync, resync::Options { only_quarantined: true, sweep: false }).await
+            ask_for_resync(observer, resync, resync::Options { only_quarantined: true, ..Default::default() }).await
+        }
+        Command::Rebuild(resync) => {
+            ask_for_resync(observer, resync, resync::Options { rebuild: true, ..Default::default() }).await
         }
         Command::Sweep(resync) => {
-            ask_for_resync(observer, resync, resync::Options { only_quarantined: false, sweep: true }).await
+            ask_for_resync(observer, resync, resync::Options { sweep: true, ..Default::default() }).await
         }
         Command::Accept { gtids } => ask_loop(observer, |reply| Asked::Accept(gtids, reply))
             .await

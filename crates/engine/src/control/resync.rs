@@ -24,11 +24,8 @@ pub(crate) struct Known {
     keeps_rows: bool,
     /// It is read by a full table scan.
     whole: bool,
-    /// Its targets that get no rows, and whether only emptying them helps.
+    /// Its targets that get no rows.
     quarantined: Vec<String>,
-    must_discard: bool,
-    /// One of them is the history of a shard, which only `--sweep` or `--truncate` may replace.
-    needs_sweep: bool,
     /// It is not captured at present.
     waits: bool,
     /// The source has dropped it.
@@ -44,8 +41,7 @@ impl Known {
             keeps_rows: false,
             whole: false,
             quarantined: Vec::new(),
-            must_discard: false,
-            needs_sweep: false,
+
             waits: false,
             gone: false,
         }
@@ -56,18 +52,13 @@ impl Known {
     }
 
     fn of(topology: &Topology, name: &QualifiedName, source: &SourceTable) -> Self {
-        let mut known = Self {
-            must_discard: topology.must_discard(source),
-            waits: !source.is_captured(),
-            ..Self::new(name.clone())
-        };
+        let mut known = Self { waits: !source.is_captured(), ..Self::new(name.clone()) };
         known.whole = matches!(source.state, CaptureState::Captured { whole: true, .. });
         known.keeps_rows = source.notes.keeps_rows;
         for (_, destination) in topology.targets_of(source) {
             known.has_upsert |= destination.mode == TableMode::Upsert;
             if destination.is_quarantined() {
                 known.quarantined.push(destination.name.to_string());
-                known.needs_sweep |= destination.keeps_history(Request::REFILL);
             } else if destination.mode == TableMode::Append {
                 known.append.push(destination.name.to_string());
             }
@@ -91,6 +82,8 @@ pub(crate) struct Options {
     pub(crate) only_quarantined: bool,
     /// `--sweep`.
     pub(crate) sweep: bool,
+    /// `--rebuild`, with the names of tables.
+    pub(crate) rebuild: bool,
 }
 
 /// A request as the user has made it.
@@ -123,7 +116,7 @@ impl Asking<'_> {
         let names: Vec<String> = known.iter().map(|k| k.name.to_string()).collect();
         let (selected, unmatched) = select(tables, &Vec::from_iter(names.iter().map(|name| [name.as_str()])), case);
         let applies = |k: &Known| {
-            let Options { only_quarantined, sweep } = self.options;
+            let Options { only_quarantined, sweep, .. } = self.options;
             let is_skipped = only_quarantined && k.quarantined.is_empty() || sweep && k.has_only_histories();
             (!k.gone || *truncate) && !is_skipped
         };
@@ -180,33 +173,26 @@ impl Asking<'_> {
         match (k.quarantined.is_empty(), self.options.only_quarantined) {
             (_, false) if truncate => Ok(Request::TRUNCATE),
             (true, true) => Err(format!("{name} has no quarantined target")),
-            _ if k.must_discard && !truncate => Err(format!(
-                "{name}: its target has rows that the source no longer has, and a rebuild would lose them. Copy \
-                 the rows that you want to keep, then run the command that `millstream status` shows"
-            )),
-            _ if self.options.sweep && k.keeps_rows => Err(format!(
+            _ if self.options.rebuild => Ok(Request::REBUILD),
+            _ if self.options.sweep && k.keeps_rows && k.quarantined.is_empty() => Err(format!(
                 "{name}: its target keeps rows that the source no longer has (dropped partitions, sink.on_existing), and \
-                 --sweep would remove them. Resync without --sweep to keep them, or with --truncate to remove them"
+                 --sweep cannot tell them from stale rows. Resync without --sweep"
             )),
             _ if self.options.sweep && k.has_only_histories() => Err(format!(
-                "{name}: --sweep applies to upsert targets, and {} is an append target; give --truncate instead to start \
+                "{name}: --sweep applies to upsert targets, and {} is an append target; give --rebuild instead to start \
                  a new history",
                 k.append.join(", ")
             )),
             _ if self.options.sweep => Ok(Request::SWEEP),
-            _ if k.needs_sweep && !truncate => Err(format!(
-                "{name} is a shard of a merged append table, which cannot keep its old history beside a new one. Copy \
-                 what you need of it, then add --sweep to replace it"
-            )),
             (false, _) => Ok(Request::recover(truncate)),
             _ if !k.append.is_empty() => Err(format!(
-                "{name}: its append target {} would contain every row twice; give --truncate to empty all \
-                 targets of the table first",
+                "{name}: its append target {} would contain every row twice; give --rebuild to start a new \
+                 history and keep the old one under a dated name",
                 k.append.join(", ")
             )),
             _ if k.whole => Err(format!(
-                "{name} is copied with a full table scan, which needs empty targets; give --truncate to empty \
-                 them first"
+                "{name} is copied with a full table scan, which needs empty targets; give --rebuild to fill \
+                 new tables"
             )),
             _ => Ok(Request::REFILL),
         }
@@ -221,6 +207,9 @@ impl Asking<'_> {
                     "This applies only if the table exists in the source again. Its targets are emptied first."
                 }
                 Request { truncate: true, .. } => "The targets are emptied first.",
+                Request { rebuild: true, .. } => {
+                    "All targets are rebuilt. Rows that only Doris has are carried over, or kept in a dated table."
+                }
                 Request { discard: true, .. } => "Only the quarantined targets are emptied and filled again.",
                 Request { recover: true, .. } => {
                     "The quarantined targets are rebuilt, and show their old rows until that is complete. The \
@@ -268,12 +257,12 @@ mod tests {
             known("a.b", "c"),
             Known { whole: true, ..known("shop", "whole") },
             Known { append: names("ods.bad_log"), quarantined: names("ods.bad"), ..known("shop", "bad") },
-            Known { quarantined: names("ods.kept"), must_discard: true, ..known("shop", "kept") },
+            Known { quarantined: names("ods.kept"), keeps_rows: true, ..known("shop", "kept") },
         ];
         let resync =
             Resync { tables: tables.iter().map(ToString::to_string).collect(), all: tables.is_empty(), truncate };
         let (requests, _) =
-            Asking { resync: &resync, options: Options { only_quarantined, sweep: false }, running: true }
+            Asking { resync: &resync, options: Options { only_quarantined, ..Options::default() }, running: true }
                 .requests(&captured, case)?;
         Ok(requests.into_iter().map(|(name, request)| (name.to_string(), request)).collect())
     }
@@ -314,7 +303,7 @@ mod tests {
         let recover = |name: &str, discard| (name.to_owned(), Request::recover(discard));
         assert_eq!(asked(&["shop.bad"], PLAIN, CASE).unwrap(), [recover("shop.bad", false)]);
         assert_eq!(asked(&[], (true, true), CASE).unwrap(), [recover("shop.bad", true), recover("shop.kept", true)]);
-        assert!(asked(&["shop.kept"], PLAIN, CASE).unwrap_err().contains("a rebuild would lose them"));
+        assert_eq!(asked(&["shop.kept"], PLAIN, CASE).unwrap(), [recover("shop.kept", false)]);
         assert!(asked(&["shop.orders"], (true, true), CASE).unwrap_err().contains("no quarantined target"));
     }
 

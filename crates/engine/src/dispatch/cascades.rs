@@ -3,8 +3,10 @@
 use millstream_binlog::event::RowsEvent;
 
 use crate::cascades::Cascades;
+use crate::delivery::TargetNo;
 use crate::dispatch::{Dispatcher, Mapped};
 use crate::error::RunError;
+use crate::reason::StopReason;
 use crate::source::unwanted;
 
 impl Dispatcher {
@@ -35,6 +37,39 @@ impl Dispatcher {
             _ => None,
         };
         self.cascades.parent_rows(rows, captured).map_err(|e| self.broken(e))
+    }
+
+    /// Stops the captured tables below a table that is written to. Returns whether it is a MERGE table.
+    pub(super) fn stop_members(&mut self, (database, table): (&str, &str)) -> bool {
+        let members = self.cascades.members((database, table));
+        for member in &members {
+            let Some(index) = self.find_table(&member.database, &member.table).filter(|at| !self.has_passed(*at))
+            else {
+                continue;
+            };
+            let text = format!(
+                "{member} may have been changed through the MERGE table {database}.{table}, and the binlog does not say \
+                 which table gets such a change. Let the application write to {member} directly"
+            );
+            self.fail_table(index, StopReason::Statement, &text);
+        }
+        !members.is_empty()
+    }
+
+    /// Where Doris has further key columns, a new row does not replace a kept row with the same source key. Rounds then
+    /// remove the kept one.
+    pub(crate) fn watch_kept_keys(&mut self, no: TargetNo) {
+        let Some(target) =
+            self.numbered(no).filter(|t| t.mapping.shape().is_some_and(|shape| !shape.extra_key.is_empty()))
+        else {
+            return;
+        };
+        if let Ok(name) = self.topology.source_of(no)
+            && self.topology.source(name).is_ok_and(|source| source.notes.keeps_rows)
+        {
+            let is_read = !self.merge.is_live(target.group);
+            self.cascades.watch_keys((&name.database, &name.table), is_read);
+        }
     }
 
     /// The reader has kept only the head of a large event.

@@ -156,7 +156,7 @@ impl Dispatcher {
             let reason = format!(
                 "{database}.{name}: this server does not write the generated column {0} to the binlog, so its value \
                  after an UPDATE is unknown. Exclude the column ([[table]] match = \"{database}.{name}\", exclude = \
-                 [\"{0}\"]), then run `millstream resync -c FILE --truncate {database}.{name}`",
+                 [\"{0}\"]), then run `millstream resync -c FILE --rebuild {database}.{name}`",
                 column.name
             );
             self.fail_table(table, StopReason::PartialRows, &reason);

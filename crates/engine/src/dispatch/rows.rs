@@ -94,6 +94,10 @@ impl Dispatcher {
             self.maps.insert(id, Mapped::Captured { table: index, schema, definition });
             return Ok(());
         }
+        if self.stop_members((database, table)) {
+            self.maps.insert(id, Mapped::Asleep);
+            return Ok(());
+        }
         let known = self
             .wanted
             .wants(database, table)

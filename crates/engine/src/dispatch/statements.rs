@@ -100,6 +100,13 @@ pub(crate) struct Held {
     events: events::Events,
 }
 
+impl Held {
+    /// When the source committed it, in microseconds since 1970 UTC.
+    pub(crate) fn time(&self) -> Option<u64> {
+        self.transaction.origin.ts_micros
+    }
+}
+
 /// A captured table that a statement has changed.
 #[derive(Clone, Debug)]
 pub(crate) struct ChangedTable {
@@ -207,6 +214,12 @@ impl Dispatcher {
             self.statements.altered.extend(targets);
         }
         self.notice_migration(statement, &database, sql, query.status.sql_mode().unwrap_or(0));
+        for (database, table) in &effect.written {
+            self.stop_members((database, table));
+            if is_change {
+                self.cascades.written_by_statement((database, table));
+            }
+        }
         self.report_effect(&effect, &text);
         let mut tables = self.changed_tables(effect, &text, is_change)?;
         tables.extend(self.idle_tables(statement, &database, &text));
@@ -418,7 +431,9 @@ impl Dispatcher {
     /// Whether no table of the statement that waits is still being altered for an earlier one.
     pub(crate) fn is_ready_for_held(&self) -> bool {
         let sources = self.held_tables().iter().filter_map(|changed| self.topology.source(&changed.name).ok());
+        let mut upserts = self.held_tables().iter().flat_map(|changed| self.topology.upserts_of(&changed.name));
         !sources.flat_map(|source| self.topology.targets_of(source)).any(|(_, destination)| destination.is_held())
+            && upserts.all(|(_, table, _)| self.topology.exclusive_shard(&table).is_none())
     }
 
     /// Whether everything before the statement that waits is committed, apart from late loads of other tables. Those
@@ -528,11 +543,7 @@ impl Dispatcher {
 
 /// The name that a table has after a statement which renames it.
 fn renamed(statement: &Statement, database: &str, (table, case): (&QualifiedName, NameCase)) -> Option<QualifiedName> {
-    let pairs: Vec<(&TableName, &TableName)> = match statement {
-        Statement::Rename(pairs) => pairs.iter().map(|(from, to)| (from, to)).collect(),
-        Statement::Alter(alter) => vec![(&alter.table, alter.renamed()?)],
-        _ => return None,
-    };
+    let pairs = Some(statement.renames()).filter(|pairs| !pairs.is_empty())?;
     let last = pairs.into_iter().fold(table.pair(), |now, (from, to)| {
         let from = from.in_database(database);
         if case.same(&from.0, &now.0) && case.same(&from.1, &now.1) { to.in_database(database) } else { now }

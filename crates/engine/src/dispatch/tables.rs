@@ -59,6 +59,9 @@ impl Dispatcher {
                 None => {
                     appears(&alter.table);
                     alter.others().for_each(appears);
+                    let name = self.topology.find(&QualifiedName::from(&alter.table.in_database(default_database)));
+                    let idle = name.filter(|name| alter.loses_partition() && self.topology.is_idle(name));
+                    self.events.extend(idle.cloned().map(TableEvent::PartitionDropped));
                 }
             },
             Statement::Rename(pairs) => {

@@ -137,29 +137,31 @@ pub(crate) struct Tap {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
     Verify,
-    /// Cascade rounds that look rows up by value.
-    Lookup,
-    /// Cascade rounds that compare a whole table.
-    Compare,
+    /// One of the cascade rounds that can run at the same time.
+    Round(usize),
 }
 
-impl Lane {
-    const ALL: [Self; 3] = [Self::Verify, Self::Lookup, Self::Compare];
+/// The number of lanes.
+pub(crate) const LANES: usize = crate::sink::batcher::LOAD_COUNTERS;
 
-    pub(crate) const fn of<T>(self, [verify, lookup, compare]: &mut [T; 3]) -> &mut T {
+impl Lane {
+    pub(crate) fn rounds() -> impl Iterator<Item = Self> {
+        (0..LANES - 1).map(Self::Round)
+    }
+
+    pub(crate) fn of<T>(self, [verify, rounds @ ..]: &mut [T; LANES]) -> &mut T {
         match self {
             Self::Verify => verify,
-            Self::Lookup => lookup,
-            Self::Compare => compare,
+            Self::Round(index) => rounds.get_mut(index).unwrap_or(verify),
         }
     }
 }
 
 #[derive(Default)]
-pub(crate) struct Taps([Option<Tap>; 3]);
+pub(crate) struct Taps([Option<Tap>; LANES]);
 
 /// For each tap that copies a change, the load that will carry it.
-type Loads = [Option<u64>; 3];
+type Loads = [Option<u64>; LANES];
 
 impl Taps {
     /// `None` if no tap copies the next change of the table.
@@ -265,7 +267,7 @@ impl Dispatcher {
     /// At every turn of the loop, before tables are changed.
     pub(crate) fn check_taps(&mut self) {
         let Some(mut taps) = self.tap.take() else { return };
-        for lane in Lane::ALL {
+        for lane in Lane::rounds().chain([Lane::Verify]) {
             let slot = lane.of(&mut taps.0);
             if slot.take_if(|tap| tap.owner.strong_count() == 0).is_some() {
                 *lane.of(&mut self.outputs.counters) = None;

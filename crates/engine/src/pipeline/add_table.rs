@@ -149,7 +149,16 @@ impl TablePreparer {
         }
         let table = TableSpec::new(&self.config, self.case, table.into(), &notes)?;
         let mut notes = self.adopt_keys(&table, &routes, renewal, notes).await?;
-        let table = TableSpec::new(&self.config, self.case, table.stored(), &notes)?;
+        let mut table = TableSpec::new(&self.config, self.case, table.stored(), &notes)?;
+        for (route, mode) in &routes {
+            let sink = (&*route.database, &*route.table);
+            let Some(client) = self.client.as_ref().filter(|_| table.shard(sink).is_some()) else { continue };
+            let Some(found) = client.describe_table(sink.0, sink.1).await.map_err(crate::sink::unanswered)? else {
+                continue;
+            };
+            let is_plausible = |name: &str| renewal.is_some_and(|renewal| renewal.owns(route)) || siblings.have(name);
+            table.adopt_key_names((sink, *mode), &found, is_plausible, &mut notes);
+        }
         table.check_shapes()?;
         let version =
             table.version(&self.config, self.case, &collations).map_err(|e| PrepareError::Refused(e.to_string()))?;

@@ -2,19 +2,28 @@
 //!
 //! Nothing is stored before the rows are removed, so a run that ends meanwhile finds the table gone again.
 
-use millstream_doris_sink::client::Shard;
+use millstream_doris_sink::client::{Copied, RowSet};
+use millstream_doris_sink::merged::SHARD;
+use millstream_doris_sink::table::ExistingColumn;
 use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
 
+use crate::checkpoint::{Backend, Renewal, Store, TableNotes};
 use crate::config::{Config, Drops, NameCase};
+use crate::delivery::TableMode;
 use crate::delivery::TargetNo;
 use crate::error::{RunError, chain};
+use crate::pipeline::clock::unix_seconds;
+use crate::planner::TableKey;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{DELETED_AT, deletion_mark};
-use crate::sink::doris::claims::Ledger;
-use crate::sink::doris::empty::{empty, empty_shard, sweep_all};
+use crate::sink::doris::claims::{History, Ledger, obstacles};
+use crate::sink::doris::copy::{ROWS_PER_COPY, columns, set_aside};
+use crate::sink::doris::empty::{empty, sweep};
 use crate::sink::removal::{Archive, Reason, grant};
 use crate::sink::shaper::now;
 use crate::sink::{unanswered, wait_published};
+use crate::topology::TableEvent;
+use crate::topology::names::dated_name;
 use crate::topology::{SourceTable, Topology};
 
 /// How a table has lost its name.
@@ -23,6 +32,8 @@ pub(super) enum Fate<'n> {
     Dropped,
     /// With the new name, if that is captured.
     Renamed(Option<&'n QualifiedName>),
+    /// The binlog does not tell. It may be any of these new tables.
+    Unknown(&'n [TableKey]),
 }
 
 /// What is to be removed from the upsert targets of a table that is gone.
@@ -31,9 +42,13 @@ pub(super) struct Removal<'a> {
     source: &'a QualifiedName,
     /// Each with its shard name in a merged table, and its last load.
     targets: Vec<(QualifiedName, Option<String>, Option<Label>)>,
-    /// The time for `keep_deleted`, and whether the targets have other rows that the source no longer has.
+    /// The time for `keep_deleted`.
     mark: String,
-    keeps_rows: bool,
+    kept_up_to: Option<i64>,
+    case: NameCase,
+    fate: Fate<'a>,
+    /// The table that gets the kept rows of a renamed shard.
+    heir: Option<&'a QualifiedName>,
     /// All upsert targets lose the table's rows. Otherwise only merged tables do that get them again under the new name.
     pub(super) empties: bool,
 }
@@ -42,23 +57,58 @@ impl<'a> Removal<'a> {
     pub(super) fn plan(
         (config, case): (&'a Config, NameCase),
         topology: &Topology,
-        (source, fate): (&'a QualifiedName, Fate<'_>),
+        (source, fate): (&'a QualifiedName, Fate<'a>),
         last_load: impl Fn(TargetNo) -> Option<Label>,
     ) -> Self {
-        let keeps_rows = topology.source(source).is_ok_and(SourceTable::keeps_rows);
-        // What a stopped target keeps of deleted rows waits for a decision.
-        let is_archive = topology.is_idle(source) && keeps_rows;
+        let kept_up_to = topology.source(source).ok().and_then(|source| source.past().kept_up_to());
         let follows = config.table_rules.schema(&source.database, &source.table, case).drops == Drops::Follow;
-        let empties = fate == Fate::Dropped && follows && !is_archive;
+        let empties = !matches!(fate, Fate::Renamed(_)) && follows;
         let moves_within = |table: &QualifiedName| {
-            let Fate::Renamed(Some(new)) = fate else { return false };
-            config.routes.shard_of((&new.database, &new.table), (&table.database, &table.table), case).is_some()
+            let is_shard = |new: &TableKey| {
+                config.routes.shard_of((&new.0, &new.1), (&table.database, &table.table), case).is_some()
+            };
+            match fate {
+                Fate::Dropped => false,
+                Fate::Renamed(new) => new.is_some_and(|new| is_shard(&new.pair())),
+                Fate::Unknown(new) => new.iter().any(is_shard),
+            }
         };
+        let heir = if let Fate::Renamed(new) = fate { new } else { None };
+        let heir = heir.filter(|new| kept_up_to.is_some() && !topology.source(new).is_ok_and(SourceTable::is_captured));
         let targets = topology.upserts_of(source).into_iter();
         let targets = targets.filter(|(_, table, shard)| empties || shard.is_some() && moves_within(table));
         let targets = targets.map(|(no, table, shard)| (table, shard, last_load(no))).collect();
         let settings = config.expression_settings((&source.database, &source.table), case);
-        Self { config, source, targets, mark: deletion_mark(&settings, now()).unwrap_or_default(), keeps_rows, empties }
+        let mark = deletion_mark(&settings, now()).unwrap_or_default();
+        Self { config, source, targets, mark, kept_up_to, case, fate, heir, empties }
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.targets.is_empty()
+    }
+
+    fn heirs_shard(&self, table: &QualifiedName) -> Option<String> {
+        let heir = self.heir?;
+        self.config.routes.shard_of((&heir.database, &heir.table), (&table.database, &table.table), self.case)
+    }
+
+    /// The event that gives the kept rows to the shard's new name. It must be stored before they are moved.
+    pub(super) fn inheritance<B: Backend>(
+        &self,
+        store: &Store<B>,
+        statement: &str,
+    ) -> Result<Option<TableEvent>, RunError> {
+        let (Some(heir), Some(up_to), false) = (self.heir, self.kept_up_to, self.is_empty()) else { return Ok(None) };
+        let new = || Renewal::new(heir, Vec::new(), TableNotes::default(), statement);
+        let mut renewal = Renewal { gone: false, ..store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new) };
+        renewal.notes.keep_rows(up_to);
+        let tables = Vec::from_iter(self.targets.iter().map(|(table, ..)| table.clone()));
+        for table in &tables {
+            if !renewal.owns(table) {
+                renewal.notes.shards.extend(self.heirs_shard(table).map(|name| (table.pair(), name)));
+            }
+        }
+        Ok(Some(TableEvent::Inherits(Box::new(renewal), tables)))
     }
 
     pub(super) async fn run(&self, client: Option<&DorisClient>, claims: Option<&Ledger>) -> Result<(), RunError> {
@@ -70,14 +120,14 @@ impl<'a> Removal<'a> {
                 continue;
             }
             wait_published(client, last.map(|label| (table.database.to_string(), label)).into_iter()).await?;
-            match self.remove(client, (&table.database, &table.table), shard.as_deref()).await {
-                Ok(false) => tracing::warn!(
-                    %table,
-                    shard,
-                    "a renamed shard keeps its rows under its old name too, because some of them exist only in Doris. \
-                     Delete those that you do not need"
-                ),
-                Ok(true) => tracing::info!(%table, shard, "removed the rows of a table that the source no longer has"),
+            let wanted = Vec::from_iter(
+                self.heir
+                    .map(|heir| claims.claimant.wants(self.config, (heir, table, TableMode::Upsert), History::New)),
+            );
+            let is_free = obstacles(client, &wanted, |_| false).await.map_err(unanswered)?.is_empty();
+            let rows = RowSet::new((&table.database, &table.table), Mode::Upsert, shard.as_deref());
+            match self.remove(client, rows, self.heirs_shard(table).filter(|_| is_free)).await {
+                Ok(()) => tracing::info!(%table, shard, "removed the rows of a table that the source no longer has"),
                 Err(e) if e.is_retryable() => return Err(unanswered(e)),
                 Err(e) => {
                     tracing::warn!(%table, shard, reason = chain(&e), "cannot remove the rows of a table that the source no longer has; they stay in Doris");
@@ -87,22 +137,61 @@ impl<'a> Removal<'a> {
         Ok(())
     }
 
-    /// `false`: the rows stay, because some of them exist nowhere else.
-    async fn remove(&self, client: &DorisClient, table: (&str, &str), shard: Option<&str>) -> Result<bool, SinkError> {
-        let found = client.describe_table(table.0, table.1).await?;
-        let has_marks = found.iter().flat_map(|table| &table.columns).any(|column| column.name == DELETED_AT);
-        let archive =
-            Archive { is_history: false, mark: has_marks.then_some(&self.mark), has_unmarked: self.keeps_rows };
-        let reason = if self.empties { Reason::RemovedInSource } else { Reason::Reshaped };
-        let Some(permit) = grant(reason, archive) else { return Ok(false) };
-        match shard {
-            Some(name) => empty_shard(client, (Shard::new(table, name), Mode::Upsert), permit).await?,
-            None => match empty(client, table.0, table.1, permit).await {
-                // The stream waits here, and deleting the rows needs only a majority of the replicas.
-                Err(e) if e.lacks_backends() => sweep_all(client, table, permit).await?,
-                result => result?,
-            },
+    /// `heir` is the shard that gets the kept rows.
+    async fn remove(&self, client: &DorisClient, rows: RowSet<'_>, heir: Option<String>) -> Result<(), SinkError> {
+        let RowSet { database, table, shard, .. } = rows;
+        let Some(found) = client.describe_table(database, table).await? else { return Ok(()) };
+        if heir.is_some() && heir.as_deref() == shard {
+            return Ok(());
         }
-        Ok(true)
+        let has_marks = found.columns.iter().any(|column| column.name == DELETED_AT);
+        let is_dropped = self.empties && !matches!(self.fate, Fate::Unknown([_, ..]) if shard.is_some());
+        let reason = if is_dropped { Reason::RemovedInSource } else { Reason::Reshaped };
+        // If a shard was dropped and not renamed, none of its rows comes again.
+        let may_be_dropped = matches!(self.fate, Fate::Unknown(_)) && !is_dropped && (has_marks || !self.empties);
+        let kept_up_to = if may_be_dropped { Some(i64::MAX) } else { self.kept_up_to };
+        let mut archive =
+            Archive { has_marks, mark: has_marks.then_some(&self.mark), kept_up_to, ..Archive::default() };
+        if grant(reason, archive).is_none_or(|permit| permit.spared().is_some()) {
+            let is_live = format!("{DELETED_AT} IS NULL");
+            let kept = if has_marks { rows.matching(&is_live) } else { rows }.up_to(archive.kept_up_to.take());
+            rescue(client, (kept, &found.columns), heir.as_deref()).await?;
+        }
+        let Some(permit) = grant(reason, archive) else { return Ok(()) };
+        if shard.is_none() {
+            match empty(client, database, table, permit).await {
+                // The stream waits here, and deleting the rows needs only a majority of the replicas.
+                Err(e) if e.lacks_backends() => {}
+                result => return result,
+            }
+        }
+        sweep(client, rows, permit).await.map(drop)
     }
+}
+
+/// Copies kept rows to the shard `heir`, or else to a dated table.
+async fn rescue(
+    client: &DorisClient,
+    (mut rows, all): (RowSet<'_>, &[ExistingColumn]),
+    heir: Option<&str>,
+) -> Result<(), SinkError> {
+    if !client.has_any(rows).await? {
+        return Ok(());
+    }
+    let dated = dated_name(rows.table, unix_seconds(), &mut fastrand::Rng::new());
+    while let Some(copied) = match heir {
+        Some(heir) => {
+            client
+                .copy_rows(rows, (rows.table, &columns(all, Some((SHARD, Copied::Text(heir))))), ROWS_PER_COPY)
+                .await?
+        }
+        None => set_aside(client, rows, &dated).await?,
+    } {
+        rows = rows.after(Some(copied));
+    }
+    if heir.is_none() {
+        let (table, shard) = (format!("{}.{dated}", rows.database), rows.shard);
+        tracing::warn!(table, shard, "moved rows to this table, because the source may no longer have them");
+    }
+    Ok(())
 }

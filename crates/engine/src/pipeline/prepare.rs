@@ -135,8 +135,11 @@ pub(crate) async fn prepare_targets(
             Decision::Use { rows, further_keys } => {
                 let notes = all_notes.entry(source).or_default();
                 notes.adopt_key(planned.sink, further_keys);
-                notes.keeps_rows |= rows == Rows::Keep && target.mode == TableMode::Upsert;
-                floor = floor.max(use_table((config, client), target, rows).await?);
+                let greatest = use_table((config, client), target, rows).await?;
+                if rows == Rows::Keep && target.mode == TableMode::Upsert {
+                    notes.keep_rows(greatest.unwrap_or_default());
+                }
+                floor = floor.max(greatest.map_or(0, era_above));
             }
         }
     }
@@ -158,12 +161,12 @@ async fn changed_in_doris(client: &DorisClient, target: Target<'_>, table: &str)
         .then(|| format!("{database}.{table} was changed in Doris: {}", differences.join("; "))))
 }
 
-/// Returns the least era whose sequence numbers are above those of the table's rows.
+/// Returns the highest sequence number of the rows that stay.
 async fn use_table(
     (config, client): (&Config, &DorisClient),
     target: &NewRoute<'_>,
     rows: Rows,
-) -> Result<u32, RunError> {
+) -> Result<Option<i64>, RunError> {
     let (database, table) = &target.sink;
     let name = format!("{database}.{table}");
     let mut greatest = None;
@@ -181,5 +184,5 @@ async fn use_table(
         }
     }
     kept::note(config, &name, (rows == Rows::Keep).then(|| greatest.unwrap_or_default()))?;
-    Ok(greatest.map_or(0, era_above))
+    Ok(greatest)
 }

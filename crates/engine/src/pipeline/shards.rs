@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use millstream_doris_sink::client::RowSet;
 use millstream_doris_sink::client::Shard;
 use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::FoundTable;
@@ -16,7 +17,7 @@ use crate::planner::merged::MergedTable;
 use crate::planner::{Rows, TableKey, TableSpec, shard_rows};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
-use crate::sink::doris::empty::sweep_shard;
+use crate::sink::doris::empty::sweep;
 use crate::sink::open_load::rows_name;
 use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::sink::shards::does_not_fit;
@@ -43,7 +44,7 @@ pub(super) fn failed(e: SinkError) -> RunError {
 
 /// For `on_existing = "truncate"`.
 pub(super) fn permit_to_truncate() -> Result<Permit<'static>, RunError> {
-    let archive = Archive { has_unmarked: true, ..Archive::default() };
+    let archive = Archive { kept_up_to: Some(i64::MAX), ..Archive::default() };
     grant(Reason::Requested, archive).ok_or_else(|| impossible("existing rows may not be removed on request"))
 }
 
@@ -140,11 +141,13 @@ async fn existing_rows(
         match shard_rows(config, spec, shard).map_err(|why| StopReason::TargetHasRows.refused(why))? {
             Rows::None => {}
             Rows::Truncate => {
-                sweep_shard(client, (shard, plan.mode), greatest, permit_to_truncate()?).await.map_err(failed)?;
+                let rows = RowSet::new((shard.database, shard.table), plan.mode, Some(name)).up_to(Some(greatest));
+                sweep(client, rows, permit_to_truncate()?).await.map_err(failed)?;
             }
             Rows::Keep => {
-                notes.entry(QualifiedName::of(&spec.schema).pair()).or_default().keeps_rows |=
-                    plan.mode == Mode::Upsert;
+                if plan.mode == Mode::Upsert {
+                    notes.entry(QualifiedName::of(&spec.schema).pair()).or_default().keep_rows(greatest);
+                }
                 tracing::warn!(
                     table = format!("{}.{}", plan.database, plan.table),
                     shard = name,

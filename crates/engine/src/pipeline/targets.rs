@@ -7,6 +7,7 @@ use millstream_doris_sink::{Batch, EncodeOptions, InvalidDate, RowEncoder, Targe
 
 use crate::checkpoint::StoredTarget;
 use crate::config::{self, Config, NameCase};
+use crate::delivery::TableMode;
 use crate::delivery::{TargetNo, TargetState, sink_mode};
 use crate::dispatch::TableVersion;
 use crate::error::RunError;
@@ -82,6 +83,11 @@ pub(crate) fn output(
     let (mode, (database, visible)) = (destination.mode, destination.name.pair());
     let mapping = table.mapping((&database, &visible))?;
     let schema = mapping.schema();
+    // Kept rows outlive the snapshot, so a delete must reach Doris even if the snapshot has not come to its row.
+    let gets_old_rows = mode == TableMode::Upsert
+        && at.done.is_empty()
+        && !table.is_whole()
+        && topology.source(topology.source_of(no)?)?.notes.keeps_rows;
     let mut staging = None;
     let (writer, columns) = match &config.sink {
         config::Sink::Jsonl(_) => {
@@ -114,7 +120,7 @@ pub(crate) fn output(
         group: GroupId(0),
         writer,
         mapping,
-        last: at,
+        last: TargetState { may_hold_more: at.may_hold_more || gets_old_rows, ..at },
         dirty: false,
         loads: 0,
         spilled: Spilled::default(),

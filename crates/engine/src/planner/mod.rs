@@ -1,5 +1,6 @@
 //! Decides what each table and target needs, for `check`, for a start and for a table that is added later. Does no I/O.
 
+mod alias;
 mod decide;
 mod events;
 mod key;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::Serialize;
 
-use super::reshape::{Reshaped, settings_differ};
+use super::reshape::Reshaped;
 use super::start::StartPlan;
 use crate::checkpoint::{PendingChanges, Request};
-use crate::config::Config;
+
 use crate::delivery::{TableMode, TargetNo};
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::plan::Read;
@@ -167,8 +167,6 @@ pub(crate) struct Resumed<'r> {
     pub(crate) plan: &'r StartPlan,
     pub(crate) pending: &'r PendingChanges,
     pub(crate) reshaped: HashMap<TargetNo, Reshaped>,
-    /// The configuration of the last run and the present one, if they differ.
-    pub(crate) configs: Option<[&'r Config; 2]>,
     /// The targets whose snapshot is not complete.
     pub(crate) in_snapshot: HashSet<TargetNo>,
     /// The stream skips to the current binlog position.
@@ -183,24 +181,13 @@ impl Resumed<'_> {
         may_retry: bool,
     ) -> Fate {
         let is_upsert = destination.mode == TableMode::Upsert;
-        let freezes_marks = if self.rebuilds_all {
-            let differ = |configs| settings_differ(configs, self.plan.case, (&name.database, &name.table));
-            source.notes.keeps_deleted && self.configs.is_some_and(differ)
-        } else {
-            self.reshaped.get(&no).is_some_and(|it| it.freezes_marks)
-        };
-        let keeps_rows = is_upsert && (source.notes.keeps_rows || freezes_marks);
         if self.plan.missing.contains(&name.pair()) {
             return fate(Action::Released, format!("is released, because the source no longer has {name}"));
         }
         if request.truncate {
             return fate(Action::ReadAgain, "is emptied and read again, as `resync --truncate` has asked");
         }
-        if self.rebuilds_all && keeps_rows {
-            return fate(Action::Rejected, "stops, because a rebuild would lose rows that the source no longer has");
-        }
-        let is_recovered = request.discard || request.is_any() && !keeps_rows && !destination.keeps_history(request);
-        if self.rebuilds_all || destination.is_quarantined() && is_recovered {
+        if self.rebuilds_all || request.rebuild || destination.is_quarantined() && request.is_any() {
             return fate(Action::ReadAgain, "is read again, as `resync` has asked");
         }
         if let Some(why) = destination.quarantine() {

@@ -15,9 +15,9 @@ use crate::key::KeyRange;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::{Formula, Origin};
+use crate::sink::evolve::plan::Read;
 use crate::sink::evolve::reshape::{self, Form, FormColumn, Recipe, Reshape, Situation};
 use crate::sink::values::is_timestamp;
-use crate::topology::MUST_EMPTY;
 
 /// A target whose shape has changed.
 pub(crate) struct Reshaped {
@@ -28,9 +28,8 @@ pub(crate) struct Reshaped {
     /// The names of its columns so far, and those of them that get another name.
     pub(crate) columns: Vec<String>,
     pub(crate) renames: Vec<(String, String)>,
-    /// It has rows that were marked as deleted, and a rebuild must not carry them over: it marks none from now on, or it
-    /// is stopped, and they may have values that the new settings hide.
-    pub(crate) freezes_marks: bool,
+    /// Its next swap or sweep must not leave rows from before among the new ones.
+    pub(crate) is_outdated: bool,
     /// What it needs, or why it waits for a resync. `None`: it needs nothing, or starts empty anyway.
     pub(crate) plan: Option<Result<Reshape, String>>,
 }
@@ -160,22 +159,27 @@ fn plan_target(
         || steps.contains(&Step::Reset)
         || notes.must_replace(target)
         || pending.requests.get(&QualifiedName::from(&target.source)).is_some_and(|request| request.truncate);
-    let has_marks =
-        !is_emptied && old.as_ref().map_or(mode == TableMode::Upsert && notes.keeps_deleted, Form::has_marks);
     let mut reshaped = Reshaped {
         no,
         name: QualifiedName::new(sink.0, sink.1),
         mode,
         columns: Vec::new(),
         renames: Vec::new(),
-        freezes_marks: has_marks,
+        is_outdated: false,
         plan: None,
     };
     if let Ok(old) = &old {
         reshaped.columns = old.columns.iter().map(|column| column.name.clone()).collect();
-        reshaped.freezes_marks = has_marks && (target.quarantine.is_some() || !new.as_ref().is_ok_and(Form::has_marks));
         reshaped.renames.extend(new.iter().flat_map(|new| reshape::renames([old, new])));
     }
+    let outdates = |filter_counts| {
+        let forms = old.as_ref().ok().zip(new.as_ref().ok());
+        mode == TableMode::Upsert
+            && !is_emptied
+            && forms.is_none_or(|(old, new)| reshape::outdates([old, new], filter_counts))
+    };
+    let (is_outdated, has_other_values) = (outdates(true), outdates(false));
+    reshaped.is_outdated = is_outdated;
     if is_emptied || target.quarantine.is_some() {
         return Ok((tables.is_rekeyed || old.ok() != new.ok()).then_some(reshaped));
     }
@@ -201,7 +205,7 @@ fn plan_target(
     let is_partly_read = target.state.done != [KeyRange::default()];
     reshaped.plan = match old {
         _ if tables.is_rekeyed && mode == TableMode::Append && is_partly_read => {
-            Some(Err(format!("its key has changed during its snapshot, {MUST_EMPTY}")))
+            Some(Err("its key has changed during its snapshot".to_owned()))
         }
         Ok(old) => reshape::plan([&old, &new], &situation).transpose(),
         Err(e) => Some(Err(format!("its earlier shape is not known: {e}"))),
@@ -209,6 +213,10 @@ fn plan_target(
     if is_shard {
         reshaped.plan = reshaped.plan.map(|plan| plan?.for_shard(&situation));
     }
-    reshaped.freezes_marks |= has_marks && matches!(reshaped.plan, Some(Err(_)));
+    reshaped.is_outdated &= match &reshaped.plan {
+        // A shard's sweep removes the rows outside a new filter, and leaves the marked ones.
+        Some(Ok(plan)) => plan.read == Read::Rebuild && (!is_shard || notes.keeps_rows || has_other_values),
+        other => other.is_some(),
+    };
     Ok((tables.is_rekeyed || reshaped.plan.is_some()).then_some(reshaped))
 }

@@ -46,7 +46,7 @@ impl Routing {
             let is_history =
                 |sink: &_| past != StartMode::Dropped && stored(sink).is_some_and(|t| t.mode == TableMode::Append);
             let request = pending.requests.get(&QualifiedName::from(&source));
-            let empties = past == StartMode::Dropped || request.is_some_and(|request| request.truncate);
+            let empties = past == StartMode::Dropped || request.is_some_and(|request| request.starts_over());
             for (sink, mode) in targets_of(config, table, case, is_history) {
                 let (stored, mut notes) = (stored(&sink), pending.notes(&source.0, &source.1));
                 let shards = notes.shards.clone();

@@ -28,7 +28,7 @@ pub(crate) fn name_shard(
         (Some(known), Some(wanted)) => {
             return Err(format!(
                 "{table} has the shard name {known:?} in {target}, but its route now gives {wanted:?}, so every row would \
-                 be there twice. Restore \"shard\", or run `millstream resync -c FILE --truncate {table}`, which removes \
+                 be there twice. Restore \"shard\", or run `millstream resync -c FILE --rebuild {table}`, which replaces \
                  the rows with the old name"
             ));
         }

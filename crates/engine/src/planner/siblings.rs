@@ -39,6 +39,10 @@ impl Siblings {
         }
     }
 
+    pub(crate) fn have(&self, column: &str) -> bool {
+        self.0.iter().any(|sibling| is_among(column, &sibling.columns))
+    }
+
     /// The shards that have the column `name` or `remember` it, and all their columns.
     fn holders(&self, name: &str, remembers: impl Fn(&Sibling) -> bool) -> (Vec<&Sibling>, Vec<String>) {
         let holders: Vec<_> = self.0.iter().filter(|s| is_among(name, &s.columns) || remembers(s)).collect();

@@ -8,6 +8,7 @@ use millstream_doris_sink::layout::TableLayout;
 use millstream_doris_sink::table::FoundTable;
 use millstream_doris_sink::{TargetTable, ValueRules};
 
+use crate::checkpoint::Alias;
 use crate::checkpoint::{StoredTable, StoredTarget, TableNotes};
 use crate::config::{self, Config, NameCase};
 use crate::delivery::{TableMode, sink_mode};
@@ -52,6 +53,7 @@ pub(crate) struct TableSpec {
     values: config::TableValues,
     /// Its merged targets, each with its shard name there.
     shards: Vec<((String, String), String)>,
+    pub(super) aliases: Vec<Alias>,
     /// Of each target. Empty if the configuration has no `partition`, and no target has further key columns.
     partitionings: Vec<((String, String), Partitioning)>,
 }
@@ -89,6 +91,7 @@ impl TableSpec {
             }
         }
         Ok(Self {
+            aliases: notes.aliases.clone(),
             shards: config.shards_of(name(&schema), case),
             partitionings,
             shapes,
@@ -199,10 +202,14 @@ impl TableSpec {
     /// The table as one target knows it. `sink` is the name that its route gives it, also during a rebuild.
     pub(crate) fn mapping(&self, sink: (&str, &str)) -> Result<RowMapping, RunError> {
         let mapping = self.unpartitioned(sink)?;
-        match self.partitionings.iter().find(|((database, table), _)| (&**database, &**table) == sink) {
-            Some((_, partitioning)) => partitioning.apply(mapping).map_err(|why| StopReason::TableRefused.refused(why)),
-            None => Ok(mapping),
-        }
+        let is_it = |(database, table): &TableKey| (&**database, &**table) == sink;
+        let mapping = match self.partitionings.iter().find(|(name, _)| is_it(name)) {
+            Some((_, partitioning)) => {
+                partitioning.apply(mapping).map_err(|why| StopReason::TableRefused.refused(why))?
+            }
+            None => mapping,
+        };
+        Ok(super::alias::apply(mapping, self.aliases.iter().filter(|alias| is_it(&alias.sink))))
     }
 
     /// The further key columns that a table which a user has created for the upsert target `sink` needs.

@@ -25,8 +25,10 @@ pub(super) async fn look(
     match catalog::read(connection, (scope.case(), is_captured), names, &BTreeSet::new()).await {
         Ok(tables) => {
             found.warnings.extend(scope.unfollowed(&tables).warning());
-            let followed =
-                tables.iter().filter(|(name, t)| !t.keys.is_empty() && !t.lacks_key && scope.follows(name)).count();
+            let followed = tables
+                .iter()
+                .filter(|(name, t)| !t.keys.is_empty() && !scope.lacks_key(name, t) && scope.follows(name))
+                .count();
             if followed > 0 {
                 let tables = if followed == 1 { "table" } else { "tables" };
                 found.lines.push(format!("         foreign key cascades are not in the binlog; millstream follows them into {followed} {tables}"));

@@ -123,7 +123,7 @@ async fn warn_of_definition(
         found.warnings.push(format!(
             "{database}.{table} exists and differs from these settings, which apply only to new tables (a changed partition \
              rebuilds an upsert target): {}. Alter the \
-             table in Doris, or drop it and resync it with --truncate",
+             table in Doris, or rename it there and resync it with --rebuild",
             differences.join("; ")
         ));
     }

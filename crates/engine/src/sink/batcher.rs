@@ -33,6 +33,9 @@ use crate::sink::targets::Targets;
 use crate::sink::verify::LoadCounter;
 use crate::topology::{Cause, Failure, Gate};
 
+/// One for `verify`, and one for each cascade round that can run at the same time.
+pub(crate) const LOAD_COUNTERS: usize = 9;
+
 /// Above this many loads in an epoch, small batches are spilled instead of loaded.
 const SMALL_LOADS: usize = 200;
 /// Behind these, loads of an epoch are twice as large for each further hundred: Doris allows a database 1,000 open transactions
@@ -106,7 +109,7 @@ pub(crate) struct Batcher {
     shaper: Shaper,
     wide_loads: WideLoads,
     /// While a target is verified.
-    pub(crate) counters: [Option<LoadCounter>; 3],
+    pub(crate) counters: [Option<LoadCounter>; LOAD_COUNTERS],
 }
 
 /// What a run counts of its loads.

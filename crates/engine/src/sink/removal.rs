@@ -1,6 +1,7 @@
 //! Decides which rows of a target may be removed in bulk. Does no I/O.
 //!
-//! The functions that truncate, sweep or replace a target need a [`Permit`], and only [`grant`] makes one.
+//! The functions that truncate, sweep or replace a target need a [`Permit`], and only [`grant`] makes one. They are in
+//! `sink/doris/empty.rs`, and this crate's `clippy.toml` forbids the client's own methods everywhere else.
 
 use millstream_doris_sink::client::StaleRows;
 
@@ -13,50 +14,66 @@ pub(crate) enum Reason {
     RemovedInSource,
     /// A complete read of the source replaces them. The source has deleted those that it does not bring.
     ReadAgain,
-    /// The same, but the source may still have those: under another shard name, or outside a new filter.
+    /// The same, but the source may still have those: under another key or shard name, or outside a new filter.
     Reshaped,
     /// The user has asked for exactly this.
     Requested,
 }
 
-/// What a target has among those rows that the source cannot supply again.
+/// What a target has among those rows that exists nowhere else.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Archive<'a> {
     /// It is an append target.
     pub(crate) is_history: bool,
+    /// It has the column of `keep_deleted`, even if that setting was removed since.
+    pub(crate) has_marks: bool,
     /// With `keep_deleted`: the time with which rows are marked now.
     pub(crate) mark: Option<&'a str>,
-    /// Rows that look live: those of dropped partitions, or from before the pipeline.
-    pub(crate) has_unmarked: bool,
+    /// Unmarked rows up to this sequence number may be of dropped partitions, or from before the pipeline.
+    pub(crate) kept_up_to: Option<i64>,
+    /// Its rows were written under other settings, and must not stay among the new ones.
+    pub(crate) is_outdated: bool,
 }
 
 /// Allows a bulk removal, and says what becomes of the rows.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Permit<'a>(StaleRows<'a>);
+pub(crate) struct Permit<'a> {
+    rows: StaleRows<'a>,
+    spared: Option<i64>,
+}
 
 /// A [`Permit`] that spares no row, so that the whole table may be emptied or replaced.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FullPermit(());
 
-/// `None`: the removal would lose rows that exist nowhere else.
+/// `None`: the removal would lose rows that exist nowhere else, so they must be copied to another table first.
 pub(crate) const fn grant(reason: Reason, archive: Archive<'_>) -> Option<Permit<'_>> {
-    Some(Permit(match (reason, archive.mark) {
-        (Reason::Requested, _) => StaleRows::Delete,
+    let delete = if archive.has_marks { StaleRows::DeleteUnmarked(DELETED_AT) } else { StaleRows::Delete };
+    let (rows, spared) = match (reason, archive.mark, archive.kept_up_to) {
+        (Reason::Requested, ..) => (StaleRows::Delete, None),
         _ if archive.is_history => return None,
-        (Reason::ReadAgain | Reason::Reshaped, _) if archive.has_unmarked => return None,
-        (_, None) => StaleRows::Delete,
-        (Reason::Reshaped, Some(_)) => StaleRows::DeleteUnmarked(DELETED_AT),
-        (_, Some(value)) => StaleRows::Mark { column: DELETED_AT, value },
-    }))
+        (.., kept) if archive.is_outdated && (archive.has_marks || kept.is_some()) => return None,
+        (Reason::RemovedInSource | Reason::ReadAgain, Some(value), _) => {
+            (StaleRows::Mark { column: DELETED_AT, value }, None)
+        }
+        (Reason::RemovedInSource, _, Some(_)) => return None,
+        (.., kept) => (delete, kept),
+    };
+    Some(Permit { rows, spared })
 }
 
 impl<'a> Permit<'a> {
     pub(crate) const fn rows(self) -> StaleRows<'a> {
-        self.0
+        self.rows
+    }
+
+    /// Rows up to this sequence number stay as they are.
+    pub(crate) const fn spared(self) -> Option<i64> {
+        self.spared
     }
 
     pub(crate) fn full(self) -> Option<FullPermit> {
-        (self.0 == StaleRows::Delete).then_some(FullPermit(()))
+        (self.rows == StaleRows::Delete && self.spared.is_none()).then_some(FullPermit(()))
     }
 }
 
@@ -67,19 +84,25 @@ mod tests {
     #[test]
     fn only_a_request_removes_what_the_source_cannot_supply() {
         let plain = Archive::default();
-        let marked = Archive { mark: Some("now"), ..plain };
+        let (marked, kept) =
+            (Archive { has_marks: true, mark: Some("now"), ..plain }, Archive { kept_up_to: Some(7), ..plain });
         for (archive, expected) in [
             (plain, ["all", "all", "all", "all"]),
+            (Archive { is_outdated: true, ..plain }, ["all", "all", "all", "all"]),
             (marked, ["mark", "mark", "unmarked", "all"]),
-            (Archive { has_unmarked: true, ..plain }, ["all", "denied", "denied", "all"]),
-            (Archive { has_unmarked: true, ..marked }, ["mark", "denied", "denied", "all"]),
+            (Archive { mark: None, ..marked }, ["unmarked", "unmarked", "unmarked", "all"]),
+            (kept, ["denied", "newer", "newer", "all"]),
+            (Archive { kept_up_to: Some(7), ..marked }, ["mark", "mark", "newer", "all"]),
+            (Archive { is_outdated: true, ..marked }, ["denied", "denied", "denied", "all"]),
+            (Archive { is_outdated: true, ..kept }, ["denied", "denied", "denied", "all"]),
             (Archive { is_history: true, ..plain }, ["denied", "denied", "denied", "all"]),
         ] {
             let reasons = [Reason::RemovedInSource, Reason::ReadAgain, Reason::Reshaped, Reason::Requested];
             let granted = reasons.map(|reason| match grant(reason, archive) {
                 None => "denied",
                 Some(permit) if permit.full().is_some() => "all",
-                Some(Permit(StaleRows::Mark { .. })) => "mark",
+                Some(Permit { spared: Some(7), .. }) => "newer",
+                Some(Permit { rows: StaleRows::Mark { .. }, .. }) => "mark",
                 Some(_) => "unmarked",
             });
             assert_eq!(granted, expected, "{archive:?}");

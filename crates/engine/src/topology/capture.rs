@@ -8,6 +8,8 @@ use super::event::{Barrier, Context, Described, Description, NotCreated, TableAc
 use super::resumption::Resumption;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{Topology, impossible};
+use crate::checkpoint::Altering;
+use crate::checkpoint::Marker;
 use crate::checkpoint::{NotFollowed, Renewal, Step, TableUpdate, TableWrite};
 use crate::config::{Drops, Reread};
 use crate::delivery::{TableMode, TargetNo, TargetState};
@@ -192,7 +194,9 @@ impl Topology {
         };
         match result {
             Ok(keeps_rows) => {
-                description.notes.keeps_rows |= keeps_rows;
+                if keeps_rows {
+                    description.notes.keep_rows(barrier.sequence.1.saturating_sub(1));
+                }
                 self.attach(name, *description, &barrier, context)
             }
             Err(NotCreated::Refused(reason)) => self.refuse(name, reason),
@@ -238,16 +242,27 @@ impl Topology {
             if let Some(renewal) = old {
                 let since = detached.map_or(&barrier.offset, |target| &target.at).clone();
                 match Resumption::of(renewal, (&destination.name, mode), request) {
-                    Resumption::Reset => destination.alter(vec![Step::Reset], "resync --truncate"),
-                    Resumption::Rebuild { .. } if destination.shard.is_some() => {
-                        destination.refill_shard((table.whole, barrier.sequence.1), true, &renewal.statement);
+                    Resumption::Reset => destination.alter(vec![Step::Reset], Altering::TRUNCATE),
+                    Resumption::Rebuild { requested } if destination.shard.is_some() => {
+                        destination.refill_shard(
+                            (table.whole, barrier.sequence.1),
+                            true,
+                            (requested, &renewal.statement),
+                        );
                         lasts.push((no, Some(barrier.sequence.1.saturating_sub(1))));
                     }
                     Resumption::Rebuild { requested } => {
                         self.begin_rebuild(&mut destination, since, requested, &renewal.statement);
                     }
                     Resumption::Continue => {
-                        destination.alter(vec![Step::Adopt], &renewal.statement);
+                        // The rows of a full table scan are numbered below all changes, so no marker can precede them.
+                        let marks = (context.policy)(name).marks_truncates && !table.whole;
+                        let marker = Marker {
+                            sequence: barrier.sequence.1.saturating_sub(1),
+                            time: context.now.saturating_mul(1_000_000),
+                        };
+                        let steps = marks.then_some(Step::Mark(marker)).into_iter().chain([Step::Adopt]);
+                        destination.alter(steps.collect(), &renewal.statement);
                         notes.history_end = table.whole.then_some(barrier.sequence);
                         lasts.push((
                             no,
@@ -255,11 +270,9 @@ impl Topology {
                         ));
                     }
                     Resumption::Wait(why) => destination.state = DestinationState::Quarantined(why.clone()),
-                    Resumption::KeepsRows => {
-                        return Err(impossible(format_args!("{name} is added, and would lose rows")));
-                    }
                 }
-                kept_modes.extend((!destination.is_reset()).then_some(mode));
+                let is_emptied = destination.altering().is_some_and(|change| change.statement == Altering::TRUNCATE);
+                kept_modes.extend((!is_emptied).then_some(mode));
                 if destination.is_quarantined() {
                     notes.froze(renewal.notes.frozen_columns.iter().chain(&renewal.columns).cloned());
                 }

@@ -19,7 +19,6 @@ use crate::schema::ident::QualifiedName;
 
 /// Why a target is not read again without being asked.
 pub(crate) const MUST_ASK: &str = "it needs a new snapshot, and schema.reread = \"ask\"";
-pub(crate) const KEEPS_ROWS: &str = "it must be rebuilt, and would lose rows that the source no longer has";
 
 impl Destination {
     pub(super) fn alter(&mut self, steps: Vec<Step>, statement: &str) {
@@ -36,14 +35,14 @@ impl Destination {
 }
 
 impl Topology {
-    /// Sends a destination's loads into a new table. Returns the table of an earlier rebuild, which is left over.
+    /// Sends a destination's loads into a new table. Returns the tables of earlier work, which are left over.
     pub(super) fn begin_rebuild(
         &mut self,
         destination: &mut Destination,
         since: TargetOffset,
         requested: bool,
         statement: &str,
-    ) -> Option<QualifiedName> {
+    ) -> Vec<QualifiedName> {
         let requested = requested || destination.rebuild.as_ref().is_some_and(|earlier| earlier.requested);
         let leftover = destination.abandon_rebuild();
         let table = rebuild_name(self.pipeline, &destination.name.table, &mut self.rng);
@@ -64,13 +63,13 @@ impl Topology {
         no: TargetNo,
         (requested, statement): (bool, &str),
         context: &Context<'_>,
-    ) -> Result<Option<QualifiedName>, RunError> {
+    ) -> Result<Vec<QualifiedName>, RunError> {
         if self.destination(no)?.shard.is_some() {
             let whole = matches!(self.source(self.source_of(no)?)?.state, CaptureState::Captured { whole: true, .. });
             // Before that, the cause is a change of the settings.
-            let is_started = self.started;
-            self.destination_mut(no)?.refill_shard((whole, context.sequence), is_started, statement);
-            return Ok(None);
+            let (is_started, leftovers) = (self.started, self.destination_mut(no)?.abandon_rebuild());
+            self.destination_mut(no)?.refill_shard((whole, context.sequence), is_started, (requested, statement));
+            return Ok(leftovers);
         }
         let mut destination = self.destination(no)?.clone();
         let since = visible_up_to(no, &destination, context);
@@ -171,10 +170,10 @@ impl Topology {
             return Err(impossible(format_args!("{} is drained, and was not draining", destination.name)));
         }
         if destination.sweep.is_some() {
-            return self.begin_sweep(no, context);
+            return self.begin_sweep(no);
         }
         let statement = "the end of its rebuild".to_owned();
-        let swap = Altering { steps: vec![Step::Replace], next: 0, statement, keep_as: Some(old), carried: None };
+        let swap = Altering { steps: vec![Step::Replace], statement, keep_as: Some(old), ..Altering::default() };
         destination.state = DestinationState::Altering(swap);
         self.advance(no, true)
     }
@@ -198,27 +197,29 @@ impl Topology {
         };
         let is_swap = change.steps.get(change.next) == Some(&Step::Replace);
         match outcome {
-            Outcome::Done if change.steps.get(change.next) == Some(&Step::Sweep) => {
-                return self.end_sweep(no, context.now);
-            }
             Outcome::Damaged(members) => {
                 self.damaged(members, context)?;
                 return if self.gate(no).takes_rows() { self.advance(no, false) } else { Ok(()) };
             }
             Outcome::NeedsRefill => return self.needs_refill(no, &change.statement, context),
+            Outcome::NeedsRewrite => return self.begin_rewrite(no, change),
+            Outcome::NeedsDatedTable => {
+                change.keep_as = Some(dated_name(&destination.name.table.clone(), context.now, &mut self.rng))
+            }
             Outcome::Done if !is_swap => {
-                if change.steps.get(change.next) == Some(&Step::Reset) {
-                    let sink = destination.name.pair();
-                    self.source_mut(&name)?.notes.former_shards.retain(|(target, _)| *target != sink);
+                let dated = change.keep_as.take();
+                self.note_removal(no, change.step(), dated)?;
+                if change.step() == Some(&Step::Sweep) {
+                    return self.end_sweep(no, context.now);
                 }
-                change.next = change.next.saturating_add(1);
+                (change.next, change.carried) = (change.next.saturating_add(1), None);
             }
             Outcome::Fitted { steps, kept } if !is_swap => {
                 let mode = destination.mode;
                 *self.source_mut(&name)?.notes.kept_mut(mode) = kept;
                 (change.steps, change.next) = (steps, 0);
             }
-            Outcome::Carried(up_to) if is_swap => change.carried = Some(up_to),
+            Outcome::Carried(up_to) => change.carried = Some(up_to),
             Outcome::Swapped { extra, old } if is_swap => return self.swapped(no, &extra, old, context.now),
             Outcome::WouldLose(columns) => {
                 let why = format!(
@@ -228,12 +229,10 @@ impl Topology {
                 self.wait_for_resync(no, (&change.statement, &why), context)?;
                 return self.recover_if_unserved(&name, context);
             }
-            Outcome::Denied => {
-                self.wait_for_resync(no, (&change.statement, KEEPS_ROWS), context)?;
-                return self.recover_if_unserved(&name, context);
-            }
             Outcome::Shared(why) => {
-                self.wait_for_resync(no, (&change.statement, &why), context)?;
+                // The other pipeline may rewrite a merged table, after which a retry succeeds.
+                let cause = if destination.shard.is_some() { Cause::Rejection } else { Cause::Decision };
+                self.stop_at(no, (&change.statement, &why), cause, context)?;
                 return self.recover_if_unserved(&name, context);
             }
             Outcome::Refused(why) => return self.refused(no, &change, &why, context),
@@ -263,7 +262,7 @@ impl Topology {
         } else if is_last {
             notes.history_lacks_rows = false;
         }
-        notes.keep_old_table(&table.database, old);
+        self.note_removal(no, Some(&Step::Replace), old)?;
         self.advance(no, true)
     }
 
@@ -281,11 +280,7 @@ impl Topology {
                 _ => {}
             }
         }
-        if !(is_upsert
-            && may_reread
-            && !notes.keeps_rows
-            && change.steps.iter().all(|step| step.of_columns().is_some()))
-        {
+        if !(is_upsert && may_reread && change.steps.iter().all(|step| step.of_columns().is_some())) {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
             self.stop_at(
                 no,
@@ -302,7 +297,7 @@ impl Topology {
     /// Begins to rebuild a target whose loads are held.
     pub(super) fn rebuild_now(&mut self, no: TargetNo, statement: &str, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        let leftovers = Vec::from_iter(self.rebuild(no, (false, statement), context)?);
+        let leftovers = self.rebuild(no, (false, statement), context)?;
         let state = TargetState { ahead: (context.committed)(no).ahead, ..TargetState::default() };
         let update = self.update(&name, [(no, Some(state.clone()))])?;
         self.commit(TableUpdate { leftovers, ..update });

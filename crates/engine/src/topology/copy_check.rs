@@ -3,7 +3,7 @@
 
 use super::event::{CheckResult, Context};
 use super::state::SourceTable;
-use super::{KEEPS_ROWS, MUST_ASK, Topology};
+use super::{MUST_ASK, Topology};
 use crate::checkpoint::TableUpdate;
 use crate::config::Reread;
 use crate::delivery::{TableMode, TargetState};
@@ -64,11 +64,10 @@ impl Topology {
         let upserts = self.targets_of(source).filter(|(_, d)| d.mode == TableMode::Upsert && !d.is_quarantined());
         let upserts: Vec<_> = upserts.map(|(no, _)| no).collect();
         let must_ask = (context.policy)(name).reread == Reread::Ask;
-        let obstacle = must_ask.then_some(MUST_ASK).or_else(|| source.notes.keeps_rows.then_some(KEEPS_ROWS));
         let (mut leftovers, mut rebuilt) = (Vec::new(), Vec::new());
         for no in upserts {
-            if let Some(obstacle) = obstacle {
-                self.wait_for_resync(no, (CAUSE, &format!("{why}; {obstacle}")), context)?;
+            if must_ask {
+                self.wait_for_resync(no, (CAUSE, &format!("{why}; {MUST_ASK}")), context)?;
                 continue;
             }
             tracing::warn!(table = %self.destination(no)?.name, reason = why, "rebuilding the target after {CAUSE}");

@@ -48,11 +48,13 @@ pub(crate) struct Barrier {
     pub(crate) may_add: bool,
     /// New targets get no snapshot (`snapshot.mode = "never"`).
     pub(crate) skips_snapshot: bool,
-    /// The next sequence numbers of full scan rows, and of changes.
+    /// The next sequence numbers of full scan rows, and of changes. No row has the number before the latter.
     pub(crate) sequence: (i64, i64),
     /// Targets with a filter or further key columns. Every refill of theirs is swept, as a missed change leaves a row
     /// outside the filter, or twice.
     pub(crate) always_swept: Arc<BTreeSet<TargetNo>>,
+    /// Merged tables that other pipelines may load too.
+    pub(crate) shared: Arc<BTreeSet<QualifiedName>>,
 }
 
 /// A table as the catalog has it.
@@ -162,7 +164,7 @@ pub(crate) enum Outcome {
         steps: Vec<Step>,
         kept: Vec<String>,
     },
-    /// The old table's rows up to this sequence number are in the rebuilt table. The step continues.
+    /// Rows up to this sequence number are copied. The step continues.
     Carried(i64),
     /// The rebuilt table is in place. It has these columns beside those of the source, and the old table is kept under this name, if at all.
     Swapped {
@@ -171,8 +173,10 @@ pub(crate) enum Outcome {
     },
     /// A rebuild would lose the values of these columns, which a user has added.
     WouldLose(Vec<String>),
-    /// The step would remove rows that the source cannot supply again.
-    Denied,
+    /// The step would lose rows that the source cannot supply again, unless it gets a table to keep them in.
+    NeedsDatedTable,
+    /// Only a copy of the table can make this change.
+    NeedsRewrite,
     /// The step would remove data of another pipeline that shares the table.
     Shared(String),
     /// A merged table has the new column already, with another default.
@@ -183,6 +187,13 @@ pub(crate) enum Outcome {
     /// The step would hide that members of its merged table are [damaged](TableEvent::Damaged). It runs after that is stored.
     Damaged(Vec<(TargetNo, String)>),
     Refused(String),
+}
+
+impl Outcome {
+    /// The step has got no permit.
+    pub(crate) fn denied() -> Self {
+        Self::Refused("it would remove rows that exist only in Doris".to_owned())
+    }
 }
 
 /// How the comparison of an unchecked table ended.
@@ -221,6 +232,10 @@ pub(crate) enum TableEvent {
     /// A statement dropped or renamed a table.
     Vanished(QualifiedName),
     DatabaseDropped(String),
+    /// A table that gets no rows has lost a partition.
+    PartitionDropped(QualifiedName),
+    /// A table that is not captured gets the kept rows of a renamed shard, in these merged tables.
+    Inherits(Box<Renewal>, Vec<QualifiedName>),
     /// `renewal` is what the state has of an earlier table of this name.
     Described {
         table: QualifiedName,

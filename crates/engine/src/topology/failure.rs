@@ -3,6 +3,7 @@
 use super::event::{Cause, Context, Failure, TableAction};
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{QuarantinedTarget, Topology, impossible};
+use crate::checkpoint::Altering;
 use crate::checkpoint::Request;
 use crate::checkpoint::{DetachedTarget, Quarantine, Renewal, TableUpdate, TableWrite, Unfinished};
 use crate::delivery::{TableMode, TargetNo, TargetOffset};
@@ -52,12 +53,7 @@ impl Topology {
         // Without one of its tables an atomic database would show half of a transaction.
         let is_atomic = targets.iter().any(|no| self.destination(*no).is_ok_and(|d| d.is_atomic(&self.policy)));
         // A resync is about to recover them.
-        let is_recovered = |name: &QualifiedName| {
-            let request = self.request(name);
-            request.truncate
-                || request.discard
-                || request.is_any() && self.source(name).is_ok_and(|s| !s.notes.keeps_rows)
-        };
+        let is_recovered = |name: &QualifiedName| self.request(name).is_any();
         if !(is_atomic && self.started) && targets.iter().all(|no| source(no).is_some_and(is_recovered)) {
             return true;
         }
@@ -96,7 +92,7 @@ impl Topology {
             let advice = if self.started {
                 String::new()
             } else {
-                format!(". Fix the cause, or run `millstream resync -c FILE --truncate {name}`")
+                format!(". Fix the cause, or run `millstream resync -c FILE --rebuild {name}`")
             };
             return Err(failure.why.stopped(format!("{}{advice}", failure.text)));
         }
@@ -104,7 +100,7 @@ impl Topology {
         let why = Quarantine { at, reason: failure.why.marked(&failure.text), since: context.now };
         let target = Quarantined::new(name.to_string(), destination.name.to_string(), &why.at, why.reason.clone());
         let destination = self.destination_mut(no)?;
-        let leftovers = Vec::from_iter(destination.abandon_rebuild());
+        let leftovers = destination.abandon_rebuild();
         (destination.state, destination.interrupted, destination.sweep) =
             (DestinationState::Quarantined(why), false, None);
         let source = self.source_mut(&name)?;
@@ -141,9 +137,7 @@ impl Topology {
         let mut text = format!("{} stopped at {statement:?}: {why}", self.destination(no)?.name);
         if !self.may_quarantine(&[no], cause) {
             let name = self.source_of(no)?;
-            text = format!(
-                "{text}. Copy any data that you want to keep, then run `millstream resync -c FILE --truncate {name}`"
-            );
+            text = format!("{text}. Run `millstream resync -c FILE --rebuild {name}`");
         }
         self.quarantine(no, &Failure { why: StopReason::Statement, text, cause }, context)
     }
@@ -235,6 +229,10 @@ impl Topology {
         self.release(name, "resync --rebuild", context, |renewal| {
             (renewal.altered, renewal.gone) = (true, gone);
             renewal.notes.keeps_rows &= !emptied;
+            if renewal.notes.keeps_rows {
+                // The source may have dropped further partitions in the gap.
+                renewal.notes.keep_rows(context.sequence.saturating_sub(1));
+            }
             renewal.notes.gaps.extend(has_history.then_some(gap));
         })
     }
@@ -274,8 +272,9 @@ impl Topology {
             let (at, quarantine) = (visible_up_to(no, &destination, context), destination.quarantine().cloned());
             detach.extend((quarantine.is_none() && was_attached).then_some(TableAction::Detach(no)));
             let is_recovered = destination.rebuild.as_ref().is_some_and(|rebuild| rebuild.requested);
-            let is_recovered = is_recovered || destination.mode == TableMode::Append && destination.sweep.is_some();
-            let unfinished = if destination.is_reset() {
+            let is_recovered = is_recovered
+                || destination.mode == TableMode::Append && (destination.sweep.is_some() || destination.is_reset());
+            let unfinished = if destination.altering().is_some_and(|change| change.statement == Altering::TRUNCATE) {
                 Some(Unfinished::Reset)
             } else {
                 is_recovered.then_some(Unfinished::Rebuild)

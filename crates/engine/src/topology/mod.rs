@@ -36,6 +36,7 @@ mod check;
 mod copy_check;
 mod event;
 mod failure;
+mod kept;
 #[cfg(test)]
 mod model_tests;
 pub(crate) mod names;
@@ -46,6 +47,7 @@ mod resync;
 mod retry;
 #[cfg(test)]
 mod retry_tests;
+mod rewrite;
 mod shard;
 mod start;
 mod state;
@@ -55,12 +57,12 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use change::{KEEPS_ROWS, MUST_ASK};
+pub(crate) use change::MUST_ASK;
 pub(crate) use event::{
     AllCommitted, Barrier, Cause, CheckResult, Context, Described, Description, Failure, NewTarget, NotCreated, Origin,
     Outcome, Planned, TableAction, TableEvent, TargetPlan,
 };
-pub(crate) use report::{MUST_EMPTY, QuarantinedTarget};
+pub(crate) use report::QuarantinedTarget;
 pub(crate) use state::{CaptureState, Destination, DestinationState, Gate, SourceTable};
 use state::{DestinationId, Target};
 
@@ -131,6 +133,10 @@ pub(crate) struct Topology {
     /// Indexes, so that no turn of the loop visits every table: sources with work to do, and targets that are altered or rebuilt.
     pending: BTreeSet<QualifiedName>,
     changing: BTreeSet<TargetNo>,
+    /// Shards whose step needs their merged table to itself.
+    exclusive: BTreeSet<TargetNo>,
+    /// Merged tables whose shards may all have renamed a key column by now.
+    aliased: BTreeSet<QualifiedName>,
     /// When quarantined targets are retried, in Unix seconds. It has none whose retry only waits for a barrier.
     retry_times: BTreeMap<TargetNo, u64>,
     /// Captured tables that must be compared with the source, and those of them that were found to differ, with why.
@@ -173,6 +179,8 @@ impl Topology {
             TableEvent::Described { table, ticket, renewal, found } => {
                 self.described(&table, ticket, renewal, found)?
             }
+            TableEvent::PartitionDropped(name) => self.partition_dropped(&name, context)?,
+            TableEvent::Inherits(renewal, tables) => self.inherits(renewal, tables)?,
             TableEvent::Passed(here) => self.passed(&here)?,
             TableEvent::Barrier(barrier) => self.barrier(barrier, context)?,
             TableEvent::Created { table, result } => self.created(&table, result, context)?,
@@ -205,9 +213,12 @@ impl Topology {
                 self.persist(TableWrite::LeftoverDropped(name));
             }
         }
-        for name in core::mem::take(&mut self.touched) {
-            self.reindex(&name);
-            self.check_table(&name)?;
+        while !self.touched.is_empty() {
+            for name in core::mem::take(&mut self.touched) {
+                self.reindex(&name);
+                self.check_table(&name)?;
+            }
+            self.hold_other_shards()?;
         }
         Ok(core::mem::take(&mut self.actions))
     }
@@ -266,7 +277,7 @@ impl Topology {
 
     /// Whether a table waits to be added or resynced.
     pub(crate) fn has_pending(&self) -> bool {
-        !self.pending.is_empty() || !self.leftovers.is_empty()
+        !self.pending.is_empty() || !self.leftovers.is_empty() || !self.aliased.is_empty()
     }
 
     /// Targets whose destinations are being altered, rebuilt or swept.
@@ -326,6 +337,8 @@ impl Topology {
         let destination = destination.ok_or_else(|| impossible(format_args!("there is no target {}", no.0)))?;
         self.tables.remove(&destination.name.to_string(), destination.shard.as_deref());
         self.changing.remove(&no);
+        self.exclusive.remove(&no);
+        self.aliased.extend(destination.shard.is_some().then(|| destination.name.clone()));
         self.retry_times.remove(&no);
         Ok(destination)
     }
@@ -344,6 +357,7 @@ impl Topology {
 
     fn reindex(&mut self, name: &QualifiedName) {
         self.reindex_check(name);
+        self.reindex_shards(name);
         if self.is_pending(name) {
             self.pending.insert(name.clone());
         } else {

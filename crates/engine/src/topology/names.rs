@@ -27,7 +27,7 @@ pub(super) fn utc(seconds: u64) -> String {
 }
 
 /// The name under which `table` is kept when a rebuild replaces it at `now`, such as `orders_until_20261226_041500_3f9a`.
-pub(super) fn dated_name(table: &str, now: u64, rng: &mut fastrand::Rng) -> String {
+pub(crate) fn dated_name(table: &str, now: u64, rng: &mut fastrand::Rng) -> String {
     let time = utc(now).replace(['-', ':', 'Z'], "").replace('T', "_");
     // Two rebuilds may end in one second, and two long names may begin alike.
     let suffix = format!("_until_{time}_{:04x}", rng.u16(..));

@@ -10,9 +10,6 @@ use crate::metrics::Quarantined;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
-/// The end of a reason for which a target cannot be recovered with its rows.
-pub(crate) const MUST_EMPTY: &str = "so it must be emptied";
-
 /// A target that gets no rows until it is recovered.
 #[derive(Clone, Debug)]
 pub(crate) struct QuarantinedTarget {
@@ -51,7 +48,7 @@ impl Topology {
             if let (CaptureState::Refused { .. }, Some(reason), Some(renewal)) =
                 (&source.state, &source.refusal, &source.renewal)
             {
-                let flag = if self.must_discard(source) { "--truncate " } else { "" };
+                let flag = if reason.contains("--rebuild ") { "--rebuild " } else { "" };
                 let way_out = format!(
                     "Fix the reported cause. Then run `millstream resync -c FILE {flag}{name}` to retry the table."
                 );
@@ -69,14 +66,6 @@ impl Topology {
         let unrequested = self.sources.iter().filter(|(name, _)| !self.request(name).is_any());
         let mut destinations = unrequested.flat_map(|(_, source)| self.targets_of(source)).map(|(_, it)| it);
         destinations.find(|it| it.is_quarantined() && it.is_atomic(&self.policy))
-    }
-
-    /// Whether a table's quarantined targets can only be recovered by emptying them.
-    pub(crate) fn must_discard(&self, source: &SourceTable) -> bool {
-        let is_upsert =
-            |(_, d): (_, &super::Destination)| d.is_quarantined() && d.mode == crate::delivery::TableMode::Upsert;
-        source.renewal.as_ref().is_some_and(|renewal| renewal.notes.keeps_rows)
-            || source.notes.keeps_rows && self.targets_of(source).any(is_upsert)
     }
 
     pub(super) fn way_out(&self, no: TargetNo, (name, source): (&QualifiedName, &SourceTable), reason: &str) -> String {
@@ -98,17 +87,20 @@ impl Topology {
             Some(StopReason::Statement | StopReason::TargetChanged) => "Run",
             _ => "Fix the cause. Then run",
         };
-        if !self.must_discard(source) && !source.notes.rebuild_refused && !reason.contains(MUST_EMPTY) {
-            if let Some(shard) = self.destination(no).ok().filter(|destination| destination.shard.is_some()) {
-                let old = if shard.mode == crate::delivery::TableMode::Append {
-                    "its earlier history, so first copy what you need of that"
-                } else {
-                    "the rows that it no longer has"
-                };
-                return format!(
-                    "{first} `millstream resync -c FILE --sweep {name}`. This reads the shard again, and then removes {old}."
-                );
-            }
+        let (destination, notes) = (self.destination(no).ok(), &source.notes);
+        let is_history = destination.is_some_and(|it| it.mode == crate::delivery::TableMode::Append);
+        if destination.is_some_and(|it| it.shard.is_some()) {
+            let then = if is_history { "moves its earlier history to a dated table" } else { "removes its stale rows" };
+            return format!("{first} `millstream resync -c FILE {name}`. This reads the shard again, and then {then}.");
+        }
+        // Emptying needs fewer privileges than a rebuild, but is advised only where it loses nothing.
+        if !notes.rebuild_refused
+            || is_history
+            || notes.keeps_rows
+            || notes.keeps_deleted
+            || !notes.kept_columns.is_empty()
+        {
+            let first = if notes.rebuild_refused { "Fix what Doris reports. Then run" } else { first };
             return format!(
                 "{first} `millstream resync -c FILE {name}`. This rebuilds the quarantined target from the source. If \
                  the old table has values that the new one lacks, it is kept under a dated name."
@@ -117,7 +109,7 @@ impl Topology {
         let only = if source.targets.len() > 1 { "--quarantined " } else { "" };
         format!(
             "{first} `millstream resync -c FILE --truncate {only}{name}`. This empties the quarantined target and \
-             reloads it, so first copy any rows that exist only in Doris."
+             reloads it."
         )
     }
 

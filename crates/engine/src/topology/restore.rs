@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::event::TableAction;
 use super::state::{CaptureState, Destination, DestinationState, SourceTable};
 use super::{Context, Policy, Topology, impossible};
+use crate::checkpoint::Altering;
 use crate::checkpoint::{PendingChanges, Rebuild, Request, Step, StoredState, StoredTarget, TableUpdate};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -76,12 +77,12 @@ impl Topology {
         }
         if let Some(why) = &target.quarantine {
             destination.state = DestinationState::Quarantined(why.clone());
-            if let Some(leftover) = destination.abandon_rebuild() {
+            for leftover in destination.abandon_rebuild() {
                 self.leftovers.insert(leftover);
                 self.outdated.insert(no);
             }
         } else if target.emptying && visible.is_none() && notes.history_end.is_none() {
-            destination.alter(vec![Step::Reset], "resync --truncate");
+            destination.alter(vec![Step::Reset], Altering::TRUNCATE);
             notes.emptied();
             self.outdated.insert(no);
         } else if notes.must_replace(target) && !pending.altering.contains_key(&no) {
@@ -104,6 +105,7 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         self.started = true;
+        self.touched.extend(self.exclusive.iter().filter_map(|no| Some(self.targets.get(no)?.source.clone())));
         // Only the recovery of the last checkpoint shows whether a full table scan was complete.
         for (no, _) in states.iter().filter(|(no, state)| state.done.is_empty() && !new.contains(no)) {
             let source = self.source_of(*no).and_then(|name| self.source(name));

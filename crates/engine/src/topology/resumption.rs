@@ -1,7 +1,7 @@
 //! Decides what happens to a table's old destinations when a table with the same name is captured again.
 
 use super::Topology;
-use super::change::{KEEPS_ROWS, MUST_ASK};
+use super::change::MUST_ASK;
 use super::event::Description;
 use crate::checkpoint::{Quarantine, Renewal, Request, Unfinished};
 use crate::delivery::TableMode;
@@ -14,26 +14,20 @@ pub(super) enum Resumption<'r> {
     },
     /// A history goes on with a snapshot of the new table.
     Continue,
-    /// It stays quarantined: a history with a gap, or a table that a rebuild would take rows from.
+    /// A history with a gap stays quarantined.
     Wait(&'r Quarantine),
-    /// Such a table that is not quarantined. Its source is refused.
-    KeepsRows,
 }
 
 impl<'r> Resumption<'r> {
     pub(super) fn of(renewal: &'r Renewal, (route, mode): (&QualifiedName, TableMode), request: Request) -> Self {
         let (quarantine, unfinished) =
             renewal.detached(route).map_or((None, None), |target| (target.quarantine.as_ref(), target.unfinished));
-        // Only `--sweep` gives up the history of a shard.
-        let is_shared_history =
-            mode == TableMode::Append && renewal.notes.shard((&route.database, &route.table)).is_some();
-        let requested = if is_shared_history { request.sweep } else { request.is_any() } || unfinished.is_some();
+        let requested = request.is_any() || unfinished.is_some();
         match (mode, quarantine) {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
             (_, Some(_)) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
-            (TableMode::Upsert, _) if renewal.notes.keeps_rows => quarantine.map_or(Self::KeepsRows, Self::Wait),
             (TableMode::Append, Some(why)) if !requested => Self::Wait(why),
-            (TableMode::Append, None) if unfinished.is_none() => Self::Continue,
+            (TableMode::Append, None) if unfinished.is_none() && !request.rebuild => Self::Continue,
             _ => Self::Rebuild { requested },
         }
     }
@@ -50,10 +44,10 @@ impl Topology {
         let obstacle =
             |(route, mode): &(QualifiedName, TableMode)| match Resumption::of(renewal, (route, *mode), request) {
                 Resumption::Reset => None,
-                _ if renewal.detached(route).is_some_and(|target| target.mode != *mode) => {
-                    Some(("it was loaded in a different mode before", "--truncate "))
+                _ if !request.rebuild && renewal.detached(route).is_some_and(|target| target.mode != *mode) => {
+                    Some(("it was loaded in a different mode before", "--rebuild "))
                 }
-                Resumption::KeepsRows => Some((KEEPS_ROWS, "--truncate ")),
+
                 _ => (must_ask && !request.is_any()).then_some((MUST_ASK, "")),
             };
         let old = description.routes.iter().filter(|(route, _)| renewal.owns(route));

@@ -5,10 +5,11 @@
 //! | `refill` | upsert targets are reloaded in place | rebuilt |
 //! | `sweep` | the same, and then [swept](super::sweep) | rebuilt |
 //! | `recover` | untouched | rebuilt; with `discard`, emptied |
+//! | `rebuild` | rebuilt | rebuilt |
 //! | `truncate` | emptied | emptied |
 //! | none, but a [retry](super::retry) is due | untouched | that one is rebuilt |
 //!
-//! While any target of the table gets rows, the schema tracked from the binlog is used. Otherwise, and for `truncate`,
+//! While any target of the table gets rows, the schema tracked from the binlog is used. Otherwise, and for `rebuild` and `truncate`,
 //! it is read from the catalog.
 
 use millstream_binlog::Position;
@@ -16,6 +17,7 @@ use millstream_binlog::Position;
 use super::Topology;
 use super::event::{Barrier, Context};
 use super::state::{CaptureState, Destination, SourceTable};
+use crate::checkpoint::Altering;
 use crate::checkpoint::{Request, Step, TableWrite, restarted};
 use crate::checkpoint::{Sweep, TableUpdate};
 use crate::config::Drops;
@@ -53,7 +55,10 @@ impl Topology {
     pub(super) fn recover_if_unserved(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
         let (source, request) = (self.source(name)?, self.request(name));
         let is_altered = |d: &Destination| {
-            !d.is_atomic(&self.policy) && d.altering().is_some_and(|c| !c.steps.contains(&Step::Replace))
+            !d.is_atomic(&self.policy)
+                && d.rewritten_table().is_none()
+                && !d.is_exclusive()
+                && d.altering().is_some_and(|c| !c.steps.contains(&Step::Replace))
         };
         let is_due = !self.is_served(source) || request.truncate && self.targets_of(source).any(|(_, d)| is_altered(d));
         let is_wanted = request.is_any() || self.targets_of(source).any(|(_, d)| d.retry_due);
@@ -72,10 +77,10 @@ impl Topology {
     /// Loads that Doris does not accept are not waited for if their table is to be emptied.
     pub(super) fn blocked(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        if self.request(&name).truncate && !self.destination(no)?.is_atomic(&self.policy) {
+        if self.request(&name).starts_over() && !self.destination(no)?.is_atomic(&self.policy) {
             tracing::warn!(
                 table = %name,
-                "discarding the loads that Doris does not accept, because a resync will empty the table"
+                "discarding the loads that Doris does not accept, because a resync will replace its rows"
             );
             self.release_for_resync(&name, context)?;
         }
@@ -84,14 +89,21 @@ impl Topology {
 
     /// Whether a barrier at `here` would change anything.
     pub(crate) fn wants_barrier(&self, here: Option<&Position>, may_add: bool) -> bool {
-        self.next_ready(here, may_add).is_some()
+        self.next_ready(here, may_add).is_some() || self.renamable().next().is_some()
     }
 
     fn next_ready(&self, here: Option<&Position>, may_add: bool) -> Option<(&QualifiedName, &SourceTable)> {
         self.pending.iter().filter_map(|name| self.sources.get_key_value(name)).find(|(name, source)| {
             let request = self.request(name);
             match &source.state {
-                CaptureState::Described(description) => may_add && here.is_some_and(|here| *here >= description.fence),
+                CaptureState::Described(description) => {
+                    // A new shard may fit its merged table only after the changes of the others.
+                    let waits = || {
+                        source.renewal.is_none()
+                            && description.routes.iter().any(|(table, _)| self.is_any_shard_held(table))
+                    };
+                    may_add && here.is_some_and(|here| *here >= description.fence) && !waits()
+                }
                 CaptureState::Captured { .. }
                     if request.sweep && !request.truncate && !self.sweep_fence.is_passed(here) =>
                 {
@@ -105,11 +117,13 @@ impl Topology {
 
     /// Takes one table a step further. The barrier is applied again while [`wants_barrier`](Self::wants_barrier) holds.
     pub(super) fn barrier(&mut self, barrier: Barrier, context: &Context<'_>) -> Result<(), RunError> {
-        let Some((name, source)) = self.next_ready(barrier.here.as_ref(), barrier.may_add) else { return Ok(()) };
+        let Some((name, source)) = self.next_ready(barrier.here.as_ref(), barrier.may_add) else {
+            return self.rename_key(&barrier, context);
+        };
         let name = name.clone();
         match &source.state {
             CaptureState::Described(description) => self.add(&name, description.clone(), barrier, context),
-            _ if self.request(&name).truncate => self.release_for_resync(&name, context),
+            _ if self.request(&name).starts_over() => self.release_for_resync(&name, context),
             _ if self.differing.contains_key(&name) => self.rebuild_differing(&name, context),
             _ => self.read_again(&name, &barrier, context),
         }
@@ -135,11 +149,8 @@ impl Topology {
             let (table, mode) = (destination.name.clone(), destination.mode);
             if destination.is_quarantined() {
                 if request.discard && before.is_discarded(mode) {
-                    destination.alter(vec![Step::Reset], "resync --truncate");
-                } else if request.is_any()
-                    && !destination.keeps_history(request)
-                    && !(before.keeps_rows && mode == TableMode::Upsert)
-                {
+                    destination.alter(vec![Step::Reset], Altering::TRUNCATE);
+                } else if request.is_any() {
                     self.rebuild(no, (true, "resync"), context)?;
                 } else if retried.contains(&no) {
                     self.rebuild(no, (false, "an automatic retry"), context)?;

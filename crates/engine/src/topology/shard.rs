@@ -4,26 +4,32 @@
 //! |---|---|
 //! | rebuilt | refilled and then [swept](super::sweep), so readers miss no row |
 //! | rebuilt by a full table scan | emptied first, since those rows are numbered below a sweep's limit |
-//! | rebuilt, and its history kept under another name | left in quarantine until `resync --sweep` replaces its history |
+//! | rebuilt, and its history kept under another name | refilled, and its old rows are moved to a dated table |
 
+use super::DestinationState;
 use super::state::Destination;
-use super::{Cause, Context, Failure, KEEPS_ROWS, MUST_ASK, Topology};
-use crate::checkpoint::{Request, Step, Sweep};
+use super::{Cause, Context, Failure, MUST_ASK, Topology};
+use crate::checkpoint::{Step, Sweep};
 use crate::config::Reread;
-use crate::delivery::{TableMode, TargetNo};
+use crate::delivery::TargetNo;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 
 impl Destination {
     /// Begins to replace all rows of a shard. `next` is the next sequence number of a change.
-    pub(super) fn refill_shard(&mut self, (whole, next): (bool, i64), missed_deletes: bool, statement: &str) {
+    pub(super) fn refill_shard(
+        &mut self,
+        (whole, next): (bool, i64),
+        missed_deletes: bool,
+        (requested, statement): (bool, &str),
+    ) {
         self.interrupted = false;
-        if whole {
-            return self.alter(vec![Step::Reset], statement);
-        }
         self.add_sweep(Sweep { missed_deletes, ..Sweep::before(next, true) });
-        self.alter(vec![Step::Adopt], statement);
+        self.alter(vec![if whole { Step::Reset } else { Step::Adopt }], statement);
+        if let DestinationState::Altering(change) = &mut self.state {
+            change.requested = requested;
+        }
     }
 
     /// Whether the rows that it has so far give way to a new snapshot.
@@ -34,11 +40,6 @@ impl Destination {
     /// Whether it is a shard whose rows are about to be replaced, and has got none of the new ones.
     pub(crate) fn awaits_refill(&self) -> bool {
         self.is_replaced() && self.altering().is_some_and(|change| matches!(*change.steps, [Step::Adopt | Step::Reset]))
-    }
-
-    /// Whether recovering it from quarantine would destroy a history that `request` does not give up.
-    pub(crate) fn keeps_history(&self, request: Request) -> bool {
-        self.shard.is_some() && self.mode == TableMode::Append && !request.sweep
     }
 }
 
@@ -67,10 +68,8 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         let name = self.source_of(no)?.clone();
-        let must_ask = (context.policy)(&name).reread == Reread::Ask;
-        let loses_rows = self.source(&name)?.notes.keeps_rows;
-        if let Some(why) = must_ask.then_some(MUST_ASK).or_else(|| loses_rows.then_some(KEEPS_ROWS)) {
-            self.wait_for_resync(no, (statement, why), context)?;
+        if (context.policy)(&name).reread == Reread::Ask {
+            self.wait_for_resync(no, (statement, MUST_ASK), context)?;
             return self.recover_if_unserved(&name, context);
         }
         tracing::info!(table = %name, statement, "reading this shard again: the merged table has another default for its new column");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::event::{NewTarget, Origin, Planned};
 use super::state::{CaptureState, Destination, SourceTable};
 use super::{Topology, impossible};
+use crate::checkpoint::Altering;
 use crate::checkpoint::{Renewal, Rewind, Step, StoredTable, TableUpdate, TableWrite};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
@@ -106,7 +107,7 @@ impl Topology {
         let notes = &self.source(name)?.notes;
         let mut destination = Destination::new(target.name.clone(), target.mode, notes);
         match target.origin {
-            Origin::Resynced => destination.alter(vec![Step::Reset], "resync --truncate"),
+            Origin::Resynced => destination.alter(vec![Step::Reset], Altering::TRUNCATE),
             Origin::OtherMode => {
                 self.begin_rebuild(&mut destination, TargetOffset::default(), true, "a change of its mode");
             }

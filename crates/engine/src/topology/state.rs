@@ -31,9 +31,9 @@ impl SourceTable {
         Self { state, targets: Vec::new(), notes: TableNotes::default(), renewal: None, refusal: None }
     }
 
-    /// Whether its upsert targets have unmarked rows that the source no longer has.
-    pub(crate) fn keeps_rows(&self) -> bool {
-        self.renewal.as_ref().map_or(&self.notes, |renewal| &renewal.notes).keeps_rows
+    /// Its notes, also while it is not captured.
+    pub(crate) fn past(&self) -> &TableNotes {
+        self.renewal.as_ref().map_or(&self.notes, |renewal| &renewal.notes)
     }
 
     /// Its routes to Doris tables that another pipeline must release first.
@@ -178,9 +178,10 @@ impl Destination {
         policy.atomic.as_deref() == Some(&*self.name.database)
     }
 
-    /// Gives up its rebuild, and returns the table that is left over.
-    pub(super) fn abandon_rebuild(&mut self) -> Option<QualifiedName> {
-        Some(QualifiedName::new(&self.name.database, &self.rebuild.take()?.table))
+    /// Gives up its rebuild and its rewrite, and returns the tables that are left over.
+    pub(super) fn abandon_rebuild(&mut self) -> Vec<QualifiedName> {
+        let rebuilt = self.rebuild.take().map(|rebuild| QualifiedName::new(&self.name.database, &rebuild.table));
+        rebuilt.into_iter().chain(self.rewritten_table()).collect()
     }
 
     pub(super) fn stored(&self, no: TargetNo, state: Option<TargetState>) -> TargetUpdate {

@@ -9,11 +9,11 @@
 //! | It waits until the refill is complete and committed | rows are missing meanwhile |
 //! | `resync --sweep` starts after the stream has passed the request | an older change gives a stale row a new number |
 //! | A full table scan rebuilds the target instead | its rows, which are numbered below all changes, are removed |
-//! | A target that keeps rows on purpose is not swept | they are lost |
+//! | Its permit spares the rows that a target keeps on purpose | they are lost |
 
 use millstream_binlog::Position;
 
-use super::{CaptureState, Context, Destination, DestinationState, TableAction, TargetPlan, Topology};
+use super::{CaptureState, Destination, DestinationState, TableAction, TargetPlan, Topology};
 use crate::checkpoint::{Step, Sweep};
 use crate::delivery::{TargetNo, TargetState};
 use crate::error::RunError;
@@ -59,7 +59,7 @@ impl Topology {
     pub(super) fn cannot_be_swept(&self, no: TargetNo) -> Result<bool, RunError> {
         let source = self.source(self.source_of(no)?)?;
         let is_scanned = matches!(source.state, CaptureState::Captured { whole: true, .. });
-        Ok(is_scanned && !source.notes.keeps_rows || self.destination(no)?.rebuild.is_some())
+        Ok(is_scanned || self.destination(no)?.rebuild.is_some())
     }
 
     /// The plan for a schema change, or a rebuild if the target has a sweep to come that cannot work.
@@ -72,20 +72,9 @@ impl Topology {
     }
 
     /// The refill is committed.
-    pub(super) fn begin_sweep(&mut self, no: TargetNo, context: &Context<'_>) -> Result<(), RunError> {
-        let name = self.source_of(no)?.clone();
-        if !self.source(&name)?.notes.keeps_rows || self.destination(no)?.mode == crate::delivery::TableMode::Append {
-            self.destination_mut(no)?.alter(vec![Step::Sweep], STATEMENT);
-            return self.advance(no, true);
-        }
-        let why = "they cannot be told from the rows that it keeps on purpose";
-        let destination = self.destination(no)?;
-        if destination.sweep.is_some_and(|sweep| sweep.reshaped) {
-            self.wait_for_resync(no, (STATEMENT, why), context)?;
-            return self.recover_if_unserved(&name, context);
-        }
-        tracing::warn!(table = %destination.name, "stale rows stay in this target, because {why}");
-        self.end_sweep(no, context.now)
+    pub(super) fn begin_sweep(&mut self, no: TargetNo) -> Result<(), RunError> {
+        self.destination_mut(no)?.alter(vec![Step::Sweep], STATEMENT);
+        self.advance(no, true)
     }
 
     pub(super) fn end_sweep(&mut self, no: TargetNo, now: u64) -> Result<(), RunError> {

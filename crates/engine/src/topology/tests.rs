@@ -46,6 +46,7 @@ pub(super) fn barrier(at: usize) -> TableEvent {
         skips_snapshot: false,
         sequence: (1, 2),
         always_swept: Default::default(),
+        shared: Default::default(),
     })
 }
 
@@ -332,16 +333,13 @@ fn kept_rows_are_never_rebuilt_away_and_the_advice_spares_the_history() {
 }
 
 #[test]
-fn a_replaced_table_with_kept_rows_is_refused_and_counts_as_quarantined() {
+fn a_replaced_table_with_kept_rows_is_rebuilt_and_keeps_their_limit() {
     let mut bench = Bench::in_state("creating");
     bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
     bench.apply(Bench::replaced(false));
-    bench.apply(bench.found("t"));
-    bench.apply(barrier(10));
-    let source = bench.topology.source(&t()).unwrap();
-    assert!(matches!(source.state, CaptureState::Refused { .. }) && bench.topology.must_discard(source));
-    let quarantined = bench.topology.quarantined();
-    assert!(quarantined.len() == 2 && quarantined[0].way_out.contains("--truncate d.t`"));
+    bench.capture("t");
+    assert!(bench.topology.destination(UPSERT).unwrap().rebuild.is_some());
+    assert_eq!(bench.topology.source(&t()).unwrap().notes.kept_up_to(), Some(1));
 }
 
 #[test]
@@ -368,21 +366,4 @@ fn a_sweep_starts_after_the_stream_has_passed_the_latest_request() {
     assert!(!starts_at(&bench, 20));
     bench.apply(TableEvent::LogEnd { ticket: 2, end: position(20) });
     assert!(starts_at(&bench, 20) && !starts_at(&bench, 19));
-}
-
-#[test]
-fn rows_that_a_target_begins_to_keep_during_the_refill_are_not_swept() {
-    for reshaped in [false, true] {
-        let mut bench = Bench::in_state("refilling");
-        let TableEvent::Changed { proof, table, statement, mut plans, .. } = Bench::changed(Vec::new()) else {
-            unreachable!()
-        };
-        plans[0].1.as_mut().unwrap().sweep = reshaped.then_some(crate::checkpoint::Sweep::before(9, true));
-        let notes = Box::new(TableNotes { keeps_rows: true, ..TableNotes::default() });
-        bench.apply(TableEvent::Changed { proof, table, notes, statement, plans });
-        bench.apply(TableEvent::Filled(UPSERT));
-        bench.apply(TableEvent::Drained(UPSERT));
-        let destination = bench.topology.destination(UPSERT).unwrap();
-        assert_eq!((destination.is_changing(), destination.is_quarantined()), (false, reshaped));
-    }
 }

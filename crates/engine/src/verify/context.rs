@@ -21,6 +21,8 @@ pub(crate) struct Context {
     pub(crate) options: Options,
     pub(crate) source: Source,
     pub(crate) doris: Session,
+    /// Rows that the snapshot has left out may be missing.
+    pub(crate) omits_rows: bool,
     /// When the rows that were read so far are paid for.
     paid_at: Instant,
 }
@@ -37,7 +39,7 @@ pub(crate) struct Described {
 impl Context {
     pub(crate) fn new(link: Link, progress: Progress, options: Options) -> Self {
         let (source, doris) = (Source::new(Arc::clone(&link.setup)), Session::new(Arc::clone(&link.setup.client)));
-        Self { link, progress, options, source, doris, paid_at: Instant::now() }
+        Self { link, progress, options, source, doris, omits_rows: true, paid_at: Instant::now() }
     }
 
     /// What was settled of the target is forgotten if its table is another one now.

@@ -17,17 +17,20 @@ pub(crate) fn note(config: &Config, name: &str, greatest: Option<i64>) -> Result
 }
 
 /// Notes the greatest sequence number that a kept row of a target can have.
-pub(crate) fn write(config: &Config, name: &str, greatest: Option<i64>) -> Result<(), RunError> {
+fn write(config: &Config, name: &str, greatest: Option<i64>) -> Result<(), RunError> {
     let line = format!("{}\n", serde_json::json!([name, greatest]));
     files::append(&config.state_dir, files::KEPT, &line).map_err(|e| StopReason::StateDirectory.stopped(e.to_string()))
 }
 
-/// The greatest sequence number that a kept row of the target can have; `None`: there is none. Without a note, as after an earlier
-/// release, any row may be one if the state says that it `keeps_rows`, or the configuration does.
-pub(crate) fn up_to(config: &Config, target: &str, keeps_rows: bool) -> Option<i64> {
+/// The greatest sequence number that a kept row of the target can have; `None`: there is none. `stored` is the state's
+/// limit, which is the maximum if an earlier release has written it.
+pub(crate) fn up_to(config: &Config, target: &str, stored: Option<i64>) -> Option<i64> {
+    if stored.is_some_and(|up_to| up_to < i64::MAX) {
+        return stored;
+    }
     let text = std::fs::read_to_string(files::path(&config.state_dir, files::KEPT)).unwrap_or_default();
     let mut notes = text.lines().rev().filter_map(|line| serde_json::from_str::<(String, Option<i64>)>(line).ok());
     notes
         .find(|(name, _)| name == target)
-        .map_or_else(|| (keeps_rows || keeps(config)).then_some(i64::MAX), |(_, greatest)| greatest)
+        .map_or_else(|| (stored.is_some() || keeps(config)).then_some(i64::MAX), |(_, greatest)| greatest)
 }

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::config::{Config, NameCase};
 use crate::delivery::TargetNo;
 use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::LANES;
 use crate::dispatch::verify::Lane;
 use crate::dispatch::verify::TapBroken;
 use crate::error::RunError;
@@ -58,7 +59,7 @@ pub(crate) struct Loads {
     /// The last ones that were committed.
     pub(crate) committed: VecDeque<(TargetNo, Label)>,
     /// For each lane, the target whose rows it waits for while they are in no load yet.
-    pub(crate) awaited: [Option<usize>; 3],
+    pub(crate) awaited: [Option<usize>; LANES],
     /// `verify` waits for cascade rounds, so they do not pause.
     pub(crate) awaits_rounds: bool,
     /// Rows that cascade rounds have written or deleted, since the loop last took this count.
@@ -76,6 +77,11 @@ pub(crate) struct Link {
 }
 
 impl Link {
+    /// This lane's share of [`Setup::room`].
+    pub(crate) fn room(&self) -> usize {
+        if self.lane == Lane::Verify { self.setup.room() } else { self.setup.room() / 4 }
+    }
+
     /// Has the loop try `call` until it gives something. An error of it ends the attempt, and this task with it.
     pub(crate) async fn call<T: Send + 'static>(
         &self,

@@ -36,6 +36,7 @@ use tokio::task::JoinHandle;
 use crate::config::{Delivery, Sink};
 use crate::delivery::{EpochRecord, LoadId, SourceOffset};
 use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::LANES;
 use crate::dispatch::verify::Lane;
 use crate::error::RunError;
 use crate::sink::open_load::{OpenLoad, Upload};
@@ -147,7 +148,7 @@ impl Verifier {
     pub(crate) fn serve(&mut self, stream: &mut Stream<'_>) -> Result<(), RunError> {
         stream.dispatcher.check_taps();
         self.note_quarantines(stream.dispatcher);
-        self.note_statement(stream.dispatcher)?;
+        self.note_statement(stream.dispatcher);
         self.journal(|journal| journal.track_snapshots(stream.dispatcher));
         if let Some(task) = &mut self.task
             && let Some(call) = &mut task.call
@@ -185,7 +186,7 @@ impl Verifier {
     }
 
     /// The targets whose next loads somebody waits for.
-    pub(crate) const fn awaited(&self) -> [Option<usize>; 3] {
+    pub(crate) const fn awaited(&self) -> [Option<usize>; LANES] {
         self.loads.awaited
     }
 

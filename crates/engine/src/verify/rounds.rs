@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{Either, select};
+use futures_util::future::select_all;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::cascades::Work;
 use crate::config::{SnapshotMode, TableMode};
 use crate::dispatch::Dispatcher;
+use crate::dispatch::verify::LANES;
 use crate::dispatch::verify::Lane;
 use crate::error::RunError;
 use crate::reason::StopReason;
@@ -23,6 +24,7 @@ use crate::verify::context::Context;
 use crate::verify::link::{Call, Halt, Link, Setup, Stream};
 use crate::verify::report::{Options, Outcome, TargetReport};
 use crate::verify::state::{Progress, Shared, Slot, Sweep};
+use crate::verify::upsert::Left;
 use crate::verify::{Verifier, subject, upsert};
 
 /// After a round, a table rests for this many times the round's duration, so that rounds stay a small part of the load.
@@ -40,7 +42,12 @@ const PATIENCE_AT_THE_END: Duration = Duration::from_secs(30);
 /// Failures in a row before a warning. Single ones are normal while a table is altered.
 const WARN_AFTER: u32 = 5;
 
-/// The number of rows in the tables that were compared as a whole, or `None` if the rows cannot be looked up by value.
+/// A round starts only when the others have run for so long, so that the source normally serves one at a time.
+const HEAD_START: Duration = Duration::from_secs(1);
+/// When no lane is free, a round that has waited for a load for so long gives up its lane.
+const STUCK: Duration = Duration::from_secs(5);
+
+/// The number of rows in the tables that were compared as a whole, or `None` if all were looked up by value.
 type Ended = Result<Option<u64>, Halt>;
 
 /// The rest after a round that compared a whole table.
@@ -52,6 +59,9 @@ fn rest_after_comparing(duration: Duration, rows: u64) -> Duration {
 struct Round {
     table: QualifiedName,
     began: Instant,
+    /// When it was last seen not waiting for a load.
+    active: Instant,
+    is_whole: bool,
     handle: JoinHandle<Ended>,
     calls: mpsc::UnboundedReceiver<Call>,
     call: Option<Call>,
@@ -78,8 +88,8 @@ struct Pace {
 
 #[derive(Default)]
 pub(super) struct Rounds {
-    /// By lane. Comparing a large table takes long, and lookups in other tables must not wait for that.
-    running: [Option<Round>; 3],
+    /// By lane.
+    running: [Option<Round>; LANES],
     paces: BTreeMap<QualifiedName, Pace>,
 }
 
@@ -102,22 +112,40 @@ impl Rounds {
 
     /// Waits until a round calls or ends. Cancel-safe.
     pub(super) async fn next(&mut self) {
-        let [_, lookup, compare] = &mut self.running;
-        let (lookup, compare) = (core::pin::pin!(Round::next(lookup)), core::pin::pin!(Round::next(compare)));
-        let (Either::Left(_) | Either::Right(_)) = select(lookup, compare).await;
+        if !self.is_busy() {
+            return core::future::pending().await;
+        }
+        select_all(self.running.iter_mut().map(|round| Box::pin(Round::next(round)))).await;
     }
 
-    fn ended(&mut self, (lane, round): (Lane, &Round), ended: Ended, dispatcher: &mut Dispatcher, patience: Duration) {
+    /// A lane for another round.
+    fn free_lane(&mut self, dispatcher: &mut Dispatcher, now: Instant) -> Option<Lane> {
+        if self.running.iter().flatten().any(|round| now.duration_since(round.began) < HEAD_START) {
+            return None;
+        }
+        let lane = Lane::rounds().min_by_key(|lane| lane.of(&mut self.running).as_ref().map(|round| round.active))?;
+        let slot = lane.of(&mut self.running);
+        if let Some(stuck) = slot.take_if(|round| now.duration_since(round.active) > STUCK) {
+            dispatcher.cascades_mut().abort(&stuck.table);
+            self.paces.entry(stuck.table.clone()).or_default().retry = now.checked_add(PATIENCE_AT_THE_END);
+        }
+        slot.is_none().then_some(lane)
+    }
+
+    fn ended(&mut self, round: &Round, ended: Ended, dispatcher: &mut Dispatcher, patience: Duration) {
         let (table, now) = (&round.table, Instant::now());
         let pace = self.paces.entry(table.clone()).or_default();
         let halt = match ended {
-            Ok(None) => return dispatcher.cascades_mut().abort(table, true),
-            Ok(Some(rows)) => {
+            Ok(rows) => {
                 let duration = now.duration_since(round.began);
                 tracing::debug!(%table, ?duration, rows, "a cascade round has ended");
                 (pace.failures, pace.refused_since, pace.retrying) = (0, None, None);
-                if lane == Lane::Compare {
+                if let Some(rows) = rows {
                     pace.compare = now.checked_add(rest_after_comparing(duration, rows));
+                    if !round.is_whole {
+                        // The next lookup would end in a comparison too.
+                        pace.lookup = pace.compare;
+                    }
                 } else {
                     pace.lookup = now.checked_add(duration.saturating_mul(REST_FACTOR).clamp(LEAST_REST, MOST_REST));
                 }
@@ -125,7 +153,7 @@ impl Rounds {
             }
             Err(halt) => halt,
         };
-        dispatcher.cascades_mut().abort(table, false);
+        dispatcher.cascades_mut().abort(table);
         pace.retry = now.checked_add(Duration::from_millis(250_u64.saturating_mul(1 << pace.failures.min(7))));
         pace.failures = pace.failures.saturating_add(1);
         let (reason, is_temporary) = match halt {
@@ -191,21 +219,33 @@ fn is_withheld(dispatcher: &Dispatcher, table: &QualifiedName, column: &str) -> 
 }
 
 async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
-    let mut rows = 0_u64;
+    let mut rows = None::<u64>;
     for report in targets {
         let options = Options { rows_per_second: link.setup.config.snapshot.rows_per_second, ..Options::default() };
         let shared = Shared::unsaved(&link.setup.config.state_dir, Sweep::new(options.clone(), vec![report.clone()]));
         let progress = Progress { shared: Arc::new(shared), task: 0, slot: Slot::Check };
         let mut context = Context::new(link.clone(), progress, options);
         let described = context.describe(&report).await?;
-        if work.whole {
+        let left = if work.whole {
+            Left::Anything
+        } else {
+            Box::pin(upsert::repair_suspects(&mut context, &described, &work)).await?
+        };
+        if left != Left::Nothing {
+            context.omits_rows = left == Left::StaleRows || !may_add_rows(&described.subject, &work);
             Box::pin(upsert::sweep(&mut context, described)).await?;
-            rows = rows.saturating_add(context.progress.with(|outcome, _| outcome.rows()));
-        } else if !Box::pin(upsert::repair_suspects(&mut context, described, &work)).await? {
-            return Ok(None);
+            rows = Some(rows.unwrap_or(0).saturating_add(context.progress.with(|outcome, _| outcome.rows())));
         }
     }
-    Ok(Some(rows))
+    Ok(rows)
+}
+
+/// Whether a cascade can give a row another key, or bring it into the filter.
+fn may_add_rows(subject: &subject::Subject, work: &Work) -> bool {
+    let schema = &subject.table.schema;
+    let placing =
+        subject.mapping.shape().into_iter().flat_map(|shape| shape.placing_inputs()).chain(schema.key.iter().copied());
+    placing.filter_map(|at| schema.columns.get(at)).any(|column| work.updated.contains_key(&column.name.to_lowercase()))
 }
 
 impl Verifier {
@@ -220,9 +260,12 @@ impl Verifier {
         let Some(setup) = self.setup.clone() else { return Ok((false, 0)) };
         let mut has_ended = false;
         check_traces(stream.dispatcher, &setup);
-        for lane in [Lane::Lookup, Lane::Compare] {
+        for lane in Lane::rounds() {
             let slot = lane.of(&mut self.rounds.running);
             let Some(round) = slot else { continue };
+            if lane.of(&mut self.loads.awaited).is_none() {
+                round.active = Instant::now();
+            }
             if let Some(call) = &mut round.call
                 && call(stream, &mut self.loads)?
             {
@@ -231,7 +274,7 @@ impl Verifier {
             if let Some((ended, round)) = round.ended.take().and_then(|ended| Some((ended, slot.take()?))) {
                 *lane.of(&mut self.loads.awaited) = None;
                 self.rounds.ended(
-                    (lane, &round),
+                    &round,
                     ended,
                     stream.dispatcher,
                     if is_ending { PATIENCE_AT_THE_END } else { PATIENCE },
@@ -241,9 +284,8 @@ impl Verifier {
             }
         }
         if stream.at_boundary {
-            for (table, is_whole) in stream.dispatcher.cascades().waiting() {
-                let lane = if is_whole { Lane::Compare } else { Lane::Lookup };
-                self.begin_round(stream.dispatcher, &setup, (table, lane), is_ending || self.loads.awaits_rounds);
+            for waiting in stream.dispatcher.cascades().waiting() {
+                self.begin_round(stream.dispatcher, &setup, waiting, is_ending || self.loads.awaits_rounds);
             }
         }
         Ok((has_ended, core::mem::take(&mut self.loads.repaired)))
@@ -253,12 +295,12 @@ impl Verifier {
         &mut self,
         dispatcher: &mut Dispatcher,
         setup: &Arc<Setup>,
-        (table, lane): (QualifiedName, Lane),
+        (table, is_whole): (QualifiedName, bool),
         hurries: bool,
     ) {
         let (now, pace) = (Instant::now(), self.rounds.paces.get(&table).cloned().unwrap_or_default());
-        let rest = if lane == Lane::Compare { pace.compare } else { pace.lookup };
-        if lane.of(&mut self.rounds.running).is_some() || pace.retry.max(rest.filter(|_| !hurries)) > Some(now) {
+        let rest = if is_whole { pace.compare } else { pace.lookup };
+        if pace.retry.max(rest.filter(|_| !hurries)) > Some(now) {
             return;
         }
         let targets = upsert_targets(dispatcher, &table);
@@ -279,12 +321,14 @@ impl Verifier {
             outcome: Outcome::default(),
         };
         let targets = targets.iter().map(report).collect();
+        let Some(lane) = self.rounds.free_lane(dispatcher, now) else { return };
         let Some(work) = dispatcher.cascades_mut().begin(&table) else { return };
         tracing::debug!(%table, whole = work.whole, "a cascade round begins");
         dispatcher.overtake_tap(source);
         let (sender, calls) = mpsc::unbounded_channel();
         let handle = tokio::spawn(run(Link { setup: Arc::clone(setup), calls: sender, lane }, targets, work));
-        *lane.of(&mut self.rounds.running) = Some(Round { table, began: now, handle, calls, call: None, ended: None });
+        *lane.of(&mut self.rounds.running) =
+            Some(Round { table, began: now, active: now, is_whole, handle, calls, call: None, ended: None });
     }
 }
 

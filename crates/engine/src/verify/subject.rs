@@ -149,12 +149,7 @@ impl Subject {
         table.is_some_and(|table| Arc::ptr_eq(&table.access, &self.table.access))
     }
 
-    /// Whether it holds rows of partitions that the source has dropped.
-    pub(crate) fn keeps_dropped_rows(&self, stream: &Stream<'_>) -> bool {
-        stream
-            .dispatcher
-            .topology()
-            .source(&QualifiedName::of(&self.table.schema))
-            .is_ok_and(|source| source.notes.keeps_rows)
+    pub(crate) fn kept_up_to(&self, stream: &Stream<'_>) -> Option<i64> {
+        stream.dispatcher.topology().source(&QualifiedName::of(&self.table.schema)).ok()?.notes.kept_up_to()
     }
 }

@@ -79,8 +79,8 @@ pub(crate) struct Watch {
     progress: Progress,
     /// The tap is open while this lives.
     _owner: Arc<()>,
-    /// The target holds rows of partitions that the source has dropped.
-    pub(crate) keeps_dropped_rows: bool,
+    /// The highest sequence number of a row that the target keeps on purpose.
+    pub(crate) kept_up_to: Option<i64>,
     /// At the last mark.
     pub(crate) judged: Judged,
     /// The stream's connection was lost since this was last cleared.
@@ -116,16 +116,16 @@ impl Watch {
                 offset: stream.dispatcher.merge().judged().clone(),
                 decided: stream.dispatcher.recent_xa_decisions(),
             };
-            Ok(Some((judged, of.keeps_dropped_rows(stream))))
+            Ok(Some((judged, of.kept_up_to(stream))))
         });
-        let (judged, keeps_dropped_rows) = opened.await;
+        let (judged, kept_up_to) = opened.await;
         progress.waits(None);
         Self {
             link: link.clone(),
             subject: Arc::clone(subject),
             progress: progress.clone(),
             _owner: owner,
-            keeps_dropped_rows,
+            kept_up_to,
             judged,
             was_lost: false,
             publishing: VecDeque::new(),

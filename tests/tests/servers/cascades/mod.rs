@@ -2,6 +2,7 @@
 
 mod definitions;
 mod faults;
+mod gaps;
 mod lookups;
 mod rules;
 mod settings;

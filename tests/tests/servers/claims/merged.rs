@@ -251,3 +251,23 @@ fn pipelines_share_the_loads_of_a_merged_table() {
     expect(pipelines[1].command(&["verify", "--repair"]), 3, &["busy_1.t", "id=2", "repaired"]);
     expect(pipelines[1].command(&["verify"]), 0, &["equal"]);
 }
+
+#[test]
+fn an_idle_pipeline_notices_that_another_one_has_replaced_the_table() {
+    let Some(site) = Site::new() else { return };
+    let [a, b] = ["notice_a", "notice_b"].map(|name| site.merging(site.server, name, name, false));
+    let recovers = |pipeline: &Pipeline, reason: &str| {
+        expect(pipeline.try_run(&pipeline.config), 1, &[reason]);
+        expect(pipeline.command(&["resync", "--all", "--quarantined"]), 0, &[]);
+        pipeline.run();
+    };
+    a.run();
+    b.run();
+    site.sim().sql("DROP TABLE ods.merged").unwrap();
+    for reason in ["no longer exists", "need a copy of the merged table"] {
+        recovers(&a, reason);
+        recovers(&b, "another pipeline has replaced");
+        assert_eq!(site.merged(), union_all([(site.server, "notice_a"), (site.server, "notice_b")]));
+        site.server.sql("ALTER TABLE notice_a.t MODIFY id BIGINT UNSIGNED; REPLACE INTO notice_a.t VALUES (18446744073709551615, '')");
+    }
+}

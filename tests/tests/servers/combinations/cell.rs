@@ -87,8 +87,6 @@ pub(super) struct Cell {
     pub(super) failure: Option<String>,
     /// Why a person had to act after the event.
     pub(super) interventions: Vec<String>,
-    /// The advised commands that were run for it, also before the event.
-    pub(super) commands: Vec<String>,
 }
 
 impl Cell {
@@ -110,15 +108,7 @@ impl Cell {
             is_keyed_by_uid: false,
             maps_types: false,
         };
-        let mut cell = Self {
-            combination,
-            prefix,
-            tables,
-            settings,
-            failure: None,
-            interventions: Vec::new(),
-            commands: Vec::new(),
-        };
+        let mut cell = Self { combination, prefix, tables, settings, failure: None, interventions: Vec::new() };
         (combination.event.prepare)(&mut cell);
         cell
     }

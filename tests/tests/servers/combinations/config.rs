@@ -32,6 +32,8 @@ url = "{source_url}"
 tables = ["{DATABASE}.{BYSTANDER}"{tables}]
 [snapshot]
 mode = "{mode}"
+[schema]
+truncate_markers = true
 [sink]
 type = "doris"
 fe = ["{fe_url}"]

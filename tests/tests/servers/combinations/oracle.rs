@@ -110,6 +110,10 @@ fn replay(mut history: Vec<Row>, wrong: &mut Vec<String>) -> Vec<Row> {
     for row in history {
         let (uid, step, op) =
             (number(&row, "uid"), number(&row, "step"), row.get("_ms_op").cloned().unwrap_or_default());
+        if op == "t" {
+            state.clear();
+            continue;
+        }
         if op != "r" && !seen.insert((uid, step, op.clone())) {
             wrong.push(format!("change {op:?} of uid {uid} is repeated"));
         }

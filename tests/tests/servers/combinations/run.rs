@@ -170,7 +170,7 @@ impl<'s> Run<'s> {
         if was_running && (restart.is_some() || self.has_new_settings) { self.start() } else { Ok(()) }
     }
 
-    /// If `resync` rejects the options for this kind of target, it must advise `--truncate`.
+    /// If `resync` rejects the options for this kind of target, it must advise `--rebuild`.
     fn damage_and_resync(&mut self, number: usize, options: &str) -> Result<(), Stop> {
         let cell = &mut self.cells[number];
         let (table, target) = (cell.tables[0].to_string(), cell.targets()[0].name.clone());
@@ -181,10 +181,10 @@ impl<'s> Run<'s> {
         }
         let mut output = self.pipeline.attempt(&format!("resync {options} {table}"))?;
         if !output.exit.success() {
-            output = self.pipeline.attempt(&format!("resync --truncate {table}"))?;
+            output = self.pipeline.attempt(&format!("resync --rebuild {table}"))?;
         }
         if !output.exit.success() {
-            cell.fail(format!("`resync --truncate` is rejected: {}", error_in(&output.stderr)));
+            cell.fail(format!("`resync --rebuild` is rejected: {}", error_in(&output.stderr)));
         }
         Ok(())
     }
@@ -256,7 +256,6 @@ impl<'s> Run<'s> {
             for command in commands {
                 self.pipeline.command(&command)?;
                 for cell in self.cells.iter_mut().filter(|cell| command.contains(&cell.prefix)) {
-                    cell.commands.push(command.clone());
                     cell.interventions.push("the start is rejected until a resync".to_owned());
                 }
             }

@@ -155,7 +155,7 @@ impl Run<'_> {
                 let command = advice.command().unwrap_or_else(|| format!("resync {}", advice.table));
                 if settling.followed.insert(command.clone()) {
                     let (options, table) = command.rsplit_once(' ').unwrap();
-                    cell.commands.push(command.clone());
+
                     cell.interventions.push(format!("{options}: {}", advice.cause()));
                     commands.entry(options.to_owned()).or_default().push((number, table.to_owned()));
                 }

@@ -72,17 +72,95 @@ fn marked_rows_are_not_carried_past_a_mask_that_was_added_in_quarantine() {
     bed.rig.sink += "\ncolumns.phone = 'mask(phone, 1, 1)'";
     let resync = command(&bed, &bed.rig.config(), &["resync", &format!("{}.t", bed.database)]);
     assert!(resync.exit.success(), "{resync:?}");
-    assert_eq!(bed.rig.run().exit.code, 1);
-    assert_says(&bed.status(), &["--truncate"]);
+    bed.rig.run();
+    assert_eq!(ids(&bed, "t", "phone = 'secret'"), "");
+    assert_eq!(ids(&bed, &bed.old_tables(&bed.up, "t")[0], "_ms_deleted_at IS NOT NULL"), "1");
 }
+
+const MERGED: &str = "[[route]]\nmatch = '*.t_*'\nto = 'UP.merged'\nshard = '{table}'\nlast = true";
+/// Row 1 is in partition `a`.
+const PARTITIONS: &str =
+    "PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (2), PARTITION b VALUES LESS THAN MAXVALUE)";
 
 #[test]
 fn a_renamed_shard_keeps_the_rows_of_a_dropped_partition() {
-    let merged = "[[route]]\nmatch = '*.t_*'\nto = 'UP.t'\nshard = '{table}'\nlast = true";
-    let Some(bed) = upserts(&["t_0"], merged) else { return };
-    bed.sql("ALTER TABLE t_0 PARTITION BY LIST (id) (PARTITION a VALUES IN (1), PARTITION b VALUES IN (2))");
+    let Some(bed) = upserts(&["t_0"], MERGED) else { return };
+    bed.sql(&format!("ALTER TABLE t_0 {PARTITIONS}"));
     bed.rig.run_well();
-    bed.sql("ALTER TABLE t_0 DROP PARTITION a; RENAME TABLE t_0 TO t_1");
-    assert_says(&bed.rig.run_well().stderr, &["keeps its rows under its old name"]);
-    assert_eq!([ids(&bed, "t", "id = 1"), ids(&bed, "t", "_ms_shard = 't_1'")], ["1", "2"]);
+    bed.sql("ALTER TABLE t_0 DROP PARTITION a; RENAME TABLE t_0 TO t_1; RENAME TABLE t_1 TO t_2");
+    bed.rig.run_well();
+    assert_eq!([ids(&bed, "merged", "id > 0"), ids(&bed, "merged", "_ms_shard = 't_2'")], ["1 2", "1 2"]);
+}
+
+#[test]
+fn a_dropped_partition_survives_a_quarantine_a_wider_key_and_a_truncate() {
+    let Some(bed) = upserts(&["t", "t_0", "u"], MERGED) else { return };
+    let both = |statements: &str| {
+        for table in ["t", "t_0"] {
+            bed.sql(&statements.replace("{}", table));
+        }
+    };
+    both(&format!("ALTER TABLE {{}} {PARTITIONS}"));
+    bed.rig.run_well();
+    both("SET binlog_format = STATEMENT; UPDATE {} SET v = 0; ALTER TABLE {} DROP PARTITION a");
+    assert_eq!(bed.rig.run().exit.code, 1);
+    for table in ["t", "t_0"] {
+        assert_eq!(bed.follow_advice(table), [format!("resync {}.{table}", bed.database)]);
+    }
+    bed.rig.run_well();
+    both(
+        "INSERT INTO {} (id) VALUES (3); ALTER TABLE {} MODIFY id BIGINT, MODIFY v DECIMAL(20,2); DELETE FROM {} WHERE id = 3",
+    );
+    assert_says(&bed.command(&["run", "--until", "current", "--verify"]), &["equal except for 1 row only in Doris"]);
+    assert_eq!(["t", "merged"].map(|table| ids(&bed, table, "id > 0")), ["1 2", "1 2"]);
+    both("TRUNCATE {}");
+    bed.rig.run_well();
+    for table in ["t", "merged"] {
+        assert_eq!([ids(&bed, table, "id > 0"), ids(&bed, &bed.old_tables(&bed.up, table)[0], "id > 0")], ["", "1"]);
+    }
+}
+
+#[test]
+fn keep_deleted_marks_the_rows_of_a_dropped_partition() {
+    let Some(bed) = upserts(&["t"], KEEP_DELETED) else { return };
+    bed.sql(&format!("ALTER TABLE t {PARTITIONS}"));
+    bed.rig.run_well();
+    bed.sql("ALTER TABLE t DROP PARTITION a");
+    bed.rig.run_well();
+    assert_eq!(["NOT NULL", "NULL"].map(|it| ids(&bed, "t", &format!("_ms_deleted_at IS {it}"))), ["1", "2"]);
+}
+
+const BY_MONTH: &str = "[[table]]\nmatch = '*.t'\npartition = { by = 'd', every = 'month' }";
+
+#[test]
+fn a_key_that_returns_in_another_partition_replaces_its_kept_row() {
+    let Some(bed) = upserts(&["t"], BY_MONTH) else { return };
+    bed.sql(&format!("ALTER TABLE t ADD d DATE NOT NULL DEFAULT '2026-01-01' {PARTITIONS}"));
+    bed.rig.run_well();
+    bed.sql("ALTER TABLE t TRUNCATE PARTITION a; INSERT INTO t (id, d) VALUES (1, '2026-05-01')");
+    bed.ends_equal(&["t"]);
+    assert_eq!(ids(&bed, "t", "id > 0"), "1 2");
+}
+
+#[test]
+fn a_history_survives_changes_of_its_layout_columns_and_shows_truncates() {
+    let Some(mut bed) = fixture(&["t"]) else { return };
+    bed.rig.sink = format!("{BY_MONTH}\ndistribute = ['id']\ntruncate_markers = true");
+    bed.sql("ALTER TABLE t ADD d DATE NOT NULL DEFAULT '2026-01-01'");
+    bed.rig.run_well();
+    bed.sql(
+        "ALTER TABLE t MODIFY d DATETIME(3) NOT NULL; DELETE FROM t WHERE id = 1; ALTER TABLE t RENAME COLUMN d TO e;
+         ALTER TABLE t MODIFY id BIGINT; TRUNCATE t; INSERT INTO t (id, e) VALUES (5000000000, '2026-02-02 02:02:02.5')",
+    );
+    bed.command(&["run", "--until", "current", "--verify"]);
+    assert_eq!(bed.history("t"), "r1 r2 d1 t c5000000000");
+    assert!(bed.history_ends_true("t") && bed.old_tables(&bed.log, "t").is_empty());
+    assert_says(&format!("{:?}", bed.rig.sql(&format!("SHOW CREATE TABLE {}.t", bed.log))), &["date_trunc(`e`"]);
+
+    bed.command(&["resync", "--rebuild", &format!("{}.t", bed.database)]);
+    bed.rig.run_well();
+    assert_eq!(
+        [bed.history("t"), bed.history(&bed.old_tables(&bed.log, "t")[0])],
+        ["r5000000000", "r1 r2 d1 t c5000000000"]
+    );
 }

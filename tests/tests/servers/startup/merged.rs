@@ -62,3 +62,24 @@ fn a_shard_is_refilled_before_its_sweep_even_without_snapshots() {
     bed.rig.run_well();
     assert_eq!(shards(&bed), "t_0 t_1 t_1");
 }
+
+#[test]
+fn the_same_change_of_a_key_or_a_type_in_all_shards_is_followed() {
+    let Some(bed) = loaded("") else { return };
+    let mut engine = bed.start();
+    for change in
+        ["MODIFY id BIGINT UNSIGNED", "MODIFY v DECIMAL(12,2)", "MODIFY v DECIMAL(14,4)", "RENAME COLUMN id TO k"]
+    {
+        for (altered, written) in [("t_0", "t_1"), ("t_1", "t_0")] {
+            bed.sql(&format!("ALTER TABLE {altered} {change}; UPDATE {written} SET w = w + 1"));
+        }
+    }
+    bed.sql("INSERT INTO t_1 VALUES (18446744073709551615, 1.2345, 0)");
+    let source = bed.sql("SELECT * FROM t_0 UNION ALL SELECT * FROM t_1 ORDER BY k").concat();
+    engine.wait_until("the union", || {
+        let rows = bed.rig.sql(&format!("SELECT k, v, w FROM {}.t ORDER BY k", bed.up));
+        rows.is_ok_and(|(_, rows)| rows.iter().flatten().flatten().eq(&source))
+    });
+    assert!(!bed.stop_when_equal(engine, &["other"]).stderr.contains("quarantined"));
+    bed.command(&["run", "--until", "current", "--verify"]);
+}

@@ -112,6 +112,7 @@ impl fmt::Display for Draft {
         writeln!(f, "\n[sink]\ntype = \"doris\"\nfe = [{fe}]\nsql = {sql}\nuser = {}", string(doris_user))?;
         self.sink.iter().try_for_each(|line| writeln!(f, "{line}"))?;
         writeln!(f, "# on_existing = \"replace\"  # take over Doris tables that another tool has filled")?;
+        writeln!(f, "\n[schema]\ntruncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE")?;
         writeln!(f, "\n[state]\ndir = {}  # checkpoints; keep this directory", string(&self.state_dir))?;
         self.routes.iter().try_for_each(|routes| writeln!(f, "\n{routes}"))?;
         if let Some(target) = target.as_ref().filter(|target| *target != database) {

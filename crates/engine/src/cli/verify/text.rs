@@ -86,7 +86,18 @@ fn verdict(TargetReport { mode, outcome, .. }: &TargetReport) -> String {
         (0, _) if outcome.rows() == 0 && outcome.not_compared > 0 => "nothing verified".to_owned(),
         (0, None) => "nothing verified".to_owned(),
         (0, Some((from, to))) => {
-            format!("equal: {all}, each verified at or after {} ({} to {})", from.position, from.utc(), to.utc())
+            let excused = [(outcome.tally.omitted, "missing"), (outcome.tally.kept, "only in Doris")];
+            let excused = excused.iter().filter(|(n, _)| *n > 0).map(|(n, how)| format!("{} {how}", rows(*n)));
+            let except = excused
+                .reduce(|a, b| format!("{a} and {b}"))
+                .map(|rows| format!(" except for {rows}"))
+                .unwrap_or_default();
+            format!(
+                "equal{except}: {all}, each verified at or after {} ({} to {})",
+                from.position,
+                from.utc(),
+                to.utc()
+            )
         }
         (1, _) => format!("1 {what} differs, of {all}"),
         _ => format!("{} {what}s differ, of {all}", count(differ)),
@@ -194,8 +205,8 @@ fn advice(TargetReport { table, mode, outcome, .. }: &TargetReport, repairs: boo
     };
     lines.push(match why_not {
         Some(why) => format!(
-            "cannot repair, because {why}. Run `millstream resync -c {file} --truncate {table}` to empty the \
-             table's targets and copy it again"
+            "cannot repair, because {why}. Run `millstream resync -c {file} --rebuild {table}` to copy the \
+             table again"
         ),
         None => format!(
             "run `millstream verify -c {file} {table} --repair` to fix these rows in Doris; the source is never \

@@ -9,6 +9,7 @@ use millstream_wire::Connection;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::cascades::Unions;
 use crate::cascades::catalog::{self, Definition};
 use crate::cascades::{Cascades, Scope, Stored, Unfollowed};
 use crate::checkpoint::Backend;
@@ -89,7 +90,8 @@ pub(crate) async fn start(
     let followed =
         tables.iter().map(|name| scope.name(&name.database, &name.table)).filter(|name| scope.follows(name)).collect();
     let (definitions, are_logged) = read(connection, &scope, followed, &BTreeSet::new()).await?;
-    Ok(Cascades::new(scope, definitions, stored, is_resumed && !are_logged))
+    let unions = Unions::read(connection, &scope).await.map_err(unread)?;
+    Ok(Cascades::new(scope, definitions, (stored, unions), is_resumed && !are_logged))
 }
 
 impl<B: Backend> Driver<'_, B> {

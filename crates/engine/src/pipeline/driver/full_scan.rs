@@ -107,7 +107,7 @@ impl<B: Backend> Driver<'_, B> {
             let is_next = !merge.reads_whole(id)
                 && !state.in_one_piece.is_reading(id)
                 && !state.in_one_piece.is_paused(id, now)
-                && !self.dispatcher.topology().request(&QualifiedName::of(&table.schema)).truncate
+                && !self.dispatcher.topology().request(&QualifiedName::of(&table.schema)).starts_over()
                 && self.hooks.may_open(&table.schema.database, &table.schema.table, &range);
             if !is_next {
                 continue;

@@ -84,7 +84,7 @@ pub(crate) async fn check_bounds(
 /// The way on where one table's ranges mean nothing any more.
 fn read_again(table: &TableSchema) -> String {
     format!(
-        "Run `millstream resync -c FILE --truncate {}.{}` (with the jsonl sink, resync all tables: `--all --truncate`)",
+        "Run `millstream resync -c FILE --rebuild {}.{}` (with the jsonl sink, resync all tables: `--all --truncate`)",
         table.database, table.table
     )
 }

@@ -105,7 +105,7 @@ async fn predict(
         plan: &survey.plan,
         pending: &survey.pending,
         reshaped: reshaped.map(|target| (target.no, target)).collect(),
-        configs: survey.former.as_ref().map(|former| [former, config]),
+
         in_snapshot: state.targets.iter().filter(|t| t.state.done != [KeyRange::default()]).map(|t| t.target).collect(),
         rebuilds_all: rebuild == Some(RebuildWhen::Always),
     };

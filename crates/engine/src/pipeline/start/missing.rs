@@ -12,16 +12,18 @@ use crate::source::identity::unavailable;
 const ER_BAD_DB_ERROR: u16 = 1049;
 const ER_NO_SUCH_TABLE: u16 = 1146;
 
-/// Treats a table that the catalog lacks as dropped. Returns whether its upsert targets were emptied.
+/// Treats a table that the catalog lacks as dropped or renamed. Returns whether its upsert targets were emptied.
 pub(super) async fn remove_rows(known: &mut Known, layout: &Layout, table: &QualifiedName) -> Result<bool, RunError> {
     let (settings, topology) = ((&known.config, known.facts.case), layout.executor.topology());
+    let mut new = layout.survey.plan.appeared.clone();
+    new.retain(|name| !topology.is_idle(&name.into()));
     // The start has waited for the loads of the last checkpoint.
-    let removal = Removal::plan(settings, topology, (table, Fate::Dropped), |_| None);
-    if !removal.empties || !is_absent(&mut known.control, table).await? {
+    let removal = Removal::plan(settings, topology, (table, Fate::Unknown(&new)), |_| None);
+    if removal.is_empty() || !is_absent(&mut known.control, table).await? {
         return Ok(false);
     }
     Box::pin(removal.run(known.doris.as_deref(), layout.claims.as_deref())).await?;
-    Ok(true)
+    Ok(removal.empties)
 }
 
 /// The catalog also lacks a table on which the user has no privilege. A query tells the two apart.

@@ -13,7 +13,7 @@ use crate::planner::reshape::{Reshaped, settings_differ};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::plan::{Plan, Read};
-use crate::topology::{AllCommitted, MUST_EMPTY, TableEvent, TargetPlan, impossible};
+use crate::topology::{AllCommitted, TableEvent, TargetPlan, impossible};
 
 const CAUSE: &str = "a change of the configuration";
 
@@ -45,7 +45,7 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     let mut done = Vec::new();
     for target in changed {
         notes.supersede(target.columns.iter().cloned());
-        notes.keeps_rows |= target.freezes_marks;
+        notes.outdated.extend(target.is_outdated.then(|| target.name.pair()));
         notes.add_renames(target.renames.iter().cloned());
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
@@ -81,15 +81,14 @@ pub(super) fn end_histories([old, new]: [&Config; 2], case: NameCase, renewal: &
         return None;
     }
     let mut renewal = renewal.clone();
-    // Its marked rows may have values that the new settings hide.
-    renewal.notes.keeps_rows |= renewal.notes.keeps_deleted && !renewal.targets.is_empty();
+    renewal.notes.outdated.extend(renewal.targets.clone());
     for section in old.shapes().of_table((&renewal.database, &renewal.table), case) {
         // A rebuild must not take these for columns that a user has added.
         let renamed = section.rename.iter().flat_map(|(from, to)| [from, to]);
         renewal.notes.supersede(renamed.chain(section.columns.iter().map(|(name, _)| name)).cloned());
     }
     for target in renewal.detached.iter_mut().filter(|t| t.mode == TableMode::Append && t.quarantine.is_none()) {
-        let text = format!("{}.{} has a history from before {CAUSE}, {MUST_EMPTY}", target.sink.0, target.sink.1);
+        let text = format!("{}.{} has a history from before {CAUSE}", target.sink.0, target.sink.1);
         let reason = StopReason::Statement.marked(&text);
         target.quarantine = Some(Quarantine { at: target.at.clone(), reason, since: unix_seconds() });
     }

@@ -69,6 +69,8 @@ pub(crate) struct Effect {
     pub(crate) defaults: Option<Box<Evolution>>,
     /// What may have happened without a sign of it.
     pub(crate) unseen: Option<Unseen>,
+    /// The tables whose rows it changes without row events, whether or not they are captured.
+    pub(crate) written: Vec<Name>,
 }
 
 /// What the rows behind a statement do not show.
@@ -114,7 +116,7 @@ pub(crate) struct Unseen {
 
 impl Effect {
     const fn none(rule: SkipRule) -> Self {
-        Self { rule, harms: Vec::new(), defaults: None, unseen: None }
+        Self { rule, harms: Vec::new(), defaults: None, unseen: None, written: Vec::new() }
     }
 }
 
@@ -219,6 +221,7 @@ impl<'a> Judge<'a> {
             Statement::Alter(alter) => self.alter(alter),
             Statement::Drop(names) => names.iter().for_each(|name| self.name_lost("DROP TABLE", name, Follow::Drop)),
             Statement::Truncate(name) => {
+                self.effect.written.push(self.full(name));
                 if let Some(known) = self.captured(name) {
                     self.harm(known, of_captured("TRUNCATE TABLE", known), Follow::rows(known, Rows::Emptied));
                 }
@@ -422,6 +425,7 @@ impl<'a> Judge<'a> {
 
     fn dml(&mut self, verb: &str, writes: &Writes) {
         self.effect.rule = SkipRule::OtherDml;
+        self.effect.written = writes.tables.iter().map(|target| self.full(&target.table)).collect();
         let case = self.tables.case();
         let reached = |database: &str| self.c.accessed.is_none_or(|all| all.iter().any(|d| case.same(d, database)));
         if !self.tables.all().any(|k| reached(&k.schema.database)) {
@@ -439,6 +443,7 @@ impl<'a> Judge<'a> {
         };
         let tables = self.tables;
         for name in &found.written {
+            self.effect.written.push(name.clone());
             if let Some(known) = tables.find(&name.0, &name.1) {
                 self.harm(known, what("changed", known), Follow::LeaveOut);
             }

@@ -37,7 +37,7 @@ pub(crate) use evolve::{Evolution, Rows};
 pub(crate) use facts::{Definition, Facts, Known, Name, Object, Question, Routine, View};
 pub(crate) use foreign_key::{Action, ForeignKey, foreign_keys, has_keyword};
 pub(crate) use judge::{Certainty, Context, Effect, Follow, Tables, Unseen, judge};
-pub(crate) use parse::Statement;
+pub(crate) use parse::{Statement, union_members};
 pub(crate) use session::{Session, Writer};
 
 /// A table name as written in a statement.

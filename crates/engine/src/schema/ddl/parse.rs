@@ -34,7 +34,26 @@ pub(crate) enum Statement {
     Unknown,
 }
 
+/// The tables in the `UNION` option of a CREATE TABLE or ALTER TABLE statement, if it has that option.
+pub(crate) fn union_members(sql: &[u8], sql_mode: u64) -> Option<Vec<TableName>> {
+    let mut c = Cursor::new(Tokens::new(sql, sql_mode, true));
+    while !c.take("UNION") {
+        c.step()?;
+    }
+    c.take_symbol(b'=');
+    c.take_symbol(b'(').then(|| c.tables().unwrap_or_default())
+}
+
 impl Statement {
+    /// The old and new names of the tables that it renames, in order.
+    pub(crate) fn renames(&self) -> Vec<(&TableName, &TableName)> {
+        match self {
+            Self::Rename(pairs) => pairs.iter().map(|(from, to)| (from, to)).collect(),
+            Self::Alter(alter) => Vec::from_iter(alter.renamed().map(|to| (&alter.table, to))),
+            _ => Vec::new(),
+        }
+    }
+
     /// The tables that a DDL makes, drops or renames, or whose columns or rows it may change.
     pub(crate) fn changed_tables(&self) -> Vec<&TableName> {
         match self {

@@ -2,12 +2,18 @@
 //!
 //! The loads of those rows must be visible, and none may be in progress.
 
+#![allow(clippy::disallowed_methods, reason = "these functions take a permit")]
+
+use millstream_doris_sink::client::RowSet;
 use millstream_doris_sink::client::{DorisClient, Right, Shard};
+use millstream_doris_sink::verify::{Layout, Session, SinkKey};
 use millstream_doris_sink::{Mode, SinkError};
 
 use crate::error::chain;
+use crate::schema::ident::QualifiedName;
 use crate::sink::removal::{FullPermit, Permit};
 use crate::topology::names::name_hash;
+use crate::topology::names::rebuild_prefix;
 
 /// Replaces a table that has no load in progress with an empty copy. If Doris rejects that, a process that no standby can
 /// replace uses TRUNCATE. If the permit spares rows, the table is swept instead.
@@ -18,7 +24,7 @@ pub(crate) async fn empty(
     permit: Permit<'_>,
 ) -> Result<(), SinkError> {
     if permit.full().is_none() {
-        return sweep_all(client, (database, table), permit).await;
+        return sweep(client, RowSet::new((database, table), Mode::Upsert, None), permit).await.map(drop);
     }
     let prefix = format!("ms_empty_{:016x}_", name_hash(table));
     match client.empty_table(database, table, &prefix).await {
@@ -53,47 +59,62 @@ pub(crate) async fn empty_for_snapshot(
     empty(client, database, table, permit).await
 }
 
-/// Deletes or marks all rows of an upsert table.
-pub(crate) async fn sweep_all(
-    client: &DorisClient,
-    (database, table): (&str, &str),
-    permit: Permit<'_>,
-) -> Result<(), SinkError> {
-    let Some(last) = client.max_sequence(database, table, Mode::Upsert).await? else { return Ok(()) };
-    sweep(client, (database, table), last, permit).await.map(drop)
-}
-
-/// The same for the rows whose sequence numbers are at most `up_to`. Returns how many there were.
-pub(crate) async fn sweep(
-    client: &DorisClient,
-    table: (&str, &str),
-    up_to: i64,
-    permit: Permit<'_>,
-) -> Result<u64, SinkError> {
-    client.sweep(table, up_to, permit.rows()).await
-}
-
-/// Like [`sweep`], for one shard of a merged table.
-pub(crate) async fn sweep_shard(
-    client: &DorisClient,
-    (shard, mode): (Shard<'_>, Mode),
-    up_to: i64,
-    permit: Permit<'_>,
-) -> Result<u64, SinkError> {
-    match mode {
-        Mode::Upsert => client.sweep_shard(shard, up_to, permit.rows()).await,
-        Mode::Append => client.delete_shard_history(shard, (0, up_to)).await,
+/// Deletes or marks rows, and returns how many there were.
+pub(crate) async fn sweep(client: &DorisClient, rows: RowSet<'_>, permit: Permit<'_>) -> Result<u64, SinkError> {
+    let (RowSet { database, table, mode, .. }, rows) = (rows, rows.after(permit.spared()));
+    let shard = rows.shard.map(|name| Shard::new((database, table), name));
+    let last = match (rows.up_to, shard) {
+        (Some(last), _) => Some(last),
+        (None, Some(shard)) => client.max_shard_sequence(shard, mode).await?,
+        (None, None) => client.max_sequence(database, table, mode).await?,
+    };
+    let Some(last) = last else { return Ok(0) };
+    let numbers = (rows.after.map_or(0, |after| after.saturating_add(1)), last);
+    match (mode, shard) {
+        (Mode::Upsert, _) => client.sweep_rows(rows, last, permit.rows()).await,
+        (Mode::Append, Some(shard)) => client.delete_shard_history(shard, numbers).await,
+        (Mode::Append, None) => client.empty_staging(database, table, numbers).await.map(|()| 0),
     }
 }
 
-/// Like [`sweep_all`], for one shard of a merged table.
-pub(crate) async fn empty_shard(
+/// The same for the row of an upsert table that has this key and this sequence number.
+pub(crate) async fn sweep_key(
     client: &DorisClient,
-    (shard, mode): (Shard<'_>, Mode),
+    table: (&str, &str),
+    (layout, key, sequence): (&Layout, &SinkKey, i64),
     permit: Permit<'_>,
 ) -> Result<(), SinkError> {
-    let Some(last) = client.max_shard_sequence(shard, mode).await? else { return Ok(()) };
-    sweep_shard(client, (shard, mode), last, permit).await.map(drop)
+    if permit.spared() >= Some(sequence) {
+        return Ok(());
+    }
+    client.sweep_key(table, (layout, key), sequence, permit.rows()).await.map(drop)
+}
+
+/// Deletes a row whose key no load can contain.
+pub(crate) async fn delete_key(
+    session: &mut Session,
+    (layout, key): (&Layout, &SinkKey),
+    _: FullPermit,
+) -> Result<(), SinkError> {
+    session.delete(layout, key).await
+}
+
+/// Drops the tables that were to replace `table`, except `but`. No reader has seen them, so this needs no permit.
+pub(crate) async fn drop_unfinished(
+    client: &DorisClient,
+    (pipeline, table): (u64, &QualifiedName),
+    but: &str,
+) -> Result<(), SinkError> {
+    let database = &*table.database;
+    for table in client.drop_leftovers(database, &rebuild_prefix(pipeline, &table.table), but).await? {
+        tracing::warn!(
+            database,
+            table,
+            "a rebuild was cancelled, and the Doris user lacks the privilege to drop its temporary table; drop \
+             the table manually"
+        );
+    }
+    Ok(())
 }
 
 /// What becomes of a table that is replaced.

@@ -3,6 +3,7 @@
 pub(crate) mod atomic;
 pub(crate) mod checked;
 pub(crate) mod claims;
+pub(crate) mod copy;
 mod detach;
 pub(crate) mod empty;
 pub(crate) mod finish;
@@ -219,6 +220,7 @@ impl DorisSink {
         }
         let (client, database) = (Arc::clone(&self.client), group.database.clone());
         self.tasks.spawn(async move {
+            #[allow(clippy::disallowed_methods, reason = "these rows have been moved to their target")]
             for (staging, seq) in full {
                 if let Err(e) = client.empty_staging(&database, &staging, seq).await {
                     tracing::warn!(

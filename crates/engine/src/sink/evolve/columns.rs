@@ -92,8 +92,10 @@ pub(crate) fn changes(
                 || old.values.conversion(&before.name) != new.values.conversion(&now.name)
                 || !new.values.zone.is_utc() && old.is_timestamp(before) != new.is_timestamp(now)
         };
+        let keeps_partitions =
+            |before: &TargetColumn| !before.nullable && !now.nullable && before.doris_type.fits_described(&ty);
         // In a history what is there keeps its old form, beside a new column.
-        let Some(before) = before.filter(|before| upsert || !converts(before)) else {
+        let Some(before) = before.filter(|before| upsert || !converts(before) || keeps_partitions(before)) else {
             let default = if upsert {
                 in_old_rows(evolution, (ordinal, new.mapping), now, (options, new.values))
             } else {
@@ -106,7 +108,8 @@ pub(crate) fn changes(
         carried.push(before);
         let grows = !now.doris_type.fits_described(&before.doris_type.to_string());
         // Doris changes no column by which rows are distributed.
-        all.needs_rebuild |= converts(before) || grows && old.table.keys().any(|key| key == before);
+        all.needs_rebuild |=
+            converts(before) || grows && !new.table.is_merged() && old.table.keys().any(|key| key == before);
         if before.name.to_lowercase() != name.to_lowercase() {
             renames.push((before.name.clone(), name.clone()));
         }

@@ -2,6 +2,7 @@
 //! kept, or columns that a user added. Does no I/O.
 
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable};
+use millstream_doris_sink::table::{Source, TargetColumn};
 use millstream_doris_sink::{DorisType, Mode, TargetTable};
 
 use crate::checkpoint::{Step, TableNotes};
@@ -86,6 +87,58 @@ pub(crate) fn can_carry_rows(old: &ExistingTable, new: &ExistingTable, notes: &T
         && new.columns.iter().all(|now| now.nullable || is_among(&now.name, &names))
         // Such a name may belong to another column now.
         && !notes.renames.iter().any(|(from, _)| is_among(from, &names))
+}
+
+/// The largest precision of a DECIMAL.
+const MAX_DIGITS: u8 = 38;
+
+/// A type for the values of both. Two decimals may need more digits than there are, so a copy must check its values.
+fn common_type(a: DorisType, b: DorisType) -> Option<DorisType> {
+    let scale = |ty: DorisType| match ty {
+        DorisType::Decimal { scale, .. } => Some(scale),
+        _ => ty.fits_described("largeint").then_some(0),
+    };
+    let holds_both = |ty: &DorisType| [a, b].iter().all(|one| one.fits_described(&ty.to_string()));
+    let decimal = || Some(DorisType::Decimal { precision: MAX_DIGITS, scale: scale(a)?.max(scale(b)?) });
+    [a, b].into_iter().find(holds_both).or_else(decimal)
+}
+
+/// The table with these `columns` after `change`; without one, with room for the values of `plan`. `None` if that
+/// changes nothing. Columns of unknown types are left out.
+pub(crate) fn rewritten(columns: &[ExistingColumn], plan: &TargetTable, change: Option<&Step>) -> Option<TargetTable> {
+    let column = |old: &ExistingColumn| {
+        let doris_type = Some(DorisType::Boolean)
+            .filter(|ty| ty.matches_described(&old.type_text))
+            .or_else(|| DorisType::parse(&old.type_text))?;
+        Some(TargetColumn {
+            name: old.name.clone(),
+            doris_type,
+            nullable: old.nullable,
+            source: Source::Column(usize::MAX),
+        })
+    };
+    let changed = |old: &TargetColumn| {
+        let (mut new, is_it) = (old.clone(), |name: &str| name.eq_ignore_ascii_case(&old.name));
+        match change {
+            Some(Step::Drop { name }) if is_it(name) => return None,
+            Some(Step::Rename { name, to }) if is_it(name) => new.name.clone_from(to),
+            Some(Step::Modify { name, ty, nullable }) if is_it(name) => {
+                (new.doris_type, new.nullable) =
+                    (DorisType::parse(ty).unwrap_or(old.doris_type), old.nullable || *nullable);
+            }
+            Some(_) => {}
+            None => {
+                let planned = plan.columns.iter().find(|planned| is_it(&planned.name));
+                new.doris_type =
+                    planned.and_then(|it| common_type(old.doris_type, it.doris_type)).unwrap_or(old.doris_type);
+            }
+        }
+        Some(new)
+    };
+    let (old, key_columns) =
+        (Vec::from_iter(columns.iter().filter_map(column)), columns.iter().filter(|c| c.key).count());
+    let columns = Vec::from_iter(old.iter().filter_map(changed));
+    (columns != old).then(|| TargetTable { columns, key_columns, staged: false, ..plan.clone() })
 }
 
 /// The columns of a table that do not get their values from the source.

@@ -171,6 +171,7 @@ impl Run {
             policy,
             options: EncodeOptions::default(),
             whole: false,
+            marker: crate::checkpoint::Marker { sequence: 0, time: 0 },
             skips_backfill: false,
         };
         change

@@ -5,12 +5,13 @@ use millstream_binlog::TableSchema;
 use millstream_doris_sink::EncodeOptions;
 
 use super::shaped;
+use crate::checkpoint::Marker;
 use crate::checkpoint::{Step, TableNotes};
 use crate::config::{Drops, Reread, SchemaPolicy};
 use crate::delivery::{TableMode, TargetState};
 use crate::schema::ddl::{Evolution, Rows};
 use crate::sink::evolve::columns::{ColumnChanges, Shape, changes};
-use crate::topology::{KEEPS_ROWS, MUST_ASK};
+use crate::topology::MUST_ASK;
 
 /// A statement about a table, and what holds for all of its targets.
 pub(crate) struct Change<'a> {
@@ -22,6 +23,8 @@ pub(crate) struct Change<'a> {
     pub(crate) whole: bool,
     /// Chunks wait for no high watermark (`snapshot.backfill = "skip"`): those that have entered may have been read behind the statement.
     pub(crate) skips_backfill: bool,
+    /// The sequence number and the time of the statement.
+    pub(crate) marker: Marker,
 }
 
 /// A target in front of the statement.
@@ -75,17 +78,6 @@ impl Plan {
     }
 }
 
-/// Why a table may not be read again by itself, if it may not.
-fn may_read(read: Read, policy: SchemaPolicy, notes: &TableNotes) -> Result<(), String> {
-    if read != Read::No && policy.reread == Reread::Ask {
-        return Err(MUST_ASK.to_owned());
-    }
-    if read == Read::Rebuild && notes.keeps_rows {
-        return Err(KEEPS_ROWS.to_owned());
-    }
-    Ok(())
-}
-
 impl Change<'_> {
     /// How a target follows, with what is to be remembered of that in `notes`; or why it waits for somebody.
     pub(crate) fn plan(&self, target: &Standing<'_>, notes: &mut TableNotes) -> Result<Plan, String> {
@@ -101,13 +93,17 @@ impl Change<'_> {
         let upsert = target.mode == TableMode::Upsert;
         let read = if upsert { self.read_of_upsert(target, &columns) } else { self.read_of_append(target) };
         if upsert && self.evolution.rows == Rows::Emptied {
-            notes.keeps_rows = false;
             columns.steps.push(Step::Empty);
         } else if !columns.steps.is_empty() && merged.is_none() {
             columns.steps.insert(0, Step::Describe);
         }
+        if !upsert && self.evolution.rows == Rows::Emptied && target.shapes.is_some() && self.policy.marks_truncates {
+            columns.steps.push(Step::Mark(self.marker.clone()));
+        }
         self.note(target, &columns, read, notes);
-        may_read(read, self.policy, notes)?;
+        if read != Read::No && self.policy.reread == Reread::Ask {
+            return Err(MUST_ASK.to_owned());
+        }
         if self.evolution.copied && upsert && target.shapes.is_some() && read != Read::Rebuild {
             notes.request_check();
         }
@@ -125,7 +121,11 @@ impl Change<'_> {
 
     fn read_of_upsert(&self, target: &Standing<'_>, columns: &ColumnChanges) -> Read {
         let rows = self.evolution.rows;
-        let drops_rows = matches!(rows, Rows::Dropped | Rows::Exchanged) && self.policy.drops == Drops::Follow;
+        // Only reading the table shows which rows to remove or to mark.
+        let marks =
+            target.shapes.and_then(|[_, new]| new.mapping.shape()).is_some_and(|shape| shape.keep_deleted.is_some());
+        let drops_rows =
+            matches!(rows, Rows::Dropped | Rows::Exchanged) && (self.policy.drops == Drops::Follow || marks);
         // Such a chunk has values under the wrong names, or makes the stream drop changes of which it lacks a part.
         let read_too_late = self.skips_backfill && self.evolution.reuses_a_name(self.before)
             || target.has_watermarks && (rows == Rows::Emptied || !columns.steps.is_empty());
@@ -161,8 +161,6 @@ impl Change<'_> {
             notes.history_lacks_rows |= self.evolution.rows == Rows::Exchanged;
             return;
         }
-        notes.keeps_rows |=
-            matches!(self.evolution.rows, Rows::Dropped | Rows::Exchanged) && self.policy.drops == Drops::Keep;
         // Steps that Doris refuses end in a rebuild, too.
         let may_rebuild = read == Read::Rebuild || !columns.steps.is_empty();
         if let Some([old, _]) = target.shapes.filter(|_| may_rebuild && !target.rebuilding) {
@@ -191,7 +189,7 @@ impl Change<'_> {
             (true, _, Read::Refill) => "gets the new columns and is resynced",
             (false, _, Read::Refill) => "restarts its snapshot, because the key changed during the snapshot",
             (false, Rows::Exchanged, _) => {
-                "is missing the rows of the exchanged partition (`millstream resync --truncate` starts a new history \
+                "is missing the rows of the exchanged partition (`millstream resync --rebuild` starts a new history \
                  that includes them)"
             }
             (false, Rows::Emptied | Rows::Dropped, _) => "keeps its history",

@@ -59,6 +59,10 @@ impl Steps {
         }
     }
 
+    pub(crate) fn is_running(&self, target: TargetNo) -> bool {
+        self.all.get(&target).is_some_and(|attempt| attempt.running.is_some())
+    }
+
     /// A step is to be tried again. Returns whether it is time to log that.
     pub(crate) fn retry(&mut self, target: TargetNo, why: &str, now: Instant) -> bool {
         let Some(attempt) = self.all.get_mut(&target) else { return false };

@@ -5,11 +5,11 @@
 //! | a column is added, removed or renamed | the same in Doris; a new column is refilled | the same in Doris |
 //! | a column is excluded | it is dropped | it is dropped |
 //! | an expression | refill | applies to later rows |
-//! | the time zone or the hash key | refill | waits until it is emptied |
+//! | the time zone or the hash key | refill | waits for a resync |
 //! | a column's type or conversion | rebuild | the old column is set aside |
 //! | the filter | refill and sweep | applies to later rows |
 //! | the key or the partitions | rebuild | nothing |
-//! | a column becomes replaced | rebuild | waits until it is emptied |
+//! | a column becomes replaced | rebuild | waits for a resync |
 //! | a column is no longer replaced or excluded | waits for a resync | waits for a resync |
 
 use millstream_doris_sink::{Conversion, DorisType};
@@ -19,7 +19,7 @@ use super::plan::Read;
 use crate::checkpoint::Step;
 use crate::config::{Drops, Reread, SchemaPolicy};
 use crate::delivery::TableMode;
-use crate::topology::{KEEPS_ROWS, MUST_ASK, MUST_EMPTY};
+use crate::topology::MUST_ASK;
 
 /// How the values of a column, or the result of a filter, derive from a source row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -147,9 +147,7 @@ impl Reshape {
         if target.policy.reread == Reread::Ask {
             return Err(MUST_ASK.to_owned());
         }
-        if target.keeps_rows {
-            return Err(KEEPS_ROWS.to_owned());
-        }
+
         let action = "gets the rows of this shard again".to_owned();
         Ok(Self { steps: vec![Step::Create], read: Read::Rebuild, sweep: false, action, ..self })
     }
@@ -292,16 +290,24 @@ impl Differences {
             _ if !target.is_table => Ok(Read::No),
             // Its new table has no readers yet.
             _ if target.is_rebuilding => Ok(Read::Rebuild),
-            Some(name) => Err(format!("its history has column `{name}` in clear text, {MUST_EMPTY}")),
-            None if self.settings => {
-                Err(format!("its history has values of another time zone or hash key, {MUST_EMPTY}"))
-            }
+            Some(name) => Err(format!("its history has column `{name}` in clear text")),
+            None if self.settings => Err("its history has values of another time zone or hash key".to_owned()),
             None if target.is_altering && !self.steps.is_empty() => {
                 Err("its columns must change, and an earlier schema change is unfinished".to_owned())
             }
             None => Ok(Read::No),
         }
     }
+}
+
+/// Whether rows of the first form must not stay among those of the second: a column has other values or is hidden, or,
+/// if `filter_counts`, the filter has changed.
+pub(crate) fn outdates([old, new]: [&Form; 2], filter_counts: bool) -> bool {
+    let is_outdated = |before: &FormColumn| match new.columns.iter().find(|now| now.is(before)) {
+        Some(now) => (&before.recipe, before.conversion) != (&now.recipe, now.conversion),
+        None => before.source.is_some(),
+    };
+    filter_counts && old.filter != new.filter || old.columns.iter().any(is_outdated)
 }
 
 /// The renames from one form to another, as (old, new).
@@ -326,9 +332,6 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
     if read != Read::No && target.policy.reread == Reread::Ask && !target.is_rebuilding {
         return Err(MUST_ASK.to_owned());
     }
-    if read == Read::Rebuild && keeps_rows && (!target.is_rebuilding || forms[0].has_marks()) {
-        return Err(format!("{KEEPS_ROWS}, {MUST_EMPTY}"));
-    }
     let steps = match read {
         Read::Rebuild => vec![Step::Create],
         _ if found.steps.is_empty() || !target.is_table => Vec::new(),
@@ -337,6 +340,9 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
     let action = match (read, &found.masked) {
         (Read::Rebuild, Some(name)) => {
             format!("is read again into a new table, and readers see `{name}` in clear text until that ends")
+        }
+        (Read::Rebuild, None) if keeps_rows && outdates(forms, true) => {
+            "is read again into a new table, and the rows that only Doris has stay in a dated table".to_owned()
         }
         (Read::Rebuild, None) => "is read again into a new table".to_owned(),
         (Read::Refill, _) if found.filter => "is read again, and rows outside the filter are removed".to_owned(),

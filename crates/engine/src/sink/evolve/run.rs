@@ -1,29 +1,36 @@
 //! Executes one step of a destination's schema change in Doris. Every step is safe to repeat.
 
+mod removal;
+mod rewrite;
 mod shard;
 mod swap;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use millstream_doris_sink::client::{Carried, DorisClient, Right};
+use millstream_doris_sink::client::RowSet;
+use millstream_doris_sink::client::{Carried, DorisClient};
 use millstream_doris_sink::layout::TableLayout;
+use millstream_doris_sink::merged::SHARD;
+use millstream_doris_sink::table::APPEND_SEQ;
 use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Model, Source, TargetColumn};
 use millstream_doris_sink::txn::TxnStatus;
 use millstream_doris_sink::{DorisType, Label, Mode, SinkError, TargetTable};
 
-use crate::checkpoint::{Altering, Step, Sweep, TableNotes};
+use crate::checkpoint::{Altering, Step, TableNotes};
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
-use crate::sink::doris::empty::{OldTable, empty, empty_for_snapshot, replace, sweep};
+use crate::sink::doris::claims::Ledger;
+use crate::sink::doris::empty::drop_unfinished;
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
-use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::sink::shards::Members;
-use crate::topology::names::{rebuild_name, rebuild_prefix};
 use crate::topology::{Destination, Outcome};
 
 /// How long a job of Doris is waited for in one try; it goes on, and is found by the next one.
 const JOB_PATIENCE: Duration = Duration::from_secs(10);
+
+/// How often the last load of a merged table is asked about in one try, and at which interval.
+const POLLS: (u32, Duration) = (100, Duration::from_millis(100));
 
 /// How a step ended, or why it has to be tried again.
 pub(crate) type StepResult = Result<Outcome, String>;
@@ -41,6 +48,9 @@ pub(crate) struct Work {
     pub(crate) members: Members,
     /// With `keep_deleted`, the time with which rows are marked instead of being removed.
     pub(crate) mark: Option<String>,
+    /// The row of [`Step::Mark`] has this time.
+    pub(crate) marker_time: Option<String>,
+    pub(crate) claims: Option<Arc<Ledger>>,
     /// Its last load.
     pub(crate) last: Option<Label>,
     /// For a history that continues that of an earlier table: the sequence numbers of the present table's rows.
@@ -89,46 +99,90 @@ impl Work {
 
     /// `None`: it waits for the last load.
     async fn run(&self) -> Result<Option<Outcome>, SinkError> {
-        let (client, database, table) = (&self.client, self.plan.database.as_str(), self.plan.table.as_str());
-        let Some(step) = self.change.steps.get(self.change.next) else { return Ok(Some(Outcome::Done)) };
-        if let Some(shard) = &self.destination.shard {
-            return self.run_for_shard(shard, step).await;
-        }
-        let reads_rows = matches!(step, Step::Replace | Step::Reset | Step::Clear | Step::Sweep)
-            || *step == Step::Empty && self.mark.is_some();
-        if let Some(label) = self.last.filter(|_| reads_rows)
-            && client.label_status(database, label).await? == TxnStatus::Committed
-        {
+        let Some(step) = self.change.step() else { return Ok(Some(Outcome::Done)) };
+        let only_alters = matches!(step, Step::Describe | Step::Create | Step::Adopt) || step.of_columns().is_some();
+        let swaps_in_empty_table = *step == Step::Empty
+            && self.destination.shard.is_none()
+            && self.mark.is_none()
+            && !self.notes.keeps_rows
+            && self.notes.kept_columns.is_empty();
+        if !(only_alters || swaps_in_empty_table || self.is_last_load_visible().await?) {
             return Ok(None);
         }
-        Ok(Some(match (step, step.of_columns()) {
-            (_, Some(change)) => {
-                let comment =
-                    if let Step::Add { name, .. } = step { self.layout.comments.of_column(name) } else { None };
-                client
-                    .alter_table_commented((database, table), &change, comment.unwrap_or_default(), JOB_PATIENCE)
-                    .await
-                    .map(|_| Outcome::Done)?
+        if let Some(outcome) = self.run_for_shard(step).await? {
+            return Ok(Some(outcome));
+        }
+        Ok(Some(match step {
+            Step::Add { .. } | Step::Drop { .. } | Step::Rename { .. } | Step::Modify { .. } => {
+                self.alter(step).await?
             }
-            (Step::Describe, _) => {
+            Step::Describe => {
                 let mut kept = self.kept();
-                Outcome::Fitted { steps: fitted(&self.change.steps, self.columns_of(table).await?, &mut kept), kept }
-            }
-            (Step::Create, _) => self.create().await?,
-            (Step::Replace, _) => self.replace().await?,
-            (Step::Adopt, _) => self.adopt().await?,
-            (Step::Empty | Step::Reset | Step::Clear | Step::Sweep, _) => {
-                let Some(permit) = self.permit(step) else { return Ok(Some(Outcome::Denied)) };
-                match step {
-                    Step::Empty => empty(client, database, table, permit).await?,
-                    Step::Reset => self.reset(permit).await?,
-                    Step::Clear => self.clear(permit).await?,
-                    _ => self.sweep(permit).await?,
+                Outcome::Fitted {
+                    steps: fitted(&self.change.steps, self.columns_of(&self.plan.table).await?, &mut kept),
+                    kept,
                 }
-                Outcome::Done
             }
-            _ => Outcome::Refused(format!("the state contains a schema change step that cannot be executed: {step:?}")),
+            Step::Create => self.create().await?,
+            Step::Replace => self.replace().await?,
+            Step::Adopt => self.adopt().await?,
+            Step::Empty | Step::Reset | Step::Clear | Step::Sweep => self.remove(step).await?,
+            Step::Rewrite { table, change, attempt } => self.rewrite(table, change.as_deref(), *attempt).await?,
+            Step::Mark(marker) => self.mark_truncation(marker.sequence).await?,
         }))
+    }
+
+    /// Other shards keep loading, so for a shard the next try would have a later load to wait for.
+    async fn is_last_load_visible(&self) -> Result<bool, SinkError> {
+        let Some(label) = self.last else { return Ok(true) };
+        for _ in 0..if self.destination.shard.is_some() { POLLS.0 } else { 1 } {
+            if self.client.label_status(&self.plan.database, label).await? != TxnStatus::Committed {
+                return Ok(true);
+            }
+            tokio::time::sleep(POLLS.1).await;
+        }
+        Ok(false)
+    }
+
+    /// The target's rows in the table that loads go into.
+    fn rows(&self) -> RowSet<'_> {
+        RowSet::new((&self.plan.database, &self.plan.table), self.plan.mode, self.destination.shard.as_deref())
+    }
+
+    async fn alter(&self, step: &Step) -> Result<Outcome, SinkError> {
+        let Some(change) = step.of_columns() else {
+            return Ok(Outcome::Refused(format!(
+                "the state contains a schema change step that cannot be executed: {step:?}"
+            )));
+        };
+        let comment = if let Step::Add { name, .. } = step { self.layout.comments.of_column(name) } else { None };
+        let table = (&*self.plan.database, &*self.plan.table);
+        match self.client.alter_table_commented(table, &change, comment.unwrap_or_default(), JOB_PATIENCE).await {
+            Err(e) if !e.is_retryable() && rewrite::is_about_layout(&e) => Ok(Outcome::NeedsRewrite),
+            result => result.map(|_| Outcome::Done),
+        }
+    }
+
+    async fn mark_truncation(&self, sequence: i64) -> Result<Outcome, SinkError> {
+        let time = self.marker_time.as_deref().unwrap_or_default();
+        let value = |column: &ExistingColumn| match (&*column.name, DorisType::parse(&column.type_text)) {
+            (APPEND_SEQ, _) => Some(sequence.to_string()),
+            ("_ms_op", _) => Some("t".to_owned()),
+            ("_ms_ts", _) => Some(time.to_owned()),
+            (SHARD, _) => self.destination.shard.as_deref().map(str::to_owned),
+            // A partition column needs a value.
+            (_, Some(DorisType::Date | DorisType::DateTime { .. })) if !column.nullable => {
+                time.get(..10).map(str::to_owned)
+            }
+            _ => None,
+        };
+        let columns = self.columns_of(&self.plan.table).await?;
+        if columns.is_empty() {
+            return Ok(Outcome::Done);
+        }
+        let values = Vec::from_iter(columns.iter().filter_map(|column| Some((column.name.clone(), value(column)?))));
+        let row = self.rows().after(sequence.checked_sub(1)).up_to(Some(sequence));
+        self.client.append_once(row, &values).await.map(|()| Outcome::Done)
     }
 
     fn kept(&self) -> Vec<String> {
@@ -155,16 +209,7 @@ impl Work {
         extra: &ExtraColumns,
     ) -> Result<(), SinkError> {
         let name = &self.destination.name.table;
-        for table in
-            self.client.drop_leftovers(&plan.database, &rebuild_prefix(self.pipeline, name), &plan.table).await?
-        {
-            tracing::warn!(
-                database = plan.database,
-                table,
-                "a rebuild was cancelled, and the Doris user lacks the privilege to drop its temporary table; drop \
-                 the table manually"
-            );
-        }
+        drop_unfinished(&self.client, (self.pipeline, &self.destination.name), &plan.table).await?;
         if visible.model != if plan.mode == Mode::Upsert { Model::Unique } else { Model::Duplicate } {
             return self.create_plain(plan).await;
         }
@@ -202,74 +247,6 @@ impl Work {
             }));
         }
         self.create_beside(&visible, &plan, &extra).await.map(|()| Outcome::Done)
-    }
-
-    async fn reset(&self, permit: Permit<'_>) -> Result<(), SinkError> {
-        let (client, TargetTable { database, table, .. }) = (&self.client, &self.plan);
-        let Some(found) = client.find_table(database, table).await? else {
-            self.create_plain(&self.plan).await?;
-            tracing::info!(table = %self.destination.name, "created");
-            return Ok(());
-        };
-        let ExtraColumns { kept, superseded, own } = ExtraColumns::of(&found.table.columns, &self.plan, &self.notes);
-        let (mut differences, former) = (self.plan.compare_found(&found), [kept, superseded].concat());
-        if !former.is_empty() && client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_none() {
-            differences.push(format!("columns dropped in the source or excluded: {}", former.join(", ")));
-        }
-        let Some(full) = permit.full().filter(|_| !differences.is_empty()) else { return self.clear(permit).await };
-        let replacement =
-            TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
-        self.create_beside(&found.table, &replacement, &ExtraColumns { own, ..ExtraColumns::default() }).await?;
-        replace(client, (database, table), &replacement.table, OldTable::Dropped(full)).await?;
-        tracing::info!(table = %self.destination.name, "emptied and recreated the table: {}", differences.join("; "));
-        Ok(())
-    }
-
-    async fn clear(&self, permit: Permit<'_>) -> Result<(), SinkError> {
-        let (client, TargetTable { database, table, .. }) = (&self.client, &self.plan);
-        let Some(ranges) = &self.present_rows else {
-            empty_for_snapshot(client, database, table, permit).await?;
-            tracing::info!(table = %self.destination.name, "emptied");
-            return Ok(());
-        };
-        for numbers in ranges {
-            client.empty_staging(database, table, *numbers).await?;
-        }
-        tracing::info!(
-            table = %self.destination.name,
-            "emptied the table, except for the history of the earlier table with the same name"
-        );
-        Ok(())
-    }
-
-    fn archive(&self) -> Archive<'_> {
-        Archive {
-            is_history: self.plan.mode == Mode::Append,
-            mark: self.mark.as_deref(),
-            has_unmarked: self.notes.keeps_rows,
-        }
-    }
-
-    /// For a step that removes rows.
-    fn permit(&self, step: &Step) -> Option<Permit<'_>> {
-        let reason = match (step, self.destination.sweep) {
-            (Step::Empty, _) => Reason::RemovedInSource,
-            // These rows are those of the interrupted scan.
-            (Step::Clear, _) => return grant(Reason::ReadAgain, Archive::default()),
-            (Step::Reset, _) => Reason::Requested,
-            // Only `resync --sweep` replaces the history of a shard.
-            _ if self.plan.mode == Mode::Append => Reason::Requested,
-            (_, Some(Sweep { reshaped: true, missed_deletes: false, .. })) => Reason::Reshaped,
-            _ => Reason::ReadAgain,
-        };
-        grant(reason, self.archive())
-    }
-
-    async fn sweep(&self, permit: Permit<'_>) -> Result<(), SinkError> {
-        let Some(Sweep { up_to, .. }) = self.destination.sweep else { return Ok(()) };
-        let rows = sweep(&self.client, (&self.plan.database, &self.plan.table), up_to, permit).await?;
-        tracing::info!(table = %self.destination.name, rows, "sweep done: the stale rows are removed");
-        Ok(())
     }
 
     async fn adopt(&self) -> Result<Outcome, SinkError> {

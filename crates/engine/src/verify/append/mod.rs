@@ -59,7 +59,7 @@ struct AppendSweep<'s> {
 /// Goes on with a target until all of it is settled.
 pub(crate) async fn sweep(context: &mut Context, described: Described, reader: &mut JournalReader) -> Result<(), Halt> {
     let watch = context.watch(&described.subject, None).await?;
-    let kept_up_to = kept::up_to(&context.link.setup.config, &described.subject.rows_name, false);
+    let kept_up_to = kept::up_to(&context.link.setup.config, &described.subject.rows_name, None);
     let mut sweep = AppendSweep { context, described, reader, watch, kept_up_to, found: Outcome::default() };
     sweep.watch.wait_for_loads(|mark| mark.complete).await?;
     let loads = sweep.loads().await?;

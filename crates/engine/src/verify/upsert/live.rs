@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millstream_doris_sink::InvalidDate;
-use millstream_doris_sink::client::StaleRows;
 use millstream_doris_sink::verify::{RowHash, RowText, SinkKey, SinkRange, StoredRow, Sums};
 use millstream_wire::Row;
 
 use crate::dispatch::BufferedRow;
 use crate::dispatch::verify::Lane;
 use crate::dispatch::verify::Tapped;
-use crate::schema::shape::DELETED_AT;
+use crate::sink::doris::empty::{delete_key, sweep_key};
+use crate::sink::removal::{Archive, FullPermit, Reason, grant};
 use crate::sink::shaper::now;
 use crate::verify::context::Context;
 use crate::verify::link::Halt;
@@ -72,9 +72,9 @@ impl<'c> Live<'c> {
         ordered: bool,
     ) -> Result<Self, Halt> {
         let setup = Arc::clone(&context.link.setup);
-        let watch = context.watch(&subject, Some(setup.room())).await?;
+        let watch = context.watch(&subject, Some(context.link.room())).await?;
         let order = (!ordered && !rows.table.is_whole()).then(|| SourceOrder::new(&setup, subject.collations.clone()));
-        let kept_up_to = kept::up_to(&setup.config, &subject.rows_name, watch.keeps_dropped_rows);
+        let kept_up_to = kept::up_to(&setup.config, &subject.rows_name, watch.kept_up_to);
         Ok(Self {
             context,
             subject,
@@ -142,7 +142,15 @@ impl<'c> Live<'c> {
         let (subject, lane) = (Arc::clone(&self.subject), self.context.link.lane);
         let mut stored: BTreeMap<SinkKey, Vec<RowText>> = BTreeMap::new();
         old.iter().for_each(|row| stored.entry(row.key.clone()).or_default().push(row.value.clone()));
-        let mut rewrite = Rewrite { subject, stored, rows: self.rows.clone(), repair: Some(repair), hw, lane };
+        let mut rewrite = Rewrite {
+            subject,
+            stored,
+            rows: self.rows.clone(),
+            repair: Some(repair),
+            permit: self.permit_to_delete(),
+            hw,
+            lane,
+        };
         self.context.link.call(move |stream, loads| rewrite.enter(stream, loads)).await
     }
 
@@ -158,14 +166,21 @@ impl<'c> Live<'c> {
     async fn mark_deleted(&mut self, stored: &[StoredRow<RowText>], read: &[Row]) -> Result<(), Halt> {
         let Some(value) = self.subject.mapping.shape().and_then(|shape| shape.mark(now())) else { return Ok(()) };
         let present: Vec<SinkKey> = read.iter().map(|row| self.rows.key(row)).collect();
-        let (client, plan) = (&self.context.link.setup.client, &self.subject.plan);
+        let archive = Archive { has_marks: true, mark: Some(&value), ..Archive::default() };
         for StoredRow { key, seq, .. } in stored.iter().filter(|row| !present.contains(&row.key)) {
-            let Some(seq) = *seq else { continue };
+            let reason = if self.has_moved(key).await? { Reason::Reshaped } else { Reason::ReadAgain };
+            let (Some(seq), Some(permit)) = (*seq, grant(reason, archive)) else { continue };
             self.watch.check().await?;
-            let mark = StaleRows::Mark { column: DELETED_AT, value: &value };
-            client.sweep_key((&plan.database, &plan.table), (&self.rows.layout, key), seq, mark).await?;
+            let (client, plan) = (&self.context.link.setup.client, &self.subject.plan);
+            sweep_key(client, (&plan.database, &plan.table), (&self.rows.layout, key, seq), permit).await?;
         }
         Ok(())
+    }
+
+    /// For the rows that a repair does not find in the source. Comparisons skip kept and marked rows.
+    fn permit_to_delete(&self) -> Option<FullPermit> {
+        let has_marks = self.subject.mapping.shape().is_some_and(|shape| shape.keep_deleted.is_some());
+        grant(Reason::ReadAgain, Archive { has_marks, ..Archive::default() })?.full()
     }
 
     /// Counts the rows that `keep_deleted` has marked.
@@ -184,7 +199,7 @@ impl Sides for Live<'_> {
     type Error = Halt;
 
     fn terms(&self) -> Terms {
-        let (room, widest) = (self.context.link.setup.room(), self.context.progress.with(|_, cursor| cursor.widest));
+        let (room, widest) = (self.context.link.room(), self.context.progress.with(|_, cursor| cursor.widest));
         Terms {
             ordered: self.ordered,
             kept_up_to: self.kept_up_to,
@@ -272,9 +287,11 @@ impl Sides for Live<'_> {
         self.enter((&keys, &stored), read, hw).await;
         for key in &keys {
             // No load can name such a key, so none can race with this. Where Doris refuses, the key stays a difference.
-            if keys::values(&self.rows.table, &mut self.rows.layout, key).is_none() {
+            if keys::values(&self.rows.table, &mut self.rows.layout, key).is_none()
+                && let Some(permit) = self.permit_to_delete()
+            {
                 self.watch.check().await?;
-                self.context.doris.delete(&self.rows.layout, key).await.ok();
+                delete_key(&mut self.context.doris, (&self.rows.layout, key), permit).await.ok();
             }
         }
         Ok(())

@@ -19,6 +19,7 @@ use self::shaped::ShapedRows;
 use crate::cascades::Work;
 use crate::config::SnapshotMode;
 use crate::dispatch::verify::Lane;
+use crate::schema::shape::DELETED_AT;
 use crate::sink::periods::Retention;
 use crate::snapshot::pool::TableReader;
 use crate::verify::context::{Context, Described};
@@ -38,6 +39,9 @@ const FEW_KEYS: u64 = 100;
 /// Goes on with a target until all of it is settled.
 pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result<(), Halt> {
     let mut rows = rows(&context.link.setup, &described)?;
+    if !context.omits_rows {
+        rows.omitted = Omitted::None;
+    }
     let ordered = keys::is_ordered(&rows.table, context.link.setup.encoding.invalid_date == InvalidDate::Epoch);
     let total = context.doris.count(&rows.layout, &SinkRange::default()).await?;
     let bounds = bounds(context, &mut rows, total, ordered).await?;
@@ -71,18 +75,27 @@ pub(crate) async fn sweep(context: &mut Context, described: Described) -> Result
     Ok(())
 }
 
-/// A cascade round for one target, by value. Returns `false` if the whole table must be compared instead.
-pub(crate) async fn repair_suspects(context: &mut Context, described: Described, work: &Work) -> Result<bool, Halt> {
-    let rows = rows(&context.link.setup, &described)?;
-    let mut live = Live::open(context, described.subject, rows, true).await?;
+/// What may still be wrong in a target after its suspects were looked up.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Left {
+    Nothing,
+    /// The source's rows are written, but Doris cannot find their old versions by value.
+    StaleRows,
+    Anything,
+}
+
+/// A cascade round for one target, by value.
+pub(crate) async fn repair_suspects(context: &mut Context, described: &Described, work: &Work) -> Result<Left, Halt> {
+    let rows = rows(&context.link.setup, described)?;
+    let mut live = Live::open(context, Arc::clone(&described.subject), rows, true).await?;
     // Doris must have the rows that the cascades have changed, or the lookup would miss them.
     live.wait_for_loads().await?;
+    let mut left = Left::Nothing;
     for (columns, values) in &work.values {
-        if !Box::pin(live.repair_values(columns, values)).await? {
-            return Ok(false);
-        }
+        let sets_null = columns.iter().any(|column| work.updated.get(column) == Some(&true));
+        left = left.max(Box::pin(live.repair_values((columns, sets_null), values)).await?);
     }
-    live.wait_for_loads().await.map(|()| true)
+    live.wait_for_loads().await.map(|()| left)
 }
 
 fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) -> Result<Rows, Halt> {
@@ -101,6 +114,9 @@ fn rows(setup: &Setup, Described { subject, found, dialect, .. }: &Described) ->
         Some(shaped) => shaped.restrict(layout),
         None => layout,
     };
+    // Marked rows stay so after `keep_deleted` is removed.
+    let has_marks = found.columns.iter().any(|column| column.name == DELETED_AT);
+    let layout = if has_marks { layout.only_where_null(DELETED_AT) } else { layout };
     let omitted = match setup.config.snapshot.mode {
         SnapshotMode::Never => Omitted::All,
         _ if sql.is_filtered() => Omitted::Marked,

@@ -11,6 +11,7 @@ use crate::dispatch::BufferedRow;
 use crate::dispatch::Dispatcher;
 use crate::dispatch::verify::{Lane, Tap};
 use crate::error::RunError;
+use crate::sink::removal::FullPermit;
 use crate::verify::link::Loads;
 use crate::verify::link::Stream;
 use crate::verify::proof::Repair;
@@ -25,6 +26,8 @@ pub(super) struct Rewrite {
     pub(super) repair: Option<Repair<BufferedRow>>,
     pub(super) hw: HighWatermark,
     pub(super) lane: Lane,
+    /// Without it, no row is deleted because the source lacks it.
+    pub(super) permit: Option<FullPermit>,
     /// The rows that Doris had of each key.
     pub(super) stored: BTreeMap<SinkKey, Vec<RowText>>,
 }
@@ -55,7 +58,7 @@ impl Rewrite {
         let (target, name) = (self.subject.index, stream.dispatcher.cascades().name(&table.schema));
         let emit = |dispatcher: &mut Dispatcher, op, row: &[(usize, ColumnValue<'_>)], bytes| match self.lane {
             Lane::Verify => dispatcher.emit_repair(target, op, row),
-            Lane::Lookup | Lane::Compare => dispatcher.emit_cascaded(target, op, row, bytes),
+            Lane::Round(_) => dispatcher.emit_cascaded(target, op, row, bytes),
         };
         for (key, row) in repair.into_rows() {
             let values = keys::values(table, layout, &key);
@@ -64,6 +67,10 @@ impl Rewrite {
             }
             let (bytes, row) =
                 (row.as_ref().map_or(0, BufferedRow::len), row.as_ref().map(|row| row.values(&table.schema, defaults)));
+            loads.repaired = loads.repaired.saturating_add((self.lane != Lane::Verify).into());
+            if row.is_none() && self.permit.is_none() {
+                continue;
+            }
             if let Some(shaped) = shaped {
                 let stored = self.stored.get(&key).map_or(&[][..], Vec::as_slice);
                 shaped
@@ -73,7 +80,6 @@ impl Rewrite {
             } else if let Some(values) = values {
                 emit(stream.dispatcher, Op::Delete, &keys::tombstone(&table.schema, &values), 0)?;
             }
-            loads.repaired = loads.repaired.saturating_add((self.lane != Lane::Verify).into());
         }
         let outputs = stream.dispatcher.outputs();
         let is_full = outputs.batch_bytes(target) >= outputs.load_limit(target);

@@ -75,7 +75,7 @@ impl Scan {
         judged: &Judged,
     ) -> Result<(Chunk, Option<HighWatermark>), Halt> {
         let setup = &context.link.setup;
-        let fitting = (setup.room() / 5).checked_div(self.row_bytes).map_or(u64::MAX, count);
+        let fitting = (context.link.room() / 5).checked_div(self.row_bytes).map_or(u64::MAX, count);
         let most = context.at_once(setup.config.snapshot.chunk_rows.min(fitting));
         let (read, reach, hw) = if rows.table.is_whole() {
             let begin = || context.source.full_scan(Arc::clone(&rows.table), most, judged.clone());

@@ -12,7 +12,7 @@ use millstream_doris_sink::verify::{Layout, RowText};
 use super::keys;
 use crate::error::RunError;
 use crate::key::KeyValue;
-use crate::schema::shape::{DELETED_AT, Origin, Shape};
+use crate::schema::shape::{Origin, Shape};
 use crate::sink::mapping::SHAPED;
 use crate::sink::shaper::{ShapedRow, Shaper};
 
@@ -60,14 +60,14 @@ impl ShapedRows {
         &self.compared
     }
 
-    /// Leaves out the columns that cannot be computed again, and the rows that are marked as deleted.
+    /// Leaves out the columns that cannot be computed again.
     pub(super) fn restrict(&self, mut layout: Layout) -> Layout {
         for (column, origin) in self.shape.schema.columns.iter().zip(&self.shape.origins) {
             if origin.is_volatile() {
                 layout = layout.without(&column.name, "it depends on the time of the change");
             }
         }
-        if self.shape.keep_deleted.is_some() { layout.only_where_null(DELETED_AT) } else { layout }
+        layout
     }
 
     /// Writes the text of the shaped row. Returns `false` if the row is outside the filter. A row that cannot be shaped
@@ -103,8 +103,6 @@ impl ShapedRows {
             Some(Err(_)) => return Ok(()),
             None => false,
         };
-        // The source has deleted the row, and `keep_deleted` marks such a row in Doris instead.
-        let is_kept = row.is_none() && shape.keep_deleted.is_some();
         let extra_key = |old: &RowText| -> Option<Vec<KeyValue>> {
             let value = |at: &usize| {
                 let column = shape.schema.columns.get(*at)?;
@@ -112,8 +110,8 @@ impl ShapedRows {
             };
             shape.extra_key.iter().map(value).collect()
         };
-        let stale: Vec<Vec<KeyValue>> = if is_kept || shape.extra_key.is_empty() {
-            (!is_kept && !is_inside).then(Vec::new).into_iter().collect()
+        let stale: Vec<Vec<KeyValue>> = if shape.extra_key.is_empty() {
+            (!is_inside).then(Vec::new).into_iter().collect()
         } else {
             stored.iter().filter_map(extra_key).collect()
         };

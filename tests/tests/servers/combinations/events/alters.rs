@@ -26,8 +26,12 @@ pub(super) const EVENTS: &[Event] = &[
         .only(|kind| !kind.has(Keyless) && !kind.has(Shard)),
     source("add_key", |cell| alter(cell, "ADD PRIMARY KEY (id)")).only(|kind| kind.has(Keyless)),
     source("rename_column", |cell| rename(cell, &[("a", "a2")])),
-    source("rename_key", |cell| rename(cell, &[("id", "id2")])).only(|kind| !kind.has(Shard)),
-    source("rename_inputs", |cell| rename(cell, &[("flag", "flag2"), ("phone", "phone2"), ("day", "day2")])),
+    source("rename_key", |cell| in_all_shards(cell, |cell| rename(cell, &[("id", "id2")]))),
+    source("unsigned_key", |cell| in_all_shards(cell, |cell| alter(cell, "MODIFY id BIGINT UNSIGNED NOT NULL")))
+        .only(|kind| kind.has(Shard)),
+    source("rename_inputs", |cell| {
+        in_all_shards(cell, |cell| rename(cell, &[("flag", "flag2"), ("phone", "phone2"), ("day", "day2")]))
+    }),
     source("swap_columns", |cell| rename(cell, &[("a", "b"), ("b", "a")])),
     source("drop_column", |cell| drop_column(cell, "a")),
     source("drop_column_follow", |cell| drop_column(cell, "a")).after(follow_drops),
@@ -49,6 +53,15 @@ pub(super) const EVENTS: &[Event] = &[
 
 fn alter(cell: &mut Cell, clauses: &str) -> String {
     format!("ALTER TABLE {} {clauses};\n", cell.subject())
+}
+
+fn in_all_shards(cell: &mut Cell, happen: fn(&mut Cell) -> String) -> String {
+    (0..cell.tables.len())
+        .map(|_| {
+            cell.tables.rotate_left(1);
+            happen(cell)
+        })
+        .collect()
 }
 
 fn differs(cell: &mut Cell, columns: &[&'static str]) {

@@ -7,6 +7,7 @@ pub(super) const EVENTS: &[Event] = &[
     Event::new("doris_drop_column", Action::Doris(|target| format!("ALTER TABLE {target} DROP COLUMN a"))),
     Event::new("resync", Action::Resync("")),
     Event::new("resync_sweep", Action::Resync("--sweep")),
+    Event::new("resync_rebuild", Action::Resync("--rebuild")),
     Event::new("resync_truncate", Action::Resync("--truncate")),
     Event::new("resync_all_rebuild", Action::Restart(Restart::Resync("resync --all --rebuild"))),
     Event::new("resync_all_truncate", Action::Restart(Restart::Resync("resync --all --truncate"))),

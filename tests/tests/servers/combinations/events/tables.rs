@@ -8,15 +8,17 @@ use super::super::table::{ASIDE, DATABASE, Table};
 use super::{Event, follow_drops, in_history, source};
 
 pub(super) const EVENTS: &[Event] = &[
-    source("truncate", |cell| {
-        in_history(cell, |leeway| leeway.may_keep(BeforeEvent));
-        format!("TRUNCATE {};\n", cell.subject())
-    }),
+    source("truncate", |cell| format!("TRUNCATE {};\n", cell.subject())),
     source("drop_partition", drop_partition).only(can_have_partitions).after(partition),
     source("drop_partition_follow", drop_partition).only(can_have_partitions).after(|cell| {
         partition(cell);
         follow_drops(cell);
     }),
+    source("drop_partition_and_rebuild", |cell| {
+        format!("{}ALTER TABLE {} MODIFY id BIGINT UNSIGNED NOT NULL;\n", drop_partition(cell), cell.subject())
+    })
+    .only(|kind| can_have_partitions(kind) && !kind.is_append())
+    .after(partition),
     source("drop", drop_table),
     source("drop_follow", drop_table).after(follow_drops),
     source("drop_create", drop_and_create),

@@ -39,7 +39,7 @@ fn a_few_seconds(rng: &mut Rng) -> Duration {
 
 fn resync(run: &mut Run<'_>, rng: &mut Rng) {
     let (table, has_history) = run.victims[rng.usize(..run.victims.len())].clone();
-    let truncate = if rng.bool() || has_history { "--truncate" } else { "" };
+    let truncate = if rng.bool() || has_history { ["--truncate", "--rebuild"][rng.usize(..2)] } else { "" };
     run.start(&format!("resync {truncate} {table}"));
 }
 

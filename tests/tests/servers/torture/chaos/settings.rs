@@ -101,6 +101,7 @@ chunk_rows = {chunk}
 rows_per_second = {rate}
 [schema]
 drops = "{drops}"
+truncate_markers = true
 [sink]
 type = "doris"
 fe = ["{fe_url}"]

@@ -118,7 +118,7 @@ fn finds_damaged_history(run: &mut Run<'_>, tables: &mut [Table], rng: &mut Rng)
     if output.exit.code != DIFFERENT && lines(&output).all(|line| line["not_compared"] == 0) {
         return Err(format!("`verify` misses a doubled row of uid {uid} in {}: {}", target.name, output.stdout));
     }
-    let command = format!("resync --truncate {table}");
+    let command = format!("resync --rebuild {table}");
     run.note_resync(&command);
     eventually(run, |run| {
         let output = run.engines.run(&command)?;

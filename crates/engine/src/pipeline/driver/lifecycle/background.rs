@@ -110,6 +110,7 @@ impl Background {
         self.postponed.extend(now.checked_add(pause).map(|at| (table.clone(), at)));
     }
 
+    #[allow(clippy::disallowed_methods, reason = "no reader has seen this table")]
     pub(super) fn drop_leftover(&mut self, client: Option<Arc<DorisClient>>, table: QualifiedName) {
         self.others.spawn(async move {
             while let Some(client) = &client
@@ -168,7 +169,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             }
             let (preparer, renewal) =
                 (Arc::clone(self.preparer), self.store.renewal(&table.database, &table.table)?.map(Box::new));
-            let empties = self.dispatcher.topology().request(&table).truncate;
+            let empties = self.dispatcher.topology().request(&table).starts_over();
             let siblings = self.siblings(&table);
             self.background.describing.spawn(async move {
                 let found = preparer.describe(&table, renewal.as_deref(), empties, &siblings).await;

@@ -85,18 +85,41 @@ async fn other_writer(
     ledger.sharer(&ledger.claimant.slot(&preparer.config, source, target)).await
 }
 
-/// The outcome of a step that would remove another pipeline's data from a one-to-one target.
+/// Those of the merged `tables` that other pipelines load too.
+pub(super) async fn shared(
+    preparer: &TablePreparer,
+    tables: Vec<QualifiedName>,
+) -> Result<BTreeSet<QualifiedName>, RunError> {
+    let Some(ledger) = &preparer.claims else { return Ok(BTreeSet::new()) };
+    for table in &tables {
+        ledger.look(&table.database, Some(&table.table.to_lowercase())).await?;
+    }
+    Ok(tables.into_iter().filter(|table| ledger.is_shared(table)).collect())
+}
+
+/// The outcome of a step that would remove another pipeline's data.
 pub(super) async fn forbidden(
     preparer: &TablePreparer,
     source: &QualifiedName,
     work: &Work,
 ) -> Result<Option<Outcome>, String> {
     let only_adds = |step: &Step| matches!(step, Step::Describe | Step::Add { .. } | Step::Modify { .. } | Step::Adopt);
-    if work.change.steps.get(work.change.next).is_none_or(only_adds) {
+    let table = &work.destination.name;
+    let is_shared = || preparer.claims.as_ref().is_some_and(|ledger| ledger.is_shared(table));
+    if work.change.step().is_none_or(only_adds) && !(work.destination.awaits_refill() && is_shared()) {
         return Ok(None);
     }
-    Ok(other_writer(preparer, source, &work.destination.name).await.map_err(|e| e.to_string())?.map(|name| {
-        Outcome::Shared(format!(
+    let other = other_writer(preparer, source, table).await.map_err(|e| e.to_string())?;
+    if preparer.claims.as_ref().is_some_and(|ledger| ledger.has_notices()) {
+        return Err("another pipeline has replaced a merged table".to_owned());
+    }
+    if matches!(work.change.step(), Some(Step::Rewrite { .. })) && is_shared() && !work.change.requested {
+        let why = "its new types need a copy of the merged table, which other pipelines also load. A resync of this shard \
+                   makes that copy, and those pipelines then read their shards again";
+        return Ok(Some(Outcome::Shared(why.to_owned())));
+    }
+    Ok(other.map(|name| {
+Outcome::Shared(format!(
             "pipeline {name:?} also writes to it, and would lose its data. Merge the tables into a new one with `shard`, \
              or retire that pipeline, before the resync"
         ))
@@ -160,6 +183,19 @@ impl<B: Backend> Lifecycle<'_, B> {
                     self.apply(TableEvent::Appeared(table))?;
                 }
             }
+        }
+        for (database, notice) in ledger.take_notices() {
+            let table = QualifiedName::new(&database, &notice.target);
+            let why =
+                format!("another pipeline has replaced {table} or created it again, so it may lack rows of this shard");
+            let members = self.dispatcher.topology().members(&table).map(|(no, _)| (no, why.clone())).collect();
+            self.apply(TableEvent::Damaged(members))?;
+            self.store.flush()?;
+            let ledger = Arc::clone(&ledger);
+            self.background
+                .claims
+                .releasing
+                .spawn(async move { ledger.release([(database, vec![notice])].into(), Vec::new()).await });
         }
         self.release_claims(&ledger)?;
         if self.background.claims.schedule.is_none() {

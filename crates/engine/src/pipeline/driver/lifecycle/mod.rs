@@ -128,7 +128,12 @@ impl<B: Backend> Lifecycle<'_, B> {
         };
         let always_swept = Arc::new(self.dispatcher.targets().filter(places_rows).map(|target| target.no).collect());
         while self.wants_barrier() {
+            let renamable = self.dispatcher.topology().renamable().cloned().collect();
+            let shared = Arc::new(claims::shared(self.preparer, renamable).await?);
+            // For a truncation marker.
+            self.dispatcher.outputs_mut().next_seq()?;
             let barrier = Barrier {
+                shared,
                 proof,
                 here: self.dispatcher.merge().position().cloned(),
                 offset: self.dispatcher.closed_at().clone(),

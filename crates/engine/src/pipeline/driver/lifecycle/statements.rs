@@ -6,8 +6,10 @@
 //! continues. Only a target whose Doris table still has to be altered holds back its rows.
 
 use super::Lifecycle;
+use crate::checkpoint::Marker;
 use crate::checkpoint::Remark;
 use crate::checkpoint::{Backend, LogPlace, StoredTable, TableNotes};
+use crate::config::Drops;
 use crate::config::SchemaPolicy;
 use crate::delivery::{TableMode, TargetNo, TargetOffset, TargetState};
 use crate::dispatch::{ChangedTable, Held, TableVersion};
@@ -43,13 +45,17 @@ impl<B: Backend> Lifecycle<'_, B> {
         if let Some(history) = self.dispatcher.history_with(&behind) {
             self.store.set_remark(Remark::History, &history)?;
         }
+        let marker = Marker {
+            sequence: self.dispatcher.outputs_mut().next_seq()?,
+            time: held.time().unwrap_or_else(crate::sink::shaper::now),
+        };
         for changed in &held.tables {
             // Its targets may have been quarantined or released while the statement waited.
             match (&changed.follow, self.dispatcher.served(&changed.name)) {
                 (Follow::Replace | Follow::Drop, _) => self.replace(changed, proof).await?,
                 (_, None) => {}
                 (Follow::Evolve(evolution), Some(table)) => {
-                    self.evolve((table, changed), evolution, &behind, proof).await?
+                    self.evolve((table, changed), evolution, (&behind, marker.clone()), proof).await?
                 }
                 (Follow::Renew, _) => self.renew(changed, &changed.what)?,
                 (Follow::LeaveOut, Some(table)) => {
@@ -72,12 +78,17 @@ impl<B: Backend> Lifecycle<'_, B> {
     /// A table is dropped or renamed, or another one has its name.
     async fn replace(&mut self, changed: &ChangedTable, proof: AllCommitted) -> Result<(), RunError> {
         let ChangedTable { name, gone, statement, follow, .. } = changed.clone();
-        let (TablePreparer { config, case, client, claims, .. }, dispatcher) = (&**self.preparer, &*self.dispatcher);
+        let preparer = self.preparer;
+        let (TablePreparer { config, case, client, claims, .. }, dispatcher) = (&**preparer, &*self.dispatcher);
         let renamed = changed.renamed.as_ref().filter(|new| dispatcher.wants(&new.database, &new.table));
         let fate = if gone && follow == Follow::Drop { Fate::Dropped } else { Fate::Renamed(renamed) };
         let removal = Removal::plan((config, *case), dispatcher.topology(), (&name, fate), |no| {
             self.sink.last_label(dispatcher.numbered(no).map_or_else(|| dispatcher.delivery().lane(no), OpenLoad::lane))
         });
+        if let Some(event) = removal.inheritance(self.store, &statement)? {
+            self.apply(event)?;
+            self.store.flush()?;
+        }
         removal.run(client.as_deref(), claims.as_deref()).await?;
         let emptied = removal.empties;
         let done = if !gone {
@@ -99,7 +110,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         &mut self,
         (index, changed): (usize, &ChangedTable),
         evolution: &Evolution,
-        behind: &TargetOffset,
+        (behind, marker): (&TargetOffset, Marker),
         proof: AllCommitted,
     ) -> Result<(), RunError> {
         let (before, notes) = self.store.table(&changed.name.database, &changed.name.table)?;
@@ -110,7 +121,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             let collations = self.preparer.collations(&evolution.schema).await?;
             self.learn(collations);
         }
-        let Evolved { table, version, mut notes, plans } = match self.plan(index, evolution, &before, notes) {
+        let Evolved { table, version, mut notes, plans } = match self.plan((index, marker), evolution, &before, notes) {
             Ok(evolved) => evolved,
             Err(why) => return self.renew(changed, &format!("{}; {why}", changed.what)),
         };
@@ -145,7 +156,8 @@ impl<B: Backend> Lifecycle<'_, B> {
             return Ok(false);
         };
         let (before, known) = self.store.table(&changed.name.database, &changed.name.table)?;
-        let Ok(Evolved { table, version, mut notes, plans }) = self.plan(index, evolution, &before, known.clone())
+        let Ok(Evolved { table, version, mut notes, plans }) =
+            self.plan((index, Marker::default()), evolution, &before, known.clone())
         else {
             return Ok(false);
         };
@@ -194,7 +206,7 @@ impl<B: Backend> Lifecycle<'_, B> {
     /// What a table is after a statement, and what becomes of its targets; or why it cannot be captured like that.
     fn plan(
         &self,
-        index: usize,
+        (index, marker): (usize, Marker),
         evolution: &Evolution,
         before: &StoredTable,
         mut notes: TableNotes,
@@ -211,7 +223,27 @@ impl<B: Backend> Lifecycle<'_, B> {
             let server = self.preparer.server_uuid.clone();
             notes.from_catalog = Some(LogPlace { server, file: end.file.to_string(), offset: end.offset });
         }
-        let table = TableSpec::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
+        let name = QualifiedName::of(schema);
+        if matches!(evolution.rows, Rows::Dropped | Rows::Exchanged)
+            && self.policy(&name).drops == Drops::Keep
+            && !self.dispatcher.topology().upserts_of(&name).is_empty()
+        {
+            notes.keep_rows(marker.sequence);
+        }
+        let mut table = TableSpec::new(config, case, before.evolved(evolution), &notes).map_err(|e| e.to_string())?;
+        for shard in self
+            .dispatcher
+            .of_table(index)
+            .into_iter()
+            .filter_map(|index| self.dispatcher.target(index))
+            .filter(|target| target.shard().is_some())
+        {
+            table.follow_key_renames(
+                ((&shard.database, &shard.visible), shard.mode),
+                (&shard.mapping, &evolution.was),
+                &mut notes,
+            );
+        }
         let version = table.version(config, case, self.collations).map_err(|e| e.to_string())?;
         // As without `sink.keyless`, the table waits for a statement that gives it a key again.
         let mut modes =
@@ -222,7 +254,8 @@ impl<B: Backend> Lifecycle<'_, B> {
         let change = Change {
             before: &before.schema,
             evolution,
-            policy: self.policy(&QualifiedName::of(schema)),
+            policy: self.policy(&name),
+            marker,
             options: encode_options(config),
             whole: table.is_whole(),
             skips_backfill: config.skips_backfill(),

@@ -9,6 +9,7 @@ use crate::error::RunError;
 use crate::merge::KeyRange;
 use crate::planner::name;
 use crate::schema::ident::QualifiedName;
+use crate::schema::shape::deletion_mark;
 use crate::sink::evolve::run::{StepResult, Work};
 use crate::sink::layout::ColumnNames;
 use crate::sink::open_load::Writer;
@@ -47,6 +48,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             self.sink.forget_names(lane);
         }
         self.dispatcher.outputs_mut().set_gate(index, gate, &table);
+        self.dispatcher.watch_kept_keys(no);
         Ok(())
     }
 
@@ -89,7 +91,15 @@ impl<B: Backend> Lifecycle<'_, B> {
             self.background.will_empty = false;
         }
         let waits = |no| self.background.will_empty && self.dispatcher.topology().destination(no).is_ok_and(empties);
-        let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no));
+        let topology = self.dispatcher.topology();
+        let has_turn = |no| {
+            let Ok(Destination { name, .. }) = topology.destination(no) else { return true };
+            let is_quiet = |(other, shard): (TargetNo, &Destination)| {
+                shard.is_quarantined() || self.rests(other, settled) && !self.background.steps.is_running(other)
+            };
+            topology.exclusive_shard(name).is_none_or(|owner| owner == no && topology.members(name).all(is_quiet))
+        };
+        let due = self.background.steps.due(now, |no| self.rests(no, settled) && !waits(no) && has_turn(no));
         self.background.is_due |= self.background.will_empty;
         for no in due {
             let (work, hooks, preparer) = (self.work(no)?, self.hooks.clone(), Arc::clone(self.preparer));
@@ -144,6 +154,14 @@ impl<B: Backend> Lifecycle<'_, B> {
         Ok(Some((
             Work {
                 client: client.clone(),
+                claims: self.preparer.claims.clone(),
+                marker_time: match change.step() {
+                    Some(Step::Mark(marker)) => deletion_mark(
+                        &self.preparer.config.expression_settings(source, self.preparer.case),
+                        marker.time,
+                    ),
+                    _ => None,
+                },
                 pipeline: outputs.pipeline(),
                 destination: destination.clone(),
                 change: change.clone(),
@@ -165,7 +183,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let is_in_epoch = self.dispatcher.delivery().committed_state(no).is_some();
         let result = match result {
             Ok(Outcome::Refused(why) | Outcome::Shared(why)) if is_in_epoch => Err(why),
-            Ok(Outcome::NeedsRefill | Outcome::Denied) if is_in_epoch => Err("an epoch is being committed".to_owned()),
+            Ok(Outcome::NeedsRefill) if is_in_epoch => Err("an epoch is being committed".to_owned()),
             Ok(Outcome::NeedsRestart) => {
                 let table = self.dispatcher.topology().source_of(no)?;
                 return Err(RunError::away(format!(

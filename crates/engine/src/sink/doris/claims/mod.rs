@@ -4,6 +4,7 @@
 
 #[cfg(test)]
 mod model_tests;
+mod notices;
 mod owners;
 mod retire;
 mod rules;
@@ -64,6 +65,9 @@ struct Book {
     /// Databases in which the account may not use claims.
     unclaimed: BTreeSet<String>,
     is_retired: bool,
+    /// Notices that wait for the loop, and the database, table and version of all that were received.
+    notices: Vec<(String, Claim)>,
+    received: BTreeSet<(String, String, i64)>,
 }
 
 impl Book {
@@ -194,6 +198,7 @@ impl Ledger {
             other => other?,
         };
         self.note_retirement(claims.as_deref().unwrap_or_default())?;
+        self.receive(database, claims.as_deref().unwrap_or_default());
         let mut book = self.book();
         for own in claims.iter().flatten().filter(|claim| claim.pipeline == self.claimant.pipeline) {
             book.version = book.version.max(own.version);
@@ -437,13 +442,19 @@ impl Ledger {
         Ok(())
     }
 
-    async fn look(&self, database: &str, target: Option<&str>) -> Result<(), RunError> {
+    pub(crate) async fn look(&self, database: &str, target: Option<&str>) -> Result<(), RunError> {
         let summary = match timeout(PATIENCE, self.client.claims(database).summary(target)).await {
             Ok(Err(e)) if e.is_auth() && self.book().unclaimed.contains(database) => return Ok(()),
             Ok(summary) => summary.map_err(unanswered)?,
             Err(_) => return Err(RunError::away(format!("reading {database}.ms_claims timed out"))),
         };
         self.note_retirement(&summary)?;
+        // A summary lacks the versions.
+        if summary.iter().any(|claim| claim.pipeline == self.claimant.pipeline && notices::is_open(claim))
+            && let Err(Trouble::Run(e)) = self.read(database, &[]).await
+        {
+            return Err(e);
+        }
         let (view, mut book) = (View::new(&summary, self.claimant.pipeline), self.book());
         let won = core::mem::take(&mut book.won);
         let is_read = |(of, table, _): &Slot| of == database && target.is_none_or(|target| target == table);

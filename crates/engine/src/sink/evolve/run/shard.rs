@@ -1,27 +1,20 @@
-//! Executes the steps of one shard of a merged table. The table only grows, and no step touches another shard's rows.
+//! Executes the steps of one shard of a merged table. No step removes another shard's rows or columns.
 
-use std::time::Duration;
+use millstream_doris_sink::SinkError;
 
-use millstream_doris_sink::client::Shard;
-use millstream_doris_sink::txn::TxnStatus;
-use millstream_doris_sink::{Mode, SinkError};
-
+use super::rewrite::is_about_layout;
 use super::{JOB_PATIENCE, Work};
 use crate::checkpoint::Step;
-use crate::sink::doris::empty::{empty_shard, sweep_shard};
-use crate::sink::removal::Permit;
+use crate::error::chain;
+
+use crate::sink::evolve::fit::rewritten;
 use crate::sink::shards::does_not_fit;
 use crate::topology::Outcome;
 
-/// How often the last load of the merged table is asked about in one try, and at which interval.
-const POLLS: (u32, Duration) = (100, Duration::from_millis(100));
-
 impl Work {
-    /// `None`: it waits for the last load.
-    pub(super) async fn run_for_shard(&self, name: &str, step: &Step) -> Result<Option<Outcome>, SinkError> {
-        let shard = Shard::new((&self.plan.database, &self.plan.table), name);
-        if matches!(step, Step::Empty | Step::Reset | Step::Clear | Step::Sweep) && !self.is_last_load_visible().await?
-        {
+    /// `None`: the target is no shard, or the rest of the step is as for any target.
+    pub(super) async fn run_for_shard(&self, step: &Step) -> Result<Option<Outcome>, SinkError> {
+        if self.destination.shard.is_none() {
             return Ok(None);
         }
         if self.may_create() {
@@ -30,59 +23,37 @@ impl Work {
                 return Ok(Some(Outcome::Damaged(damaged)));
             }
         }
-        Ok(Some(match step {
-            Step::Add { .. } => self.add_column(step).await?,
-            Step::Adopt => self.grow().await?,
-            Step::Empty | Step::Reset | Step::Clear | Step::Sweep => match self.permit(step) {
-                Some(permit) => self.remove_from_shard(shard, step, permit).await?,
-                None => Outcome::Denied,
-            },
-            _ => Outcome::Refused(format!("the state contains a step that a merged table does not allow: {step:?}")),
-        }))
+        Ok(match step {
+            Step::Add { .. } => Some(self.add_column(step).await?),
+            Step::Adopt => Some(self.grow().await?),
+            Step::Reset => Some(self.grow().await?).filter(|outcome| !matches!(outcome, Outcome::Done)),
+            Step::Describe | Step::Drop { .. } | Step::Modify { .. } | Step::Create | Step::Replace => Some(
+                Outcome::Refused(format!("the state contains a step that a merged table does not allow: {step:?}")),
+            ),
+            _ => None,
+        })
     }
 
-    async fn remove_from_shard(&self, shard: Shard<'_>, step: &Step, permit: Permit<'_>) -> Result<Outcome, SinkError> {
-        match (step, self.destination.sweep) {
-            (Step::Reset, _) => match self.grow().await? {
-                Outcome::Done => self.reset_shard(shard, permit).await,
-                other => Ok(other),
-            },
-            (Step::Clear, _) => self.clear_shard(shard, permit).await,
-            (Step::Empty, _) => {
-                empty_shard(&self.client, (shard, self.plan.mode), permit).await.map(|()| Outcome::Done)
-            }
-            (_, None) => Ok(Outcome::Done),
-            (_, Some(sweep)) => {
-                let rows = sweep_shard(&self.client, (shard, self.plan.mode), sweep.up_to, permit).await?;
-                tracing::info!(table = %self.destination.name, shard = shard.name, rows, "sweep done: the stale rows are removed");
-                Ok(Outcome::Done)
-            }
-        }
-    }
-
-    /// The other shards keep loading, so the next try would have a later load to wait for.
-    async fn is_last_load_visible(&self) -> Result<bool, SinkError> {
-        let Some(label) = self.last else { return Ok(true) };
-        for _ in 0..POLLS.0 {
-            if self.client.label_status(&self.plan.database, label).await? != TxnStatus::Committed {
-                return Ok(true);
-            }
-            tokio::time::sleep(POLLS.1).await;
-        }
-        Ok(false)
+    /// Tells the other pipelines of a merged table that it may lack their rows.
+    pub(super) async fn notify_owners(&self) -> Result<(), SinkError> {
+        let Some(claims) = self.claims.as_ref().filter(|_| self.destination.shard.is_some()) else { return Ok(()) };
+        claims.notify_owners(&self.destination.name).await
     }
 
     async fn grow(&self) -> Result<Outcome, SinkError> {
         if self.columns_of(&self.plan.table).await?.is_empty() {
+            self.notify_owners().await?;
             self.create_plain(&self.plan).await?;
             tracing::info!(table = %self.destination.name, "created");
         }
-        let differences = self.client.grow_table(&self.plan, JOB_PATIENCE).await?;
-        Ok(if differences.is_empty() {
-            Outcome::Done
-        } else {
-            Outcome::Refused(does_not_fit(&self.plan, &differences))
-        })
+        let differences = match self.client.grow_table(&self.plan, JOB_PATIENCE).await {
+            Ok(differences) if differences.is_empty() => return Ok(Outcome::Done),
+            Err(e) if !e.is_retryable() && is_about_layout(&e) => vec![chain(&e)],
+            other => other?,
+        };
+        let widened = rewritten(&self.columns_of(&self.plan.table).await?, &self.plan, None);
+        let helps = widened.is_some_and(|table| self.plan.growth(&table.as_created()).is_ok());
+        Ok(if helps { Outcome::NeedsRewrite } else { Outcome::Refused(does_not_fit(&self.plan, &differences)) })
     }
 
     /// The shard's rows in Doris have the column's default there, whoever has added it.
@@ -101,30 +72,5 @@ impl Work {
             }
         }
         Ok(if found.as_ref() == Some(default) { Outcome::Done } else { Outcome::NeedsRefill })
-    }
-
-    async fn reset_shard(&self, shard: Shard<'_>, permit: Permit<'_>) -> Result<Outcome, SinkError> {
-        let former = self.notes.former_shards.iter().filter(|(sink, _)| *sink == self.destination.name.pair());
-        for name in former.map(|(_, name)| name).filter(|name| *name != shard.name) {
-            let former = Shard::new((shard.database, shard.table), name);
-            empty_shard(&self.client, (former, self.plan.mode), permit).await?;
-        }
-        self.clear_shard(shard, permit).await
-    }
-
-    async fn clear_shard(&self, shard: Shard<'_>, permit: Permit<'_>) -> Result<Outcome, SinkError> {
-        if let Some(ranges) = self.present_rows.as_ref().filter(|_| self.plan.mode == Mode::Append) {
-            for numbers in ranges {
-                self.client.delete_shard_history(shard, *numbers).await?;
-            }
-        } else if let Some(last) = self.client.max_shard_sequence(shard, self.plan.mode).await? {
-            // A statement with this limit would hide or remove the rows of the scan.
-            if self.next_scan_row.is_some_and(|next| next <= last) {
-                return Ok(Outcome::NeedsRestart);
-            }
-            sweep_shard(&self.client, (shard, self.plan.mode), last, permit).await?;
-        }
-        tracing::info!(table = %self.destination.name, shard = shard.name, "emptied");
-        Ok(Outcome::Done)
     }
 }

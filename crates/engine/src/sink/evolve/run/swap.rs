@@ -1,19 +1,19 @@
 //! Ends a rebuild: carries over what only the old table has, or keeps that table, and puts the new one in its place.
 
 use millstream_doris_sink::SinkError;
+use millstream_doris_sink::client::{Copied, RowSet, StaleRows};
 use millstream_doris_sink::table::ExistingTable;
+use millstream_doris_sink::table::SEQUENCE_COL;
 
 use super::{Work, kept_table};
 use crate::error::chain;
 use crate::schema::hidden::is_among;
 use crate::schema::shape::DELETED_AT;
+use crate::sink::doris::copy::{ROWS_PER_COPY, columns};
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::evolve::fit::{ExtraColumns, can_carry_rows};
 use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::topology::Outcome;
-
-/// The most rows that one statement copies.
-const ROWS_PER_COPY: u64 = 1_000_000;
 
 impl Work {
     pub(super) async fn replace(&self) -> Result<Outcome, SinkError> {
@@ -30,6 +30,20 @@ impl Work {
         Ok(Outcome::Swapped { extra, old: kept_table(client, database, &self.change).await? })
     }
 
+    /// Copies the next of the rows that a sweep with this permit would keep. Those that were read again lose against
+    /// their new versions.
+    async fn carry(&self, old: &ExistingTable, permit: Permit<'_>) -> Result<Option<i64>, SinkError> {
+        let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None)
+            .after(self.change.carried);
+        let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", permit.spared().unwrap_or(-1));
+        let (rows, changed) = match permit.rows() {
+            StaleRows::Mark { column, value } => (rows, Some((column, Copied::OrElse(value)))),
+            StaleRows::Delete => (rows.up_to(permit.spared()), None),
+            _ => (rows.matching(&is_kept), None),
+        };
+        self.client.copy_rows(rows, (&self.plan.table, &columns(&old.columns, changed)), ROWS_PER_COPY).await
+    }
+
     /// `None`: the new table is in place.
     async fn swap(&self, new: &ExistingTable) -> Result<Option<Outcome>, SinkError> {
         let (client, database, visible) = (&self.client, &*self.plan.database, &*self.destination.name.table);
@@ -42,30 +56,29 @@ impl Work {
             if !added.is_empty() && !self.is_requested() {
                 return Ok(Some(Outcome::WouldLose(added)));
             }
-            archive = self.archive();
+            archive = self.archive(&old.columns);
             let is_taken_over = self.notes.replaces.contains(&self.destination.name.pair());
-            if !is_taken_over && old.columns.iter().all(|column| column.name != DELETED_AT) {
-                // `keep_deleted` is newer than this table.
-                archive.mark = None;
-            }
-            let reuses_name = self.plan.columns.iter().any(|column| is_among(&column.name, &extra.kept));
+            // Another tool has no marks for the rows that it has kept.
+            archive.has_marks |= is_taken_over && self.mark.is_some();
+            let mut carried = extra.carried();
+            carried.retain(|name| name != DELETED_AT);
+            let reuses_name = self.plan.columns.iter().any(|column| is_among(&column.name, &carried));
             let fits = !is_taken_over && !reuses_name && can_carry_rows(&old, new, &self.notes);
-            if let Some(mark) = archive.mark.filter(|_| fits) {
-                let (tables, range) = ((visible, &*self.plan.table), (self.change.carried, ROWS_PER_COPY));
-                match client.copy_as_deleted(database, tables, range, (DELETED_AT, mark)).await {
+            if let Some(permit) = grant(Reason::ReadAgain, archive).filter(|permit| fits && permit.full().is_none()) {
+                match self.carry(&old, permit).await {
                     Ok(Some(up_to)) => return Ok(Some(Outcome::Carried(up_to))),
-                    Ok(None) => archive.mark = None,
+                    Ok(None) => archive = Archive::default(),
                     Err(e) if e.is_retryable() => return Err(e),
-                    Err(e) => tracing::warn!(reason = chain(&e), "cannot copy the deleted rows into the rebuilt table"),
+                    Err(e) => tracing::warn!(reason = chain(&e), "cannot copy the kept rows into the rebuilt table"),
                 }
             }
-            has_own_values = !archive.is_history && client.has_values(database, visible, &extra.carried()).await?;
+            has_own_values = !archive.is_history && client.has_values(database, visible, &carried).await?;
         }
         let old = match (grant(Reason::ReadAgain, archive).and_then(Permit::full), &self.change.keep_as) {
             (None, Some(dated)) => OldTable::KeptAs(dated),
             (_, Some(dated)) if has_own_values => OldTable::KeptAs(dated),
             (Some(permit), _) => OldTable::Dropped(permit),
-            (None, None) => return Ok(Some(Outcome::Denied)),
+            (None, None) => return Ok(Some(Outcome::denied())),
         };
         replace(client, (database, visible), &self.plan.table, old).await.map(|()| None)
     }

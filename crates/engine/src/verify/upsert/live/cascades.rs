@@ -8,11 +8,15 @@ use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::verify::{RowHash, RowText, SinkKey};
 
 use crate::cascades::Value;
+use crate::cascades::value_text;
 use crate::key::KeyValue;
+use crate::schema::ident::quoted;
 use crate::verify::link::Halt;
 use crate::verify::proof::{Difference, Sides as _, Tally, confirm};
+use crate::verify::upsert::Left;
 use crate::verify::upsert::keys;
 use crate::verify::upsert::live::Live;
+use crate::verify::upsert::rows::Omitted;
 
 /// Suspect values in one statement.
 const MOST_VALUES: usize = 500;
@@ -37,15 +41,27 @@ impl Live<'_> {
         self.watch.wait_for_loads(|mark| mark.complete).await
     }
 
-    /// Repairs the rows that have one of `values` in `columns`, in Doris or in the source. Returns `false` if they cannot
-    /// be looked up, so that the whole table must be compared.
-    pub(crate) async fn repair_values(&mut self, columns: &[String], values: &BTreeSet<Value>) -> Result<bool, Halt> {
+    /// Repairs the rows that have one of `values` in `columns`, in Doris or in the source. `sets_null`: a cascade
+    /// may have set them to NULL.
+    pub(crate) async fn repair_values(
+        &mut self,
+        (columns, sets_null): (&[String], bool),
+        values: &BTreeSet<Value>,
+    ) -> Result<Left, Halt> {
+        let mut left = Left::Nothing;
         for values in Vec::from_iter(values).chunks(if columns.len() == 1 { MOST_VALUES } else { MOST_TUPLES }) {
-            let Some((in_doris, in_source)) = self.conditions(columns, values) else { return Ok(false) };
-            let Some(mut current) = self.source_keys(&in_source).await? else { return Ok(false) };
+            let Some((in_doris, in_source)) = self.conditions((columns, sets_null), values) else {
+                return Ok(Left::Anything);
+            };
+            // The comparison that follows finds missing rows too, unless the settings excuse them.
+            if in_doris.is_none() && matches!(self.rows.omitted, Omitted::None) {
+                return Ok(Left::Anything);
+            }
+            let Some(mut current) = self.source_keys(&in_source).await? else { return Ok(Left::Anything) };
+            left = left.max(if in_doris.is_some() { Left::Nothing } else { Left::StaleRows });
             let (mut after, limit) = (None, self.terms().most_hashes);
-            loop {
-                let page = self.context.doris.matching(&self.rows.layout, &in_doris, after.take(), limit).await?;
+            while let Some(in_doris) = &in_doris {
+                let page = self.context.doris.matching(&self.rows.layout, in_doris, after.take(), limit).await?;
                 after = page.last().filter(|_| page.len() >= limit).map(|row| row.key.clone());
                 page.iter().for_each(|row| drop(current.take(&row.key)));
                 self.repair_keys(page.into_iter().map(|row| (row.key, Some(row.value))).collect()).await?;
@@ -55,15 +71,17 @@ impl Live<'_> {
             }
             self.repair_keys(current.into_iter().map(|key| (key, None)).collect()).await?;
         }
-        Ok(true)
+        Ok(left)
     }
 
-    /// The conditions for Doris and for the source.
-    fn conditions(&mut self, columns: &[String], values: &[&Value]) -> Option<(String, String)> {
+    /// The conditions for Doris, if it can find the rows, and for the source.
+    fn conditions(
+        &mut self,
+        (columns, sets_null): (&[String], bool),
+        values: &[&Value],
+    ) -> Option<(Option<String>, String)> {
         let schema = Arc::clone(&self.rows.table.schema);
-        let find = |name: &String| {
-            schema.columns.iter().enumerate().find(|(_, c)| c.name.to_lowercase() == *name && is_comparable(c))
-        };
+        let find = |name: &String| schema.columns.iter().enumerate().find(|(_, c)| c.name.to_lowercase() == *name);
         let columns: Vec<(usize, &Column)> = columns.iter().map(find).collect::<Option<_>>()?;
         let parse =
             |value: &&Value| columns.iter().zip(*value).map(|((_, column), text)| keys::parse(column, text)).collect();
@@ -78,11 +96,35 @@ impl Live<'_> {
         let mapping = &self.subject.mapping;
         let is_placing =
             |at: usize| mapping.shape().is_some_and(|shape| shape.placing_inputs().any(|input| input == at));
-        if ordinals.iter().any(|at| mapping.ordinal(*at).is_none() || is_placing(*at)) {
-            return None;
-        }
+        let can_find = columns
+            .iter()
+            .all(|(at, column)| is_comparable(column) && mapping.ordinal(*at).is_some() && !is_placing(*at));
+        let nulled = columns
+            .iter()
+            .filter(|(at, _)| sets_null && is_placing(*at))
+            .map(|(_, column)| format!("{} IS NULL", quoted(&column.name)));
+        let in_source = Vec::from_iter(values.iter().map(term).chain(nulled)).join(" OR ");
         let rows: Vec<Vec<_>> = values.iter().map(|value| value.iter().map(KeyValue::as_value).collect()).collect();
-        Some((self.rows.layout.has_values(&ordinals, &rows)?, values.iter().map(term).collect::<Vec<_>>().join(" OR ")))
+        Some((can_find.then(|| self.rows.layout.has_values(&ordinals, &rows)).flatten(), in_source))
+    }
+
+    /// Whether the source has the row of `key` under a key that `ON UPDATE CASCADE` has given it.
+    pub(super) async fn has_moved(&mut self, key: &SinkKey) -> Result<bool, Halt> {
+        let table = Arc::clone(&self.rows.table);
+        let Some(mut values) = keys::values(&table, &mut self.rows.layout, key) else { return Ok(false) };
+        for (column, value) in table.schema.key.iter().filter_map(|at| table.schema.columns.get(*at)).zip(&mut values) {
+            let Some(old) = value_text(column, value.as_value()) else { continue };
+            let (schema, name) = (Arc::clone(&table.schema), column.name.to_lowercase());
+            let moved = self
+                .context
+                .link
+                .call(move |stream, _| Ok(Some(stream.dispatcher.cascades().moved(&schema, &name, &old))));
+            if let Some(new) = moved.await.and_then(|new| keys::parse(column, &new)) {
+                *value = new;
+            }
+        }
+        let new = keys::of_values(&table, &mut self.rows.layout, &values);
+        Ok(new != *key && !self.select(&[new]).await?.0.is_empty())
     }
 
     /// The keys of the source's rows that match `condition`; `None` if they do not fit in memory.

@@ -1,0 +1,36 @@
+//! Remembers the values that `ON UPDATE CASCADE` has replaced, so that `keep_deleted` does not mark a row whose key has
+//! changed. They may be secrets, so they are not stored. A row whose move is forgotten is marked, which loses nothing.
+
+use std::collections::BTreeMap;
+
+use super::graph::Graph;
+use crate::schema::ddl::{Action, ForeignKey};
+use crate::schema::ident::QualifiedName;
+
+const MOST_MOVES: usize = 10_000;
+/// How many consecutive changes of one value are followed.
+const LONGEST_CHAIN: usize = 16;
+
+/// The new value by table, column and old value in lower case.
+#[derive(Debug, Default)]
+pub(super) struct Moves(BTreeMap<(QualifiedName, String, String), String>);
+
+impl Moves {
+    /// A column of the parent of `key` has changed from the first value to the second.
+    pub(super) fn note(&mut self, graph: &Graph, (key, referenced): (&ForeignKey, &str), [old, new]: [&String; 2]) {
+        let column = key.referenced.iter().zip(&key.columns).find(|(name, _)| *name == referenced);
+        let Some((_, column)) = column.filter(|_| key.on_update == Action::Cascade && self.0.len() < MOST_MOVES) else {
+            return;
+        };
+        if old != new
+            && self.0.insert((key.child.clone(), column.clone(), old.to_lowercase()), new.clone()).as_ref() != Some(new)
+        {
+            graph.keys_to(&key.child).iter().for_each(|lower| self.note(graph, (lower, column), [old, new]));
+        }
+    }
+
+    pub(super) fn latest(&self, table: &QualifiedName, column: &str, old: &str) -> Option<String> {
+        let next = |value: &str| self.0.get(&(table.clone(), column.to_owned(), value.to_lowercase()));
+        core::iter::successors(next(old), |value| next(value)).take(LONGEST_CHAIN).last().cloned()
+    }
+}

@@ -1,0 +1,91 @@
+//! Lets a shard rename a key or partition column before the other shards do. Until all have, it loads that column under
+//! the name that the merged table has.
+
+use millstream_doris_sink::merged::SHARD;
+use millstream_doris_sink::table::{APPEND_SEQ, ExistingTable};
+
+use super::spec::TableSpec;
+use crate::checkpoint::{Alias, TableNotes};
+use crate::delivery::TableMode;
+use crate::sink::mapping::RowMapping;
+
+type Route<'r> = ((&'r str, &'r str), TableMode);
+
+/// The columns that every row of the merged table must have.
+fn required(mapping: &RowMapping, mode: TableMode) -> Vec<usize> {
+    match mode {
+        TableMode::Upsert => mapping.schema().key.clone(),
+        TableMode::Append => Vec::from_iter(mapping.partition.map(|(at, _)| at)),
+    }
+}
+
+fn name(mapping: &RowMapping, at: usize) -> Option<&String> {
+    mapping.schema().columns.get(at).map(|column| &column.name)
+}
+
+fn has(mapping: &RowMapping, name: &str) -> bool {
+    mapping.schema().columns.iter().any(|column| column.name.eq_ignore_ascii_case(name))
+}
+
+/// `mapping` with the names that the merged table has.
+pub(super) fn apply<'a>(mapping: RowMapping, aliases: impl Iterator<Item = &'a Alias>) -> RowMapping {
+    aliases.fold(mapping, |mapping, alias| {
+        let mut shape = mapping.to_shape();
+        let column = shape.schema.columns.iter_mut().find(|column| column.name == alias.name);
+        let Some(column) = column.filter(|_| !has(&mapping, &alias.stored)) else { return mapping };
+        column.name.clone_from(&alias.stored);
+        RowMapping::shaped(shape).partitioned(mapping.partition)
+    })
+}
+
+impl TableSpec {
+    /// Replaces the aliases of a target. `stored` gives the name in Doris of a required column.
+    fn set_aliases(
+        &mut self,
+        (sink, mode): Route<'_>,
+        notes: &mut TableNotes,
+        mut stored: impl FnMut(&RowMapping, usize) -> Option<String>,
+    ) {
+        let key = (sink.0.to_owned(), sink.1.to_owned());
+        self.aliases.retain(|alias| alias.sink != key);
+        if let Ok(mapping) = self.mapping(sink) {
+            self.aliases.extend(required(&mapping, mode).into_iter().filter_map(|at| {
+                let stored = stored(&mapping, at).filter(|stored| !has(&mapping, stored))?;
+                Some(Alias { sink: key.clone(), name: name(&mapping, at)?.clone(), stored })
+            }));
+        }
+        notes.aliases.clone_from(&self.aliases);
+    }
+
+    /// After a statement. `old` is the mapping before it, and `was` has each column's ordinal then.
+    pub(crate) fn follow_key_renames(
+        &mut self,
+        route: Route<'_>,
+        (old, was): (&RowMapping, &[Option<usize>]),
+        notes: &mut TableNotes,
+    ) {
+        self.set_aliases(route, notes, |new, at| {
+            let (_, was) = was.iter().enumerate().find(|(ordinal, _)| new.ordinal(*ordinal) == Some(at))?;
+            name(old, old.ordinal((*was)?).filter(|at| required(old, route.1).contains(at))?).cloned()
+        });
+    }
+
+    /// Where the binlog does not tell: a required column that the `table` lacks takes the place of one that the shard
+    /// lacks, if `is_plausible` says so of its name.
+    pub(crate) fn adopt_key_names(
+        &mut self,
+        route: Route<'_>,
+        table: &ExistingTable,
+        is_plausible: impl Fn(&str) -> bool,
+        notes: &mut TableNotes,
+    ) {
+        let mut stored =
+            table.columns.iter().filter(|c| (c.key || !c.nullable) && ![SHARD, APPEND_SEQ].contains(&&*c.name));
+        self.set_aliases(route, notes, |mapping, at| {
+            name(mapping, at).filter(|name| {
+                is_plausible(name) && !table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(name))
+            })?;
+            stored.find(|column| !has(mapping, &column.name)).map(|column| column.name.clone())
+        });
+    }
+}

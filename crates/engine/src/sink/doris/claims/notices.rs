@@ -1,0 +1,64 @@
+//! Tells the other owners of a merged table that it was created again or replaced, so that they read their shards again.
+//!
+//! A notice is a released claim with a reserved shard name, which no rule about ownership looks at.
+
+use millstream_doris_sink::SinkError;
+use millstream_doris_sink::client::{Claim, ClaimState};
+
+use super::Ledger;
+use crate::schema::ident::QualifiedName;
+
+const SHARD: &str = "_ms_notice";
+/// The fingerprint of a notice that its pipeline has not acknowledged.
+const OPEN: &str = "table replaced";
+
+pub(super) fn is_open(claim: &Claim) -> bool {
+    claim.shard == SHARD && claim.fingerprint == OPEN
+}
+
+impl Ledger {
+    /// Whether another pipeline owned shards of the table when the claims were last read.
+    pub(crate) fn is_shared(&self, table: &QualifiedName) -> bool {
+        let key = (table.database.to_string(), table.table.to_lowercase());
+        self.book().tables.get(&key).is_some_and(|owners| owners.is_merged && owners.names.len() > 1)
+    }
+
+    pub(crate) async fn notify_owners(&self, table: &QualifiedName) -> Result<(), SinkError> {
+        let (target, own) = (table.table.to_lowercase(), self.claimant.pipeline);
+        let mut claims = self.client.claims(&table.database).read(&[&target], own).await?.unwrap_or_default();
+        claims.retain(|claim| claim.target == target && claim.pipeline != own);
+        let last = claims.iter().filter(|claim| claim.shard == SHARD).map(|claim| claim.version).max().unwrap_or(0);
+        claims.retain(|claim| claim.state == ClaimState::Owned);
+        claims.sort_by_key(|claim| claim.pipeline);
+        claims.dedup_by_key(|claim| claim.pipeline);
+        for notice in &mut claims {
+            // This version also wins against a late acknowledgement of the last notice.
+            (notice.state, notice.version) = (ClaimState::Released, last.saturating_add(2));
+            (notice.shard, notice.fingerprint) = (SHARD.to_owned(), OPEN.to_owned());
+        }
+        if claims.is_empty() { Ok(()) } else { self.client.claims(&table.database).write(&claims).await }
+    }
+
+    /// Remembers the notices among the pipeline's own claims.
+    pub(super) fn receive(&self, database: &str, claims: &[Claim]) {
+        for notice in claims.iter().filter(|claim| claim.pipeline == self.claimant.pipeline && is_open(claim)) {
+            let mut book = self.book();
+            if book.received.insert((database.to_owned(), notice.target.clone(), notice.version)) {
+                book.notices.push((database.to_owned(), notice.clone()));
+            }
+        }
+    }
+
+    pub(crate) fn has_notices(&self) -> bool {
+        !self.book().notices.is_empty()
+    }
+
+    /// The new notices, each with its database, as the writes that acknowledge them.
+    pub(crate) fn take_notices(&self) -> Vec<(String, Claim)> {
+        let mut notices = core::mem::take(&mut self.book().notices);
+        for (_, notice) in &mut notices {
+            (notice.fingerprint, notice.version) = (String::new(), notice.version.saturating_add(1));
+        }
+        notices
+    }
+}

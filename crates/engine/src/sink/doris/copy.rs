@@ -1,0 +1,26 @@
+//! Copies the rows that only Doris has, so that a removal does not lose them.
+
+use millstream_doris_sink::client::{Copied, RowSet};
+use millstream_doris_sink::table::ExistingColumn;
+use millstream_doris_sink::{DorisClient, SinkError};
+
+/// The most rows that one statement copies.
+pub(crate) const ROWS_PER_COPY: u64 = 1_000_000;
+
+/// Each column as it is, except for the `changed` one.
+pub(crate) fn columns<'c>(
+    all: &'c [ExistingColumn],
+    changed: Option<(&str, Copied<'c>)>,
+) -> Vec<(&'c str, Copied<'c>)> {
+    let value = |name: &'c str| changed.filter(|(of, _)| *of == name).map_or(Copied::Column(name), |(_, value)| value);
+    all.iter().map(|column| (&*column.name, value(&column.name))).collect()
+}
+
+/// Copies the next of `rows` into the table `dated`, which is created like theirs. Returns the last sequence number
+/// copied, or `None` if no row is left.
+pub(crate) async fn set_aside(client: &DorisClient, rows: RowSet<'_>, dated: &str) -> Result<Option<i64>, SinkError> {
+    client.create_like((rows.database, rows.table), dated, None).await?;
+    // Another shard may have added columns to the original since.
+    let all = client.describe_table(rows.database, dated).await?.map(|table| table.columns).unwrap_or_default();
+    client.copy_rows(rows, (dated, &columns(&all, None)), ROWS_PER_COPY).await
+}

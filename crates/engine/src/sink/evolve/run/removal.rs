@@ -1,0 +1,139 @@
+//! Executes the steps that remove rows. Rows that may neither stay nor be lost go to a dated table first.
+
+use millstream_doris_sink::client::{Right, RowSet, Shard};
+use millstream_doris_sink::table::APPEND_SEQ;
+use millstream_doris_sink::table::ExistingColumn;
+use millstream_doris_sink::{Mode, SinkError, TargetTable};
+
+use super::Work;
+use crate::checkpoint::{Altering, Step, Sweep};
+use crate::schema::shape::DELETED_AT;
+use crate::sink::doris::copy::set_aside;
+use crate::sink::doris::empty::{OldTable, empty, empty_for_snapshot, replace, sweep};
+use crate::sink::evolve::fit::ExtraColumns;
+use crate::sink::removal::{Archive, Permit, Reason, grant};
+use crate::topology::Outcome;
+use crate::topology::names::rebuild_name;
+
+/// The positions of a copy before its first row and after its last one.
+const NOT_COPIED: i64 = -1;
+const COPIED: i64 = i64::MAX;
+
+impl Work {
+    /// Of a table with these columns.
+    pub(super) fn archive(&self, columns: &[ExistingColumn]) -> Archive<'_> {
+        let has_marks = columns.iter().any(|column| column.name == DELETED_AT);
+        Archive {
+            is_history: columns.iter().any(|column| column.name == APPEND_SEQ) || self.plan.mode == Mode::Append,
+            has_marks,
+            mark: self.mark.as_deref().filter(|_| has_marks),
+            kept_up_to: self.notes.kept_up_to(),
+            // Old rows would also win against those of a full table scan, which are numbered below all changes.
+            is_outdated: self.notes.outdated.contains(&self.destination.name.pair()) || self.next_scan_row.is_some(),
+        }
+    }
+
+    pub(super) async fn remove(&self, step: &Step) -> Result<Outcome, SinkError> {
+        let reason = match (step, self.destination.sweep) {
+            (Step::Empty, _) => Reason::RemovedInSource,
+            (Step::Reset, _) if self.change.statement == Altering::TRUNCATE => Reason::Requested,
+            (Step::Sweep, Some(Sweep { reshaped: true, missed_deletes: false, .. })) => Reason::Reshaped,
+            (Step::Sweep, None) => return Ok(Outcome::Done),
+            _ => Reason::ReadAgain,
+        };
+        let rows = self.rows().up_to(self.destination.sweep.filter(|_| *step == Step::Sweep).map(|sweep| sweep.up_to));
+        let mut archive = match step {
+            // These rows are those of the interrupted scan.
+            Step::Clear => Archive::default(),
+            _ => self.archive(&self.columns_of(&self.plan.table).await?),
+        };
+        let former = if matches!(step, Step::Sweep | Step::Reset) { self.former_shard().await? } else { None };
+        archive.is_outdated |= former.is_some();
+        let rows = former.unwrap_or(rows);
+        if grant(reason, archive).is_none() {
+            let rows = rows.up_to(archive.kept_up_to.filter(|_| !archive.is_history && !archive.has_marks));
+            match (&self.change.keep_as, self.change.carried) {
+                (None, _) if self.client.has_any(rows).await? => return Ok(Outcome::NeedsDatedTable),
+                (None, _) | (_, Some(COPIED)) => archive = Archive::default(),
+                (Some(dated), copied) => {
+                    return Ok(Outcome::Carried(
+                        set_aside(&self.client, rows.after(copied), dated).await?.unwrap_or(COPIED),
+                    ));
+                }
+            }
+        }
+        let Some(permit) = grant(reason, archive) else { return Ok(Outcome::denied()) };
+        match (step, rows.shard) {
+            _ if former.is_some() => {
+                return sweep(&self.client, rows, permit).await.map(|_| Outcome::Carried(NOT_COPIED));
+            }
+            (Step::Empty, None) => empty(&self.client, rows.database, rows.table, permit).await?,
+            (Step::Reset, None) => return self.reset(permit).await,
+            (Step::Reset | Step::Clear, _) => return self.clear(permit).await,
+            _ => {
+                let (shard, rows) = (rows.shard, sweep(&self.client, rows, permit).await?);
+                tracing::info!(table = %self.destination.name, shard, rows, "sweep done: the stale rows are removed");
+            }
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// The rows that the table still has under an earlier shard name.
+    async fn former_shard(&self) -> Result<Option<RowSet<'_>>, SinkError> {
+        let own = self.rows();
+        for (_, name) in self.notes.former_shards.iter().filter(|(sink, _)| *sink == self.destination.name.pair()) {
+            let rows = RowSet::new((own.database, own.table), own.mode, Some(name));
+            if rows.shard != own.shard && self.client.has_any(rows).await? {
+                return Ok(Some(rows));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn reset(&self, permit: Permit<'_>) -> Result<Outcome, SinkError> {
+        let (client, TargetTable { database, table, .. }) = (&self.client, &self.plan);
+        let Some(found) = client.find_table(database, table).await? else {
+            self.create_plain(&self.plan).await?;
+            tracing::info!(table = %self.destination.name, "created");
+            return Ok(Outcome::Done);
+        };
+        let ExtraColumns { kept, superseded, own } = ExtraColumns::of(&found.table.columns, &self.plan, &self.notes);
+        let (mut differences, former) = (self.plan.compare_found(&found), [kept, superseded].concat());
+        if !former.is_empty() && client.missing_grant(database, &[Right::Create, Right::Alter]).await?.is_none() {
+            differences.push(format!("columns dropped in the source or excluded: {}", former.join(", ")));
+        }
+        let Some(full) = permit.full().filter(|_| !differences.is_empty()) else { return self.clear(permit).await };
+        let replacement =
+            TargetTable { table: rebuild_name(self.pipeline, table, &mut fastrand::Rng::new()), ..self.plan.clone() };
+        self.create_beside(&found.table, &replacement, &ExtraColumns { own, ..ExtraColumns::default() }).await?;
+        replace(client, (database, table), &replacement.table, OldTable::Dropped(full)).await?;
+        tracing::info!(table = %self.destination.name, "emptied and recreated the table: {}", differences.join("; "));
+        Ok(Outcome::Done)
+    }
+
+    async fn clear(&self, permit: Permit<'_>) -> Result<Outcome, SinkError> {
+        let (client, rows @ RowSet { database, table, mode, shard, .. }) = (&self.client, self.rows());
+        if let Some(ranges) = &self.present_rows {
+            for (first, last) in ranges {
+                sweep(client, rows.after(first.checked_sub(1)).up_to(Some(*last)), permit).await?;
+            }
+            tracing::info!(
+                table = %self.destination.name,
+                "emptied the table, except for the history of the earlier table with the same name"
+            );
+            return Ok(Outcome::Done);
+        }
+        if let Some(name) = shard {
+            let last = client.max_shard_sequence(Shard::new((database, table), name), mode).await?;
+            // A statement with this limit would hide or remove the rows of the scan.
+            if self.next_scan_row.is_some() && self.next_scan_row <= last {
+                return Ok(Outcome::NeedsRestart);
+            }
+            sweep(client, rows.up_to(last), permit).await?;
+        } else {
+            empty_for_snapshot(client, database, table, permit).await?;
+        }
+        tracing::info!(table = %self.destination.name, shard, "emptied");
+        Ok(Outcome::Done)
+    }
+}

@@ -1,0 +1,106 @@
+//! Changes a column that Doris cannot alter: copies the table into a new one, and swaps that in. Reads nothing from the
+//! source. The pipeline sends the table no loads meanwhile.
+
+use millstream_doris_sink::client::{Carried, Copied, RowSet};
+use millstream_doris_sink::table::{ExistingColumn, quote_name};
+use millstream_doris_sink::{DorisType, SinkError, TargetTable};
+
+use super::Work;
+use crate::checkpoint::Step;
+use crate::error::chain;
+use crate::sink::doris::copy::ROWS_PER_COPY;
+use crate::sink::doris::empty::{OldTable, replace};
+use crate::sink::evolve::fit::rewritten;
+use crate::sink::removal::{Archive, Permit, Reason, grant};
+use crate::topology::Outcome;
+
+/// The position of a copy whose table exists and is empty.
+const CREATED: i64 = i64::MIN;
+/// How often an incomplete copy is made again.
+const ATTEMPTS: u32 = 3;
+
+/// Whether Doris has rejected a change because the column decides where rows are stored.
+pub(super) fn is_about_layout(error: &SinkError) -> bool {
+    let text = chain(error).to_lowercase();
+    ["partition column", "distribution column"].iter().any(|words| text.contains(words))
+}
+
+/// Each column of the `old` table with its successor in the `new` one.
+fn pairs<'c>([old, new]: [&'c [ExistingColumn]; 2], change: Option<&Step>) -> Vec<[&'c ExistingColumn; 2]> {
+    let pair = |was: &'c ExistingColumn| {
+        let name = match change {
+            Some(Step::Rename { name, to }) if name.eq_ignore_ascii_case(&was.name) => to,
+            _ => &was.name,
+        };
+        Some([was, new.iter().find(|now| now.name.eq_ignore_ascii_case(name))?])
+    };
+    old.iter().filter_map(pair).collect()
+}
+
+impl Work {
+    pub(super) async fn rewrite(&self, into: &str, change: Option<&Step>, attempt: u32) -> Result<Outcome, SinkError> {
+        let (client, table) = (&self.client, (&*self.plan.database, &*self.plan.table));
+        let (old, new) = (self.columns_of(table.1).await?, self.columns_of(into).await?);
+        let Some(copied) = self.change.carried else { return self.create_rewritten(&old, into, change).await };
+        let is_shared = self.claims.as_ref().is_some_and(|claims| claims.is_shared(&self.destination.name));
+        // Otherwise the swap has begun.
+        if !old.is_empty() && !new.is_empty() {
+            let pairs = pairs([&old, &new], change);
+            let columns = Vec::from_iter(pairs.iter().map(|[was, now]| (&*now.name, Copied::Column(&was.name))));
+            let rows = RowSet::new(table, self.plan.mode, None).after(Some(copied).filter(|at| *at != CREATED));
+            if let Some(copied) = client.copy_rows(rows, (into, &columns), ROWS_PER_COPY).await? {
+                return Ok(Outcome::Carried(copied));
+            }
+            if is_shared && self.change.keep_as.is_none() {
+                return Ok(Outcome::NeedsDatedTable);
+            }
+            if !is_shared && !self.is_complete(into, &pairs).await? {
+                let why = "a copy of the table with the new definition does not have the same rows";
+                return Ok(if attempt < ATTEMPTS { Outcome::NeedsRewrite } else { Outcome::Refused(why.to_owned()) });
+            }
+        }
+        let old = match (&self.change.keep_as, grant(Reason::ReadAgain, Archive::default()).and_then(Permit::full)) {
+            (Some(dated), _) => OldTable::KeptAs(dated),
+            (None, Some(permit)) => OldTable::Dropped(permit),
+            (None, None) => return Ok(Outcome::denied()),
+        };
+        if !new.is_empty() {
+            replace(client, table, into, old).await?;
+        }
+        self.notify_owners().await?;
+        tracing::info!(table = %self.destination.name, "the copy with the new definition has replaced the table");
+        Ok(Outcome::Done)
+    }
+
+    async fn create_rewritten(
+        &self,
+        old: &[ExistingColumn],
+        into: &str,
+        change: Option<&Step>,
+    ) -> Result<Outcome, SinkError> {
+        let Some(table) = rewritten(old, &self.plan, change) else { return Ok(Outcome::Done) };
+        let mut carried = Carried::default();
+        carried.own.extend(old.iter().filter(|c| DorisType::parse(&c.type_text).is_none()).map(|c| c.name.clone()));
+        if let Some(Step::Rename { name, to }) = change {
+            carried.renames.push((name.clone(), to.clone()));
+        }
+        self.client
+            .create_rebuilt(&self.plan.table, &TargetTable { table: into.to_owned(), ..table }, &carried)
+            .await?;
+        tracing::info!(table = %self.destination.name, "Doris cannot alter this column, so the table is copied inside Doris");
+        Ok(Outcome::Carried(CREATED))
+    }
+
+    /// Whether the copy has as many rows as the table, and no cast has turned a value into NULL.
+    async fn is_complete(&self, copy: &str, pairs: &[[&ExistingColumn; 2]]) -> Result<bool, SinkError> {
+        let [old, new] =
+            [&*self.plan.table, copy].map(|table| RowSet::new((&self.plan.database, table), self.plan.mode, None));
+        for pair in pairs.iter().filter(|[was, now]| was.type_text != now.type_text) {
+            let [was, now] = pair.map(|column| format!("{} IS NULL", quote_name(&column.name)));
+            if self.client.count_all(old.matching(&was)).await? != self.client.count_all(new.matching(&now)).await? {
+                return Ok(false);
+            }
+        }
+        Ok(self.client.count_all(old).await? == self.client.count_all(new).await?)
+    }
+}

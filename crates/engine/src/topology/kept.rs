@@ -1,0 +1,78 @@
+//! Transitions that record which tables have rows that only Doris has.
+
+use super::{Context, Destination, Topology};
+use crate::checkpoint::{DetachedTarget, Renewal, Step};
+use crate::config::Drops;
+use crate::delivery::{TableMode, TargetNo};
+use crate::error::RunError;
+use crate::offset::TargetOffset;
+use crate::schema::ident::QualifiedName;
+
+impl Topology {
+    pub(super) fn partition_dropped(&mut self, name: &QualifiedName, context: &Context<'_>) -> Result<(), RunError> {
+        if (context.policy)(name).drops != Drops::Keep || self.upserts_of(name).is_empty() {
+            return Ok(());
+        }
+        let (source, up_to) = (self.source_mut(name)?, context.sequence.saturating_sub(1));
+        if let Some(mut renewal) = source.renewal.clone() {
+            renewal.notes.keep_rows(up_to);
+            self.renewal_changed(renewal);
+            self.describe(name);
+        } else {
+            source.notes.keep_rows(up_to);
+            self.commit(self.update(name, [])?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn inherits(&mut self, mut renewal: Box<Renewal>, tables: Vec<QualifiedName>) -> Result<(), RunError> {
+        for table in tables {
+            if !renewal.owns(&table) {
+                self.last_target = self.last_target.saturating_add(1);
+                let (no, sink, mode) = (TargetNo(self.last_target), table.pair(), TableMode::Upsert);
+                renewal.add(DetachedTarget {
+                    no,
+                    sink,
+                    mode,
+                    at: TargetOffset::default(),
+                    quarantine: None,
+                    unfinished: None,
+                    last: None,
+                });
+            }
+        }
+        let name = QualifiedName::new(&renewal.database, &renewal.table);
+        self.renewal_changed(renewal.clone());
+        self.describe(&name);
+        self.source_mut(&name)?.renewal = Some(renewal);
+        Ok(())
+    }
+
+    /// A step is done, and has kept rows in the table `dated`, if at all.
+    pub(super) fn note_removal(
+        &mut self,
+        no: TargetNo,
+        step: Option<&Step>,
+        dated: Option<String>,
+    ) -> Result<(), RunError> {
+        let (name, Destination { name: table, rebuild, .. }) =
+            (self.source_of(no)?.clone(), self.destination(no)?.clone());
+        let is_behind = |(other, d): (TargetNo, &Destination)| {
+            other != no && d.mode == TableMode::Upsert && (d.is_changing() || d.is_quarantined())
+        };
+        let is_last = rebuild.is_none() && !self.targets_of(self.source(&name)?).any(is_behind);
+        let notes = &mut self.source_mut(&name)?.notes;
+        notes.keep_old_table(&table.database, dated);
+        match step {
+            Some(Step::Empty) if is_last => notes.keeps_rows = false,
+            // The old table of a rebuild still has the truncated rows, which must not come back.
+            Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.pair())),
+            Some(Step::Sweep | Step::Replace | Step::Reset) => {
+                notes.outdated.remove(&table.pair());
+                notes.former_shards.retain(|(sink, _)| *sink != table.pair());
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,121 @@
+//! Transitions for the changes that affect a Doris table as a whole: a rewrite, and the rename of a merged table's key.
+//!
+//! One shard runs such a step. The other shards of its table are held meanwhile, and run no steps.
+
+use super::names::rebuild_name;
+use super::{Barrier, Context, Destination, DestinationState, Topology};
+use crate::checkpoint::{Altering, Step, TableUpdate, TableWrite};
+use crate::delivery::TargetNo;
+use crate::error::RunError;
+use crate::schema::ident::QualifiedName;
+
+const RENAME: &str = "the rename of a key column in all shards";
+
+impl Destination {
+    pub(super) fn is_exclusive(&self) -> bool {
+        self.shard.is_some()
+            && matches!(self.altering().and_then(Altering::step), Some(Step::Rewrite { .. } | Step::Rename { .. }))
+    }
+
+    /// The copy that a rewrite fills.
+    pub(super) fn rewritten_table(&self) -> Option<QualifiedName> {
+        let Step::Rewrite { table, .. } = self.altering()?.step()? else { return None };
+        Some(QualifiedName::new(&self.name.database, table))
+    }
+}
+
+impl Topology {
+    /// The shard that has a merged table to itself.
+    pub(crate) fn exclusive_shard(&self, table: &QualifiedName) -> Option<TargetNo> {
+        self.exclusive.iter().copied().find(|no| self.destination(*no).is_ok_and(|shard| shard.name == *table))
+    }
+
+    pub(super) fn reindex_shards(&mut self, name: &QualifiedName) {
+        let Some(source) = self.sources.get(name) else { return };
+        self.aliased.extend(source.notes.aliases.iter().map(|alias| QualifiedName::from(&alias.sink)));
+        for no in &source.targets {
+            if self.destination(*no).is_ok_and(Destination::is_exclusive) {
+                self.exclusive.insert(*no);
+            } else {
+                self.exclusive.remove(no);
+            }
+        }
+    }
+
+    /// Runs after every event. The hold need not be stored, since a start finds the step that causes it.
+    pub(super) fn hold_other_shards(&mut self) -> Result<(), RunError> {
+        self.aliased = self.aliased.iter().filter(|table| !self.agreed_renames(table).is_empty()).cloned().collect();
+        for no in Vec::from_iter(self.exclusive.iter().copied().filter(|_| self.started)) {
+            let open =
+                self.members(&self.destination(no)?.name).filter(|(_, shard)| shard.state == DestinationState::Open);
+            for no in Vec::from_iter(open.map(|(no, _)| no)) {
+                self.destination_mut(no)?.alter(vec![Step::Adopt], "a schema change of another shard");
+                self.advance(no, false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Turns the next step of `change` into a rewrite, or starts a failed rewrite again.
+    pub(super) fn begin_rewrite(&mut self, no: TargetNo, mut change: Altering) -> Result<(), RunError> {
+        let Destination { name, .. } = self.destination(no)?.clone();
+        if self.exclusive_shard(&name).is_some_and(|other| other != no) {
+            return self.advance(no, false);
+        }
+        let leftovers = Vec::from_iter(self.destination(no)?.rewritten_table());
+        let table = rebuild_name(self.pipeline, &name.table, &mut self.rng);
+        let mut rest = change.steps.into_iter().skip(change.next);
+        let first = match rest.next() {
+            Some(Step::Rewrite { change, attempt, .. }) => {
+                vec![Step::Rewrite { table, change, attempt: attempt.saturating_add(1) }]
+            }
+            Some(step @ (Step::Adopt | Step::Reset)) => vec![Step::Rewrite { table, change: None, attempt: 1 }, step],
+            step => vec![Step::Rewrite { table, change: step.map(Box::new), attempt: 1 }],
+        };
+        (change.steps, change.next, change.carried) = (first.into_iter().chain(rest).collect(), 0, None);
+        self.destination_mut(no)?.state = DestinationState::Altering(change);
+        let update = self.update(self.source_of(no)?, [(no, None)])?;
+        self.commit(TableUpdate { leftovers, ..update });
+        self.advance(no, false)
+    }
+
+    /// The renames of key columns that every shard of a table has made.
+    fn agreed_renames(&self, table: &QualifiedName) -> Vec<Step> {
+        let of_shard = |(no, shard): (TargetNo, &Destination)| {
+            let source = self.source_of(no).and_then(|name| self.source(name)).ok().filter(|_| !shard.is_quarantined());
+            let aliases =
+                source.into_iter().flat_map(|source| &source.notes.aliases).filter(|alias| alias.sink == table.pair());
+            Vec::from_iter(aliases.map(|alias| Step::Rename { name: alias.stored.clone(), to: alias.name.clone() }))
+        };
+        let mut all = self.members(table).map(of_shard);
+        all.next().filter(|first| !first.is_empty() && all.all(|other| other == *first)).unwrap_or_default()
+    }
+
+    /// The merged tables whose key columns get their new names at the next barrier.
+    pub(crate) fn renamable(&self) -> impl Iterator<Item = &QualifiedName> {
+        self.aliased.iter().filter(|table| self.pending.is_empty() && !self.is_any_shard_held(table))
+    }
+
+    pub(super) fn is_any_shard_held(&self, table: &QualifiedName) -> bool {
+        self.members(table).any(|(_, shard)| shard.is_held())
+    }
+
+    pub(super) fn rename_key(&mut self, barrier: &Barrier, context: &Context<'_>) -> Result<(), RunError> {
+        let Some(table) = self.renamable().next().cloned() else { return Ok(()) };
+        self.aliased.remove(&table);
+        if barrier.shared.contains(&table) {
+            return Ok(());
+        }
+        let (mut steps, mut updates) = (self.agreed_renames(&table), Vec::new());
+        let members = Vec::from_iter(self.members(&table).map(|(no, _)| (no, (context.committed)(no))));
+        for (no, state) in &members {
+            let name = self.source_of(*no)?.clone();
+            self.source_mut(&name)?.notes.aliases.retain(|alias| alias.sink != table.pair());
+            self.destination_mut(*no)?.alter(core::mem::replace(&mut steps, vec![Step::Adopt]), RENAME);
+            updates.push(self.update(&name, [(*no, Some(state.clone()))])?);
+        }
+        self.persist(TableWrite::Updates(updates));
+        members.into_iter().for_each(|member| self.reconfigure(vec![member], false));
+        Ok(())
+    }
+}
