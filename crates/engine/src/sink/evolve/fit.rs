@@ -1,8 +1,7 @@
 //! Adapts steps and rebuilds to the actual Doris table, which may have wider types than its source, columns that were
 //! kept, or columns that a user added. Does no I/O.
 
-use millstream_doris_sink::table::{ExistingColumn, ExistingTable};
-use millstream_doris_sink::table::{Source, TargetColumn};
+use millstream_doris_sink::table::{ExistingColumn, ExistingTable, Source, TargetColumn, quote_name};
 use millstream_doris_sink::{DorisType, Mode, TargetTable};
 
 use crate::checkpoint::{Step, TableNotes};
@@ -71,22 +70,32 @@ pub(crate) fn for_another_table(
     fitted(&adds, columns, kept)
 }
 
-/// Whether the rows of an upsert table keep their values and their keys in the table `new` that is rebuilt from it.
-pub(crate) fn can_carry_rows(old: &ExistingTable, new: &ExistingTable, notes: &TableNotes) -> bool {
+/// Conditions for the rows of an upsert table whose values do not fit the table `new` that is rebuilt from it. `None`:
+/// no row is known to keep its values and its key there.
+pub(crate) fn unfit_rows(old: &ExistingTable, new: &ExistingTable, notes: &TableNotes) -> Option<Vec<String>> {
+    let mut unfit = Vec::new();
+    for was in &old.columns {
+        let (now, name) = (new.columns.iter().find(|now| now.name == was.name)?, quote_name(&was.name));
+        unfit.extend((was.nullable && !now.nullable).then(|| format!("{name} IS NULL")));
+        if was.type_text == now.type_text {
+            continue;
+        }
+        let (from, to) = (DorisType::parse(&was.type_text)?, DorisType::parse(&now.type_text));
+        let is_text = matches!(from, DorisType::Char(_) | DorisType::VarChar(_) | DorisType::String);
+        match to {
+            // A longer text may be another form of the same value, as after TIME to TIME(3).
+            _ if was.key && is_text => return None,
+            _ if from.fits_described(&now.type_text) => {}
+            Some(DorisType::VarChar(bytes)) if is_text => unfit.push(format!("length({name}) > {bytes}")),
+            _ => return None,
+        }
+    }
     let names = Vec::from_iter(old.columns.iter().map(|column| column.name.clone()));
-    let fits = |was: &ExistingColumn| {
-        let now = new.columns.iter().find(|now| now.name == was.name)?;
-        let ty = DorisType::parse(&was.type_text).filter(|ty| ty.fits_described(&now.type_text));
-        // A longer text may be another form of the same value, as after TIME to TIME(3).
-        let is_text = |ty| matches!(ty, DorisType::Char(_) | DorisType::VarChar(_));
-        let holds = was.type_text == now.type_text || ty.is_some_and(|ty| !(was.key && is_text(ty)));
-        Some(holds && (now.nullable || !was.nullable))
-    };
-    old.keys == new.keys
-        && old.columns.iter().all(|was| fits(was) == Some(true))
+    let fits = old.keys == new.keys
         && new.columns.iter().all(|now| now.nullable || is_among(&now.name, &names))
         // Such a name may belong to another column now.
-        && !notes.renames.iter().any(|(from, _)| is_among(from, &names))
+        && !notes.renames.iter().any(|(from, _)| is_among(from, &names));
+    fits.then_some(unfit)
 }
 
 /// The largest precision of a DECIMAL.

@@ -11,7 +11,7 @@ use crate::schema::hidden::is_among;
 use crate::schema::shape::DELETED_AT;
 use crate::sink::doris::copy::{ROWS_PER_COPY, columns};
 use crate::sink::doris::empty::{OldTable, replace};
-use crate::sink::evolve::fit::{ExtraColumns, can_carry_rows};
+use crate::sink::evolve::fit::{ExtraColumns, unfit_rows};
 use crate::sink::removal::{Archive, Permit, Reason, grant};
 use crate::topology::Outcome;
 
@@ -28,6 +28,14 @@ impl Work {
             .filter(|name| !self.plan.columns.iter().any(|planned| planned.name.eq_ignore_ascii_case(name)))
             .collect();
         Ok(Outcome::Swapped { extra, old: kept_table(client, database, &self.change).await? })
+    }
+
+    async fn can_carry(&self, old: &ExistingTable, new: &ExistingTable) -> Result<bool, SinkError> {
+        let Some(unfit) = unfit_rows(old, new, &self.notes) else { return Ok(false) };
+        let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None);
+        Ok(unfit.is_empty()
+            || self.change.carried.is_some()
+            || !self.client.has_any(rows.matching(&unfit.join(" OR "))).await?)
     }
 
     /// Copies the next of the rows that a sweep with this permit would keep. Those that were read again lose against
@@ -63,8 +71,11 @@ impl Work {
             let mut carried = extra.carried();
             carried.retain(|name| name != DELETED_AT);
             let reuses_name = self.plan.columns.iter().any(|column| is_among(&column.name, &carried));
-            let fits = !is_taken_over && !reuses_name && can_carry_rows(&old, new, &self.notes);
-            if let Some(permit) = grant(Reason::ReadAgain, archive).filter(|permit| fits && permit.full().is_none()) {
+            if let Some(permit) = grant(Reason::ReadAgain, archive).filter(|permit| permit.full().is_none())
+                && !is_taken_over
+                && !reuses_name
+                && self.can_carry(&old, new).await?
+            {
                 match self.carry(&old, permit).await {
                     Ok(Some(up_to)) => return Ok(Some(Outcome::Carried(up_to))),
                     Ok(None) => archive = Archive::default(),
