@@ -105,7 +105,10 @@ impl Topology {
         context: &Context<'_>,
     ) -> Result<(), RunError> {
         self.started = true;
-        self.touched.extend(self.exclusive.iter().filter_map(|no| Some(self.targets.get(no)?.source.clone())));
+        // These tables are indexed again, now that all shards are known.
+        let renaming = self.aliased.iter().flat_map(|table| self.members(table)).map(|(no, _)| no);
+        let shards = Vec::from_iter(renaming.chain(self.exclusive.iter().copied()));
+        self.touched.extend(shards.iter().filter_map(|no| Some(self.targets.get(no)?.source.clone())));
         // Only the recovery of the last checkpoint shows whether a full table scan was complete.
         for (no, _) in states.iter().filter(|(no, state)| state.done.is_empty() && !new.contains(no)) {
             let source = self.source_of(*no).and_then(|name| self.source(name));

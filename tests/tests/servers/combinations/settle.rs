@@ -139,8 +139,10 @@ impl Run<'_> {
         let targets = cell.targets();
         let read = |target| oracle::expected(&mut self.source, cell, target, self.shared.time_zone);
         let expected = settling.expected.entry(number).or_insert_with(|| targets.iter().map(read).collect());
-        // Damage to a merged table affects all of its shards.
-        let is_named = |table: String| named.iter().any(|it| it.table == table || cell.combination.event.is_in_doris());
+        // Damage to a merged table affects all of its shards, and its key is renamed only when all of them can follow.
+        let event = cell.combination.event;
+        let affects_all = event.is_in_doris() || matches!(event.name, "rename_key" | "rename_inputs");
+        let is_named = |table: String| named.iter().any(|it| it.table == table || affects_all);
         let mut unnamed = targets.iter().zip(expected).filter(|(target, _)| !is_named(target.table.to_string()));
         unnamed.find_map(|(target, rows)| oracle::difference(self.rig.sim(), cell, target, rows))
     }

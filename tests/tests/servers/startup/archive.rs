@@ -67,7 +67,9 @@ fn marked_rows_are_not_carried_past_a_mask_that_was_added_in_quarantine() {
     let Some(mut bed) = upserts(&["t", "u"], KEEP_DELETED) else { return };
     bed.sql("ALTER TABLE t ADD phone VARCHAR(9) DEFAULT 'secret'");
     bed.rig.run_well();
-    bed.sql("DELETE FROM t WHERE id = 1; SET binlog_row_image = MINIMAL; UPDATE t SET id = 9");
+    bed.sql("DELETE FROM t WHERE id = 1");
+    bed.rig.run_well();
+    bed.sql("SET binlog_row_image = MINIMAL; UPDATE t SET id = 9");
     assert_eq!(bed.rig.run().exit.code, 1);
     bed.rig.sink += "\ncolumns.phone = 'mask(phone, 1, 1)'";
     let resync = command(&bed, &bed.rig.config(), &["resync", &format!("{}.t", bed.database)]);

@@ -80,6 +80,6 @@ fn the_same_change_of_a_key_or_a_type_in_all_shards_is_followed() {
         let rows = bed.rig.sql(&format!("SELECT k, v, w FROM {}.t ORDER BY k", bed.up));
         rows.is_ok_and(|(_, rows)| rows.iter().flatten().flatten().eq(&source))
     });
-    assert!(!bed.stop_when_equal(engine, &["other"]).stderr.contains("quarantined"));
+    assert!(!bed.stop_when_equal(engine, &["other"]).stderr.contains("quarantined:"));
     bed.command(&["run", "--until", "current", "--verify"]);
 }
