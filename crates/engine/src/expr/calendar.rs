@@ -4,6 +4,8 @@
     reason = "fields have at most 32 bits, and a moment is checked against the years 0 to 9999 before it is split"
 )]
 
+use core::cmp::Ordering;
+
 use millstream_binlog::{Date, DateTime, Timestamp};
 
 pub(super) const SECOND: i64 = 1_000_000;
@@ -11,6 +13,8 @@ pub(super) const DAY: i64 = 86_400 * SECOND;
 /// The calendar repeats every 400 years. Five such cycles move the year 0 past 1970, where [`Timestamp`] can split it.
 const FIVE_CYCLES: i64 = 5 * 146_097 * DAY;
 const RANGE: core::ops::Range<i64> = -719_528 * DAY..2_932_897 * DAY;
+
+pub(super) const ZERO: DateTime = midnight(Date { year: 0, month: 0, day: 0 });
 
 /// `None` for a zero date, and for one that does not exist.
 pub(super) fn moment(at: DateTime) -> Option<i64> {
@@ -51,19 +55,19 @@ pub(super) fn civil(moment: i64) -> Option<DateTime> {
 
 /// The days since 1970 of a date in the form `YYYY-MM-DD`.
 pub(crate) fn days(text: &[u8]) -> Option<i64> {
-    parse(text).map(|(moment, _)| moment.div_euclid(DAY))
+    Some(moment(parse(text)?.0)?.div_euclid(DAY))
 }
 
 /// Parses `YYYY-MM-DD`, optionally followed by `hh:mm:ss` and a fraction. Also returns the number of digits of the
-/// fraction, or `None` if there is no time.
-pub(super) fn parse(text: &[u8]) -> Option<(i64, Option<u8>)> {
+/// fraction, or `None` if there is no time. The date need not exist.
+pub(super) fn parse(text: &[u8]) -> Option<(DateTime, Option<u8>)> {
     fn field<T: core::str::FromStr>(text: &[u8]) -> Option<T> {
         str::from_utf8(text).ok().filter(|text| text.bytes().all(|b| b.is_ascii_digit()))?.parse().ok()
     }
     let (&[a, b, c, d, b'-', e, f, b'-', g, h], rest) = text.split_first_chunk()? else { return None };
     let mut at = midnight(Date { year: field(&[a, b, c, d])?, month: field(&[e, f])?, day: field(&[g, h])? });
     if rest.is_empty() {
-        return Some((moment(at)?, None));
+        return Some((at, None));
     }
     let (&[b' ' | b'T', a, b, b':', c, d, b':', e, f], rest) = rest.split_first_chunk()? else { return None };
     (at.hour, at.minute, at.second) = (field(&[a, b])?, field(&[c, d])?, field(&[e, f])?);
@@ -76,5 +80,66 @@ pub(super) fn parse(text: &[u8]) -> Option<(i64, Option<u8>)> {
         }
         _ => return None,
     };
-    Some((moment(at)?, Some(fsp)))
+    Some((at, Some(fsp)))
+}
+
+/// Also parses MySQL's other forms: any punctuation or none, short fields, and a partial time. Ignores what follows.
+pub(super) fn parse_relaxed(text: &[u8]) -> Option<i64> {
+    let digits = |text: &[u8]| text.iter().take_while(|b| b.is_ascii_digit()).count();
+    let push = |n: u32, digit: &u8| n * 10 + u32::from(digit - b'0');
+    let (mut rest, mut fields) = (text.trim_ascii(), [0; 6]);
+    let is_compact = digits(rest) > 4;
+    let year_width = match digits(rest) {
+        width @ ..=4 => width,
+        8 | 14.. => 4,
+        _ => 2,
+    };
+    for (i, field) in fields.iter_mut().enumerate() {
+        let is_separator = |b: &&u8| i > 0 && b.is_ascii_punctuation() || i == 3 && matches!(b, b' ' | b'T');
+        rest = rest.get(rest.iter().take_while(is_separator).count()..)?;
+        let width = if i == 0 {
+            year_width
+        } else if is_compact {
+            2
+        } else {
+            6
+        };
+        let (number, tail) = rest.split_at_checked(digits(rest).min(width))?;
+        if number.is_empty() {
+            break;
+        }
+        (*field, rest) = (number.iter().fold(0, push), tail);
+    }
+    let [year, others @ ..] = fields;
+    let century = match (year_width, year) {
+        (2, ..70) => 2000,
+        (2, _) => 1900,
+        _ => 0,
+    };
+    let [month, day, hour, minute, second] = others.map(|field| u8::try_from(field).unwrap_or(u8::MAX));
+    let fraction = rest.strip_prefix(b".").unwrap_or_default();
+    let micros = (fraction.iter().take(digits(fraction)).chain(b"0000000").take(7).fold(0, push) + 5) / 10;
+    let date = Date { year: u16::try_from(year + century).ok()?, month, day };
+    checked(moment(DateTime { date, hour, minute, second, micros })?.into())
+}
+
+/// Compares field by field, so the dates need not exist.
+pub(super) fn compare(a: DateTime, b: DateTime) -> Ordering {
+    let fields = |at: DateTime| (at.date.year, at.date.month, at.date.day, at.hour, at.minute, at.second, at.micros);
+    fields(a).cmp(&fields(b))
+}
+
+/// Rounds to `fsp` digits of a second.
+pub(super) fn rounded(moment: i64, fsp: u8) -> Option<i64> {
+    let unit = 10_i128.pow(6_u8.saturating_sub(fsp).into());
+    checked((i128::from(moment) + unit / 2).div_euclid(unit) * unit)
+}
+
+/// A day that the new month lacks becomes its last day.
+pub(super) fn add_months(from: i64, months: i128) -> Option<i64> {
+    let at = civil(from)?;
+    let months =
+        u32::try_from(months.checked_add(i128::from(at.date.year) * 12 + i128::from(at.date.month) - 1)?).ok()?;
+    let (year, month) = (u16::try_from(months / 12).ok()?, u8::try_from(months % 12 + 1).ok()?);
+    checked((1..=at.date.day).rev().find_map(|day| moment(DateTime { date: Date { year, month, day }, ..at }))?.into())
 }

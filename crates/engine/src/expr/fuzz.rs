@@ -5,7 +5,7 @@ use millstream_binlog::{Charset, Column, ColumnType, ColumnValue, Date, DateTime
 use millstream_doris_sink::InvalidDate;
 
 use super::syntax::Mistake;
-use super::{Context, Fault, HashKey, Program, Scope, Settings, check_alone, parse};
+use super::{Context, Declared, Dialect, Fault, HashKey, Program, Scope, Settings, check_alone, parse};
 
 fn columns() -> Vec<(&'static str, ColumnType, ColumnValue<'static>)> {
     let date = Date { year: 2024, month: 2, day: 29 };
@@ -22,22 +22,38 @@ fn columns() -> Vec<(&'static str, ColumnType, ColumnValue<'static>)> {
         ("d", ColumnType::DateTime { fsp: 3 }, ColumnValue::DateTime(at)),
         ("zero", ColumnType::Date, ColumnValue::Date(Date { year: 0, month: 0, day: 0 })),
         ("j", ColumnType::Json, ColumnValue::JsonText(br#"{"a": [1.50, {"b": "x\"y"}], "n": null, "t": true}"#)),
+        (
+            "w",
+            ColumnType::Decimal { precision: 65, scale: 30 },
+            ColumnValue::DecimalText(b"100000000.000000000000000000000000000001"),
+        ),
+        ("rating", ColumnType::Float, ColumnValue::Float(4.7)),
+        ("zip", ColumnType::Int { unsigned: true }, ColumnValue::UInt(42)),
+        ("y", ColumnType::Year, ColumnValue::Year(2024)),
         ("nothing", ColumnType::Int { unsigned: false }, ColumnValue::Null),
     ]
 }
 
 pub(super) fn compile(text: &str) -> Result<Program, Mistake> {
+    compile_in(Dialect::default(), text, false)
+}
+
+pub(super) fn compile_in(dialect: Dialect, text: &str, condition: bool) -> Result<Program, Mistake> {
     let column = |(name, ty, value): (&str, ColumnType, ColumnValue<'_>)| Column {
         name: name.to_owned(),
         ty,
         nullable: value == ColumnValue::Null,
         charset: Charset::Utf8mb4,
-        collation: 46,
+        collation: 45,
     };
     let columns = columns().into_iter().map(column).collect();
     let table = TableSchema { database: "shop".to_owned(), table: "t".to_owned(), columns, key: vec![0] };
     let find = |name: &str| table.columns.iter().position(|c| c.name == name).ok_or_else(|| "unknown".to_owned());
-    Program::compile(&parse(text)?, Scope { table: &table, find: &find }, false)
+    let declared = |at| Declared {
+        decimals: (find("rating") == Ok(at)).then_some(1),
+        zerofill: (find("zip") == Ok(at)).then_some(5),
+    };
+    Program::compile(&parse(text)?, Scope { table: &table, find: &find, dialect, declared: &declared }, condition)
 }
 
 /// The result for the row, as the `mysql` client would print it.
@@ -48,6 +64,7 @@ pub(super) fn evaluate(program: &Program, invalid_date: InvalidDate) -> Result<S
     let mut context = Context { row: &row, change_time: 1_700_000_000_000_001, settings: &settings, text: &mut text };
     let (value, column) = (program.compute(&mut context)?.value(&row, &text).unwrap(), program.column(String::new()));
     match (value, column.ty) {
+        (ColumnValue::Null, ColumnType::Date | ColumnType::DateTime { .. }) => {}
         (ColumnValue::Null, _) => assert!(column.nullable),
         (ColumnValue::Text { bytes, .. }, ColumnType::VarChar { max_bytes }) => {
             assert!(str::from_utf8(bytes).is_ok() && bytes.len() <= max_bytes.try_into().unwrap());
@@ -72,7 +89,7 @@ pub fn expression(data: &[u8]) {
     assert_eq!(again.canonical(&str::to_owned), canonical);
     let Ok(program) = compile(&text) else { return };
     assert_eq!(check_alone(&expr, false), Ok(()));
-    // Nested calls of replace() can legitimately build a gigabyte.
+    // Nested calls of replace() build megabytes, which slows the search.
     if canonical.matches("replace(").count() < 3 {
         let other = compile(&canonical).unwrap();
         assert_eq!(evaluate(&program, InvalidDate::Epoch), evaluate(&other, InvalidDate::Epoch));

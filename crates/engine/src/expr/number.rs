@@ -1,10 +1,14 @@
-//! Exact decimal arithmetic in 128 bits. An operation that would overflow or round returns `None`.
+//! Exact decimal arithmetic in 128 bits. An operation that would overflow returns `None`.
 
 use core::cmp::Ordering;
 use core::fmt;
 
 /// The most digits that a number may have, as in Doris.
 pub(super) const MAX_DIGITS: u8 = 38;
+
+/// MySQL's limits for the digits of a decimal, and for those after its point.
+pub(super) const MAX_WIDE_DIGITS: u8 = 65;
+pub(super) const MAX_SCALE: u8 = 30;
 
 /// The value `digits / 10^scale`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +19,11 @@ pub(super) struct Number {
 
 pub(super) fn power(exponent: u8) -> Option<i128> {
     10_i128.checked_pow(exponent.into())
+}
+
+/// MySQL divides in groups of nine digits. If the quotient ends with a full group, there is no digit left to round by.
+pub(super) const fn truncates_quotient(scale: i32, divisor_scale: i32) -> bool {
+    scale % 9 == 0 && divisor_scale == 0
 }
 
 impl Number {
@@ -42,7 +51,7 @@ impl Number {
         fits.then_some(Self { digits: if negative { digits.checked_neg()? } else { digits }, scale })
     }
 
-    /// The digits of the same value at another scale.
+    /// The digits of the same value at another scale, unless that needs rounding.
     #[inline]
     pub(super) fn at_scale(self, scale: u8) -> Option<i128> {
         match scale.checked_sub(self.scale) {
@@ -61,8 +70,19 @@ impl Number {
         Some(Self { digits: op(self.at_scale(scale)?, other.at_scale(scale)?)?, scale })
     }
 
+    /// The quotient at `scale`, with halves rounded away from zero.
+    pub(super) fn over(self, other: Self, scale: u8) -> Option<Self> {
+        let common = scale.checked_add(other.scale)?.max(self.scale);
+        let (a, b) = (self.at_scale(common)?, other.at_scale(common.checked_sub(scale)?)?);
+        let carry = a.checked_rem(b)?.checked_mul(2)?.checked_div(b)?;
+        Some(Self { digits: a.checked_div(b)?.checked_add(carry)?, scale })
+    }
+
     pub(super) fn times(self, other: Self) -> Option<Self> {
-        Some(Self { digits: self.digits.checked_mul(other.digits)?, scale: self.scale.checked_add(other.scale)? })
+        Some(Self {
+            digits: self.digits.checked_mul(other.digits)?,
+            scale: self.scale.checked_add(other.scale).filter(|scale| *scale <= MAX_DIGITS)?,
+        })
     }
 
     #[inline]

@@ -1,13 +1,13 @@
 //! Parses an expression by recursive descent, with MySQL's operator precedence.
 
 use super::number::Number;
-use super::syntax::{CastType, Expr, FUNCTIONS, Func, Kind, Mistake, UNITS};
+use super::syntax::{CastType, Dashes, Expr, FUNCTIONS, Func, Kind, Mistake, UNITS};
 use super::token::{self, Token};
 
 /// These bound the stack that parsing and evaluation need, and the size of the tree.
 const MAX_NESTING: usize = 32;
 const MAX_HEIGHT: usize = 64;
-const MAX_NODES: usize = 50_000;
+pub(super) const MAX_NODES: usize = 50_000;
 
 /// Words that are column names only in backticks.
 const RESERVED: [&str; 15] = [
@@ -29,26 +29,36 @@ type Parsed = Result<Expr, Mistake>;
 
 /// Parses one expression.
 pub(crate) fn parse(text: &str) -> Parsed {
-    let mut parser = Parser { tokens: token::split(text)?, next: 0, nesting: 0 };
+    let parsed = parse_with(text, true);
+    let Some(earlier) = text.contains("--").then(|| parse_with(text, false).ok()).flatten() else { return parsed };
+    Ok(match parsed {
+        Ok(expr) if expr == earlier => expr,
+        Ok(expr) => Expr { dashes: Some(Dashes::Comment), ..expr },
+        Err(_) => Expr { dashes: Some(Dashes::MinusSigns), ..earlier },
+    })
+}
+
+fn parse_with(text: &str, comments: bool) -> Parsed {
+    let mut parser = Parser { tokens: token::split(text, comments)?, next: 0, nesting: 0 };
     let expr = parser.expression()?;
     if *parser.peek() == Token::End { Ok(expr) } else { Err(parser.expected("an operator")) }
 }
 
 const fn leaf(at: usize, kind: Kind) -> Expr {
-    Expr { kind, at, height: 1, nodes: 1 }
+    Expr { kind, at, height: 1, nodes: 1, dashes: None }
 }
 
-fn too_complex(at: usize) -> Mistake {
+pub(super) fn too_complex(at: usize) -> Mistake {
     Mistake::new(at, "the expression is too large or nested too deeply: simplify it")
 }
 
-fn call(at: usize, func: Func, args: Vec<Expr>) -> Parsed {
+pub(super) fn call(at: usize, func: Func, args: Vec<Expr>) -> Parsed {
     let height = args.iter().map(|arg| arg.height).max().unwrap_or(0).saturating_add(1);
     let nodes = args.iter().map(|arg| arg.nodes).fold(1, usize::saturating_add);
     if height > MAX_HEIGHT || nodes > MAX_NODES {
         return Err(too_complex(at));
     }
-    Ok(Expr { kind: Kind::Call(func, args), at, height, nodes })
+    Ok(Expr { kind: Kind::Call(func, args), at, height, nodes, dashes: None })
 }
 
 fn negated(not: bool, expr: Expr) -> Parsed {
@@ -136,8 +146,12 @@ impl Parser {
                 call(at, func, vec![left, self.predicate()?])?
             } else if self.eat("IS") {
                 let not = self.eat("NOT");
-                self.require("NULL")?;
-                negated(not, call(at, Func::IsNull, vec![left])?)?
+                let tests = [("NULL", None), ("UNKNOWN", None), ("TRUE", Some(true)), ("FALSE", Some(false))];
+                let test = match self.one_of(&tests).ok_or_else(|| self.expected("NULL, TRUE or FALSE"))? {
+                    Some(truth) => call(at, Func::NullSafeEq, vec![negated(true, left)?, leaf(at, Kind::Bool(!truth))]),
+                    None => call(at, Func::IsNull, vec![left]),
+                };
+                negated(not, test?)?
             } else {
                 return Ok(left);
             };
@@ -145,24 +159,39 @@ impl Parser {
     }
 
     fn predicate(&mut self) -> Parsed {
-        let left = self.sum()?;
+        let left = self.bits()?;
         let (at, not) = (left.at, self.eat("NOT"));
         let predicate = if self.eat("IN") {
             self.require("(")?;
             let first = self.expression()?;
             call(at, Func::In, self.more_arguments(vec![left, first])?)?
         } else if self.eat("LIKE") {
-            call(at, Func::Like, vec![left, self.sum()?])?
+            call(at, Func::Like, vec![left, self.bits()?])?
+        } else if self.eat("REGEXP") || self.eat("RLIKE") {
+            call(at, Func::Regexp, vec![left, self.bits()?])?
         } else if self.eat("BETWEEN") {
-            let low = call(at, Func::Ge, vec![left.clone(), self.sum()?])?;
+            let low = call(at, Func::Ge, vec![left.clone(), self.bits()?])?;
             self.require("AND")?;
-            call(at, Func::And, vec![low, call(at, Func::Le, vec![left, self.sum()?])?])?
+            call(at, Func::And, vec![low, call(at, Func::Le, vec![left, self.bits()?])?])?
         } else if not {
-            return Err(self.expected("IN, LIKE or BETWEEN"));
+            return Err(self.expected("IN, LIKE, REGEXP or BETWEEN"));
         } else {
             left
         };
         negated(not, predicate)
+    }
+
+    /// Operators of one precedence, which associate to the left.
+    fn binary(&mut self, operators: &[(&str, Func)], operand: fn(&mut Self) -> Parsed) -> Parsed {
+        let mut left = operand(self)?;
+        while let Some(func) = self.one_of(operators) {
+            left = call(left.at, func, vec![left, operand(self)?])?;
+        }
+        Ok(left)
+    }
+
+    fn bits(&mut self) -> Parsed {
+        self.binary(&[("|", Func::BitOr)], |p| p.binary(&[("&", Func::BitAnd)], Self::sum))
     }
 
     fn sum(&mut self) -> Parsed {
@@ -170,7 +199,9 @@ impl Parser {
         while let Some(func) = self.one_of(&[("+", Func::Add), ("-", Func::Sub)]) {
             left = if self.eat("INTERVAL") {
                 let count = self.expression()?;
-                let unit = self.one_of(&UNITS).ok_or_else(|| self.expected("SECOND, MINUTE, HOUR or DAY"))?;
+                let unit = self
+                    .one_of(&UNITS)
+                    .ok_or_else(|| self.expected("SECOND, MINUTE, HOUR, DAY, WEEK, MONTH, QUARTER or YEAR"))?;
                 let count = if func == Func::Sub { call(count.at, Func::Neg, vec![count])? } else { count };
                 call(left.at, Func::Shift(unit), vec![left, count])?
             } else {
@@ -181,18 +212,18 @@ impl Parser {
     }
 
     fn product(&mut self) -> Parsed {
-        let mut left = self.signed()?;
-        while let Some(func) =
-            self.one_of(&[("*", Func::Mul), ("DIV", Func::Div), ("MOD", Func::Mod), ("%", Func::Mod)])
-        {
-            left = call(left.at, func, vec![left, self.signed()?])?;
-        }
-        Ok(left)
+        let operators =
+            [("*", Func::Mul), ("/", Func::Divide), ("DIV", Func::Div), ("MOD", Func::Mod), ("%", Func::Mod)];
+        self.binary(&operators, Self::signed)
     }
 
     fn signed(&mut self) -> Parsed {
         let at = self.at();
-        if self.eat("-") { call(at, Func::Neg, vec![self.nested(Self::signed)?]) } else { self.primary() }
+        if self.eat("-") {
+            call(at, Func::Neg, vec![self.nested(Self::signed)?])
+        } else {
+            self.binary(&[("->>", Func::JsonText)], Self::primary)
+        }
     }
 
     fn primary(&mut self) -> Parsed {
@@ -231,20 +262,25 @@ impl Parser {
     }
 
     fn function(&mut self, at: usize, name: &str) -> Parsed {
-        if name == "cast" {
+        if matches!(name, "cast" | "try_cast") {
             let value = self.expression()?;
             self.require("AS")?;
             let ty = self.cast_type()?;
             self.require(")")?;
-            return call(at, Func::Cast(ty), vec![value]);
+            return call(at, if name == "cast" { Func::Cast(ty) } else { Func::TryCast(ty) }, vec![value]);
         }
-        let rewritten = [("if", Func::Case, 3, 3), ("nullif", Func::Eq, 2, 2)];
+        let rewritten = [
+            ("if", Func::Case, 3, 3),
+            ("nullif", Func::Eq, 2, 2),
+            ("ifnull", Func::Coalesce, 2, 2),
+            ("substr", Func::Substring, 2, 3),
+        ];
         let all = || FUNCTIONS.iter().chain(&rewritten);
         let Some(&(_, func, least, most)) = all().find(|(known, ..)| *known == name) else {
             let names: Vec<&str> = all().map(|(name, ..)| *name).collect();
             let advice = match name {
                 "now" | "current_timestamp" | "sysdate" => {
-                    "use change_time(), which is the same in every run".to_owned()
+                    "in a filter, write a fixed date; elsewhere, use change_time()".to_owned()
                 }
                 _ => format!("the functions are {}", names.join(", ")),
             };
@@ -303,6 +339,9 @@ impl Parser {
         let at = self.at();
         let name = if let Token::Word(word) = self.peek() { word.to_ascii_uppercase() } else { String::new() };
         self.advance();
+        if matches!(name.as_str(), "SIGNED" | "UNSIGNED") {
+            self.one_of(&[("INTEGER", ()), ("INT", ())]);
+        }
         let mut sizes = Vec::new();
         if self.eat("(") {
             while sizes.is_empty() || self.eat(",") {
@@ -322,8 +361,11 @@ impl Parser {
             ("INT" | "INTEGER", []) => CastType::Int,
             ("BIGINT", []) => CastType::BigInt,
             ("LARGEINT", []) => CastType::LargeInt,
-            ("DECIMAL", &[precision @ 1..=38]) => CastType::Decimal(small(precision), 0),
-            ("DECIMAL", &[precision @ 1..=38, scale]) if scale <= precision => {
+            ("SIGNED", []) => CastType::Signed,
+            ("UNSIGNED", []) => CastType::Unsigned,
+            ("DECIMAL", []) => CastType::Decimal(10, 0),
+            ("DECIMAL", &[precision @ 1..=65]) => CastType::Decimal(small(precision), 0),
+            ("DECIMAL", &[precision @ 1..=65, scale @ ..=38]) if scale <= precision => {
                 CastType::Decimal(small(precision), small(scale))
             }
             ("DOUBLE", []) => CastType::Double,
@@ -333,9 +375,9 @@ impl Parser {
             ("CHAR" | "VARCHAR", &[bytes @ 1..=65_533]) => CastType::VarChar(bytes),
             ("CHAR" | "VARCHAR" | "STRING" | "TEXT", []) => CastType::String,
             _ => {
-                let types = "BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, LARGEINT, DECIMAL(1..38, s), DOUBLE, DATE, \
-                             DATETIME(0..6), VARCHAR(1..65533) or STRING";
-                return Err(Mistake::new(at, format!("expected a Doris type: {types}")));
+                let types = "BOOLEAN, TINYINT, SMALLINT, INT, BIGINT, LARGEINT, SIGNED, UNSIGNED, DECIMAL(1..65, s), \
+                             DOUBLE, DATE, DATETIME(0..6), VARCHAR(1..65533) or STRING";
+                return Err(Mistake::new(at, format!("expected a type: {types}")));
             }
         })
     }

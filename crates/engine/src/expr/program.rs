@@ -2,12 +2,17 @@
 
 use millstream_binlog::{Charset, Column, ColumnType, ColumnValue};
 
-use super::calendar;
-use super::check::{self, Node, Op, Scope};
-use super::eval::{Context, Fault, Settings, Span, Value};
-use super::number::{Number, power};
-use super::syntax::{Expr, Func, Mistake};
-use super::types::Type;
+use super::check::{self, Scope};
+use super::node::{Node, Op};
+use super::number::{MAX_DIGITS, MAX_WIDE_DIGITS, Number};
+use super::settings::Settings;
+use super::syntax::{CastType, Dashes, Expr, Func, Mistake};
+use super::types::scaled;
+use super::value::{Context, Fault, Span, Value};
+use super::{calendar, corrected, strings, warnings};
+
+/// A result that may exceed 38 digits is still a DECIMAL in Doris if that leaves this many before the point.
+const AMPLE_DIGITS: u8 = 18;
 
 /// A checked expression.
 #[derive(Clone, Debug)]
@@ -17,6 +22,9 @@ pub(crate) struct Program {
     stored: ColumnType,
     inputs: Vec<usize>,
     reads_change_time: bool,
+    is_corrected: bool,
+    has_legacy_hash: bool,
+    warnings: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -54,31 +62,79 @@ impl Computed {
     }
 }
 
+/// The column type for the results of `root`.
+fn stored_type(root: &Node) -> ColumnType {
+    fn whole_digits(node: &Node) -> u8 {
+        match node.column().map(|column| &column.ty).or(node.stored.as_ref()) {
+            Some(ColumnType::Decimal { precision, scale }) => precision.saturating_sub(*scale),
+            _ => node.operands().map(whole_digits).max().unwrap_or(0),
+        }
+    }
+    let (bound, scale) = root.digits();
+    let is_tight = MAX_DIGITS.saturating_sub(scale) < whole_digits(root).max(AMPLE_DIGITS);
+    match &root.stored {
+        Some(stored) => stored.clone(),
+        None if !root.legacy && is_tight && bound >= scaled(1, MAX_DIGITS) => {
+            ColumnType::Decimal { precision: MAX_WIDE_DIGITS, scale }
+        }
+        None => root.ty.stored(),
+    }
+}
+
+/// Whether a date can be invalid or out of range, and so lead to NULL.
+fn is_fallible_date(node: &Node) -> bool {
+    let is_computed = matches!(
+        node.op,
+        Op::InvalidDate(_)
+            | Op::Call(Func::Shift(_) | Func::FromUnixtime | Func::Cast(CastType::Date | CastType::DateTime(_)), _)
+    );
+    node.is_dated() && (node.column().is_some() || is_computed && !node.legacy)
+}
+
 impl Program {
     /// Checks `expr` against a table. `condition`: the result must be true or false.
     pub(crate) fn compile(expr: &Expr, scope: Scope<'_>, condition: bool) -> Result<Self, Mistake> {
-        let mut root = check::root(expr, Some(scope), condition)?;
-        let is_dated = |node: &Node| matches!(node.ty, Type::Date | Type::DateTime { .. });
-        let mut reads_dates = false;
-        let (mut inputs, mut reads_change_time, mut open) = (Vec::new(), false, vec![&root]);
-        while let Some(node) = open.pop() {
-            match &node.op {
-                Op::Column(ordinal, _) => {
-                    inputs.push(*ordinal);
-                    reads_dates |= is_dated(node);
-                }
-                Op::Call(Func::ChangeTime, _) => reads_change_time = true,
-                Op::Call(_, args) => open.extend(args),
-                Op::JsonValue(document, _) => open.push(document),
-                Op::Null | Op::Number(_) | Op::Moment(_) | Op::Text(_) => {}
-            }
-        }
+        let tree = |scope| check::root(expr, Some(scope), condition);
+        let (modern, earlier) = (tree(scope.with_legacy(false))?, tree(scope.with_legacy(true)).ok());
+        // An expression that earlier releases rejected has no legacy types.
+        let mut root = tree(scope).unwrap_or_else(|_| modern.clone());
+        let is_corrected = earlier.as_ref().is_some_and(|earlier| {
+            let is_retyped = !condition && modern.column().is_none() && stored_type(earlier) != stored_type(&modern);
+            is_retyped
+                || expr.has_dashes(Dashes::Comment)
+                || corrected::result(&modern, condition, scope.dialect.legacy_hashes)
+        });
+        let ordinal = |node: &Node| if let Op::Column(ordinal, _) = node.op { Some(ordinal) } else { None };
+        let mut inputs: Vec<usize> = root.all().filter_map(ordinal).collect();
         inputs.sort_unstable();
         inputs.dedup();
-        // A zero date may be read as NULL. Date columns of a target allow for that anyway, unless they are in its key.
-        root.nullable |= reads_dates && !is_dated(&root);
-        let stored = root.stored.clone().unwrap_or_else(|| root.ty.stored());
-        Ok(Self { root, stored, inputs, reads_change_time })
+        // Date columns of a target allow NULL anyway, unless they are in its key.
+        root.nullable |= !root.is_dated() && root.all().any(is_fallible_date);
+        let reads_change_time = root.all().any(|node| node.func() == Some(Func::ChangeTime));
+        Ok(Self {
+            stored: stored_type(&root),
+            inputs,
+            reads_change_time,
+            is_corrected,
+            has_legacy_hash: earlier.is_some() && corrected::hashes(&modern),
+            warnings: warnings::of(expr, &root, scope.table),
+            root,
+        })
+    }
+
+    /// Whether earlier releases could store another value, or select other rows, without reporting an error.
+    pub(crate) const fn is_corrected(&self) -> bool {
+        self.is_corrected
+    }
+
+    /// Whether its results depend on [`Dialect::legacy_hashes`](super::Dialect::legacy_hashes).
+    pub(crate) const fn has_legacy_hash(&self) -> bool {
+        self.has_legacy_hash
+    }
+
+    /// Where it can differ from the source. Each continues a sentence that starts with the key of the setting.
+    pub(crate) fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// The ordinals of the columns that it reads, ascending.
@@ -111,28 +167,52 @@ impl Program {
 
     /// Computes the row's value for its [column](Self::column).
     pub(crate) fn compute(&self, context: &mut Context<'_, '_>) -> Result<Computed, Fault> {
-        use ColumnValue as V;
         if let Op::Column(ordinal, _) = self.root.op {
             let is_present = matches!(context.row.get(ordinal), Some(Some(_)));
             return if is_present { Ok(Computed(Stored::Copy(ordinal))) } else { Err(Fault::Absent) };
         }
-        let plain = match (context.eval(&self.root)?, &self.stored) {
-            (Value::Null, _) => V::Null,
-            (Value::Text(span), ColumnType::Blob { .. }) => return Ok(Computed(Stored::Bytes(span))),
-            (Value::Text(span), _) => return Ok(Computed(Stored::Text(span))),
-            (Value::Number(number), &ColumnType::Decimal { precision, scale }) => {
-                let fits = |digits: &i128| digits.checked_abs().is_some_and(|size| Some(size) < power(precision));
-                let digits = number.at_scale(scale).filter(fits).ok_or(Fault::Overflow)?;
-                return Ok(Computed(Stored::Decimal(context.append(|out| Number { digits, scale }.write_to(out)))));
+        match (context.eval(&self.root)?, &self.stored) {
+            (Value::Text(span), ColumnType::Blob { .. }) => Ok(Computed(Stored::Bytes(span))),
+            (Value::Text(span), &ColumnType::VarChar { max_bytes })
+                if span.range().len() > strings::count(max_bytes.into()) =>
+            {
+                Ok(Computed(Stored::Text(
+                    span.part(0..strings::fitting(span.of(context.text), strings::count(max_bytes.into()))),
+                )))
             }
-            (Value::Number(number), ColumnType::Double) => V::Double(number.to_float(context.text)),
+            (Value::Text(span), _) => Ok(Computed(Stored::Text(span))),
+            (value, _) => self.store(value, context),
+        }
+    }
+
+    /// Converts a result that is not text.
+    fn store(&self, value: Value, context: &mut Context<'_, '_>) -> Result<Computed, Fault> {
+        use ColumnValue as V;
+        let plain = match (value, &self.stored) {
+            (Value::Null, _) => V::Null,
+            (Value::InvalidDate(_), _) => return self.store(context.invalid_date()?, context),
+            (_, &ColumnType::Decimal { precision, scale }) => {
+                let value = context.rescaled(value, scale)?;
+                // Doris holds a wider decimal as text, which has no limit.
+                if precision <= MAX_DIGITS && !context.fits(value, precision) {
+                    return Err(Fault::Overflow);
+                }
+                return Ok(Computed(Stored::Decimal(context.decimal_text(value)?)));
+            }
+            #[allow(clippy::cast_possible_truncation, reason = "the value was read from a FLOAT")]
+            (_, ColumnType::Float) => V::Float(context.float(value).ok_or(Fault::Malformed)? as f32),
+            (_, ColumnType::Double) => {
+                let is_scaled = self.root.declared.decimals.is_some();
+                let value = if is_scaled { Value::Wide(context.float_text(value, &self.root)?) } else { value };
+                V::Double(context.float(value).ok_or(Fault::Malformed)?)
+            }
             (Value::Number(number), ColumnType::Bit { .. }) => V::Bit((number.digits != 0).into()),
             (Value::Number(Number { digits, .. }), ty) => match (i64::try_from(digits), u64::try_from(digits)) {
                 (Ok(n), _) => V::Int(n),
                 (_, Ok(n)) if *ty == (ColumnType::BigInt { unsigned: true }) => V::UInt(n),
                 _ => return Err(Fault::Overflow),
             },
-            (Value::Float(float), _) => V::Double(float),
+            (Value::Float(_) | Value::Wide(_) | Value::Text(_), _) => return Err(Fault::Overflow),
             (Value::Moment(moment), ty) => {
                 let at = calendar::civil(moment).ok_or(Fault::DateRange)?;
                 if *ty == ColumnType::Date { V::Date(at.date) } else { V::DateTime(at) }

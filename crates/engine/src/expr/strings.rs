@@ -70,3 +70,14 @@ pub(super) fn push_hex(out: &mut Vec<u8>, byte: u8) {
     let digit = |half: u8| half.wrapping_add(if half < 10 { b'0' } else { b'a' - 10 });
     out.extend([digit(byte >> 4), digit(byte & 15)]);
 }
+
+/// The position of `item` in a comma-separated list, from 1, or 0 if it is not there.
+pub(super) fn find_in_set(item: &[u8], list: &[u8]) -> usize {
+    let at = list.split(|b| *b == b',').position(|member| member == item);
+    at.filter(|_| !list.is_empty()).map_or(0, |at| at.saturating_add(1))
+}
+
+/// The length of the longest run of whole characters that `text` starts with and that fits in `bytes`.
+pub(super) fn fitting(text: &[u8], bytes: usize) -> usize {
+    text.get(..=bytes).map_or(text.len(), |head| head.iter().rposition(|b| begins_char(*b)).unwrap_or(0))
+}

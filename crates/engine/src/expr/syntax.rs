@@ -37,11 +37,13 @@ pub(super) enum CastType {
     Int,
     BigInt,
     LargeInt,
+    Signed,
+    Unsigned,
     Decimal(u8, u8),
     Double,
     Date,
     DateTime(u8),
-    /// The length is in bytes, as in Doris.
+    /// Cuts to this many characters. A column of this type holds as many bytes, as in Doris.
     VarChar(u32),
     String,
 }
@@ -55,6 +57,8 @@ impl fmt::Display for CastType {
             Self::Int => f.write_str("INT"),
             Self::BigInt => f.write_str("BIGINT"),
             Self::LargeInt => f.write_str("LARGEINT"),
+            Self::Signed => f.write_str("SIGNED"),
+            Self::Unsigned => f.write_str("UNSIGNED"),
             Self::Decimal(precision, scale) => write!(f, "DECIMAL({precision},{scale})"),
             Self::Double => f.write_str("DOUBLE"),
             Self::Date => f.write_str("DATE"),
@@ -81,29 +85,48 @@ pub(super) enum Func {
     IsNull,
     In,
     Like,
+    Regexp,
+    BitAnd,
+    BitOr,
     Add,
     Sub,
     Mul,
+    /// `/`
+    Divide,
     Div,
     Mod,
     Neg,
-    /// Adds a number of units to a date. The unit is given in seconds.
-    Shift(u32),
+    /// Adds a number of units to a date.
+    Shift(Unit),
     /// Pairs of a condition and a result, then the result for all other rows.
     Case,
     Cast(CastType),
+    TryCast(CastType),
     Coalesce,
+    Round,
     Concat,
     Lower,
     Upper,
     Trim,
+    Ltrim,
+    Rtrim,
+    Length,
+    Hex,
+    FindInSet,
     Left,
     Right,
     Substring,
     CharLength,
     Replace,
     Date,
+    Year,
+    Month,
+    Day,
+    DateFormat,
+    UnixTimestamp,
     FromUnixtime,
+    /// `->>`
+    JsonText,
     JsonValue,
     Mask,
     Hash,
@@ -115,7 +138,7 @@ pub(super) enum Func {
 }
 
 /// Functions by name, with the least and the greatest number of arguments.
-pub(super) const FUNCTIONS: [(&str, Func, usize, usize); 20] = [
+pub(super) const FUNCTIONS: [(&str, Func, usize, usize); 31] = [
     ("coalesce", Func::Coalesce, 1, usize::MAX),
     ("concat", Func::Concat, 1, usize::MAX),
     ("lower", Func::Lower, 1, 1),
@@ -126,6 +149,17 @@ pub(super) const FUNCTIONS: [(&str, Func, usize, usize); 20] = [
     ("substring", Func::Substring, 2, 3),
     ("char_length", Func::CharLength, 1, 1),
     ("replace", Func::Replace, 3, 3),
+    ("hex", Func::Hex, 1, 1),
+    ("ltrim", Func::Ltrim, 1, 1),
+    ("rtrim", Func::Rtrim, 1, 1),
+    ("length", Func::Length, 1, 1),
+    ("find_in_set", Func::FindInSet, 2, 2),
+    ("round", Func::Round, 1, 2),
+    ("year", Func::Year, 1, 1),
+    ("month", Func::Month, 1, 1),
+    ("day", Func::Day, 1, 1),
+    ("date_format", Func::DateFormat, 2, 2),
+    ("unix_timestamp", Func::UnixTimestamp, 1, 1),
     ("date", Func::Date, 1, 1),
     ("from_unixtime", Func::FromUnixtime, 1, 1),
     ("json_value", Func::JsonValue, 2, 2),
@@ -138,10 +172,37 @@ pub(super) const FUNCTIONS: [(&str, Func, usize, usize); 20] = [
     ("change_time", Func::ChangeTime, 0, 0),
 ];
 
-/// The units of INTERVAL, in seconds.
-pub(super) const UNITS: [(&str, u32); 4] = [("SECOND", 1), ("MINUTE", 60), ("HOUR", 3600), ("DAY", 86_400)];
+/// A unit of INTERVAL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Unit {
+    Seconds(u32),
+    Months(u8),
+}
+
+pub(super) const UNITS: [(&str, Unit); 8] = [
+    ("SECOND", Unit::Seconds(1)),
+    ("MINUTE", Unit::Seconds(60)),
+    ("HOUR", Unit::Seconds(3600)),
+    ("DAY", Unit::Seconds(86_400)),
+    ("WEEK", Unit::Seconds(604_800)),
+    ("MONTH", Unit::Months(1)),
+    ("QUARTER", Unit::Months(3)),
+    ("YEAR", Unit::Months(12)),
+];
 
 impl Func {
+    pub(super) const fn is_comparison(self) -> bool {
+        self.is_equality() || matches!(self, Self::Lt | Self::Le | Self::Gt | Self::Ge)
+    }
+
+    pub(super) const fn is_equality(self) -> bool {
+        matches!(self, Self::Eq | Self::Ne | Self::NullSafeEq | Self::In)
+    }
+
+    pub(super) const fn is_digest(self) -> bool {
+        matches!(self, Self::Hash | Self::Md5 | Self::Sha256)
+    }
+
     /// How it is written.
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -158,6 +219,11 @@ impl Func {
             Self::IsNull => "IS NULL",
             Self::In => "IN",
             Self::Like => "LIKE",
+            Self::Regexp => "REGEXP",
+            Self::BitAnd => "&",
+            Self::BitOr => "|",
+            Self::JsonText => "->>",
+            Self::Divide => "/",
             Self::Add => "+",
             Self::Sub | Self::Neg => "-",
             Self::Mul => "*",
@@ -166,6 +232,7 @@ impl Func {
             Self::Shift(_) => "INTERVAL",
             Self::Case => "CASE",
             Self::Cast(_) => "CAST",
+            Self::TryCast(_) => "TRY_CAST",
             _ => FUNCTIONS.iter().find(|(_, func, ..)| *func == self).map_or("", |(name, ..)| name),
         }
     }
@@ -181,6 +248,14 @@ pub(super) enum Kind {
     Call(Func, Vec<Expr>),
 }
 
+/// How `-- ` was read in a text that is also valid with two minus signs there, which is how earlier releases read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Dashes {
+    Comment,
+    /// The text is not valid with a comment.
+    MinusSigns,
+}
+
 /// A parsed expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Expr {
@@ -190,6 +265,7 @@ pub(crate) struct Expr {
     /// The height of the tree and the number of its nodes. The parser limits both.
     pub(super) height: usize,
     pub(super) nodes: usize,
+    pub(super) dashes: Option<Dashes>,
 }
 
 impl Expr {
@@ -209,6 +285,12 @@ impl Expr {
             }
         });
         names
+    }
+
+    pub(super) fn has_dashes(&self, dashes: Dashes) -> bool {
+        let mut found = false;
+        self.visit(&mut |e| found |= e.dashes == Some(dashes));
+        found
     }
 
     fn find(&self, wanted: Func) -> Option<usize> {
@@ -247,9 +329,9 @@ impl Expr {
             Func::Not | Func::Neg => format!("({} {})", func.name(), list(args, "")),
             Func::IsNull => format!("({} IS NULL)", list(args, "")),
             Func::In => format!("({} IN ({}))", list(first, ""), list(rest, ", ")),
-            Func::Cast(ty) => format!("CAST({} AS {ty})", list(args, "")),
-            Func::Shift(seconds) => {
-                let unit = UNITS.iter().find(|(_, of)| *of == seconds).map_or("", |(unit, _)| unit);
+            Func::Cast(ty) | Func::TryCast(ty) => format!("{}({} AS {ty})", func.name(), list(args, "")),
+            Func::Shift(unit) => {
+                let unit = UNITS.iter().find(|(_, of)| *of == unit).map_or("", |(unit, _)| unit);
                 format!("({} + INTERVAL {} {unit})", list(first, ""), list(rest, ""))
             }
             Func::Case => {

@@ -1,7 +1,8 @@
+use millstream_binlog::ColumnType;
 use millstream_doris_sink::InvalidDate;
 
-use super::fuzz::{self, compile, evaluate};
-use super::{Fault, calendar, parse};
+use super::fuzz::{self, compile, compile_in, evaluate};
+use super::{Dialect, Fault, calendar, parse};
 
 #[test]
 fn values() {
@@ -22,7 +23,7 @@ fn values() {
         ("s LIKE 'A_b%_' AND 'a%' LIKE 'a\\%' AND 'ab' NOT LIKE 'a\\%' AND '' NOT LIKE '_'", "1"),
         ("CASE i WHEN 1 THEN 1 WHEN -7 THEN 2 ELSE 0.5 END", "2.0"),
         ("coalesce(nullif(i, -7), nothing, 3)", "3"),
-        ("concat(upper(s), trim('  x '), left(s, 2), right(s, 1), substring(s, -3, 2))", "AñB C€xAñ€ c"),
+        ("concat(upper(s), trim('  x '), left(s, 2), right(s, 1), substring(s, -3, 2))", "AÑB C€xAñ€ c"),
         ("replace(s, 'ñ', \"''\")", "A''b c€"),
         ("char_length(s)", "6"),
         ("mask(s, 2, 1)", "Añ***€"),
@@ -38,7 +39,25 @@ fn values() {
         ("date(d + INTERVAL 30 MINUTE)", "2024-03-01"),
         ("d > '2024-02-29' AND d < change_time() + INTERVAL 108 DAY", "1"),
         ("from_unixtime(0)", "1970-01-01 00:00:00"),
-        ("coalesce(zero, '1969-12-31')", "1969-12-31"),
+        ("coalesce(zero, '1969-12-31')", "NULL"),
+        ("zero < '0001-01-01' AND zero = '0000-00-00' AND zero IS NOT NULL", "1"),
+        ("w > 100000000 AND u * u * u > w", "1"),
+        ("w * 2", "200000000.000000000000000000000000000002"),
+        ("rating >= 4.7 AND y = 24", "1"),
+        ("coalesce(rating, 0)", "4.7"),
+        ("concat(zip, ' ', n / 3, ' ', round(n), ' ', i & 4, ' ', hex(b))", "00042 4.166667 13 0 616200"),
+        ("i /* a */ = -7 -- 1", "1"),
+        ("i --1 # a", "-6"),
+        ("(i -- 1)", "-6"),
+        ("i IN (9, nothing, -7, 2.5, -8) AND s NOT IN ('z', 'a')", "1"),
+        ("nothing IS NOT TRUE AND f IS TRUE AND s REGEXP '^A.b'", "1"),
+        ("CAST(d AS DATE) + INTERVAL 12 MONTH", "2025-02-28"),
+        ("date_format(d, '%W %D %b %Y, %r, %x-%v')", "Thursday 29th Feb 2024, 11:30:05 PM, 2024-09"),
+        ("CAST(n AS INT) + CAST(s AS INT) + CAST(u AS SIGNED)", "12"),
+        ("coalesce(TRY_CAST(s AS INT), TRY_CAST(u AS BIGINT), TRY_CAST(n AS DECIMAL(2,1)))", "NULL"),
+        ("CAST(s AS VARCHAR(8))", "Añb c"),
+        ("coalesce(d + INTERVAL u DAY, from_unixtime(-1), CAST(s AS DATE))", "NULL"),
+        ("ifnull(json_value('', '$'), j->>'$.n')", "null"),
         ("CAST(json_value(j, '$.a[0]') AS DECIMAL(3,1))", "1.5"),
         ("json_value(j, '$.a[1].\"b\"')", "x\"y"),
         ("coalesce(json_value(j, '$.n'), json_value(j, '$.a[2]'), json_value(j, '$.z'), json_value(j, '$.t'))", "true"),
@@ -51,18 +70,16 @@ fn values() {
 }
 
 #[test]
-fn a_value_that_cannot_be_exact_is_an_error_and_never_null() {
+fn a_value_that_cannot_be_stored_is_an_error() {
     for (text, fault) in [
         ("u * u * u", Fault::Overflow),
         ("u * u", Fault::Overflow),
         ("CAST(u AS BIGINT)", Fault::Lossy),
-        ("CAST(n AS INT)", Fault::Lossy),
-        ("CAST(s AS INT)", Fault::Lossy),
-        ("CAST(s AS VARCHAR(8))", Fault::Lossy),
-        ("CAST(d AS DATE)", Fault::Lossy),
-        ("d + INTERVAL u DAY", Fault::DateRange),
-        ("zero IS NULL", Fault::InvalidDate),
-        ("json_value(s, '$')", Fault::NotJson),
+        ("date(zero)", Fault::InvalidDate),
+        (
+            &(0..3).fold("'a'".to_owned(), |inner, _| format!("replace({inner}, 'a', '{}')", "a".repeat(300))),
+            Fault::TooLong,
+        ),
     ] {
         assert_eq!(evaluate(&compile(text).unwrap(), InvalidDate::Fail), Err(fault), "{text}");
     }
@@ -73,13 +90,13 @@ fn mistakes_name_their_place() {
     for (text, expected) in [
         ("i = 'x'", "at character 5, near \"'x'\": this is text, but the other value is a whole number"),
         ("s = 'é' AND", "at the end: expected a value"),
-        ("i / 2", "at character 3, near \"/ 2\": '/' is not supported: a division is not exact"),
+        ("s || s", "at character 3, near \"|| s\": || is not supported"),
         ("d > '2023-02-29'", "at character 5, near \"'2023-02-29'\": not a valid date"),
-        ("f + 1", "floating-point numbers can only be compared"),
+        ("s REGEXP '('", "unsupported regular expression"),
         ("mask(s, 1)", "mask() takes 3 arguments, not 2"),
         ("now()", "use change_time()"),
-        ("concat(s, i)", "at character 11, near \"i)\": this is a whole number, but \"concat\" needs text"),
-        ("CAST(i AS SIGNED)", "expected a Doris type"),
+        ("concat(s, b)", "this is binary data, but \"concat\" needs text"),
+        ("CAST(i AS MONEY)", "expected a type"),
         ("json_value(j, '$.*')", "the path must be"),
         ("'abc", "the closing ' is missing"),
     ] {
@@ -127,4 +144,80 @@ fn mutations_of_the_fuzz_seeds_are_handled() {
         text.splice(at..text.len().min(at + rng.usize(..8)), piece);
         fuzz::expression(&text);
     }
+}
+
+#[test]
+fn only_conditions_that_can_select_other_rows_are_corrected() {
+    for (text, expected) in [
+        ("i = 1 AND s LIKE 'a%' AND w > 0", false),
+        ("i = 7 -- 1", true),
+        ("d >= '2024-01-01' OR d BETWEEN '2020-01-01' AND '2021-01-01'", false),
+        ("NOT d >= '2024-01-01'", true),
+        ("d < '2024-01-01'", true),
+        ("lower(s) IN ('de', 'fr') AND upper(e) = s", false),
+        ("lower(s) = 'é'", true),
+        ("rating > 4 AND y = 2024", false),
+        ("rating > 4.7", true),
+        ("y = 24", true),
+    ] {
+        assert_eq!(compile_in(Dialect::default(), text, true).unwrap().is_corrected(), expected, "{text}");
+    }
+}
+
+#[test]
+fn hashes_change_only_when_asked() {
+    for (text, before, now) in [
+        ("hash(upper(s))", "hash('AñB C€')", "hash('AÑB C€')"),
+        ("hash(zip)", "hash('42')", "hash('42')"),
+        ("md5(zip)", "md5('42')", "md5('00042')"),
+        ("hash(b)", "hash('616200')", "hash('616200')"),
+        ("md5(b)", "md5('ab\\0')", "md5('ab\\0')"),
+        ("hash(CAST(b AS STRING))", "hash('616200')", "hash('ab')"),
+        ("hash(upper(b))", "hash('AB')", "hash('AB')"),
+    ] {
+        for (legacy_hashes, expected) in [(true, before), (false, now)] {
+            let dialect = Dialect { legacy_hashes, binary_is_text: true, legacy: false };
+            let program = compile_in(dialect, &format!("{text} = {expected}"), false).unwrap();
+            assert_eq!(evaluate(&program, InvalidDate::Null).as_deref(), Ok("1"), "{text}");
+            assert_eq!(program.has_legacy_hash(), before != now, "{text}");
+            assert_eq!(program.is_corrected(), before != expected, "{text}");
+        }
+    }
+}
+
+#[test]
+fn the_legacy_dialect_has_the_earlier_types() {
+    let decimal = |precision| ColumnType::Decimal { precision, scale: 30 };
+    for (text, types) in
+        [("w + 1", [decimal(38), decimal(65)]), ("coalesce(rating, 0)", [ColumnType::Double, ColumnType::Float])]
+    {
+        let program = |legacy| compile_in(Dialect { legacy, ..Dialect::default() }, text, false).unwrap();
+        assert_eq!([true, false].map(|legacy| program(legacy).column(String::new()).ty), types);
+    }
+}
+
+#[test]
+fn following_a_warning_removes_it() {
+    for (text, warning, rewrite) in [
+        ("s LIKE 'a%'", "may ignore case in shop.t.s. Use lower()", "lower(s) LIKE 'a%'"),
+        ("lower(s) = 'a'", "Use rtrim()", "rtrim(lower(s)) = 'a'"),
+        ("lower(e) = 'X'", "in lower case", "lower(e) = 'x'"),
+        ("CASE e WHEN 'X' THEN 1 END", "may ignore case", "CASE e WHEN 'x' THEN 1 END"),
+        ("j <> '[]'", "JSON values", "CAST(j AS CHAR) <> '[]'"),
+        ("rating BETWEEN 4.7 AND 5", "at its scale", "rating >= 4.7 AND rating <= 5"),
+        ("CAST(b AS STRING)", "hex", "lower(hex(b))"),
+        ("(i -- 1)", "two minus signs", "(i - -1)"),
+    ] {
+        assert!(compile(text).unwrap().warnings().concat().contains(warning), "{text}");
+        assert_eq!(compile(rewrite).unwrap().warnings().concat(), "");
+    }
+}
+
+#[test]
+fn expressions_are_combined_within_the_limits() {
+    let [outer, inner, other] = ["a + b", "a * 2", "c"].map(|text| parse(text).unwrap());
+    let combined = outer.substituted(&|name| (name == "a").then(|| inner.clone())).unwrap().and(&other);
+    assert_eq!(combined.canonical(&str::to_owned), "(((`a` * 2) + `b`) AND `c`)");
+    let large = parse(&format!("concat({}a)", "a, ".repeat(1_000))).unwrap();
+    assert!(large.substituted(&|_| Some(large.clone())).unwrap_err().contains("too large"));
 }

@@ -19,7 +19,8 @@ pub(super) enum Token {
 }
 
 /// Longer symbols come before their prefixes.
-const SYMBOLS: [&str; 15] = ["<=>", "<=", ">=", "<>", "!=", "=", "<", ">", "+", "-", "*", "%", "(", ")", ","];
+const SYMBOLS: [&str; 19] =
+    ["->>", "<=>", "<=", ">=", "<>", "!=", "=", "<", ">", "+", "-", "*", "/", "%", "&", "|", "(", ")", ","];
 
 type Chars<'t> = Peekable<CharIndices<'t>>;
 
@@ -27,12 +28,23 @@ const fn is_word(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii()
 }
 
-/// The tokens with their byte offsets. The last one is [`Token::End`].
-pub(super) fn split(text: &str) -> Result<Vec<(usize, Token)>, Mistake> {
+/// The tokens with their byte offsets. The last one is [`Token::End`]. `comments`: whether to recognize comments.
+pub(super) fn split(text: &str, comments: bool) -> Result<Vec<(usize, Token)>, Mistake> {
     let (mut chars, mut tokens) = (text.char_indices().peekable(), Vec::new());
     while let Some(&(at, c)) = chars.peek() {
         let rest = text.get(at..).unwrap_or_default();
+        if comments && let Some(length) = comment(rest, at)? {
+            while chars.next_if(|(next, _)| next.saturating_sub(at) < length).is_some() {}
+            continue;
+        }
         let token = match c {
+            '|' if rest.starts_with("||") => {
+                return Err(Mistake::new(at, "|| is not supported: use OR, or concat(a, b)"));
+            }
+            '&' if rest.starts_with("&&") => return Err(Mistake::new(at, "&& is not supported: use AND")),
+            '-' if rest.starts_with("->") && !rest.starts_with("->>") => {
+                return Err(Mistake::new(at, "-> is not supported: use ->>"));
+            }
             _ if c.is_whitespace() => {
                 chars.next();
                 continue;
@@ -57,11 +69,21 @@ pub(super) fn split(text: &str) -> Result<Vec<(usize, Token)>, Mistake> {
     Ok(tokens)
 }
 
+/// The length of the comment that `text` starts with, if any.
+fn comment(text: &str, at: usize) -> Result<Option<usize>, Mistake> {
+    if let Some(body) = text.strip_prefix("/*") {
+        if body.starts_with('!') || body.starts_with("M!") {
+            return Err(Mistake::new(at, "executable comments are not supported: remove the comment marks"));
+        }
+        let length = body.find("*/").ok_or_else(|| Mistake::new(at, "the closing */ is missing"))?;
+        return Ok(Some(length.saturating_add(4)));
+    }
+    let is_comment = matches!(text.as_bytes(), [b'#', ..] | b"--" | [b'-', b'-', ..=b' ', ..]);
+    Ok(is_comment.then(|| text.find('\n').unwrap_or(text.len())))
+}
+
 fn unexpected(at: usize, c: char) -> Mistake {
     let advice = match c {
-        '/' => ": a division is not exact. Use DIV, or multiply: cents * 0.01",
-        '|' => ": use OR, or concat(a, b)",
-        '&' => ": use AND",
         '!' => ": use NOT",
         '.' => ": name a column without its table",
         _ => "",

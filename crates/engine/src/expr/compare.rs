@@ -1,0 +1,60 @@
+//! Compares values, and searches IN lists.
+
+use core::cmp::Ordering;
+
+use super::calendar;
+use super::node::{Detail, Node};
+use super::value::{Context, Fault, Value};
+
+impl Context<'_, '_> {
+    /// `None` if a value is NULL.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(super) fn compare(&mut self, a: Value, b: Value, detail: &Detail) -> Option<Ordering> {
+        match (a, b) {
+            (Value::Number(a), Value::Number(b)) => Some(a.compare(b)),
+            (Value::Text(a), Value::Text(b)) => Some(a.of(self.text).cmp(b.of(self.text))),
+            (Value::Moment(a), Value::Moment(b)) => Some(a.cmp(&b)),
+            _ => self.compare_mixed(a, b, detail),
+        }
+    }
+
+    #[cold]
+    fn compare_mixed(&mut self, a: Value, b: Value, detail: &Detail) -> Option<Ordering> {
+        match (a, b) {
+            (Value::Null, _) | (_, Value::Null) => None,
+            (Value::Float(_), _) | (_, Value::Float(_)) => {
+                let (a, b) = (self.float(a)?, self.float(b)?);
+                let is_near = matches!(detail, Detail::Tolerance(tolerance) if (a - b).abs() < *tolerance);
+                if is_near { Some(Ordering::Equal) } else { a.partial_cmp(&b) }
+            }
+            (Value::Moment(_) | Value::InvalidDate(_), _) => Some(calendar::compare(a.civil()?, b.civil()?)),
+            _ => Some(self.wide(a)?.compare(&self.wide(b)?)),
+        }
+    }
+
+    #[inline(never)]
+    pub(super) fn is_in(&mut self, value: &Node, list: &[Node], detail: &Detail) -> Result<Option<bool>, Fault> {
+        let (value, mut found) = (self.eval(value)?, Some(false));
+        let constants = if let Detail::Sorted(constants) = detail { *constants } else { 0 };
+        let (sorted, others) = list.split_at_checked(constants).ok_or(Fault::Malformed)?;
+        if matches!(value, Value::Null) {
+            return Ok(None);
+        }
+        let start = self.text.len();
+        let mut order = |item| {
+            self.text.truncate(start);
+            self.eval(item).map(|item| self.compare(item, value, detail))
+        };
+        if sorted.binary_search_by(|item| order(item).ok().flatten().unwrap_or(Ordering::Less)).is_ok() {
+            return Ok(Some(true));
+        }
+        for item in others {
+            match order(item)? {
+                Some(Ordering::Equal) => return Ok(Some(true)),
+                Some(_) => {}
+                None => found = None,
+            }
+        }
+        Ok(found)
+    }
+}
