@@ -2,7 +2,7 @@
 
 use millstream_binlog::value::write_double;
 
-use super::number::{Number, power, truncates_quotient};
+use super::number::{Number, power};
 use super::syntax::Func;
 use super::types::Type;
 use super::value::{Context, Evaluated, Fault, Span, Value};
@@ -60,7 +60,7 @@ impl Context<'_, '_> {
     pub(super) fn rescaled(&mut self, value: Value, scale: u8) -> Evaluated {
         let short = match self.exact(value) {
             Value::Number(number) if number.scale == scale => Some(number),
-            Value::Number(number) => number.over(Number::whole(1), scale),
+            Value::Number(number) => number.rounded(scale),
             _ => None,
         };
         if let Some(number) = short {
@@ -100,7 +100,9 @@ impl Context<'_, '_> {
 
     #[inline(never)]
     pub(super) fn arithmetic(&mut self, func: Func, a: Value, b: Value, ty: Type) -> Evaluated {
-        let Type::Number { scale, .. } = ty else { return self.float_arithmetic(func, a, b) };
+        if ty == Type::Float {
+            return self.float_arithmetic(func, a, b);
+        }
         if let (Value::Number(a), Value::Number(b)) = (a, b) {
             let result = match func {
                 Func::Add => a.aligned(b, i128::checked_add),
@@ -109,17 +111,14 @@ impl Context<'_, '_> {
                 _ if b.digits == 0 => return Ok(Value::Null),
                 Func::Div => a.aligned(b, i128::checked_div).map(|n| Number::whole(n.digits)),
                 Func::Mod => a.aligned(b, i128::checked_rem),
-                _ if truncates_quotient(scale.into(), b.scale.into()) => {
-                    a.at_scale(scale).and_then(|a| a.checked_div(b.digits)).map(|digits| Number { digits, scale })
-                }
-                _ => a.over(b, scale),
+                _ => a.over(b),
             };
-            if let Some(result) = result.filter(|result| result.scale <= scale) {
+            if let Some(result) = result {
                 return Ok(Value::Number(result));
             }
         }
         let (a, b) = self.wide(a).zip(self.wide(b)).ok_or(Fault::Malformed)?;
-        match a.apply(func, &b, scale.into()).map_or(Value::Null, |result| self.narrowed(&result)) {
+        match a.apply(func, &b).map_or(Value::Null, |result| self.narrowed(&result)) {
             Value::Wide(span) if span.range().len() > MAX_LENGTH => Err(Fault::Overflow),
             value => Ok(value),
         }

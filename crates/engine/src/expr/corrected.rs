@@ -56,7 +56,6 @@ fn differs(node: &Node, place: Place<'_>) -> bool {
         Func::IsNull if loses_padding(first) => return false,
         Func::IsNull => has_zero_date(first),
         Func::Coalesce => args.iter().rev().skip(1).any(has_zero_date),
-        Func::Mul => args.iter().map(|arg| arg.digits().1).fold(0, u8::saturating_add) > MAX_SCALE,
         Func::FromUnixtime => !is_unsigned_32(first),
         Func::Md5 | Func::Sha256 => is_formatted(first) || has_zero_date(first),
         Func::Hash | Func::Cast(_) if matches!(node.ty, Type::Text { .. }) => {
@@ -71,8 +70,12 @@ fn differs(node: &Node, place: Place<'_>) -> bool {
     itself || args.iter().any(|arg| differs(arg, inner))
 }
 
-const fn is_formatted(node: &Node) -> bool {
-    node.declared.zerofill.is_some() || node.declared.decimals.is_some()
+/// Whether a number's text has other digits than before.
+fn is_formatted(node: &Node) -> bool {
+    let scales = |node: &Node| node.args().iter().map(|arg| arg.digits().1).fold(0, u8::saturating_add);
+    let is_cut =
+        node.digits().1 >= MAX_SCALE && node.all().any(|n| n.func() == Some(Func::Mul) && scales(n) > MAX_SCALE);
+    is_cut || node.declared.zerofill.is_some() || node.declared.decimals.is_some()
 }
 
 fn loses_padding(node: &Node) -> bool {

@@ -21,9 +21,16 @@ pub(super) fn power(exponent: u8) -> Option<i128> {
     10_i128.checked_pow(exponent.into())
 }
 
-/// MySQL divides in groups of nine digits. If the quotient ends with a full group, there is no digit left to round by.
-pub(super) const fn truncates_quotient(scale: i32, divisor_scale: i32) -> bool {
-    scale % 9 == 0 && divisor_scale == 0
+/// The digits that `/` adds after the point: MySQL's default `div_precision_increment`.
+pub(super) const DIVISION_DIGITS: u8 = 4;
+/// The most digits after the point that an intermediate result keeps.
+pub(super) const MAX_INNER_SCALE: u8 = 72;
+
+/// The scale at which an intermediate quotient is cut. MySQL divides in groups of nine digits.
+pub(super) fn quotient_scale(dividend: u8, divisor: u8) -> u8 {
+    let grouped = |scale: u8| scale.div_ceil(9).saturating_mul(9);
+    let wanted = dividend.saturating_add(divisor).saturating_add(DIVISION_DIGITS);
+    grouped(dividend).saturating_add(grouped(divisor)).max(grouped(wanted)).min(MAX_INNER_SCALE)
 }
 
 impl Number {
@@ -70,12 +77,16 @@ impl Number {
         Some(Self { digits: op(self.at_scale(scale)?, other.at_scale(scale)?)?, scale })
     }
 
-    /// The quotient at `scale`, with halves rounded away from zero.
-    pub(super) fn over(self, other: Self, scale: u8) -> Option<Self> {
-        let common = scale.checked_add(other.scale)?.max(self.scale);
-        let (a, b) = (self.at_scale(common)?, other.at_scale(common.checked_sub(scale)?)?);
-        let carry = a.checked_rem(b)?.checked_mul(2)?.checked_div(b)?;
-        Some(Self { digits: a.checked_div(b)?.checked_add(carry)?, scale })
+    /// Halves are rounded away from zero.
+    pub(super) fn rounded(self, scale: u8) -> Option<Self> {
+        let (digits, unit) = (self.at_scale(scale.max(self.scale))?, power(self.scale.saturating_sub(scale))?);
+        let carry = digits.checked_rem(unit)?.checked_mul(2)?.checked_div(unit)?;
+        Some(Self { digits: digits.checked_div(unit)?.checked_add(carry)?, scale })
+    }
+
+    pub(super) fn over(self, other: Self) -> Option<Self> {
+        let scale = Some(quotient_scale(self.scale, other.scale)).filter(|scale| *scale <= MAX_DIGITS)?;
+        Some(Self { digits: self.at_scale(scale.checked_add(other.scale)?)?.checked_div(other.digits)?, scale })
     }
 
     pub(super) fn times(self, other: Self) -> Option<Self> {

@@ -7,7 +7,7 @@ use super::json::Path;
 use super::node::{Detail, Node, Op};
 use super::number::Number;
 use super::settings::Settings;
-use super::syntax::{Func, Mistake, Unit};
+use super::syntax::{Func, Mistake};
 use super::types::Type;
 use super::value::{Context, Value};
 
@@ -34,12 +34,6 @@ pub(super) fn prepare(mut node: Node) -> Result<Node, Mistake> {
             return Err(Mistake::new(format.at, "the format must be a text literal such as '%Y-%m'"));
         }
         (Func::FindInSet, [item, list]) => member(item, list).map_or(Detail::None, Detail::Member),
-        // For MySQL, `date(x) IS NULL` is true of a zero date. Adding no time makes such a date NULL.
-        (Func::IsNull, [Node { op: Op::Call(func @ Func::Date, args), at, .. }]) => {
-            *func = Func::Shift(Unit::Seconds(1));
-            args.push(Node::new(*at, Op::Number(Number::whole(0)), Type::Number { bound: 0, scale: 0 }, false));
-            Detail::None
-        }
         (Func::Regexp, [_, arg]) => pattern(arg)?,
         (func, [a, b]) if func.is_comparison() && !node.legacy => comparison(a, b),
         (Func::In, [_, list @ ..]) => sort(list),

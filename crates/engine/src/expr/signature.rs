@@ -3,13 +3,10 @@
 use millstream_binlog::{Charset, ColumnType};
 
 use super::node::{Node, Op, is_result};
-use super::number::{MAX_DIGITS, MAX_SCALE};
+use super::number::{DIVISION_DIGITS, MAX_DIGITS, MAX_SCALE};
 use super::syntax::{CastType, Func, Mistake, Unit};
 use super::types::{BOOLEAN, LONG_TEXT, Type, scaled};
 use super::{calendar, date_format};
-
-/// The digits that `/` adds after the point: MySQL's default `div_precision_increment`.
-const DIVISION_DIGITS: u8 = 4;
 
 #[derive(Clone, Copy)]
 pub(super) enum Want {

@@ -8,7 +8,7 @@ use core::cmp::Ordering;
 
 use num_bigint::{BigInt, Sign};
 
-use super::number::{Number, truncates_quotient};
+use super::number::{MAX_INNER_SCALE, Number, quotient_scale};
 use super::syntax::Func;
 
 /// Parsing ignores digits beyond this many, and limits exponents to it. No result has as many.
@@ -65,21 +65,24 @@ impl Wide {
         self.at_scale(scale).cmp(&other.at_scale(scale))
     }
 
-    /// The result of an arithmetic operator, rounded to `scale`. `None` for a division by zero.
-    pub(super) fn apply(&self, func: Func, other: &Self, scale: i32) -> Option<Self> {
+    /// The result of an arithmetic operator. `None` for a division by zero.
+    pub(super) fn apply(&self, func: Func, other: &Self) -> Option<Self> {
         let common = self.scale.max(other.scale);
         let (a, b) = (self.at_scale(common), other.at_scale(common));
         let exact = match func {
             Func::Add => Self { digits: a + b, scale: common },
             Func::Sub => Self { digits: a - b, scale: common },
-            Func::Mul => Self { digits: a * b, scale: common * 2 },
+            Func::Mul => Self { digits: &self.digits * &other.digits, scale: self.scale + other.scale },
             _ if b.sign() == Sign::NoSign => return None,
             Func::Div => Self { digits: a / b, scale: 0 },
             Func::Mod => Self { digits: a % b, scale: common },
-            _ if truncates_quotient(scale, other.scale) => Self { digits: a * power(scale) / b, scale },
-            _ => Self { digits: rounded_quotient(&(a * power(scale)), &b), scale },
+            _ => {
+                let [s, t] = [self.scale, other.scale].map(|scale| u8::try_from(scale).unwrap_or(0));
+                let scale = quotient_scale(s, t).into();
+                Self { digits: a * power(scale) / b, scale }
+            }
         };
-        Some(exact.rounded(scale))
+        Some(exact.rounded(exact.scale.min(MAX_INNER_SCALE.into())))
     }
 
     pub(super) fn write_to(&self, out: &mut Vec<u8>) {
