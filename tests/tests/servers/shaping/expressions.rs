@@ -1,6 +1,6 @@
 //! Expressions give the same values by snapshot and by stream, and the values that MySQL gives.
 
-use fastrand::Rng;
+mod generator;
 
 use millstream_tests::server;
 
@@ -64,113 +64,49 @@ fn every_type_gives_the_same_value_by_snapshot_and_by_stream() {
             let of = |name: &str| all[0][names.iter().position(|n| n == name).unwrap()].clone().unwrap();
             for (i, (ty, _)) in TYPES.iter().enumerate() {
                 assert_eq!(of(&format!("copy{i}")), of(&format!("c{i}")));
-                // Doris prints floating-point numbers in its own way.
-                assert!(matches!(i, 5 | 6) || of(&format!("text{i}")) == of(&format!("c{i}")), "{ty}");
+                // Doris prints floating-point numbers in its own way, and has no ZEROFILL.
+                assert!(matches!(i, 4..=6) || of(&format!("text{i}")) == of(&format!("c{i}")), "{ty}");
             }
             assert_eq!([of("json"), of("origin"), of("truth")], ["é", &format!("{database}.t"), "1"]);
+            assert_eq!(of("text4"), "0001.50");
             assert_eq!(of("dates"), "2024-02-290001-02-03 01:00:001970-01-01 08:00:01.50");
         }
     }
 }
 
-#[derive(Clone, Copy)]
-enum Kind {
-    Truth,
-    Integer,
-    Decimal,
-    Text,
-    Moment,
-}
-
-/// A random expression that both millstream and MySQL accept. In a template, a capital letter after `#` is an operand.
-fn random(kind: Kind, depth: u8, rng: &mut Rng) -> String {
-    let (leaves, templates): (&[&str], &[&str]) = match kind {
-        Kind::Truth => (
-            &["TRUE", "(i > 0)", "(s IS NULL)"],
-            &[
-                "(#B AND #B OR NOT #B)",
-                "(#D <= #I)",
-                "(#I <=> #I)",
-                "(#T < #T)",
-                "(#T NOT IN (#T, #T))",
-                "(#I IN (#I, NULL, 1))",
-                "(#D NOT BETWEEN #I AND #D)",
-                "(#T LIKE concat(#T, '%'))",
-                "(#T LIKE '%_a%')",
-                "(#M >= '2024-02-29')",
-                "(#M <> #M)",
-            ],
-        ),
-        Kind::Integer => (
-            &["i", "j", "2", "-3", "0"],
-            &[
-                "(#I + #I * #I)",
-                "(#I - #I MOD 5)",
-                "(#D DIV #I)",
-                "char_length(#T)",
-                "coalesce(#I, #I)",
-                "nullif(#I, #I)",
-            ],
-        ),
-        Kind::Decimal => (&["d", "1.5", "0.25"], &["(#D * #I)", "(#D - #D)", "(#I + #D)", "(#D MOD 0.7)"]),
-        Kind::Text => (
-            &["s", "t", "'a'", "'a '", "''", "'€_'"],
-            &[
-                "concat(#T, #T)",
-                "upper(#T)",
-                "lower(#T)",
-                "trim(#T)",
-                "left(#T, #I)",
-                "right(#T, #I)",
-                "substring(#T, #I)",
-                "substring(#T, #I, #I)",
-                "replace(#T, #T, #T)",
-                "if(#B, #T, #T)",
-                "CASE #I WHEN #I THEN #T WHEN 2 THEN #T END",
-            ],
-        ),
-        Kind::Moment => {
-            (&["at"], &["(#M + INTERVAL #I DAY)", "(#M - INTERVAL #I HOUR)", "(date(#M) + INTERVAL 1 SECOND)"])
-        }
-    };
-    if depth == 0 {
-        return (*rng.choice(leaves).unwrap()).to_owned();
-    }
-    let mut parts = rng.choice(templates).unwrap().split('#');
-    let first = parts.next().unwrap().to_owned();
-    parts.fold(first, |text, part| {
-        let (letter, rest) = part.split_at(1);
-        let kind = [Kind::Truth, Kind::Integer, Kind::Decimal, Kind::Text, Kind::Moment]["BIDTM".find(letter).unwrap()];
-        text + &random(kind, rng.u8(..depth), rng) + rest
-    })
-}
-
+/// `EXPRESSIONS` sets their number, and `SEED` the seed.
 #[test]
 fn random_expressions_agree_with_mysql() {
-    let tables = "CREATE TABLE t (id INT PRIMARY KEY, i TINYINT, j SMALLINT, d DECIMAL(5,2), s VARCHAR(9), t CHAR(4), at DATETIME);
-        INSERT INTO t VALUES (1, 1, 2, 1.25, 'Banana', 'a', '2024-02-29 00:00:00'), (2, -2, 0, -0.5, ' a€ ', '€', '1969-12-31 23:00:01'),
-        (3, NULL, -1, NULL, NULL, '', NULL), (4, 3, NULL, 0, '汉a_%', NULL, '2100-02-28 23:59:59')";
-    for mut bed in shaped(server::database(), tables, "").filter(|bed| !bed.server.flavor().is_mariadb()) {
-        bed.sql("ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_0900_bin");
-        let seed = if crate::schema_changes::bed::is_long() { fastrand::u64(..) } else { 1 };
-        let mut rng = Rng::with_seed(seed);
-        let kinds = [Kind::Truth, Kind::Integer, Kind::Decimal, Kind::Text, Kind::Truth, Kind::Text, Kind::Moment];
-        let all: Vec<String> = kinds.iter().cycle().take(500).map(|kind| random(*kind, 3, &mut rng)).collect();
-        let keys: String = all.iter().enumerate().map(|(i, text)| format!("x{i:03} = \"{text}\"\n")).collect();
-        configure(&mut bed, &format!("[[table]]\nmatch = \"DB.t\"\n[table.columns]\n{keys}"));
+    const PER_TABLE: usize = 500;
+    let is_long = crate::schema_changes::bed::is_long();
+    let count =
+        std::env::var("EXPRESSIONS").map_or(if is_long { 20_000 } else { 1_000 }, |count| count.parse().unwrap());
+    let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
+    let beds = shaped(server::database(), "CREATE TABLE t (id INT PRIMARY KEY)", "");
+    for mut bed in beds.filter(|bed| !bed.server.flavor().is_mariadb()) {
+        let rounds_early = bed.sql("SELECT 1 / 3 * 3")[0][0] == "0.9999";
+        let all = generator::expressions(seed, count, rounds_early);
+        let tables = || all.chunks(PER_TABLE).enumerate().map(|(i, batch)| (format!("t{i}"), batch));
+        let mut sections = String::new();
+        for (table, batch) in tables() {
+            bed.sql(&generator::table(&table));
+            sections += &format!("[[table]]\nmatch = \"DB.{table}\"\n[table.columns]\n");
+            sections.extend(batch.iter().enumerate().map(|(i, e)| format!("x{i:03} = \"{}\"\n", e.text)));
+        }
+        configure(&mut bed, &sections);
         bed.rig.appends = false;
         bed.rig.run_well();
-        let query = format!("SET NAMES utf8mb4 COLLATE utf8mb4_0900_bin; SELECT id, {} FROM t", all.join(", "));
-        let (ours, theirs) = (rows(&bed, "t"), selected(&bed, &query));
-        assert_eq!(ours.len(), 4);
-        for (ours, theirs) in ours.iter().zip(&theirs) {
-            for ((text, ours), theirs) in all.iter().zip(ours.split('|').skip(7)).zip(theirs.split('|').skip(1)) {
-                // MySQL prints some zeros with a sign or with another scale.
-                let is_zero = |value: &str| value.parse() == Ok(0.0);
-                assert!(
-                    ours == theirs || is_zero(ours) && is_zero(theirs),
-                    "seed {seed}: {text} is {ours:?}, not {theirs:?}"
-                );
+        for (table, batch) in tables() {
+            let list: Vec<&str> = batch.iter().map(|e| e.text.as_str()).collect();
+            let query = format!("{}; SELECT id, {} FROM {table}", generator::SESSION, list.join(", "));
+            let (ours, theirs) = (rows(&bed, &table), selected(&bed, &query));
+            assert_eq!([ours.len(), theirs.len()], [generator::ROWS; 2]);
+            for (id, (ours, theirs)) in ours.iter().zip(&theirs).enumerate() {
+                let ours: Vec<&str> = ours.split('|').skip(1 + generator::COLUMNS.len()).collect();
+                assert_eq!(ours.len(), batch.len());
+                for ((e, ours), theirs) in batch.iter().zip(ours).zip(theirs.split('|').skip(1)) {
+                    assert!(e.agrees(ours, theirs), "seed {seed}, row {id}: {} is {ours:?}, not {theirs:?}", e.text);
+                }
             }
         }
     }
