@@ -16,6 +16,7 @@ use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::default::ColumnDefault;
 use crate::schema::versioned;
+use crate::text::advice::argument;
 
 /// Values by ordinal, in order.
 type Values<'v> = Vec<(usize, ColumnValue<'v>)>;
@@ -156,8 +157,9 @@ impl Dispatcher {
             let reason = format!(
                 "{database}.{name}: this server does not write the generated column {0} to the binlog, so its value \
                  after an UPDATE is unknown. Exclude the column ([[table]] match = \"{database}.{name}\", exclude = \
-                 [\"{0}\"]), then run `millstream resync -c FILE --rebuild {database}.{name}`",
-                column.name
+                 [\"{0}\"]), then run `millstream resync -c FILE --rebuild {1}`",
+                column.name,
+                argument(format_args!("{database}.{name}"))
             );
             self.fail_table(table, StopReason::PartialRows, &reason);
             return Ok(());

@@ -23,13 +23,15 @@ use crate::sink::encoder_job::{Change, same_key};
 use crate::sink::encoder_pool::LARGE_EVENT;
 use crate::sink::open_load::OpenLoad;
 use crate::source::events::EventRef;
+use crate::text::advice::argument;
 use crate::topology::{Cause, Failure};
 
 /// Why a table stops at a row image that nothing can complete.
 pub(super) fn lacking(schema: &TableSchema, what: &str) -> String {
     let name = QualifiedName::of(schema);
     format!(
-        "{name}: {what}; set binlog_row_image = FULL for every session, then run `millstream resync -c FILE {name}`"
+        "{name}: {what}; set binlog_row_image = FULL for every session, then run `millstream resync -c FILE {}`",
+        argument(&name)
     )
 }
 
@@ -267,7 +269,8 @@ impl Dispatcher {
         };
         let (name, why) = (QualifiedName::of(schema), crate::error::chain(&e));
         let text = format!(
-            "{name}: {why}; set binlog_row_value_options = '' on the source, then run `millstream resync -c FILE {name}`"
+            "{name}: {why}; set binlog_row_value_options = '' on the source, then run `millstream resync -c FILE {}`",
+            argument(&name)
         );
         self.fail_table(table, StopReason::PartialRows, &text);
         None

@@ -4,6 +4,7 @@ use millstream_doris_sink::merged::shard_name_problem;
 
 use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase};
+use crate::text::advice::argument;
 
 /// Stores a table's shard name for the target `sink` in its notes. `has_rows`: the table was loaded there before.
 /// `empties`: the target is about to be emptied.
@@ -28,8 +29,9 @@ pub(crate) fn name_shard(
         (Some(known), Some(wanted)) => {
             return Err(format!(
                 "{table} has the shard name {known:?} in {target}, but its route now gives {wanted:?}, so every row would \
-                 be there twice. Restore \"shard\", or run `millstream resync -c FILE --rebuild {table}`, which replaces \
-                 the rows with the old name"
+                 be there twice. Restore \"shard\", or run `millstream resync -c FILE --rebuild {}`, which replaces \
+                 the rows with the old name",
+                argument(&table)
             ));
         }
         (known, _) => {

@@ -19,8 +19,11 @@ pub(crate) fn shell_word(path: &Path) -> Option<String> {
 }
 
 /// A table name as an argument of an advised command.
-pub(crate) fn argument(name: &str) -> String {
-    shell_word(Path::new(name)).unwrap_or_else(|| "DB.TABLE".to_owned())
+pub(crate) fn argument(name: impl core::fmt::Display) -> String {
+    // A backtick would end the command in the message.
+    let word = shell_word(Path::new(&name.to_string())).filter(|word| !word.contains('`'));
+    let end_of_options = if name.to_string().starts_with('-') { "-- " } else { "" };
+    word.map_or_else(|| "DB.TABLE".to_owned(), |word| format!("{end_of_options}{word}"))
 }
 
 /// Replaces the placeholder with `file` where it follows the name and flags of an advised command. Any other `-c FILE`

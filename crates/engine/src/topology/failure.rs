@@ -11,6 +11,7 @@ use crate::error::RunError;
 use crate::metrics::Quarantined;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::text::advice::argument;
 use crate::topology::names::name_hash;
 
 /// The position up to which the table that readers see has its rows.
@@ -92,7 +93,7 @@ impl Topology {
             let advice = if self.started {
                 String::new()
             } else {
-                format!(". Fix the cause, or run `millstream resync -c FILE --rebuild {name}`")
+                format!(". Fix the cause, or run `millstream resync -c FILE --rebuild {}`", argument(&name))
             };
             return Err(failure.why.stopped(format!("{}{advice}", failure.text)));
         }
@@ -136,7 +137,7 @@ impl Topology {
     ) -> Result<(), RunError> {
         let mut text = format!("{} stopped at {statement:?}: {why}", self.destination(no)?.name);
         if !self.may_quarantine(&[no], cause) {
-            let name = self.source_of(no)?;
+            let name = argument(self.source_of(no)?);
             text = format!("{text}. Run `millstream resync -c FILE --rebuild {name}`");
         }
         self.quarantine(no, &Failure { why: StopReason::Statement, text, cause }, context)

@@ -9,6 +9,7 @@ use crate::delivery::{TargetNo, TargetOffset};
 use crate::metrics::Quarantined;
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
+use crate::text::advice::argument;
 
 /// A target that gets no rows until it is recovered.
 #[derive(Clone, Debug)]
@@ -50,7 +51,8 @@ impl Topology {
             {
                 let flag = if reason.contains("--rebuild ") { "--rebuild " } else { "" };
                 let way_out = format!(
-                    "Fix the reported cause. Then run `millstream resync -c FILE {flag}{name}` to retry the table."
+                    "Fix the reported cause. Then run `millstream resync -c FILE {flag}{}` to retry the table.",
+                    argument(name)
                 );
                 for target in renewal.targets.iter().map(QualifiedName::from) {
                     let at = renewal.detached(&target).map(|detached| detached.at.clone()).unwrap_or_default();
@@ -87,7 +89,7 @@ impl Topology {
             Some(StopReason::Statement | StopReason::TargetChanged) => "Run",
             _ => "Fix the cause. Then run",
         };
-        let (destination, notes) = (self.destination(no).ok(), &source.notes);
+        let (name, destination, notes) = (argument(name), self.destination(no).ok(), &source.notes);
         let is_history = destination.is_some_and(|it| it.mode == crate::delivery::TableMode::Append);
         if destination.is_some_and(|it| it.shard.is_some()) {
             let then = if is_history { "moves its earlier history to a dated table" } else { "removes its stale rows" };

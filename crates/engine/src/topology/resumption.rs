@@ -6,6 +6,7 @@ use super::event::Description;
 use crate::checkpoint::{Quarantine, Renewal, Request, Unfinished};
 use crate::delivery::TableMode;
 use crate::schema::ident::QualifiedName;
+use crate::text::advice::argument;
 
 pub(super) enum Resumption<'r> {
     Reset,
@@ -53,7 +54,7 @@ impl Topology {
         let old = description.routes.iter().filter(|(route, _)| renewal.owns(route));
         let (route, (why, flag)) =
             old.filter_map(|route| Some((&route.0, obstacle(route)?))).max_by_key(|(_, (_, flag))| flag.len())?;
-        let name = QualifiedName::of(&description.table.schema);
+        let name = argument(QualifiedName::of(&description.table.schema));
         Some(format!("{route} stopped at {:?}: {why}. Run `millstream resync -c FILE {flag}{name}`", renewal.statement))
     }
 }

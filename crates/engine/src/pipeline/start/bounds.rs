@@ -14,6 +14,7 @@ use crate::merge::Key;
 use crate::planner::TableSpec;
 use crate::reason::StopReason;
 use crate::snapshot::weights::{batch, fetch_weights};
+use crate::text::advice::argument;
 
 /// Compares the stored bounds of tables that are still being read with what the source says of their texts. A server whose
 /// collation has other weights than the one that the snapshot began with would route changes to the wrong side of a bound.
@@ -84,7 +85,7 @@ pub(crate) async fn check_bounds(
 /// The way on where one table's ranges mean nothing any more.
 fn read_again(table: &TableSchema) -> String {
     format!(
-        "Run `millstream resync -c FILE --rebuild {}.{}` (with the jsonl sink, resync all tables: `--all --truncate`)",
-        table.database, table.table
+        "Run `millstream resync -c FILE --rebuild {}` (with the jsonl sink, resync all tables: `--all --truncate`)",
+        argument(format_args!("{}.{}", table.database, table.table))
     )
 }
