@@ -1,8 +1,5 @@
 //! Buffers the row events of prepared XA transactions: in memory up to a share of the budget, and beyond that in files
 //! in the state directory. The files are removed when the transaction commits or rolls back, and at the next start.
-//!
-//! The events hold the values of excluded and replaced columns, so each file is encrypted with a key of its own that
-//! exists only in memory.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -13,6 +10,7 @@ use bytes::Bytes;
 use zeroize::Zeroizing;
 
 use crate::checkpoint::FileBackend;
+use crate::snapshot::row_file::{RowFile, RowReader};
 
 /// Bytes that an event takes in memory beside its own.
 const EVENT_OVERHEAD: usize = 48;
@@ -62,54 +60,11 @@ impl XaBuffer {
 pub(crate) struct Rows {
     events: Vec<Bytes>,
     memory: usize,
-    spilled: Option<Spilled>,
+    /// If set, it has all events.
+    spilled: Option<RowFile>,
     count: u64,
     /// The numbers of the events that were rolled back, ascending.
     undone: Vec<core::ops::Range<u64>>,
-}
-
-/// A file with encrypted events, each behind its length in four bytes. It holds every event of its transaction.
-#[derive(Debug)]
-struct Spilled {
-    path: PathBuf,
-    file: Option<BufWriter<File>>,
-    key: Box<LessSafeKey>,
-    written: u64,
-}
-
-impl Drop for Spilled {
-    fn drop(&mut self) {
-        // If it stays, the next start removes it.
-        drop(fs::remove_file(&self.path));
-    }
-}
-
-impl Spilled {
-    fn create(path: PathBuf) -> io::Result<Self> {
-        let mut secret = Zeroizing::new([0; 32]);
-        getrandom::fill(&mut *secret).map_err(|e| io::Error::other(e.to_string()))?;
-        let key = Box::new(LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &*secret).map_err(io::Error::other)?));
-        let file = BufWriter::with_capacity(64 * 1024, FileBackend::create_private(&path)?);
-        Ok(Self { path, file: Some(file), key, written: 0 })
-    }
-
-    /// Each event is encrypted once, so its number never repeats as a nonce under one key.
-    fn nonce(number: u64) -> Nonce {
-        let mut nonce = [0; NONCE_LEN];
-        nonce.iter_mut().zip(number.to_le_bytes()).for_each(|(to, byte)| *to = byte);
-        Nonce::assume_unique_for_key(nonce)
-    }
-
-    fn write(&mut self, event: Bytes) -> io::Result<()> {
-        let Some(file) = &mut self.file else { return Err(io::ErrorKind::InvalidInput.into()) };
-        let (mut sealed, nonce) = (Vec::from(event), Self::nonce(self.written));
-        self.written = self.written.saturating_add(1);
-        let tag = self.key.seal_in_place_separate_tag(nonce, Aad::empty(), &mut sealed).map_err(io::Error::other)?;
-        let length = u32::try_from(sealed.len().saturating_add(tag.as_ref().len()));
-        file.write_all(&length.map_err(|_| io::Error::from(io::ErrorKind::InvalidInput))?.to_le_bytes())?;
-        file.write_all(&sealed)?;
-        file.write_all(tag.as_ref())
-    }
 }
 
 impl Rows {
@@ -140,15 +95,15 @@ impl Rows {
         let need = event.len().saturating_add(EVENT_OVERHEAD);
         if self.spilled.is_none() && room.used.saturating_add(need) > room.limit {
             room.files = room.files.saturating_add(1);
-            let mut spilled = Spilled::create(room.dir.join(format!("xa-{}.rows", room.files)))?;
+            let mut spilled = RowFile::create(room.dir.join(format!("xa-{}.rows", room.files)))?;
             for event in core::mem::take(&mut self.events) {
-                spilled.write(event)?;
+                spilled.write(event.into())?;
             }
             room.used = room.used.saturating_sub(core::mem::take(&mut self.memory));
             self.spilled = Some(spilled);
         }
         if let Some(spilled) = &mut self.spilled {
-            return spilled.write(event);
+            return spilled.write(event.into());
         }
         room.used = room.used.saturating_add(need);
         self.memory = self.memory.saturating_add(need);
@@ -158,10 +113,7 @@ impl Rows {
 
     /// No event follows: nothing of a file stays open.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
-        match self.spilled.as_mut().and_then(|spilled| spilled.file.take()) {
-            Some(file) => file.into_inner().map_err(io::IntoInnerError::into_error).map(drop),
-            None => Ok(()),
-        }
+        self.spilled.as_mut().map_or(Ok(()), RowFile::finish)
     }
 }
 
@@ -169,7 +121,7 @@ impl Rows {
 #[derive(Debug, Default)]
 pub(crate) struct Cursor {
     next: usize,
-    file: Option<BufReader<File>>,
+    file: Option<RowReader>,
 }
 
 impl Cursor {
@@ -187,26 +139,9 @@ impl Cursor {
         let Some(spilled) = &rows.spilled else { return Ok(rows.events.get(number).cloned()) };
         let file = match &mut self.file {
             Some(file) => file,
-            None => self.file.insert(BufReader::with_capacity(64 * 1024, File::open(&spilled.path)?)),
+            None => self.file.insert(spilled.open()?),
         };
-        let number = u64::try_from(number).unwrap_or(u64::MAX);
-        if number >= rows.count {
-            return Ok(None);
-        }
-        let mut length = [0; 4];
-        file.read_exact(&mut length)?;
-        let length = u32::from_le_bytes(length);
-        // No more room than there are bytes in the file, whatever it says.
-        let there = file.get_ref().metadata()?.len().min(u64::from(length));
-        let mut event = Vec::with_capacity(usize::try_from(there).unwrap_or(0));
-        file.by_ref().take(u64::from(length)).read_to_end(&mut event)?;
-        if u32::try_from(event.len()) != Ok(length) {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        let opened = spilled.key.open_in_place(Spilled::nonce(number), Aad::empty(), &mut event);
-        let length = opened.map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "the file was modified"))?.len();
-        event.truncate(length);
-        Ok(Some(event.into()))
+        (u64::try_from(number).unwrap_or(u64::MAX) < rows.count).then(|| file.read()).transpose()
     }
 }
 

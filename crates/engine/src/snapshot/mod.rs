@@ -7,6 +7,7 @@ pub(crate) mod full_scan;
 pub(crate) mod pool;
 pub(crate) mod rate_limit;
 pub mod reader;
+pub(crate) mod row_file;
 mod split;
 pub(crate) mod spool;
 pub mod sql;

@@ -12,13 +12,15 @@ use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt, BufReader, BufWriter}
 
 use crate::snapshot::pool::Failure;
 use crate::snapshot::reader::ROW_OVERHEAD;
+use crate::snapshot::row_file::{RowFile, RowReader};
 use crate::snapshot::table_lock;
 
 const BUFFER: usize = 256 << 10;
 
-/// The rows of a prepared statement, each after its length. The file has no name, so it disappears with the process.
+/// The rows of a prepared statement.
 pub(crate) struct Spool {
-    file: BufReader<File>,
+    /// `None` after a read has failed.
+    reader: Option<RowReader>,
     columns: Arc<[ColumnDefinition]>,
     /// Rows that are not read yet.
     left: u64,
@@ -28,34 +30,27 @@ fn failed(e: io::Error) -> Failure {
     Failure::Data(format!("cannot buffer the table's rows in the state directory ({e}); free disk space there"))
 }
 
-async fn create(dir: &Path) -> io::Result<File> {
-    let path = dir.join(format!("scan-{:016x}.rows", fastrand::u64(..)));
-    let file = OpenOptions::new().create_new(true).read(true).write(true).mode(0o600).open(&path).await?;
-    tokio::fs::remove_file(&path).await?;
-    Ok(file)
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> Result<T, Failure> {
+    tokio::task::spawn_blocking(work).await.map_err(io::Error::other).flatten().map_err(failed)
 }
 
 impl Spool {
     /// Reads all of `rows` into a file in `dir`.
     pub(crate) async fn fill(mut rows: Rows<'_>, schema: &TableSchema, dir: &Path) -> Result<Self, Failure> {
-        let mut file = BufWriter::with_capacity(BUFFER, create(dir).await.map_err(failed)?);
+        let path = dir.join(format!("scan-{:016x}.rows", fastrand::u64(..)));
+        let (mut file, reader) = blocking(|| RowFile::unlinked(path)).await?;
         let (columns, mut left) = (rows.columns().into(), 0_u64);
         loop {
             let (some, _, last) =
                 table_lock::next_rows(&mut rows, schema, u64::MAX, BUFFER).await.map_err(Failure::Read)?;
-            for row in some {
-                file.write_u64(u64::try_from(row.packet().len()).unwrap_or(u64::MAX)).await.map_err(failed)?;
-                file.write_all(row.packet()).await.map_err(failed)?;
-                left = left.saturating_add(1);
-            }
+            left = left.saturating_add(some.len() as u64);
+            file = blocking(move || some.iter().try_for_each(|row| file.write(row.packet().to_vec())).map(|()| file))
+                .await?;
             if last {
-                break;
+                blocking(move || file.finish()).await?;
+                return Ok(Self { reader: Some(reader), columns, left });
             }
         }
-        file.flush().await.map_err(failed)?;
-        let mut file = file.into_inner();
-        file.rewind().await.map_err(failed)?;
-        Ok(Self { file: BufReader::with_capacity(BUFFER, file), columns, left })
     }
 
     /// Like [`table_lock::next_rows`].
@@ -64,15 +59,18 @@ impl Spool {
         limit_rows: u64,
         limit_bytes: usize,
     ) -> Result<(Vec<Row>, usize, bool), Failure> {
-        let (mut rows, mut bytes, end) = (Vec::new(), 0_usize, self.left.saturating_sub(limit_rows));
-        while self.left > end && bytes < limit_bytes {
-            let length = self.file.read_u64().await.map_err(failed)?;
-            let mut packet = vec![0; usize::try_from(length).unwrap_or(0)];
-            self.file.read_exact(&mut packet).await.map_err(failed)?;
-            bytes = bytes.saturating_add(packet.len()).saturating_add(ROW_OVERHEAD);
-            rows.push(Row::new(packet.into(), Arc::clone(&self.columns), RowFormat::Binary));
-            self.left = self.left.saturating_sub(1);
-        }
+        let (reader, columns, count) = (self.reader.take(), Arc::clone(&self.columns), self.left.min(limit_rows));
+        let read = move || {
+            let (mut reader, mut rows, mut bytes) = (reader.ok_or(io::ErrorKind::BrokenPipe)?, Vec::new(), 0_usize);
+            while (rows.len() as u64) < count && bytes < limit_bytes {
+                let packet = reader.read()?;
+                bytes = bytes.saturating_add(packet.len()).saturating_add(ROW_OVERHEAD);
+                rows.push(Row::new(packet, Arc::clone(&columns), RowFormat::Binary));
+            }
+            Ok((reader, rows, bytes))
+        };
+        let (reader, rows, bytes) = blocking(read).await?;
+        (self.reader, self.left) = (Some(reader), self.left.saturating_sub(rows.len() as u64));
         Ok((rows, bytes, self.left == 0))
     }
 }
