@@ -136,7 +136,7 @@ impl TableSpec {
         (database, table): (&str, &str),
         mode: TableMode,
     ) -> Result<TargetTable, RunError> {
-        let mut plan = values::plan(mapping.schema(), &self.values(mapping), (database, table), sink_mode(mode))
+        let mut plan = values::plan(mapping, &self.values(mapping), (database, table), sink_mode(mode))
             .map_err(|e| StopReason::TableRefused.refused(e.to_string()))?;
         partition::require_value(mapping, &mut plan);
         Ok(if self.shard((database, table)).is_some() { plan.merged() } else { plan })

@@ -7,6 +7,7 @@ use crate::preflight::Findings;
 use crate::schema::catalog::{Catalog, CatalogTable, doubt};
 use crate::schema::default::ColumnDefault;
 use crate::schema::hidden::{self, is_among};
+use crate::sink::values::is_timestamp;
 
 pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
     // The tables that an earlier section has given their excluded columns, by their index in the catalog.
@@ -20,7 +21,8 @@ pub(super) fn check(config: &Config, catalog: &Catalog, found: &mut Findings) {
             unmatched(config, catalog, i, rule, found);
             continue;
         }
-        if rule.filter.is_some() {
+        if let Some(sql) = &rule.filter {
+            found.warnings.extend(zone_warning(config, (i, sql), tables.iter().map(|(_, table)| *table)));
             found.warnings.extend(where_warning(i, pattern, config.snapshot.mode));
         }
         let Some(columns) = &rule.exclude else { continue };
@@ -91,6 +93,25 @@ fn where_warning(i: usize, pattern: &Pattern, mode: SnapshotMode) -> Option<Stri
     Some(format!(
         "table[{i}].where {effect}. A row of {pattern} that does not match is still replicated when it is inserted or \
          updated. To hide rows permanently, use \"filter\""
+    ))
+}
+
+/// The source evaluates `where` in a session whose time zone is UTC.
+fn zone_warning<'t>(
+    config: &Config,
+    (i, sql): (usize, &str),
+    tables: impl Iterator<Item = &'t CatalogTable>,
+) -> Option<String> {
+    const FUNCTIONS: [&str; 7] =
+        ["now", "curdate", "current_date", "current_timestamp", "sysdate", "from_unixtime", "unix_timestamp"];
+    let zone = config.values().zone.as_ref().filter(|zone| !zone.is_utc())?;
+    let words =
+        Vec::from_iter(sql.split(|c: char| !c.is_alphanumeric() && c != '_').chain(sql.split('`')).map(str::to_owned));
+    let columns = tables.flat_map(|table| &table.schema.columns).filter(|column| is_timestamp(column));
+    let name = columns.map(|column| &*column.name).chain(FUNCTIONS).find(|name| is_among(name, &words))?;
+    (!is_among("convert_tz", &words)).then(|| format!(
+        "table[{i}].where evaluates {name} in UTC, but filters and targets use sink.time_zone. Convert local times: \
+         CONVERT_TZ('2024-01-01', '{zone}', '+00:00')"
     ))
 }
 

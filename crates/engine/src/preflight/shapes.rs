@@ -73,7 +73,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
                 (config.values().of(database, name, catalog.case), RowMapping::shaped(shape.clone()));
             let rules = values::rules(&settings, (&table.schema, &table.defaults), &mapping);
             let mode = if target.mode == TableMode::Upsert { Mode::Upsert } else { Mode::Append };
-            let plan = values::plan(&shape.schema, &rules, (&target.database, &target.table), mode).ok();
+            let plan = values::plan(&mapping, &rules, (&target.database, &target.table), mode).ok();
             describe(&shape, (target, plan.as_ref()), &mut found.lines);
         }
     }

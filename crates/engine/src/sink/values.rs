@@ -28,16 +28,17 @@ pub(crate) fn rules(
     rules
 }
 
-/// The Doris table for rows of `schema` that are stored by these rules.
+/// The Doris table for rows of `mapping` that are stored by these rules.
 pub(crate) fn plan(
-    schema: &TableSchema,
+    mapping: &RowMapping,
     rules: &ValueRules,
     (database, table): (&str, &str),
     mode: Mode,
 ) -> Result<TargetTable, Refused> {
+    let schema = mapping.schema();
     let mut plan = TargetTable::plan(schema, database, table, mode)?;
     rules.retype(schema, &mut plan);
-    let columns = if mode == Mode::Upsert { ambiguous_keys(schema, &rules.zone) } else { Vec::new() };
+    let columns = if mode == Mode::Upsert { ambiguous_keys(mapping, &rules.zone) } else { Vec::new() };
     if columns.is_empty() {
         return Ok(plan);
     }
@@ -49,7 +50,7 @@ pub(crate) const fn is_timestamp(column: &Column) -> bool {
 }
 
 /// Where clocks go back, two TIMESTAMP values have one local time, and two rows would become one.
-fn ambiguous_keys(schema: &TableSchema, zone: &Zone) -> Vec<RefusedColumn> {
+fn ambiguous_keys(mapping: &RowMapping, zone: &Zone) -> Vec<RefusedColumn> {
     let refused = |column: &Column| {
         let reason = format!(
             "it is a TIMESTAMP in the key, and two values can have the same local time in {zone}. Use a fixed \
@@ -62,5 +63,8 @@ fn ambiguous_keys(schema: &TableSchema, zone: &Zone) -> Vec<RefusedColumn> {
             hint: "or set \"key\" to another unique key",
         })
     };
-    schema.key.iter().filter_map(|at| schema.columns.get(*at)).filter(|c| is_timestamp(c)).filter_map(refused).collect()
+    // The source's key identifies a row without the further key columns.
+    let key =
+        mapping.schema().key.iter().filter(|at| mapping.shape().is_none_or(|shape| !shape.extra_key.contains(at)));
+    key.filter_map(|at| mapping.schema().columns.get(*at)).filter(|c| is_timestamp(c)).filter_map(refused).collect()
 }

@@ -80,7 +80,9 @@ fn choose_tables(config: &Config, mut catalog: Catalog, draft: &mut Draft) -> Ve
 
 async fn settings(connection: &mut Connection, tables: &[CatalogTable], draft: &mut Draft) -> Result<(), Error> {
     connection.execute("SET SESSION lock_wait_timeout = 2").await?;
-    draft.sink.push(time_zone::setting(connection, tables).await?);
+    let (zone, note) = time_zone::setting(connection, tables).await?;
+    draft.sink.push(zone);
+    draft.notes.extend(note);
     let keyless: Vec<String> =
         tables.iter().filter(|t| t.schema.key.is_empty()).map(|t| t.schema.table.clone()).collect();
     let now = if keyless.is_empty() { "none at present".to_owned() } else { some_of(&keyless) };

@@ -8,7 +8,7 @@ use crate::schema::catalog::CatalogTable;
 use crate::sink::values::is_timestamp;
 
 /// A server that uses the system's zone knows only its abbreviation, which is ambiguous. If its clocks change, these zones are tried.
-const COMMON: [&str; 10] = [
+const COMMON: [&str; 16] = [
     "Europe/London",
     "Europe/Berlin",
     "Europe/Athens",
@@ -19,15 +19,31 @@ const COMMON: [&str; 10] = [
     "America/Halifax",
     "Australia/Sydney",
     "Pacific/Auckland",
+    "America/Sao_Paulo",
+    "America/Mexico_City",
+    "America/Santiago",
+    "Europe/Moscow",
+    "Europe/Istanbul",
+    "Asia/Tehran",
 ];
 const WEEK: i64 = 7 * 86_400;
 
-/// The line for `[sink]`.
-pub(super) async fn setting(connection: &mut Connection, tables: &[CatalogTable]) -> Result<String, Error> {
+/// The last year is sampled every week, and the 24 before it every quarter.
+const RECENT: usize = 53;
+const EXACT: &str = "the source's; TIMESTAMP values are written in this zone";
+
+/// The line for `[sink]`, and a note if the zone may not be the source's.
+pub(super) async fn setting(
+    connection: &mut Connection,
+    tables: &[CatalogTable],
+) -> Result<(String, Option<String>), Error> {
     connection.execute("SET SESSION time_zone = @@GLOBAL.time_zone").await?;
     let server = connection.query_all("SELECT @@GLOBAL.time_zone AS zone, UNIX_TIMESTAMP() AS now").await?;
     let now: i64 = server.text(0, "now").and_then(|now| now.parse().ok()).unwrap_or(0);
-    let times = (0..53).map(|weeks: i64| now.saturating_sub(weeks.saturating_mul(WEEK)));
+    let times = (0..)
+        .take(RECENT)
+        .chain((65..1300).step_by(13))
+        .map(|weeks: i64| now.saturating_sub(weeks.saturating_mul(WEEK)));
     let offset =
         |time| format!("SELECT {time} AS t, TIMESTAMPDIFF(SECOND, '1970-01-01', FROM_UNIXTIME({time})) - {time} AS o");
     let rows = connection.query_all(&times.map(offset).collect::<Vec<_>>().join(" UNION ALL ")).await?;
@@ -35,12 +51,13 @@ pub(super) async fn setting(connection: &mut Connection, tables: &[CatalogTable]
     let samples: Vec<(i64, i32)> = (0..rows.len()).filter_map(sample).collect();
     let is_key = |t: &CatalogTable| t.schema.key.iter().filter_map(|i| t.schema.columns.get(*i)).any(is_timestamp);
     let (zone, why) = choose(server.text(0, "zone").unwrap_or_default(), &samples, tables.iter().any(is_key));
-    Ok(format!("time_zone = {}  {}", string(&zone), comment(why)))
+    let note = (why != EXACT).then(|| format!("check sink.time_zone = {}: {why}", string(&zone)));
+    Ok((format!("time_zone = {}  {}", string(&zone), comment(why)), note))
 }
 
-/// `samples` has the server's offsets during the last year, each after its time.
+/// `samples` has the server's offsets, each after its time, newest first.
 fn choose(name: &str, samples: &[(i64, i32)], has_timestamp_key: bool) -> (String, &'static str) {
-    let least = samples.iter().map(|(_, offset)| *offset).min().unwrap_or(0);
+    let least = samples.iter().take(RECENT).map(|(_, offset)| *offset).min().unwrap_or(0);
     let minutes = least.unsigned_abs() / 60;
     let standard = format!("{}{:02}:{:02}", if least < 0 { '-' } else { '+' }, minutes / 60, minutes % 60);
     let fitting = |name: &str| {
@@ -49,13 +66,13 @@ fn choose(name: &str, samples: &[(i64, i32)], has_timestamp_key: bool) -> (Strin
     // A key needs a zone whose clocks never go back.
     let named = |name: &str| fitting(name).filter(|zone| !has_timestamp_key || zone.standard_offset().is_none());
     if let Some(zone) = named(name).or_else(|| fitting(&standard)) {
-        (zone.to_string(), "the source's; TIMESTAMP values are written in this zone")
+        (zone.to_string(), EXACT)
     } else if let Some(zone) = COMMON.into_iter().find_map(named) {
-        (zone.to_string(), "for TIMESTAMP values; it had the source's offsets last year, but check the name")
+        (zone.to_string(), "for TIMESTAMP values; it has the source's offsets, but the source does not tell its name")
     } else if has_timestamp_key {
         (standard, "the source's standard time, without daylight saving time, because a key has a TIMESTAMP")
     } else {
-        (standard, "the source's standard time; to get daylight saving time too, write the zone's name")
+        (standard, "the source's standard time; for daylight saving time and earlier offsets, write the zone's name")
     }
 }
 
