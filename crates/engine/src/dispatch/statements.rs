@@ -195,6 +195,7 @@ impl Dispatcher {
         let effect = match ddl::judge(statement, &context, &tables) {
             Ok(effect) => effect,
             Err(question) => {
+                let question = Question { at: Some(self.at.position().clone()), ..question };
                 (self.statements.asked, self.statements.waits) = (Some(question), true);
                 return Ok(());
             }

@@ -10,6 +10,8 @@ use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
 use crate::planner::siblings::Siblings;
+use crate::source::ScanError;
+use crate::source::lookahead::altered_after_rows;
 
 use crate::checkpoint::{Renewal, TableNotes};
 use crate::config::{Config, NameCase, TablePatterns};
@@ -236,7 +238,19 @@ impl TablePreparer {
             };
             facts.definitions.insert(name.clone(), found);
         }
+        let source = (&self.connect, connection.version().is_mariadb(), self.case);
         connection.close().await;
+        let ends = facts.definitions.values().flatten().map(|found| found.log_end.clone());
+        let end = ends.reduce(|_, last| last);
+        if let Some(range) = question.at.as_ref().zip(end.as_ref()).filter(|(at, end)| at < end) {
+            let unfit = match altered_after_rows(source, &question.definitions, range).await {
+                Err(ScanError::Wire(e)) if e.is_retryable() || e.is_transport() || e.is_connect() => {
+                    return Err(e.into());
+                }
+                found => found.unwrap_or_else(|_| question.definitions.iter().collect()),
+            };
+            facts.definitions.extend(unfit.into_iter().map(|name| (name.clone(), None)));
+        }
         Ok(facts)
     }
 

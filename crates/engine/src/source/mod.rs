@@ -6,6 +6,7 @@ mod filters;
 pub(crate) mod history;
 pub(crate) mod identity;
 pub(crate) mod liveness;
+pub(crate) mod lookahead;
 pub(crate) mod mariadb;
 pub(crate) mod monitor;
 pub(crate) mod pacer;

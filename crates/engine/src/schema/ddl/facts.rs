@@ -35,6 +35,8 @@ pub(crate) struct Question {
     pub(crate) routines: BTreeSet<Name>,
     /// Tables: what they are now.
     pub(crate) definitions: BTreeSet<Name>,
+    /// The position from which those definitions must fit the rows.
+    pub(crate) at: Option<Position>,
 }
 
 /// What the catalog has answered.
@@ -50,7 +52,7 @@ pub(crate) struct Facts {
     pub(crate) system_is_utc: bool,
     pub(crate) written: BTreeMap<Name, Object>,
     pub(crate) routines: BTreeMap<Name, Routine>,
-    /// `None`: it is not there, or cannot be captured.
+    /// `None`: it is not there, cannot be captured, or may not fit the next rows.
     pub(crate) definitions: BTreeMap<Name, Option<Definition>>,
 }
 

@@ -1,0 +1,48 @@
+//! Checks whether a definition from the catalog fits the rows that the stream has not read yet.
+
+use std::collections::BTreeSet;
+
+use millstream_binlog::{EventBody, Position};
+use millstream_wire::{ConnectOptions, DumpStart};
+
+use super::scan::{ScanError, dump_from};
+use crate::config::NameCase;
+use crate::schema::ddl::{self, Name, Statement};
+
+/// Those of `tables` that get rows after `from` and are then altered or replaced before `to`.
+pub(crate) async fn altered_after_rows<'t>(
+    (connect, is_mariadb, case): (&ConnectOptions, bool, NameCase),
+    tables: &'t BTreeSet<Name>,
+    (from, to): (&Position, &Position),
+) -> Result<BTreeSet<&'t Name>, ScanError> {
+    let find = |database: &str, table: &str| tables.iter().find(|(d, t)| case.same(d, database) && case.same(t, table));
+    let (mut written, mut altered, mut at) = (BTreeSet::new(), BTreeSet::new(), from.clone());
+    let start = DumpStart::Position { file: from.file.to_string(), position: from.offset };
+    // A dump with the server ID 0 does not end that of the pipeline.
+    let (mut stream, mut decoder) = dump_from(connect, 0, start).await?;
+    while at < *to
+        && altered.len() < tables.len()
+        && let Some(raw) = stream.next().await?
+    {
+        let event = decoder.decode(&raw)?;
+        at.offset = at.offset.max(event.header.log_pos.into());
+        match event.body {
+            EventBody::Rotate(next) => at = Position::new(next.file, next.position),
+            EventBody::TransactionPayload(_) => written.extend(tables),
+            EventBody::TableMap(map) => written.extend(find(map.database, map.table)),
+            EventBody::Query(query) => {
+                let statement =
+                    ddl::read(&ddl::statement_text(&query), query.status.sql_mode().unwrap_or(0), is_mariadb);
+                let changed = match &statement {
+                    Statement::Truncate(_) | Statement::Create { replace: false, .. } => continue,
+                    Statement::Alter(alter) if alter.loses_partition() => continue,
+                    other => other.changed_tables(),
+                };
+                let names = changed.into_iter().map(|name| name.in_database(&String::from_utf8_lossy(query.schema)));
+                altered.extend(names.filter_map(|(d, t)| find(&d, &t)).filter(|name| written.contains(name)));
+            }
+            _ => {}
+        }
+    }
+    Ok(altered)
+}
