@@ -73,7 +73,8 @@ impl<'a> RowSet<'a> {
     }
 
     /// What follows `FROM`.
-    fn sql(self) -> String {
+    #[must_use]
+    pub fn sql(self) -> String {
         let (table, sequence) = (name(self.database, self.table), self.sequence());
         // Rows from before the pipeline may have no number.
         let up_to = self.up_to.map(|up_to| match (self.after, self.mode) {

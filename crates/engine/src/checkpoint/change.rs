@@ -7,6 +7,7 @@ use millstream_doris_sink::client::SchemaStep;
 use millstream_doris_sink::types::DorisType;
 use serde::{Deserialize, Serialize};
 
+use super::remark::Remark;
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{Renewal, Request};
 use crate::checkpoint::{
@@ -15,6 +16,7 @@ use crate::checkpoint::{
 };
 use crate::delivery::{SourceOffset, TargetNo, TargetOffset, TxnId};
 use crate::schema::ident::QualifiedName;
+use crate::schema::lineage::Lineage;
 use crate::schema::migration::Migrations;
 
 pub(super) const ALTERING: &str = "altering/";
@@ -191,6 +193,9 @@ pub(crate) struct PendingChanges {
     pub(crate) renewals: Vec<Renewal>,
     pub(crate) notes: BTreeMap<(String, String), TableNotes>,
     pub(crate) migrations: Migrations,
+    pub(crate) lineage: Lineage,
+    /// A resync of all tables may skip a part of the binlog.
+    pub(crate) may_skip_binlog: bool,
     pub(crate) rebuilds: BTreeMap<TargetNo, Rebuild>,
     pub(crate) sweeps: BTreeMap<TargetNo, Sweep>,
     pub(crate) requests: BTreeMap<QualifiedName, Request>,
@@ -293,6 +298,14 @@ impl<B: Backend> Store<B> {
         Ok(true)
     }
 
+    pub(crate) fn set_lineage(&mut self, era: u32, lineage: &Lineage) -> Result<(), StoreError> {
+        if self.remark::<Lineage>(Remark::Lineage)?.unwrap_or_default() == *lineage {
+            return Ok(());
+        }
+        self.own(era)?;
+        self.apply(&[encode(Remark::Lineage.key(), lineage)?], &[])
+    }
+
     /// Keeps what is known of migrations that are under way.
     pub(crate) fn set_migrations(&mut self, era: u32, migrations: &Migrations) -> Result<(), StoreError> {
         self.own(era)?;
@@ -370,6 +383,10 @@ impl<B: Backend> Store<B> {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
             } else if let Some(table) = name(&key, LEFTOVER) {
                 found.leftovers.insert(table);
+            } else if key == Remark::Lineage.key() {
+                found.lineage = decode(&key, &text)?;
+            } else if key == Remark::Rebuild.key() {
+                found.may_skip_binlog = true;
             } else if key == MIGRATIONS {
                 found.migrations = decode(&key, &text)?;
             } else if key.starts_with(RENEWAL) {

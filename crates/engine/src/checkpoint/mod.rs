@@ -7,6 +7,7 @@ mod cascades;
 mod change;
 mod claim;
 mod comments;
+pub(crate) mod exposure;
 mod file;
 mod format;
 mod gtid_base;

@@ -50,6 +50,9 @@ pub(crate) struct TableNotes {
     /// Upsert targets whose rows were written under other settings, until their next swap or sweep.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) outdated: BTreeSet<(String, String)>,
+    /// Targets that would get a hidden column in clear text under the present settings. Only a resync continues them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) unmasked: BTreeSet<(String, String)>,
     /// Key and partition columns that still have an earlier name in a merged table.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) aliases: Vec<Alias>,
@@ -185,6 +188,7 @@ impl TableNotes {
         self.gaps.clear();
         self.replaces.clear();
         self.outdated.clear();
+        self.unmasked.clear();
         self.history_end = None;
         add_names(&mut self.superseded, self.kept_columns.drain(..).chain(self.kept_in_history.drain(..)));
         (self.keeps_rows, self.history_lacks_rows, self.rebuild_refused, self.last) = (false, false, false, None);
@@ -295,6 +299,10 @@ impl TableNotes {
             listed(
                 "its merged table keeps the earlier name of",
                 &Vec::from_iter(self.aliases.iter().map(|alias| alias.name.clone())),
+            ),
+            listed(
+                "unless it has inherit = false, it keeps the masks, exclusions and filters of",
+                &Vec::from_iter(self.shaped.origins.iter().map(|(database, table)| format!("{database}.{table}"))),
             ),
             listed("columns excluded under their old and new names", &self.excluded),
             listed("the configuration has outdated column names", &self.shaped.stale_names()),

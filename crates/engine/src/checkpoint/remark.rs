@@ -26,6 +26,10 @@ pub(crate) enum Remark {
     LeastEra,
     /// The Doris databases in which the pipeline may have claims.
     ClaimDatabases,
+    /// A [`Lineage`](crate::schema::lineage::Lineage).
+    Lineage,
+    /// The columns that were loaded in clear text before they were hidden.
+    Exposures,
     /// A [`RebuildWhen`].
     Rebuild,
 }
@@ -45,13 +49,21 @@ impl Remark {
     const fn is_expendable(self) -> bool {
         match self {
             Self::LastStop | Self::SnapshotRows | Self::CheckedTargets | Self::Worker | Self::ProtectedTables => true,
-            Self::History | Self::Accepted | Self::LeastEra | Self::ClaimDatabases | Self::Rebuild => false,
+            Self::History
+            | Self::Accepted
+            | Self::LeastEra
+            | Self::ClaimDatabases
+            | Self::Rebuild
+            | Self::Lineage
+            | Self::Exposures => false,
         }
     }
 
     pub(super) const fn key(self) -> &'static str {
         match self {
             Self::History => "remark/history",
+            Self::Lineage => "remark/lineage",
+            Self::Exposures => "remark/exposures",
             Self::Accepted => "remark/accepted",
             Self::Rebuild => "remark/rebuild",
             Self::LeastEra => "remark/least_era",

@@ -103,6 +103,9 @@ pub(crate) struct Renewal {
     /// The source no longer has it. It may come back.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) gone: bool,
+    /// A part of the binlog was skipped since.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) has_gap: bool,
 }
 
 impl Renewal {
@@ -120,7 +123,19 @@ impl Renewal {
             altered: false,
             asked: false,
             gone: false,
+            has_gap: false,
         }
+    }
+
+    /// The notes with which the table is captured again.
+    pub(crate) fn next_notes(&self) -> TableNotes {
+        // If it was altered, `statement` may include advice that has been followed by now.
+        let cause = if self.altered {
+            "its schema was reloaded".to_owned()
+        } else {
+            format!("schema change {:?}", self.statement)
+        };
+        TableNotes { last: Some(format!("{cause}: the table needed a new snapshot")), ..self.notes.clone() }
     }
 
     pub(crate) fn add(&mut self, target: DetachedTarget) {

@@ -7,6 +7,7 @@ use crate::checkpoint::StoreError;
 use crate::schema::catalog::CatalogTable;
 use crate::schema::ddl::Evolution;
 use crate::schema::default::{ColumnDefault, booleans, set_booleans, set_table_collation};
+use crate::schema::format::{formats, set_formats};
 
 /// The stored definition of a captured table. Rows are decoded with it, never with a definition that the server reports
 /// later.
@@ -44,6 +45,7 @@ impl StoredTable {
         };
         if let Some(ordinals) = &evolution.booleans {
             set_booleans(&mut defaults, ordinals.clone());
+            set_formats(&mut defaults, &evolution.formats);
         }
         if let Some(id) = evolution.collation {
             set_table_collation(&mut defaults, id);
@@ -79,6 +81,8 @@ pub(crate) struct StoredSchema {
     /// The ordinals of the `TINYINT(1)` columns, apart for the same reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     booleans: Vec<usize>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    formats: Vec<(usize, Option<u8>, Option<u8>)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -174,8 +178,13 @@ pub(crate) fn to_stored(StoredTable { schema, index, defaults, whole }: &StoredT
         columns: schema.columns.iter().map(column).collect(),
         key: schema.key.clone(),
         index: index.clone(),
-        defaults: defaults.iter().filter(|default| !matches!(default, ColumnDefault::Booleans(_))).cloned().collect(),
+        defaults: defaults
+            .iter()
+            .filter(|default| !matches!(default, ColumnDefault::Booleans(_) | ColumnDefault::Formats(_)))
+            .cloned()
+            .collect(),
         booleans: booleans(defaults).to_vec(),
+        formats: formats(defaults).to_vec(),
         whole: *whole,
         collation,
     }
@@ -197,6 +206,7 @@ pub(crate) fn from_stored(stored: StoredSchema, key: &str) -> Result<StoredTable
     };
     let whole = stored.whole || schema.key.is_empty();
     let mut defaults = stored.defaults;
+    defaults.extend((!stored.formats.is_empty()).then_some(ColumnDefault::Formats(stored.formats)));
     set_booleans(&mut defaults, stored.booleans);
     defaults.extend(stored.collation.map(ColumnDefault::TableCollation));
     Ok(StoredTable { schema, index: stored.index, defaults, whole })

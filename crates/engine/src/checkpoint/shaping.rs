@@ -10,6 +10,9 @@ const SHAPING: &str = "shaping";
 /// The settings include `exclude`. Earlier releases did not store it.
 const WITH_EXCLUDES: &str = "remark/with_excludes";
 
+/// The `sink.hash_version` of the last run. Releases that did not store it had other results for some expressions.
+const HASH_VERSION: &str = "remark/hash_version";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredShaping {
     /// How often they have changed.
@@ -27,9 +30,23 @@ impl<B: Backend> Store<B> {
         Ok(stored)
     }
 
+    /// Whether the last run had the expressions of earlier releases, and its `sink.hash_version`.
+    pub(crate) fn semantics(&self) -> Result<(bool, u8), StoreError> {
+        if let Some(version) = self.decoded(HASH_VERSION)? {
+            return Ok((false, version));
+        }
+        let is_legacy = self.decoded::<StoredShaping>(SHAPING)?.is_some_and(|stored| stored.settings.has_expressions());
+        Ok((is_legacy, if is_legacy { 1 } else { 2 }))
+    }
+
     /// Atomically stores the settings of a start and its transitions. Versions that would ignore such settings cannot
     /// open the state from then on.
-    pub(crate) fn reshape(&mut self, era: u32, settings: &Shaping, writes: &[TableWrite]) -> Result<(), StoreError> {
+    pub(crate) fn reshape(
+        &mut self,
+        era: u32,
+        (settings, hash_version): (&Shaping, Option<u8>),
+        writes: &[TableWrite],
+    ) -> Result<(), StoreError> {
         let (stored, mut values) = (self.decoded::<StoredShaping>(SHAPING)?.unwrap_or_default(), Vec::new());
         if stored.settings != *settings {
             let new = StoredShaping { version: stored.version.saturating_add(1), settings: settings.clone() };
@@ -37,6 +54,12 @@ impl<B: Backend> Store<B> {
         }
         if self.backend.value(WITH_EXCLUDES)?.is_none() {
             values.push(encode(WITH_EXCLUDES, &true)?);
+        }
+        if settings.has_expressions()
+            && let Some(version) = hash_version
+            && self.decoded(HASH_VERSION)? != Some(version)
+        {
+            values.push(encode(HASH_VERSION, &version)?);
         }
         self.write_tables(era, writes, values)
     }

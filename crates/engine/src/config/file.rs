@@ -522,8 +522,8 @@ fn table_rule(
              all rows",
         );
     }
-    let exclude = columns(r, &mut s, "exclude");
-    let key = columns(r, &mut s, "key");
+    let exclude = s.columns(r, "exclude");
+    let key = s.columns(r, "key");
     capture.read_table(r, &mut s, pattern.as_ref(), key.is_some());
     let mode = s.choice(r, "mode", &MODES);
     shapes.read_section(r, &mut s, pattern.as_ref(), None);
@@ -533,18 +533,6 @@ fn table_rule(
     pacing.tables.extend(pattern.clone().zip(pacing::own_interval(r, &mut s)));
     s.finish(r);
     Some((TableRule { pattern: pattern?, filter, exclude, key, mode }, policy))
-}
-
-/// A list of columns, none of them empty or named twice.
-fn columns(r: &mut Reading<'_>, s: &mut Section, key: &'static str) -> Option<Vec<String>> {
-    let names = s.strings(r, key, Context::Plain)?;
-    let twice = |i: usize, name: &String| names.iter().take(i).any(|n| n.to_lowercase() == name.to_lowercase());
-    if names.is_empty() || names.iter().any(String::is_empty) {
-        r.problems.push(s.key(key), "must list column names, such as [\"id\"]; remove the key if you do not need it");
-    } else if let Some((_, name)) = names.iter().enumerate().find(|(i, name)| twice(*i, name)) {
-        r.problems.push(s.key(key), format!("lists \"{name}\" twice"));
-    }
-    Some(names)
 }
 
 fn noted<T>(r: &mut Reading<'_>, key: String, result: Result<T, String>) -> Option<T> {

@@ -81,6 +81,19 @@ impl Section {
         Some(texts.filter_map(|(i, v)| string_of(r, &format!("{name}[{i}]"), v, context)).collect())
     }
 
+    /// A list of columns, none of them empty or named twice.
+    pub(crate) fn columns(&mut self, r: &mut Reading<'_>, key: &'static str) -> Option<Vec<String>> {
+        let names = self.strings(r, key, Context::Plain)?;
+        let twice = |i: usize, name: &String| names.iter().take(i).any(|n| n.to_lowercase() == name.to_lowercase());
+        if names.is_empty() || names.iter().any(String::is_empty) {
+            r.problems
+                .push(self.key(key), "must list column names, such as [\"id\"]; remove the key if you do not need it");
+        } else if let Some((_, name)) = names.iter().enumerate().find(|(i, name)| twice(*i, name)) {
+            r.problems.push(self.key(key), format!("lists \"{name}\" twice"));
+        }
+        Some(names)
+    }
+
     /// A table of strings with any keys.
     pub(crate) fn string_entries(&mut self, r: &mut Reading<'_>, key: &'static str) -> Vec<(String, String)> {
         let Self { path, table, .. } = self.section(r, key);

@@ -31,19 +31,34 @@ pub(crate) struct ShapeSection {
     /// Source names with their target names.
     pub(crate) rename: Vec<(String, String)>,
     pub(crate) columns: Vec<(String, Rule)>,
+    /// The only source columns that its targets get.
+    pub(crate) include: Option<Vec<String>>,
+    /// `inherit = false`: its tables do not get the settings of the tables that they were made from.
+    pub(crate) ends_inheritance: bool,
     /// The `types` of a route. Those of a `[[table]]` section are among its value settings.
     pub(crate) types: Types,
 }
 
 impl ShapeSection {
-    fn rules(&self) -> impl Iterator<Item = &Rule> {
+    pub(crate) const fn is_route(&self) -> bool {
+        self.route.is_some()
+    }
+
+    /// Whether it may keep values or rows out of a target.
+    pub(crate) const fn protects(&self) -> bool {
+        self.filter.is_some() || self.include.is_some() || !self.columns.is_empty()
+    }
+
+    pub(crate) fn rules(&self) -> impl Iterator<Item = &Rule> {
         self.filter.iter().chain(&self.keep_deleted).chain(self.columns.iter().map(|(_, rule)| rule))
     }
 
     /// Every name in the section that may be a source column.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         let keys = self.rename.iter().map(|(name, _)| name).chain(self.columns.iter().map(|(name, _)| name));
-        keys.map(String::as_str).chain(self.rules().flat_map(|rule| rule.expr.columns()))
+        keys.chain(self.include.iter().flatten())
+            .map(String::as_str)
+            .chain(self.rules().flat_map(|rule| rule.expr.columns()))
     }
 }
 
@@ -52,6 +67,12 @@ impl ShapeSection {
 pub(crate) struct ShapeRules {
     pub(crate) sections: Vec<ShapeSection>,
     hash_key: Option<HashKey>,
+    /// The key starts with a byte order mark. It stays a part of the key, or existing hashes would change.
+    pub(crate) key_has_bom: bool,
+    /// `sink.hash_version`; `None` until the state has said so, if the file does not.
+    pub(crate) hash_version: Option<u8>,
+    /// These are the settings of a release whose expressions had other results.
+    pub(crate) is_legacy: bool,
     is_jsonl: bool,
 }
 
@@ -79,11 +100,19 @@ fn by_column(r: &mut Reading<'_>, s: &mut Section, key: &'static str) -> Vec<(St
 impl ShapeRules {
     /// Starts with the keys of `[sink]`.
     pub(super) fn read(r: &mut Reading<'_>, sink: &mut Section) -> Self {
+        let from_file = sink.typed("hash_key").and_then(|typed| {
+            let path =
+                typed.strip_prefix("${file:")?.strip_suffix('}').filter(|path| std::path::Path::new(path).is_file())?;
+            Some(text_file::exact_secret(path))
+        });
         let (key, secret) = match (sink.string(r, "hash_key"), sink.path(r, "hash_key_file")) {
-            (text, None) => ("hash_key", text.map(Ok)),
-            (None, Some(path)) => ("hash_key_file", Some(text_file::secret(&path))),
+            // `${file:…}` drops a byte order mark.
+            (text, None) => ("hash_key", from_file.filter(|_| text.is_some()).or_else(|| text.map(Ok))),
+            (None, Some(path)) => ("hash_key_file", Some(text_file::exact_secret(&path))),
             _ => ("hash_key_file", Some(Err("cannot be used together with sink.hash_key: set only one".to_owned()))),
         };
+        let key_has_bom = matches!(&secret, Some(Ok(secret)) if secret.starts_with(text_file::BOM));
+        let hash_version = sink.integer(r, "hash_version", 1, 2).and_then(|version| version.try_into().ok());
         let hash_key = secret.and_then(|secret| match secret.map(Zeroizing::new) {
             Ok(secret) if !secret.is_empty() => Some(HashKey::new(secret.as_bytes())),
             failed => {
@@ -92,7 +121,14 @@ impl ShapeRules {
                 None
             }
         });
-        Self { sections: Vec::new(), hash_key, is_jsonl: sink.typed("type").as_deref() == Some("jsonl") }
+        Self {
+            sections: Vec::new(),
+            hash_key,
+            key_has_bom,
+            hash_version,
+            is_legacy: false,
+            is_jsonl: sink.typed("type").as_deref() == Some("jsonl"),
+        }
     }
 
     /// Reads the keys of a `[[table]]` section, or of the section of `route`. `pattern` is `None` if it is invalid.
@@ -138,16 +174,33 @@ impl ShapeRules {
             s.elsewhere(r, &["types"], "is only valid with sink.type = \"doris\"");
         }
         let types = if is_route { values::types(r, s) } else { Types::new() };
+        let include = s.columns(r, "include");
+        let ends_inheritance = !is_route && s.boolean(r, "inherit") == Some(false);
         let Some(pattern) = pattern.cloned() else { return };
         let path = s.key("").trim_end_matches('.').to_owned();
-        let section =
-            ShapeSection { path, pattern, route: route.cloned(), filter, keep_deleted, rename, columns, types };
+        let section = ShapeSection {
+            path,
+            pattern,
+            route: route.cloned(),
+            filter,
+            keep_deleted,
+            rename,
+            columns,
+            include,
+            ends_inheritance,
+            types,
+        };
         if self.hash_key.is_none() && !r.problems.mentions("sink.hash_key") {
             for rule in section.rules().filter(|rule| rule.expr.uses_hash()) {
                 r.problems.push(&rule.key, "hash() needs a secret key: set sink.hash_key_file or sink.hash_key");
             }
         }
-        if section.rules().next().is_some() || !section.rename.is_empty() || !section.types.is_empty() {
+        if section.protects()
+            || ends_inheritance
+            || section.keep_deleted.is_some()
+            || !section.rename.is_empty()
+            || !section.types.is_empty()
+        {
             let first_route = self.sections.partition_point(|other| other.route.is_none());
             self.sections.insert(if route.is_some() { self.sections.len() } else { first_route }, section);
         }
@@ -164,7 +217,7 @@ impl ShapeRules {
         self.sections.iter().filter(|section| section.pattern.matches(database, table, case)).collect()
     }
 
-    /// The sections for one target. Each setting, and each entry of a map, comes from the first one that has it.
+    /// The sections for one target.
     pub(crate) fn of_target(&self, source: (&str, &str), sink: (&str, &str), case: NameCase) -> Vec<&ShapeSection> {
         let mut sections = self.of_table(source, case);
         sections.retain(|section| section.route.as_ref().is_none_or(|route| route.leads(source, sink, case)));
@@ -175,6 +228,18 @@ impl ShapeRules {
 impl Config {
     pub(crate) const fn shapes(&self) -> &ShapeRules {
         &self.routes.added.shapes
+    }
+
+    /// With this `sink.hash_version`, unless the file sets one.
+    pub(crate) fn with_default_hash_version(mut self, version: u8) -> Self {
+        self.routes.added.shapes.hash_version.get_or_insert(version);
+        self
+    }
+
+    /// With the meaning that expressions had in the last run.
+    pub(crate) const fn with_semantics(mut self, (is_legacy, hash_version): (bool, u8)) -> Self {
+        (self.routes.added.shapes.is_legacy, self.routes.added.shapes.hash_version) = (is_legacy, Some(hash_version));
+        self
     }
 
     /// Whether any upsert target of the table has `keep_deleted`.

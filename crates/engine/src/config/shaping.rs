@@ -19,7 +19,8 @@ use crate::expr;
 /// The keys of `[sink]`, `[[table]]` and `[[route]]` that belong to it. `sink.binary` and `sink.on_invalid_date` do
 /// not: they have always applied only to the rows that are written later.
 const SINK_KEYS: [&str; 2] = ["time_zone", "types"];
-const SECTION_KEYS: [&str; 7] = ["partition", "binary", "types", "rename", "filter", "keep_deleted", "columns"];
+const SECTION_KEYS: [&str; 9] =
+    ["include", "inherit", "partition", "binary", "types", "rename", "filter", "keep_deleted", "columns"];
 const EXPRESSION_KEYS: [&str; 3] = ["filter", "keep_deleted", "columns"];
 /// The keys that say what a section applies to.
 const SCOPE_KEYS: [&str; 3] = ["match", "regex", "to"];
@@ -90,6 +91,13 @@ impl Shaping {
             zone: zone.map(|zone| zone.fingerprint()),
             hash_key: added.shapes.hash_fingerprint(),
         }
+    }
+
+    pub(crate) fn has_expressions(&self) -> bool {
+        self.tables
+            .iter()
+            .chain(&self.routes)
+            .any(|section| EXPRESSION_KEYS.iter().any(|key| section.contains_key(*key)))
     }
 
     /// Settings that an earlier release stored lack `exclude`. It counts as unchanged.

@@ -23,8 +23,20 @@ pub(super) fn read(path: &Path, limit: u64) -> io::Result<String> {
     String::from_utf8(bytes).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, other))
 }
 
-/// A secret without the line breaks at its end. The error names the file, and nothing that it holds.
+/// Some editors start a UTF-8 file with it.
+pub(super) const BOM: char = '\u{feff}';
+
+/// A password or token, without a byte order mark.
 pub(super) fn secret(path: &str) -> Result<String, String> {
+    let mut text = exact_secret(path)?;
+    if text.starts_with(BOM) {
+        text.remove(0);
+    }
+    Ok(text)
+}
+
+/// A secret without the line breaks at its end. The error names the file, and nothing that it holds.
+pub(super) fn exact_secret(path: &str) -> Result<String, String> {
     let mut text = read(Path::new(path), SECRET_LIMIT).map_err(|e| {
         let whole = std::path::absolute(path).unwrap_or_else(|_| path.into());
         format!("the file {whole:?} cannot be read: {e}")

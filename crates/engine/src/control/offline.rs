@@ -106,6 +106,7 @@ pub(crate) fn stored_tables<B: Backend>(store: &Store<B>, state: &StoredState) -
     let (status, topology) = status_and_topology(store, state)?;
     let mut tables = Tables::from(status);
     tables.note_shards(&topology);
+    tables.note_clear_text(&store.remark::<Vec<_>>(Remark::Exposures)?.unwrap_or_default());
     topology.quarantined().into_iter().for_each(|target| tables.quarantine(target));
     Ok(tables)
 }
@@ -125,6 +126,7 @@ impl From<Status> for Tables {
         Self {
             cascades: None,
             target_owners: Vec::new(),
+            clear_text: Vec::new(),
             era,
             position,
             durable,

@@ -37,9 +37,25 @@ fn target(schema: &TableSchema, settings: &[&str]) -> Result<(RowMapping, ValueR
     let find =
         |name: &str| schema.columns.iter().position(|c| c.name == name).ok_or_else(|| format!("no column {name}"));
     let formula = |text: &str, is_condition| -> Result<Formula, String> {
-        let program =
-            expr::parse(text).and_then(|e| Program::compile(&e, Scope { table: schema, find: &find }, is_condition));
-        Ok(Formula { key: String::new(), program: program.map_err(|e| e.explain(text))?, canonical: String::new() })
+        let program = expr::parse(text).and_then(|e| {
+            Program::compile(
+                &e,
+                Scope {
+                    table: schema,
+                    find: &find,
+                    dialect: expr::Dialect::default(),
+                    declared: &|_| expr::Declared::default(),
+                },
+                is_condition,
+            )
+        });
+        Ok(Formula {
+            key: String::new(),
+            program: program.map_err(|e| e.explain(text))?,
+            canonical: String::new(),
+            parts: Vec::new(),
+            reads: Vec::new(),
+        })
     };
     let (mut shape, mut rules, mut keys) = (Shape::copying(schema.clone(), 0..), ValueRules::default(), Vec::new());
     for setting in settings {

@@ -6,6 +6,7 @@
 
 mod events;
 mod idle;
+mod lineage;
 mod past;
 
 use std::collections::BTreeSet;
@@ -54,6 +55,7 @@ pub(crate) struct Statements {
     /// What was warned of.
     told: BTreeSet<Name>,
     past: Past,
+    lineage: lineage::Tracer,
 }
 
 /// A statement that the driver is asked to follow without a pause.
@@ -200,11 +202,13 @@ impl Dispatcher {
                 return Ok(());
             }
         };
-        let text = ddl::excerpt(statement, &context, self.outputs.logs_values());
+        let text =
+            ddl::excerpt(statement, &context, self.outputs.logs_values() && !self.statements.lineage.hides_values());
         let is_change = matches!(statement, Statement::Dml { .. });
         if !is_change {
             self.statements.facts = Facts::default();
         }
+        self.notice_lineage(statement, &database);
         self.track_ddl(statement, &database);
         self.cascades.statement(statement, &database, (sql, query.status.sql_mode().unwrap_or(0)), self.at.position());
         if let Statement::Alter(alter) = statement

@@ -1,15 +1,12 @@
 //! Buffers the row events of prepared XA transactions: in memory up to a share of the budget, and beyond that in files
 //! in the state directory. The files are removed when the transaction commits or rolls back, and at the next start.
 
-use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::fs::{self};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use bytes::Bytes;
-use zeroize::Zeroizing;
 
-use crate::checkpoint::FileBackend;
 use crate::snapshot::row_file::{RowFile, RowReader};
 
 /// Bytes that an event takes in memory beside its own.

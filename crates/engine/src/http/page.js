@@ -11,7 +11,7 @@
  * @typedef {{pipeline: string, state: string, doing: ?string, paused: {stream: boolean, snapshots: boolean}, source: Link, doris: ?Link,
  *   host: ?string, version: ?string, config_file: ?string, store: ?Link, owner: ?string, standbys: ?string[],
  *   lag_seconds: ?number, backlog_bytes: ?number, last_commit: ?string, log_retention_seconds: ?number, snapshot: ?Snapshot,
- *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, tables: Table[]}} Status
+ *   disk: ?{free_bytes: number, size_bytes: number}, position: ?string, durable: string, clear_text?: Problem[], tables: Table[]}} Status
  * @typedef {{title: string, reason: string, fix?: string, tone?: string, isWarning?: boolean}} Card
  * @typedef {{time: number, lag_seconds: ?number, changes: number, snapshot_rows: number, loads: number}} Sample
  */
@@ -151,6 +151,7 @@ function* pipelineProblems(status) {
     const fix = "Restore the server. Replication then resumes automatically.";
     yield { title: `${name} has been unavailable for ${age(link.since)}`, reason: link.reason ?? "", fix };
   }
+  for (const { reason, way_out: fix } of status.clear_text ?? []) yield { title: "Doris has clear text of a hidden column", reason, fix };
   if (status.state === "running" && status.doing) yield { title: "The pipeline is stalled", reason: status.doing };
   if (status.paused.stream || status.paused.snapshots) {
     const title = status.paused.stream ? "The stream is paused" : "Snapshots are paused";

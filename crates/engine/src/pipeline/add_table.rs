@@ -9,7 +9,10 @@ use millstream_doris_sink::client::DorisClient;
 use millstream_doris_sink::table::Partitions;
 use millstream_wire::{ConnectOptions, Connection};
 
+use crate::checkpoint::Request;
+use crate::planner::protection;
 use crate::planner::siblings::Siblings;
+use crate::schema::lineage::Ancestry;
 use crate::source::ScanError;
 use crate::source::lookahead::altered_after_rows;
 
@@ -23,7 +26,6 @@ use crate::planner::{Decision, TableKey, TableSpec, Target, follow_configuration
 use crate::schema::annotations::{self, Annotations};
 use crate::schema::catalog::{self, Catalog, CatalogTable};
 use crate::schema::ddl::{Definition, Facts, Question};
-use crate::schema::hidden::renamed_after_gap;
 use crate::schema::ident::QualifiedName;
 use crate::schema::{exact, reach, trusted_key};
 use crate::sink::doris::claims::Ledger;
@@ -81,15 +83,15 @@ pub(crate) struct TablePreparer {
 
 impl TablePreparer {
     /// Reads a table's schema, finds its routes, and tries to read it. `renewal`: a table of its name was captured before.
-    /// `empties`: its targets are to be emptied. `siblings`: the other shards, if it is one.
+    /// `siblings`: the other shards, if it is one.
     pub(crate) async fn describe(
         &self,
         name: &QualifiedName,
         renewal: Option<&Renewal>,
-        empties: bool,
-        siblings: &Siblings,
+        request: Request,
+        (siblings, ancestry): (&Siblings, &Ancestry),
     ) -> Result<(Description, Collations), PrepareError> {
-        let key = &name.pair();
+        let (key, empties) = (&name.pair(), request.starts_over());
         let mut connection = self.connection().await?;
         let (before, _) = self.look(&mut connection, key).await?;
         let fence = reader::high_watermark(&mut connection).await?;
@@ -119,25 +121,14 @@ impl TablePreparer {
         };
         let routes = targets_of(&self.config, &table.schema, self.case, is_history);
         let routes: Vec<_> = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
-        let mut notes =
-            renewal.map_or_else(TableNotes::default, |Renewal { notes, columns, statement, altered, .. }| {
-                let excluded = (self.config.table_rules.excluded_names(database, name, self.case), &*notes.excluded);
-                // If it was altered, `statement` may include advice that has been followed by now.
-                let cause = if *altered {
-                    "its schema was reloaded".to_owned()
-                } else {
-                    format!("schema change {statement:?}")
-                };
-                let last = Some(format!("{cause}: the table needed a new snapshot"));
-                let sections = self.config.shapes().of_table((database, name), self.case);
-                let shaped = notes.shaped.after_gap(&sections, columns, &table.schema);
-                TableNotes {
-                    excluded: renamed_after_gap(excluded, columns, &table.schema),
-                    shaped,
-                    last,
-                    ..notes.clone()
-                }
-            });
+        if ancestry.needs_consent && renewal.is_none() && !request.is_any() {
+            let why = "it was made from a table whose mask or exclusion was removed from the configuration, so it would be \
+                       loaded in clear text. Restore the setting, or confirm its removal with a resync";
+            return Err(PrepareError::Refused(why.to_owned()));
+        }
+        let mut notes = renewal.map(Renewal::next_notes).unwrap_or_default();
+        let (before, has_gap) = renewal.map_or((&[][..], false), |renewal| (&*renewal.columns, renewal.has_gap));
+        protection::reload((&self.config, self.case), (before, &table.schema), (ancestry, has_gap), &mut notes);
         if renewal.is_none() {
             siblings.protect(&self.config, self.case, &table.schema, &mut notes);
         }

@@ -6,6 +6,7 @@
 
 mod add_table;
 mod claims;
+mod clear_text;
 mod clock;
 mod driver;
 mod gone;

@@ -3,10 +3,12 @@
 mod alias;
 mod decide;
 mod events;
+pub(crate) mod exposure;
 mod key;
 pub(crate) mod merged;
 mod mode;
 pub(crate) mod prediction;
+pub(crate) mod protection;
 mod replacement;
 pub(crate) mod reshape;
 mod routes;

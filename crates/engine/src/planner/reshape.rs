@@ -30,6 +30,10 @@ pub(crate) struct Reshaped {
     pub(crate) renames: Vec<(String, String)>,
     /// Its next swap or sweep must not leave rows from before among the new ones.
     pub(crate) is_outdated: bool,
+    /// Its columns that have clear text and are hidden from now on.
+    pub(crate) exposed: Vec<String>,
+    /// A hidden column would be loaded in clear text.
+    pub(crate) is_unmasked: bool,
     /// What it needs, or why it waits for a resync. `None`: it needs nothing, or starts empty anyway.
     pub(crate) plan: Option<Result<Reshape, String>>,
 }
@@ -47,7 +51,10 @@ pub(crate) fn with_settings(config: &Config, settings: &Shaping) -> Result<Confi
 /// `config` with the settings of the last run, if those were different.
 pub(crate) fn former<B: Backend>(config: &Config, store: &Store<B>) -> Result<Option<Config>, RunError> {
     let stored = store.shaping(config.shaping())?.settings;
-    (stored != *config.shaping()).then(|| with_settings(config, &stored)).transpose()
+    let semantics @ (is_legacy, version) = store.semantics()?;
+    let has_other_hashes = stored.has_expressions() && config.shapes().hash_version.is_some_and(|now| now != version);
+    let differs = is_legacy || has_other_hashes || stored != *config.shaping();
+    differs.then(|| Ok(with_settings(config, &stored)?.with_semantics(semantics))).transpose()
 }
 
 /// Whether any shape setting of a table differs. This is all that can be compared without its schema.
@@ -67,16 +74,24 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
     let computed = |formula: &Formula| {
         // A text literal that looks like a call can only cause a refill that was not needed.
         let calls = |function: &str| formula.canonical.to_lowercase().contains(&format!("{function}("));
+        let is_corrected = config.shapes().is_legacy && formula.program.is_corrected();
+        let has_old_hash = config.shapes().hash_version == Some(1) && formula.program.has_legacy_hash();
+        let hash_key = hash_key.clone().filter(|_| calls("hash"));
         Recipe {
-            expression: Some(formula.canonical.clone()),
-            hash_key: hash_key.clone().filter(|_| calls("hash")),
-            ..zoned(reads_timestamp(formula.program.inputs()) || calls("from_unixtime") || calls("change_time"))
+            expression: Some(format!("{}{}", formula.canonical, if is_corrected { " (earlier results)" } else { "" })),
+            hash_key: if has_old_hash { Some(format!("{hash_key:?} (version 1)")) } else { hash_key },
+            ..zoned(
+                reads_timestamp(formula.program.inputs())
+                    || calls("from_unixtime")
+                    || calls("unix_timestamp")
+                    || calls("change_time"),
+            )
         }
     };
     let filter = shape.filter.as_ref().map(computed).unwrap_or_default();
     let partition = mapping.partition.map(|(at, period)| (at, period.name().to_owned()));
     let mut form = Form { filter, partition, commit_zone: zoned(mode == TableMode::Append).zone, ..Form::default() };
-    form.excluded = table.excluded_names();
+    form.excluded = [table.excluded_names(), shape.omitted.clone()].concat();
     for (at, (column, origin)) in shape.schema.columns.iter().zip(&shape.origins).enumerate() {
         let planned = plan.columns.iter().enumerate().find(|(_, planned)| planned.source == Source::Column(at));
         let Some((position, planned)) = planned else { continue };
@@ -166,11 +181,17 @@ fn plan_target(
         columns: Vec::new(),
         renames: Vec::new(),
         is_outdated: false,
+        exposed: Vec::new(),
+        is_unmasked: false,
         plan: None,
     };
     if let Ok(old) = &old {
         reshaped.columns = old.columns.iter().map(|column| column.name.clone()).collect();
         reshaped.renames.extend(new.iter().flat_map(|new| reshape::renames([old, new])));
+    }
+    if let (Ok(old), Ok(new)) = (&old, &new) {
+        reshaped.exposed = reshape::newly_hidden([old, new]);
+        reshaped.is_unmasked = !is_emptied && !reshape::newly_hidden([new, old]).is_empty();
     }
     let outdates = |filter_counts| {
         let forms = old.as_ref().ok().zip(new.as_ref().ok());

@@ -8,6 +8,7 @@ use millstream_binlog::TableSchema;
 use crate::checkpoint::TableNotes;
 use crate::config::{Config, NameCase};
 use crate::schema::hidden::{is_among, renamed_after_gap};
+use crate::schema::lineage::Ancestry;
 use crate::schema::shape::ColumnHistory;
 
 #[derive(PartialEq)]
@@ -50,15 +51,9 @@ impl Siblings {
         (holders, columns.into_iter().cloned().collect())
     }
 
-    /// Notes the columns of a new shard that may hold hidden values. Returns whether the notes have changed.
-    pub(crate) fn protect(
-        &self,
-        config: &Config,
-        case: NameCase,
-        schema: &TableSchema,
-        notes: &mut TableNotes,
-    ) -> bool {
-        let (before, table) = ((notes.excluded.clone(), notes.shaped.clone()), (&*schema.database, &*schema.table));
+    /// Notes the columns of a new shard that may hold hidden values.
+    pub(crate) fn protect(&self, config: &Config, case: NameCase, schema: &TableSchema, notes: &mut TableNotes) {
+        let table = (&*schema.database, &*schema.table);
         let columns: Vec<String> = schema.columns.iter().map(|column| column.name.clone()).collect();
         let lacks = |name: &&String| !is_among(name, &columns);
         for name in config.table_rules.excluded_names(table.0, table.1, case).iter().filter(lacks) {
@@ -74,6 +69,11 @@ impl Siblings {
             let histories: Vec<&ColumnHistory> = holders.iter().map(|holder| &holder.shaped).collect();
             notes.shaped.inherit(name, &histories, &known, schema);
         }
-        (&notes.excluded, &notes.shaped) != (&before.0, &before.1)
+        // It may also have both a retired column and the one that has taken its name.
+        let mut ancestry = Ancestry::default();
+        for Sibling { shaped, excluded, .. } in &self.0 {
+            ancestry.learn(shaped, (config.table_rules.excluded_names(table.0, table.1, case), excluded));
+        }
+        super::protection::reload((config, case), (&[], schema), (&ancestry, false), notes);
     }
 }

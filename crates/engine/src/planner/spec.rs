@@ -70,7 +70,10 @@ impl TableSpec {
         let awaited = configured.iter().filter(|name| notes.shaped.awaits(name));
         let elsewhere: Vec<String> = notes.excluded.iter().chain(awaited).cloned().collect();
         let excluded = hidden::excluded(&config.table_rules, &schema, &defaults, &elsewhere, case);
-        let excluded = excluded.map_err(|e| StopReason::TableRefused.refused(e.join("\n")))?;
+        let mut excluded = excluded.map_err(|e| StopReason::TableRefused.refused(e.join("\n")))?;
+        let protection = config.protection(name(&schema), &notes.shaped.origins, case);
+        hidden::add_inherited(&mut excluded, &schema, (&protection.inherited_excludes(), &notes.excluded))
+            .map_err(|why| StopReason::TableRefused.refused(why))?;
         let values = config.values().of(&schema.database, &schema.table, case);
         let source =
             SourceTable { schema: &schema, defaults: &defaults, excluded: &excluded, history: &notes.shaped, whole };
@@ -84,7 +87,7 @@ impl TableSpec {
         };
         let partitionings = targets.into_iter().map(partitioning).collect();
         let mut shapes = Vec::new();
-        if !config.shapes().of_table(name(&schema), case).is_empty() {
+        if !protection.sections().is_empty() {
             for (sink, mode) in targets_of(config, &schema, case, |_| false) {
                 let shape = shape::bind(config, case, source, ((&sink.0, &sink.1), mode));
                 shapes.push((sink, shape));
@@ -269,7 +272,7 @@ pub(crate) fn follow_configuration(
     notes: &mut TableNotes,
 ) -> bool {
     let keeps_deleted = config.keeps_deleted(table, case);
-    let is_pruned = notes.shaped.prune(&config.shapes().of_table(table, case));
+    let is_pruned = notes.shaped.prune(&config.protection(table, &notes.shaped.origins, case).sections());
     core::mem::replace(&mut notes.keeps_deleted, keeps_deleted) != keeps_deleted || is_pruned
 }
 

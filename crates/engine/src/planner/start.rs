@@ -6,6 +6,7 @@ use millstream_binlog::TableSchema;
 
 use super::key::{NewKey, lacks_index};
 use super::mode::StartMode;
+use super::protection;
 use super::routes::Routing;
 use super::siblings::{Siblings, merged_targets};
 use super::spec::{TableKey, TableSpec, follow_configuration, name};
@@ -103,6 +104,9 @@ impl StartPlan {
                 plan.capture(start, table, notes, pending)?;
             }
         }
+        if config.protects_any() && (past == StartMode::Dropped || pending.may_skip_binlog) {
+            protection::guess_origins(config, (state, catalog), pending);
+        }
         plan.add_new(start, pending)?;
         plan.routing = Routing::of((config, catalog.case), &plan.tables, (state, pending), past)?;
         Ok(plan)
@@ -138,6 +142,10 @@ impl StartPlan {
             if now.is_some_and(|now| upgrade::complete(&mut table, now)) {
                 notes.request_check();
             }
+        }
+        // Only then can an expression begin to depend on them.
+        if start.former.is_some() && now.is_some_and(|now| upgrade::add_formats(&mut table, now)) {
+            self.unstored.insert(key.clone());
         }
         let has_upserts = || start.state.targets.iter().any(|t| t.mode == TableMode::Upsert && t.source == key);
         if start.empties_silently && now.is_some_and(|now| now.engine.eq_ignore_ascii_case("MEMORY")) && has_upserts() {
@@ -203,8 +211,12 @@ impl StartPlan {
             }
             let mut notes = pending.notes(&key.0, &key.1);
             follow_configuration(config, catalog.case, (&key.0, &key.1), &mut notes);
-            if let Some(before) = before {
-                after_gap((config, catalog.case), before.column_names(), &table.schema, &mut notes);
+            let columns = before.map(|before| before.column_names()).unwrap_or_default();
+            let ancestry = pending.lineage.of(name(&table.schema), catalog.case);
+            protection::reload((config, catalog.case), (&columns, &table.schema), (&ancestry, true), &mut notes);
+            if before.is_some() {
+                let former = columns.into_iter().chain(core::mem::take(&mut notes.frozen_columns));
+                notes.supersede(former.filter(|name| table.schema.columns.iter().all(|c| c.name != *name)));
             } else {
                 let sinks = merged_targets(config, catalog.case, (&key.0, &key.1));
                 for of_sink in sinks.iter().filter_map(|sink| siblings.get(sink)) {
@@ -235,28 +247,25 @@ impl StartPlan {
             None => earlier.clone(),
         };
         let notes = pending.notes.entry(key).or_default();
-        let names = named_columns(config, table.case, name(&earlier.schema));
+        let names = config.protection(name(&earlier.schema), &notes.shaped.origins, table.case).named();
         notes.shaped.await_columns(&names, (&earlier.schema, &table.schema));
         *table = TableSpec::new(config, table.case, earlier, notes)?;
         Ok(())
     }
 }
 
-/// The columns that the settings of a table name.
-fn named_columns(config: &Config, case: NameCase, (database, table): (&str, &str)) -> Vec<String> {
-    let sections = config.shapes().of_table((database, table), case);
-    let shaped = sections.iter().flat_map(|section| section.names()).map(str::to_owned);
-    shaped.chain(config.table_rules.excluded_names(database, table, case).iter().cloned()).collect()
-}
-
 /// Lets the settings name columns that the table gets only later in the binlog.
 fn await_columns(start: Start<'_>, (stored, now): (&TableSchema, &TableSchema), notes: &mut TableNotes) {
     let (table, case) = (name(stored), start.catalog.case);
-    notes.shaped.await_columns(&named_columns(start.config, case, table), (stored, now));
+    notes.shaped.await_columns(&start.config.protection(table, &notes.shaped.origins, case).named(), (stored, now));
     let Some(former) = start.former else { return };
     // If the settings have followed a rename, the column must stay hidden under its old name until then.
-    let named: Vec<String> =
-        named_columns(former, case, table).iter().map(|name| notes.shaped.present(name).to_owned()).collect();
+    let named: Vec<String> = former
+        .protection(table, &notes.shaped.origins, case)
+        .named()
+        .iter()
+        .map(|name| notes.shaped.present(name).to_owned())
+        .collect();
     let [was_excluded, is_excluded] =
         [former, start.config].map(|c| c.table_rules.excluded_names(table.0, table.1, case));
     for (old, new) in stored.columns.iter().zip(&now.columns).map(|(old, new)| (&old.name, &new.name)) {
@@ -269,13 +278,4 @@ fn await_columns(start: Start<'_>, (stored, now): (&TableSchema, &TableSchema), 
             notes.shaped.alias(new, old);
         }
     }
-}
-
-/// Updates the notes of a table that had the columns `before`, where the binlog does not tell what happened since.
-fn after_gap((config, case): (&Config, NameCase), before: Vec<String>, now: &TableSchema, notes: &mut TableNotes) {
-    let configured = config.table_rules.excluded_names(&now.database, &now.table, case);
-    notes.excluded = hidden::renamed_after_gap((configured, &notes.excluded), &before, now);
-    notes.shaped = notes.shaped.after_gap(&config.shapes().of_table(name(now), case), &before, now);
-    let frozen = core::mem::take(&mut notes.frozen_columns);
-    notes.supersede(before.into_iter().chain(frozen).filter(|name| now.columns.iter().all(|c| c.name != *name)));
 }

@@ -12,10 +12,23 @@ use crate::schema::catalog::CatalogTable;
 use crate::schema::charset::as_shown;
 use crate::schema::default::{ColumnDefault, booleans, set_booleans, set_table_collation, table_collation};
 use crate::schema::exact::labels;
+use crate::schema::format::{declared, formats, set_formats};
 
 /// Whether an earlier release stored the table.
 pub(crate) fn is_outdated(table: &StoredTable) -> bool {
     !matches!(table.defaults.last(), Some(ColumnDefault::TableCollation(_)))
+}
+
+/// Adds the scales of `FLOAT(M,D)` and the ZEROFILL widths, if `table` has none. Returns whether it has any then.
+pub(crate) fn add_formats(table: &mut StoredTable, catalog: &CatalogTable) -> bool {
+    if formats(&catalog.defaults).is_empty() || !formats(&table.defaults).is_empty() {
+        return false;
+    }
+    let ordinals =
+        table.schema.columns.iter().map(|column| catalog.schema.columns.iter().position(|now| now == column));
+    let all = Vec::from_iter(ordinals.map(|at| at.map(|at| declared(&catalog.defaults, at)).unwrap_or_default()));
+    set_formats(&mut table.defaults, &all);
+    !formats(&table.defaults).is_empty()
 }
 
 /// Completes `table` from the catalog. Returns whether text was corrected, which means that Doris may have wrong values.

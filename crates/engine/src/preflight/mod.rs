@@ -6,6 +6,7 @@ mod account;
 mod atomic;
 mod cascades;
 mod claims;
+mod effects;
 mod environment;
 mod files;
 mod full_scan;
@@ -158,6 +159,8 @@ struct Findings {
     fresh: bool,
     /// Without `sink.on_invalid_date`, zero dates become NULL.
     nulls_zero_dates: bool,
+    /// The `sink.hash_version` of the last run.
+    hash_version: u8,
     /// The pipeline has started before.
     has_run: bool,
     /// The pipeline's engine runs beside this check.
@@ -264,6 +267,7 @@ impl Findings {
             fresh,
             nulls_zero_dates,
             has_run: known.is_some(),
+            hash_version: store.semantics().map_or(0, |(_, version)| version),
             has_same_shapes: known.is_some()
                 && store.shaping(config.shaping()).is_ok_and(|stored| stored.settings == *config.shaping()),
             ignores_cascades,

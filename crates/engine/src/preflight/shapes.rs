@@ -4,6 +4,7 @@
 use millstream_doris_sink::table::Source;
 use millstream_doris_sink::{Mode, TargetTable};
 
+use super::effects::Effects;
 use super::{Findings, Plan};
 use crate::config::{Config, NameCase, ShapeSection, TableMode, Target};
 use crate::schema::catalog::{Catalog, CatalogTable};
@@ -11,10 +12,9 @@ use crate::schema::hidden::{self, is_among};
 use crate::schema::shape::{self, Origin, Shape, SourceTable};
 use crate::sink::mapping::RowMapping;
 use crate::sink::values;
-use millstream_binlog::Charset;
 
-/// The ids of common binary and case-sensitive collations: `latin1_bin`, `utf8mb4_bin`, `utf8mb4_0900_bin` and so on.
-const CASE_SENSITIVE: [u16; 13] = [46, 47, 49, 63, 65, 83, 84, 86, 87, 249, 278, 309, 1070];
+const OLD_HASH: &str = "hashes its argument as earlier releases computed it, which differs from MySQL for some values. Set \
+    sink.hash_version = 2 to correct that; it changes those hashes";
 
 /// The shape that a target has with the table as the catalog shows it.
 pub(super) fn bind(
@@ -24,11 +24,11 @@ pub(super) fn bind(
     found: &Findings,
 ) -> Result<Option<Shape>, String> {
     let name = (schema.database.clone(), schema.table.clone());
-    if config.shapes().of_table((&name.0, &name.1), case).is_empty() {
+    let history = found.notes.get(&name).map(|notes| notes.shaped.clone()).unwrap_or_default();
+    if config.protection((&name.0, &name.1), &history.origins, case).sections().is_empty() {
         return Ok(None);
     }
     let excluded = hidden::excluded(&config.table_rules, schema, defaults, found.renamed(&name.0, &name.1), case);
-    let history = found.notes.get(&name).map(|notes| notes.shaped.clone()).unwrap_or_default();
     let table =
         SourceTable { schema, defaults, excluded: &excluded.unwrap_or_default(), history: &history, whole: *whole };
     shape::bind(config, case, table, ((&target.database, &target.table), target.mode))
@@ -36,7 +36,12 @@ pub(super) fn bind(
 
 pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findings) {
     config.shapes().sections.iter().for_each(|section| check_section(catalog, section, found));
-    let mut has_warned = false;
+    let (mut warned, mut effects) = (std::collections::BTreeSet::new(), Effects::default());
+    if config.shapes().key_has_bom {
+        let warning = "the hash key starts with a byte order mark (BOM), which counts as a part of it. Save its file without \
+                       one; that changes all hashes";
+        found.warnings.push(warning.to_owned());
+    }
     let mut described = std::collections::BTreeSet::new();
     for Plan { table, target } in plans {
         let Some(table) = catalog.tables.get(*table) else { continue };
@@ -63,10 +68,17 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
             );
             found.table_problem(database, name, problem);
         }
-        if let Some(warning) = ignores_case(&shape, table).filter(|_| !has_warned) {
-            has_warned = true;
-            found.warnings.push(warning);
+        for formula in shape.formulas() {
+            let is_old =
+                formula.program.has_legacy_hash() && config.shapes().hash_version.unwrap_or(found.hash_version) == 1;
+            let warnings =
+                Vec::from_iter(formula.program.warnings().iter().map(String::as_str).chain(is_old.then_some(OLD_HASH)));
+            if !warnings.is_empty() && warned.insert(formula.key.clone()) {
+                found.warnings.extend(warnings.iter().map(|warning| format!("{} {warning}", formula.key)));
+            }
         }
+        effects
+            .add(&config.shapes().of_target((database, name), (&target.database, &target.table), catalog.case), &shape);
         // One shard stands for its merged table.
         if described.insert(target) {
             let (settings, mapping) =
@@ -77,6 +89,7 @@ pub(super) fn check(config: &Config, catalog: &Catalog, plans: &[Plan], found: &
             describe(&shape, (target, plan.as_ref()), &mut found.lines);
         }
     }
+    found.warnings.extend(effects.warnings((config, catalog), plans));
 }
 
 /// Whether an ALTER of a captured table may be why the settings do not fit it.
@@ -106,14 +119,17 @@ fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings
         }
         return;
     }
-    if pattern.is_exact() || found.has_same_shapes {
+    if found.has_same_shapes {
         return;
     }
     let reads_itself = |(name, rule): &&(String, crate::config::Rule)| {
         rule.expr.columns().iter().any(|read| is_among(read, core::slice::from_ref(name)))
     };
     let replaced = section.columns.iter().filter(reads_itself).map(|(name, _)| ("columns", name));
-    for (key, name) in replaced.chain(section.rename.iter().map(|(name, _)| ("rename", name))) {
+    // Without wildcards, those are reported with their table.
+    let general =
+        replaced.chain(section.rename.iter().map(|(name, _)| ("rename", name))).filter(|_| !pattern.is_exact());
+    for (key, name) in general.chain(section.include.iter().flatten().map(|name| ("include", name))) {
         let has = |t: &&CatalogTable| t.schema.columns.iter().any(|c| is_among(&c.name, core::slice::from_ref(name)));
         let had = found.columns.iter().any(|(table, columns)| matches(table) && is_among(name, columns))
             || found.notes.iter().any(|(table, notes)| {
@@ -129,19 +145,6 @@ fn check_section(catalog: &Catalog, section: &ShapeSection, found: &mut Findings
             ));
         }
     }
-}
-
-/// A warning if the filter reads text that the source compares without regard to case.
-fn ignores_case(shape: &Shape, table: &CatalogTable) -> Option<String> {
-    let filter = shape.filter.as_ref()?;
-    let mut columns = filter.program.inputs().iter().filter_map(|at| table.schema.columns.get(*at));
-    let column =
-        columns.find(|column| column.charset != Charset::Binary && !CASE_SENSITIVE.contains(&column.collation))?;
-    Some(format!(
-        "{} compares text byte by byte, as Doris does, but the source may ignore case in {}.{}.{}. Use lower() if 'a' \
-         should equal 'A'",
-        filter.key, table.schema.database, table.schema.table, column.name
-    ))
 }
 
 /// `plan` is `None` if the target cannot be a Doris table.

@@ -13,6 +13,7 @@ use crate::schema::column_type::{ColumnRow, column};
 use crate::schema::default::{ColumnDefault, DefaultRow, set_booleans, set_table_collation};
 use crate::schema::described::{AT_ONCE, Described, among, describe};
 use crate::schema::exact;
+use crate::schema::format;
 use crate::schema::hidden::Denied;
 use crate::schema::ident::{quoted, text_literal};
 use crate::schema::storage;
@@ -569,7 +570,7 @@ async fn table(
     let mut schema =
         TableSchema { database: database.clone(), table: table.clone(), columns: Vec::new(), key: Vec::new() };
     let mut defaults = Vec::new();
-    let mut booleans = Vec::new();
+    let (mut booleans, mut formats) = (Vec::new(), Vec::new());
     let mariadb = connection.version().is_mariadb();
     let mut denied = Denied::read(connection, (database, table), &columns, excluded).await?;
     for row in 0..columns.len() {
@@ -582,6 +583,8 @@ async fn table(
                 defaults.push(ColumnDefault::new(&column, DefaultRow { text, extra, mariadb }));
                 booleans
                     .extend((columns.text(row, "column_type") == Some("tinyint(1)")).then_some(schema.columns.len()));
+                formats.resize_with(schema.columns.len(), Default::default);
+                formats.push(format::parse(columns.text(row, "column_type").unwrap_or_default()));
                 schema.columns.push(column);
             }
             Err(problem) => problems.push(format!(
@@ -611,6 +614,7 @@ async fn table(
     if (0..indexes.len()).any(is_hash) && defaults.len() == schema.columns.len() {
         defaults.push(ColumnDefault::Hashes);
     }
+    format::set_formats(&mut defaults, &formats);
     set_booleans(&mut defaults, booleans);
     set_table_collation(&mut defaults, collations.get(&listed.collation).copied().unwrap_or(0));
     let parts: Vec<IndexPart<'_>> = (0..indexes.len())

@@ -42,6 +42,9 @@ pub enum ColumnDefault {
     /// An entry after the last column. It represents the hidden hash columns that MariaDB uses for unique keys on long
     /// values.
     Hashes,
+    /// After the last column, and before [`Booleans`](Self::Booleans): ordinals, each with the scale of `FLOAT(M,D)` and
+    /// the width of ZEROFILL, if a column has either. The binlog has neither.
+    Formats(Vec<(usize, Option<u8>, Option<u8>)>),
     /// After the last column, and before [`TableCollation`](Self::TableCollation): the ordinals of the columns that are declared as
     /// `TINYINT(1)`, if there are any. The binlog does not have the display width.
     Booleans(Vec<usize>),
@@ -103,6 +106,7 @@ impl ColumnDefault {
             | Self::RowEnd { .. }
             | Self::Unseen
             | Self::Hashes
+            | Self::Formats(_)
             | Self::Booleans(_)
             | Self::TableCollation(_) => None,
             Self::Null | Self::Excluded => Some(ColumnValue::Null),

@@ -46,6 +46,33 @@ pub(crate) fn excluded(
     Ok(ordinals)
 }
 
+/// How to replicate a table that does not fit the settings of the one that it was made from.
+pub(crate) const END_INHERITANCE: &str = "The table was made from another one, whose masks, exclusions and filters it keeps. To end that, add a \
+    [[table]] section for it with inherit = false";
+
+/// Adds the columns that are excluded in the tables from which this one was made.
+pub(crate) fn add_inherited(
+    ordinals: &mut Vec<usize>,
+    schema: &TableSchema,
+    (inherited, renamed): (&[String], &[String]),
+) -> Result<(), String> {
+    let renamed = if inherited.iter().any(|name| is_among(name, renamed)) { renamed } else { &[] };
+    for (at, Column { name, .. }) in
+        schema.columns.iter().enumerate().filter(|(_, c)| is_among(&c.name, inherited) || is_among(&c.name, renamed))
+    {
+        if schema.key.contains(&at) {
+            return Err(format!(
+                "{}.{}: the key column \"{name}\" is excluded. {END_INHERITANCE}",
+                schema.database, schema.table
+            ));
+        }
+        ordinals.push(at);
+    }
+    ordinals.sort_unstable();
+    ordinals.dedup();
+    Ok(())
+}
+
 /// Whether a column's name is one of these.
 pub(crate) fn is_among(name: &str, names: &[String]) -> bool {
     names.iter().any(|other| other.to_lowercase() == name.to_lowercase())

@@ -11,6 +11,7 @@ pub(crate) use history::ColumnHistory;
 use millstream_binlog::TableSchema;
 
 use crate::config::Types;
+use crate::expr::Declared;
 use crate::expr::{Program, Settings};
 
 /// The column in which `keep_deleted` stores when the source deleted a row.
@@ -24,6 +25,10 @@ pub(crate) struct Formula {
     pub(crate) program: Program,
     /// Its canonical text, with the present names of its columns in lower case.
     pub(crate) canonical: String,
+    /// The keys of all settings that it is made of.
+    pub(crate) parts: Vec<String>,
+    /// For each column name in its text: the ordinal, and how that column is declared.
+    pub(crate) reads: Vec<(usize, Declared)>,
 }
 
 /// Where a target column's value comes from.
@@ -68,6 +73,8 @@ pub(crate) struct Shape {
     pub(crate) keep_deleted: Option<Formula>,
     /// Ordinals in `schema` of key columns that are not in the source's key, such as a partition column.
     pub(crate) extra_key: Vec<usize>,
+    /// The source columns that `include` leaves out.
+    pub(crate) omitted: Vec<String>,
     pub(crate) settings: Settings,
     /// The `types` of the target's route.
     pub(crate) types: Types,
@@ -84,6 +91,7 @@ impl Shape {
             filter: None,
             keep_deleted: None,
             extra_key: Vec::new(),
+            omitted: Vec::new(),
             settings: Settings::default(),
             types: Types::new(),
         }

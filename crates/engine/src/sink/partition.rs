@@ -30,7 +30,7 @@ fn can_be_key(column: &Column) -> bool {
     !column.nullable && column.ty != ColumnType::Json && doris_type(column, true).is_ok()
 }
 
-const fn is_dated(ty: &ColumnType) -> bool {
+pub(crate) const fn is_dated(ty: &ColumnType) -> bool {
     use ColumnType as T;
     matches!(ty, T::Date | T::DateTime { .. } | T::Timestamp { .. } | T::OldDateTime { .. } | T::OldTimestamp { .. })
 }

@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use millstream_binlog::TableSchema;
 use millstream_wire::{ColumnDefinition, Row, RowFormat, Rows};
-use tokio::fs::{File, OpenOptions};
-use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt, BufReader, BufWriter};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::snapshot::pool::Failure;
 use crate::snapshot::reader::ROW_OVERHEAD;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use millstream_binlog::{EventBody, Position};
+use millstream_binlog::event::EventBody;
+use millstream_binlog::{Position, PositionTracker};
 use millstream_wire::{ConnectOptions, DumpStart};
 
 use super::scan::{ScanError, dump_from};
@@ -16,18 +17,17 @@ pub(crate) async fn altered_after_rows<'t>(
     (from, to): (&Position, &Position),
 ) -> Result<BTreeSet<&'t Name>, ScanError> {
     let find = |database: &str, table: &str| tables.iter().find(|(d, t)| case.same(d, database) && case.same(t, table));
-    let (mut written, mut altered, mut at) = (BTreeSet::new(), BTreeSet::new(), from.clone());
+    let (mut written, mut altered, mut at) = (BTreeSet::new(), BTreeSet::new(), PositionTracker::new(from.clone()));
     let start = DumpStart::Position { file: from.file.to_string(), position: from.offset };
     // A dump with the server ID 0 does not end that of the pipeline.
     let (mut stream, mut decoder) = dump_from(connect, 0, start).await?;
-    while at < *to
+    while at.position() < to
         && altered.len() < tables.len()
         && let Some(raw) = stream.next().await?
     {
         let event = decoder.decode(&raw)?;
-        at.offset = at.offset.max(event.header.log_pos.into());
+        at.follow(&event);
         match event.body {
-            EventBody::Rotate(next) => at = Position::new(next.file, next.position),
             EventBody::TransactionPayload(_) => written.extend(tables),
             EventBody::TableMap(map) => written.extend(find(map.database, map.table)),
             EventBody::Query(query) => {

@@ -15,7 +15,7 @@ pub(crate) enum Health {
     Healthy,
     /// The pipeline is stopped, starting, paused, stalled, or waiting for a server, or a table is delayed.
     NotReplicating,
-    /// A table is quarantined or refused, or differs from the source.
+    /// A table is quarantined or refused, differs from the source, or has the clear text of a hidden column.
     NeedsAction,
 }
 
@@ -34,7 +34,10 @@ fn finding(label: &'static str, text: String, fix: &str) -> Finding {
 
 impl Overview {
     pub(crate) fn health(&self) -> Health {
-        if self.detail.tables.iter().any(Table::needs_action) || !self.detail.left_out.is_empty() {
+        if self.detail.tables.iter().any(Table::needs_action)
+            || !self.detail.left_out.is_empty()
+            || !self.detail.clear_text.is_empty()
+        {
             Health::NeedsAction
         } else if !self.is_ready() || self.paused.is_any() || self.stall().is_some() || self.delays().next().is_some() {
             Health::NotReplicating
@@ -91,6 +94,7 @@ impl Overview {
                 "Run `millstream status -c FILE --json` to list them. `resync` takes patterns.",
             ));
         }
+        all.extend(self.detail.clear_text.iter().map(|it| finding("problem", it.reason.clone(), &it.way_out)));
         all.extend(tables.iter().filter_map(difference));
         all.extend(tables.iter().filter_map(refusal));
         let mut delays = self.delays();

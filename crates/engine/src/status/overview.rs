@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::checkpoint::exposure::Exposure;
 use crate::metrics::Report;
 use crate::reason::StopReason;
 use crate::status::delay::Delay;
@@ -196,6 +197,9 @@ pub(crate) struct Tables {
     pub(crate) cascades: Option<CascadeStatus>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) target_owners: Vec<TargetOwners>,
+    /// Tables in Doris that still have the clear text of a hidden column.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) clear_text: Vec<Problem>,
     /// In the order of their names.
     pub(crate) tables: Vec<Table>,
 }
@@ -212,6 +216,18 @@ impl Tables {
                 table.verified = Some(verified.into());
             }
         }
+    }
+
+    pub(crate) fn note_clear_text(&mut self, exposures: &[Exposure]) {
+        let found = exposures.iter().flat_map(|it| it.found.iter().map(|(table, fix)| (table, &it.column, fix)));
+        let problem = |(table, column, fix): (&String, &String, &String)| Problem {
+            code: None,
+            reason: format!("{table} has column {column} in clear text, from before its mask or exclusion"),
+            way_out: format!("Save what you still need of these rows, and then run in Doris: {fix}"),
+            target: Some(table.clone()),
+            at: None,
+        };
+        self.clear_text = std::collections::BTreeSet::from_iter(found).into_iter().map(problem).collect();
     }
 
     /// Shows a quarantined target with its table.

@@ -228,7 +228,7 @@ impl Topology {
         let has_history = self.targets_of(self.source(name)?).any(|(_, d)| d.mode == TableMode::Append);
         self.persist(TableWrite::Requests(vec![(name.clone(), Request::REFILL)]));
         self.release(name, "resync --rebuild", context, |renewal| {
-            (renewal.altered, renewal.gone) = (true, gone);
+            (renewal.altered, renewal.gone, renewal.has_gap) = (true, gone, true);
             renewal.notes.keeps_rows &= !emptied;
             if renewal.notes.keeps_rows {
                 // The source may have dropped further partitions in the gap.

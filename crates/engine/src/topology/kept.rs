@@ -69,6 +69,7 @@ impl Topology {
             Some(Step::Empty) if rebuild.is_some() && notes.keeps_rows => drop(notes.outdated.insert(table.pair())),
             Some(Step::Sweep | Step::Replace | Step::Reset) => {
                 notes.outdated.remove(&table.pair());
+                notes.unmasked.remove(&table.pair());
                 notes.former_shards.retain(|(sink, _)| *sink != table.pair());
             }
             _ => {}

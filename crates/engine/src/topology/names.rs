@@ -35,6 +35,12 @@ pub(crate) fn dated_name(table: &str, now: u64, rng: &mut fastrand::Rng) -> Stri
     format!("{stem}{suffix}")
 }
 
+/// How the names of a table's dated tables begin.
+pub(crate) fn dated_prefix(table: &str) -> String {
+    let name = dated_name(table, 0, &mut fastrand::Rng::with_seed(0));
+    name.rsplit_once("19700101").map_or("", |(prefix, _)| prefix).to_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

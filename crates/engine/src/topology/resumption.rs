@@ -15,7 +15,7 @@ pub(super) enum Resumption<'r> {
     },
     /// A history goes on with a snapshot of the new table.
     Continue,
-    /// A history with a gap stays quarantined.
+    /// A history with a gap stays quarantined, and so does a target that would lose a mask.
     Wait(&'r Quarantine),
 }
 
@@ -27,7 +27,11 @@ impl<'r> Resumption<'r> {
         match (mode, quarantine) {
             _ if request.truncate || unfinished == Some(Unfinished::Reset) => Self::Reset,
             (_, Some(_)) if request.discard && renewal.notes.is_discarded(mode) => Self::Reset,
-            (TableMode::Append, Some(why)) if !requested => Self::Wait(why),
+            (_, Some(why))
+                if !requested && (mode == TableMode::Append || renewal.notes.unmasked.contains(&route.pair())) =>
+            {
+                Self::Wait(why)
+            }
             (TableMode::Append, None) if unfinished.is_none() && !request.rebuild => Self::Continue,
             _ => Self::Rebuild { requested },
         }

@@ -47,6 +47,9 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Between transactions: decides whether the stream has to pause.
     pub(super) fn consider_pause(&mut self) -> Result<(), RunError> {
+        if let Some(lineage) = self.dispatcher.take_lineage() {
+            self.store.set_lineage(self.era, lineage)?;
+        }
         if let Some(migrations) = self.dispatcher.take_migrations() {
             self.store.set_migrations(self.era, migrations)?;
         }
@@ -112,6 +115,9 @@ impl<B: Backend> Driver<'_, B> {
         let settled = self.settled();
         self.lifecycle().finish_rebuilds(settled)?;
         self.lifecycle().copy_comments(now)?;
+        if let Some(client) = &self.preparer.client {
+            self.background.clear_text.tick(client, self.dispatcher.topology(), self.store)?;
+        }
         self.lifecycle().keep_claims(now)?;
         self.pausing |= !self.ending && self.dispatcher.topology().is_altering_atomic();
         Ok(())

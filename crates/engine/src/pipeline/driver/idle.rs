@@ -104,7 +104,8 @@ impl<B: Backend> Driver<'_, B> {
         let changing = dispatcher.topology().is_busy()
             || dispatcher.is_held()
             || self.verifier.is_busy()
-            || self.background.comments.is_busy();
+            || self.background.comments.is_busy()
+            || self.background.clear_text.is_busy(dispatcher.topology());
         read && delivered && !changing && dispatcher.is_live() && !self.ending && self.may_read()
     }
 }

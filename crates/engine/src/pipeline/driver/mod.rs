@@ -553,6 +553,7 @@ impl<B: Backend> Driver<'_, B> {
 
     fn goal_reached(&self) -> bool {
         if self.background.comments.is_busy()
+            || self.background.clear_text.is_busy(self.dispatcher.topology())
             || self.background.claims.is_busy()
             || self.dispatcher.has_altered_targets()
         {

@@ -285,6 +285,7 @@ impl<B: Backend> Driver<'_, B> {
         self.dispatcher.topology().quarantined().into_iter().for_each(|target| tables.quarantine(target));
         tables.verified(self.verifier.summaries());
         tables.cascades = self.cascade_status();
+        tables.note_clear_text(self.background.clear_text.exposures());
         let owners = self.preparer.claims.iter().flat_map(|claims| claims.tables());
         tables.target_owners = owners
             .map(|of| TargetOwners { target: of.table.to_string(), pipelines: of.names, conflict: of.conflict })

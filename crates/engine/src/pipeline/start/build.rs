@@ -78,6 +78,7 @@ pub(crate) async fn build<'r, B: Backend>(
     let stream = Stream { offset, era, dialect, rules, limits: &limits };
     let mut dispatcher = Box::pin(stream.dispatcher(&mut known, topology, session, &mut carried.total)).await?;
     dispatcher.remember(&pending.migrations);
+    dispatcher.trace_lineage(&known.config, &pending);
     *dispatcher.cascades_mut() = cascades;
 
     let Known { control, connect, facts, upstream, parts_are_logged, state, doris: client, config, .. } = known;

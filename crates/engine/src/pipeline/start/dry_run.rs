@@ -55,6 +55,7 @@ fn describe_restart(config: &Config) -> Result<Vec<String>, RunError> {
 
 /// `store` is a copy.
 async fn dry_run(config: &Config, store: &mut Store<MemoryBackend>, checked: &mut Checked) -> Result<(), RunError> {
+    let config = &config.clone().with_default_hash_version(store.semantics()?.1);
     let mut hosts = Hosts::new(&config.source);
     let (mut control, connect) = hosts.connect().await?;
     let stored = store.read()?;

@@ -99,7 +99,8 @@ pub(crate) async fn identify<B: Backend>(
     }
     let doris = doris_client(config, store.lease())?;
     let config = as_the_cluster_is(config, doris.as_deref()).await?.with_default_format(store.has_auto_format()?);
-    let config = config.with_default_for_zero_dates(store.nulls_zero_dates()?);
+    let config =
+        config.with_default_for_zero_dates(store.nulls_zero_dates()?).with_default_hash_version(store.semantics()?.1);
     let row_image = control.query_all("SELECT @@GLOBAL.binlog_row_image").await.map_err(unavailable)?;
     let parts_are_logged = row_image.scalar().is_some_and(|image| !image.eq_ignore_ascii_case("FULL"));
     Ok(Known { control, connect, facts, upstream, fence, parts_are_logged, past, state, doris, config })

@@ -14,6 +14,7 @@ use crate::checkpoint::{Backend, Remark, Store, StoredTarget};
 use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset};
 use crate::error::RunError;
+use crate::planner::exposure;
 use crate::planner::{StartMode, name};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -36,6 +37,7 @@ pub(crate) async fn persist<B: Backend>(
     if config.snapshot.mode == SnapshotMode::Never && (past == StartMode::New || !new.is_empty()) {
         check_xa(&mut known.control).await?;
     }
+    store.set_lineage(era, &layout.survey.pending.lineage)?;
     store_tables((config, past), layout, &stream, store)?;
     store.begin_new()?;
     if let Some(marks) = &layout.marks {
@@ -122,6 +124,13 @@ fn store_tables<B: Backend>(
     executor.recovered(stream, recovered);
     unfit.iter().try_for_each(|(no, reason)| executor.fail(*no, StopReason::TargetChanged, reason))?;
     if let Some(former) = former {
+        let (changed, up_to) = (reshaped.iter().flat_map(|(_, targets)| targets), first_number(*era).saturating_sub(1));
+        let mut exposures =
+            exposure::all(([former, config], plan.case), (&plan.routing.targets, pending), changed, up_to);
+        if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
+            exposures.extend(store.remark::<Vec<Exposure>>(Remark::Exposures)?.unwrap_or_default());
+            store.set_remark(Remark::Exposures, &exposures)?;
+        }
         reshape::apply(reshaped, *era, executor, recovered)?;
         let case = plan.case;
         let ended =
@@ -129,7 +138,11 @@ fn store_tables<B: Backend>(
         ended.into_iter().try_for_each(|renewal| executor.apply(TableEvent::RenewalChanged(Box::new(renewal))))?;
     }
     recovered.retain(|no, _| !executor.is_out(*no));
-    Ok(store.reshape(*era, config.shaping(), &[core::mem::take(removal), executor.take_writes()].concat())?)
+    Ok(store.reshape(
+        *era,
+        (config.shaping(), config.shapes().hash_version),
+        &[core::mem::take(removal), executor.take_writes()].concat(),
+    )?)
 }
 
 fn log_removal(Survey { plan, pending, .. }: &Survey) {

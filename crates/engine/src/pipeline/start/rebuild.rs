@@ -21,6 +21,7 @@ pub(super) async fn rebuild_all<B: Backend>(
     layout: &mut Layout,
     store: &mut Store<B>,
 ) -> Result<(), RunError> {
+    store.set_lineage(layout.era, &layout.survey.pending.lineage)?;
     let (Known { facts, state, .. }, Layout { era, executor, removal, recovered, .. }) = (&*known, &mut *layout);
     let (era, from, now) = (*era, resume(&state.stream, recovered), facts.now());
     store.write_tables(era, removal, Vec::new())?;

@@ -9,6 +9,7 @@ use crate::delivery::{TableMode, TargetNo, TargetState};
 use crate::error::RunError;
 use crate::pipeline::clock::unix_seconds;
 use crate::planner::TableSpec;
+use crate::planner::exposure::newly_hidden;
 use crate::planner::reshape::{Reshaped, settings_differ};
 use crate::reason::StopReason;
 use crate::schema::ident::QualifiedName;
@@ -46,6 +47,7 @@ fn note(notes: &mut TableNotes, changed: &[Reshaped]) {
     for target in changed {
         notes.supersede(target.columns.iter().cloned());
         notes.outdated.extend(target.is_outdated.then(|| target.name.pair()));
+        notes.unmasked.extend(target.is_unmasked.then(|| target.name.pair()));
         notes.add_renames(target.renames.iter().cloned());
         let Some(Ok(plan)) = &target.plan else { continue };
         tracing::warn!(table = %target.name, "the configuration has changed: this target {} (changed: {})", plan.action, plan.changed);
@@ -87,8 +89,16 @@ pub(super) fn end_histories([old, new]: [&Config; 2], case: NameCase, renewal: &
         let renamed = section.rename.iter().flat_map(|(from, to)| [from, to]);
         renewal.notes.supersede(renamed.chain(section.columns.iter().map(|(name, _)| name)).cloned());
     }
-    for target in renewal.detached.iter_mut().filter(|t| t.mode == TableMode::Append && t.quarantine.is_none()) {
-        let text = format!("{}.{} has a history from before {CAUSE}", target.sink.0, target.sink.1);
+    let is_unmasked =
+        !newly_hidden([new, old], case, (&renewal.database, &renewal.table), &renewal.notes, &renewal.columns)
+            .is_empty();
+    renewal.notes.unmasked.extend(renewal.targets.iter().filter(|_| is_unmasked).cloned());
+    for target in
+        renewal.detached.iter_mut().filter(|t| (is_unmasked || t.mode == TableMode::Append) && t.quarantine.is_none())
+    {
+        let what =
+            if is_unmasked { "would get a hidden column in clear text since" } else { "has a history from before" };
+        let text = format!("{}.{} {what} {CAUSE}", target.sink.0, target.sink.1);
         let reason = StopReason::Statement.marked(&text);
         target.quarantine = Some(Quarantine { at: target.at.clone(), reason, since: unix_seconds() });
     }

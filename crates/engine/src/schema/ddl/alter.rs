@@ -61,6 +61,16 @@ impl AlterTable {
         matches!(self.clauses.last(), Some(Clause::LosesRows | Clause::Exchanges(_)))
     }
 
+    /// The old and the new name of each column that it renames.
+    pub(crate) fn column_renames(&self) -> Vec<(&str, &str)> {
+        let names = self.clauses.iter().filter_map(|clause| match clause {
+            Clause::Names { column, to, .. } => Some((&**column, &**to)),
+            Clause::Defines { column, definition, .. } => Some((&**column, &*definition.name)),
+            _ => None,
+        });
+        names.filter(|(from, to)| from != to).collect()
+    }
+
     /// What CONVERT TO names.
     pub(crate) fn converts(&self) -> Option<&Collating> {
         self.clauses.iter().find_map(|clause| if let Clause::Converts(to) = clause { Some(to) } else { None })

@@ -13,6 +13,7 @@ pub(crate) struct Definition {
     /// Its numbers or labels.
     pub(crate) args: Vec<String>,
     pub(crate) unsigned: bool,
+    pub(crate) zerofill: bool,
     /// What NULL and NOT NULL say, or what another attribute implies.
     pub(crate) nullable: Option<bool>,
     pub(crate) collating: Collating,
@@ -124,6 +125,7 @@ fn type_name(c: &mut Cursor<'_>, d: &mut Definition) -> Option<()> {
 
 /// Consumes the next attribute, and returns whether it is a known one.
 fn attribute(c: &mut Cursor<'_>, d: &mut Definition) -> Option<bool> {
+    d.zerofill |= c.is_any(&["ZEROFILL"]);
     if c.take_any(&["UNSIGNED", "ZEROFILL"]) {
         d.unsigned = true;
     } else if c.take("NULL") {

@@ -3,6 +3,7 @@
 
 use millstream_binlog::{Charset, Column, ColumnType, Position, TableSchema};
 
+use crate::expr::Declared;
 use crate::schema::charset::can_store;
 use crate::schema::ddl::alter::{AlterTable, Clause};
 use crate::schema::ddl::column::{Definition, Place};
@@ -12,6 +13,7 @@ use crate::schema::ddl::resolve::Resolver;
 use crate::schema::ddl::values::{Conversion, preserves_values, reads_the_same};
 use crate::schema::default::{ColumnDefault, booleans};
 use crate::schema::exact::labels;
+use crate::schema::format::declared;
 
 /// A captured table as a statement leaves it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +32,8 @@ pub(crate) struct Evolution {
     pub(crate) collation: Option<u16>,
     /// The ordinals of the `TINYINT(1)` columns, where the statement predicts the columns.
     pub(crate) booleans: Option<Vec<usize>>,
+    /// In that case also how each column is declared.
+    pub(crate) formats: Vec<Declared>,
     /// A copy has replaced the table. The binlog does not prove that it has the same rows.
     pub(crate) copied: bool,
 }
@@ -76,6 +80,7 @@ impl Evolution {
             catalog: None,
             collation: None,
             booleans: None,
+            formats: Vec::new(),
             copied: false,
         }
     }
@@ -180,6 +185,7 @@ struct Item {
     was: Option<usize>,
     default: Option<ColumnDefault>,
     is_boolean: bool,
+    format: Declared,
 }
 
 /// A table while the clauses are applied to it.
@@ -231,7 +237,13 @@ impl Table<'_> {
     fn carry_over(&mut self, ordinal: usize, before: &Column, alter: &AlterTable) -> Option<()> {
         let is = |name: &String| same(name, &before.name);
         let is_boolean = booleans(self.known.defaults).contains(&ordinal);
-        let mut item = Item { column: before.clone(), was: Some(ordinal), default: None, is_boolean };
+        let mut item = Item {
+            column: before.clone(),
+            was: Some(ordinal),
+            default: None,
+            is_boolean,
+            format: declared(self.known.defaults, ordinal),
+        };
         let how = self.resolver.conversion;
         for clause in &alter.clauses {
             match clause {
@@ -244,6 +256,7 @@ impl Table<'_> {
                         was: Some(ordinal),
                         default: Some(default),
                         is_boolean: definition.is_boolean(),
+                        format: definition.format(),
                     };
                     self.items.extend(definition.place.is_none().then_some(item));
                     return Some(());
@@ -283,7 +296,13 @@ impl Table<'_> {
                 let was = before(column);
                 let (column, default) = self.resolver.column(definition)?;
                 self.insert(
-                    Item { column, was, default: Some(default), is_boolean: definition.is_boolean() },
+                    Item {
+                        column,
+                        was,
+                        default: Some(default),
+                        is_boolean: definition.is_boolean(),
+                        format: definition.format(),
+                    },
                     definition.place.as_ref(),
                 )
             }
@@ -303,7 +322,13 @@ impl Table<'_> {
             self.values_change(None);
         }
         self.insert(
-            Item { column, was: None, default: Some(default), is_boolean: definition.is_boolean() },
+            Item {
+                column,
+                was: None,
+                default: Some(default),
+                is_boolean: definition.is_boolean(),
+                format: definition.format(),
+            },
             definition.place.as_ref(),
         )
     }
@@ -373,7 +398,8 @@ impl Table<'_> {
         let mut evolution = Evolution::of_rows(&TableSchema { columns: Vec::new(), key, ..known.schema.clone() }, rows);
         evolution.booleans =
             Some(items.iter().enumerate().filter(|(_, item)| item.is_boolean).map(|(at, _)| at).collect());
-        for Item { column, was, default, .. } in items {
+        for Item { column, was, default, format, .. } in items {
+            evolution.formats.push(format);
             evolution.schema.columns.push(column);
             evolution.was.push(was);
             evolution.defaults.push(default);

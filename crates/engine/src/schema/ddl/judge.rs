@@ -14,6 +14,7 @@ use crate::schema::ddl::session::Session;
 use crate::schema::ddl::token::{Token, Tokens};
 use crate::schema::ddl::{SkipRule, TableName, bodies};
 use crate::schema::default::{ColumnDefault, booleans};
+use crate::schema::format::declared;
 use crate::schema::migration::{Migrations, Role, belongs_to};
 
 /// What is captured now.
@@ -192,7 +193,7 @@ impl<'a> Judge<'a> {
                 }
             }
             Statement::Temporary { .. } => self.effect.rule = SkipRule::TemporaryTable,
-            Statement::Create { table, replace: true } => {
+            Statement::Create { table, replace: true, .. } => {
                 if let Some(known) = self.captured(table) {
                     self.harm(known, of_captured("CREATE OR REPLACE TABLE", known), Follow::Replace);
                 }
@@ -506,7 +507,11 @@ fn same_column(
         Some(Place::After(name)) => columns.get(ordinal.checked_sub(1)?)?.name.eq_ignore_ascii_case(name),
     };
     let was_generated = matches!(known.defaults.get(ordinal), Some(ColumnDefault::Generated { .. }));
-    let is_same = stays && now == *was && !definition.primary && !was_generated;
+    let is_same = stays
+        && declared(known.defaults, ordinal) == definition.format()
+        && now == *was
+        && !definition.primary
+        && !was_generated;
     (is_same
         && keeps_values(&known, ordinal, (definition, &now), resolver.conversion)
         && keeps_generated(&known, was, &now))

@@ -13,7 +13,7 @@ pub(crate) enum Statement {
     /// Of transactions, or nothing that could change a table's columns or rows.
     Plain(Classified),
     /// CREATE TABLE; with OR REPLACE what was there is gone.
-    Create { table: TableName, replace: bool },
+    Create { table: TableName, like: Option<TableName>, replace: bool },
     /// A temporary table is made (or gone): until then its name means this one, for the session.
     Temporary { tables: Vec<TableName>, made: bool },
     /// ALTER TABLE.
@@ -54,6 +54,19 @@ impl Statement {
         }
     }
 
+    /// Each table that passes its rows or its definition to another name, with that name, in order.
+    pub(crate) fn derivations(&self) -> Vec<(&TableName, &TableName)> {
+        let mut pairs = self.renames();
+        match self {
+            Self::Create { table, like: Some(like), .. } => pairs.push((like, table)),
+            Self::Alter(alter) => {
+                pairs.extend(alter.others().flat_map(|other| [(&alter.table, other), (other, &alter.table)]))
+            }
+            _ => {}
+        }
+        pairs
+    }
+
     /// The tables that a DDL makes, drops or renames, or whose columns or rows it may change.
     pub(crate) fn changed_tables(&self) -> Vec<&TableName> {
         match self {
@@ -73,7 +86,7 @@ impl Statement {
         match self {
             Self::Plain(classified) => classified,
             Self::Temporary { .. } => Classified::Skip(SkipRule::TemporaryTable),
-            Self::Create { table, replace: true } => ddl("CREATE OR REPLACE TABLE", vec![table]),
+            Self::Create { table, replace: true, .. } => ddl("CREATE OR REPLACE TABLE", vec![table]),
             Self::Create { table, .. } => Classified::Create(table),
             Self::Alter(alter) if alter.is_harmless() => Classified::Skip(SkipRule::IndexOnly),
             Self::Alter(AlterTable { table, clauses, .. }) => {
@@ -273,7 +286,10 @@ fn create(c: &mut Cursor<'_>) -> Option<Statement> {
         c.if_exists()?;
         let table = c.table()?;
         let made = Statement::Temporary { tables: vec![table.clone()], made: true };
-        return Some(if temporary { made } else { Statement::Create { table, replace } });
+        let mut rest = c.clone();
+        rest.take_symbol(b'(');
+        let like = rest.take("LIKE").then(|| rest.table()).flatten();
+        return Some(if temporary { made } else { Statement::Create { table, like, replace } });
     }
     if c.take_any(&["DATABASE", "SCHEMA"]) {
         // MariaDB's OR REPLACE drops what was there.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use millstream_binlog::{Charset, Column, ColumnType};
 
+use crate::expr::Declared;
 use crate::schema::ddl::alter::AlterTable;
 use crate::schema::ddl::column::{Collating, Definition};
 use crate::schema::ddl::facts::{Facts, Known};
@@ -15,6 +16,7 @@ use crate::schema::ddl::session::Session;
 use crate::schema::ddl::values::Conversion;
 use crate::schema::default::{ColumnDefault, table_collation};
 use crate::schema::exact::labels;
+use crate::schema::format;
 
 const BINARY: u16 = 63;
 
@@ -199,6 +201,10 @@ fn has_fraction(number: &str) -> bool {
 }
 
 impl Definition {
+    pub(crate) fn format(&self) -> Declared {
+        format::of_type(&self.ty, &Vec::from_iter(self.args.iter().take(2).map(String::as_str)), self.zerofill)
+    }
+
     /// Whether the catalog shows it as `tinyint(1)`.
     pub(crate) fn is_boolean(&self) -> bool {
         match self.ty.as_str() {

@@ -270,7 +270,7 @@ fn judged(sql: &str, database: &str, mariadb: bool, accessed: Option<&[&str]>, f
     let names =
         |names: &mut dyn Iterator<Item = &Name>| names.map(|(d, t)| format!("{d}.{t}")).collect::<Vec<_>>().join(" ");
     match judge(&read(sql.as_bytes(), 0, mariadb), &context, &Shop::new()) {
-        Err(Question { tables, written, routines, definitions }) => {
+        Err(Question { tables, written, routines, definitions, .. }) => {
             format!("ask {}", names(&mut tables.iter().chain(&written).chain(&routines).chain(&definitions)))
         }
         Ok(Effect { harms, defaults, unseen, .. }) => {

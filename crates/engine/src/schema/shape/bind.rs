@@ -1,13 +1,19 @@
 //! Resolves the shape settings of a target against the columns of its source table.
 
 use std::collections::BTreeMap;
+use std::collections::{BTreeSet, btree_map};
 
 use millstream_binlog::{Charset, Column, ColumnType, TableSchema};
+use millstream_doris_sink::Conversion;
 
 use super::{ColumnHistory, DELETED_AT, Formula, Origin, Shape};
 use crate::config::{Config, NameCase, Rule, ShapeSection, Sink, TableMode, column_names};
+use crate::config::{Protection, TableValues};
+use crate::expr::{Dialect, Expr};
 use crate::expr::{Program, Scope};
 use crate::schema::default::ColumnDefault;
+use crate::schema::format::declared;
+use crate::schema::hidden::END_INHERITANCE;
 use crate::schema::hidden::is_among;
 
 /// One version of a source table.
@@ -35,59 +41,170 @@ fn same(a: &str, b: &str) -> bool {
     a.to_lowercase() == b.to_lowercase()
 }
 
+/// One target of a table.
+struct Binder<'b> {
+    table: SourceTable<'b>,
+    protection: Protection<'b>,
+    sections: Vec<&'b ShapeSection>,
+    dialect: Dialect,
+    values: TableValues,
+}
+
+impl<'b> Binder<'b> {
+    /// The ordinal of the column that expressions read for `name`.
+    fn input(&self, name: &str) -> Result<usize, String> {
+        let SourceTable { history, schema, .. } = self.table;
+        self.table.find(name, if self.dialect.legacy { history.present(name) } else { history.input(name, schema) })
+    }
+
+    /// The columns that a setting for `name` covers: the one that has the name, and a retired one that had it.
+    fn covered(&self, name: &str) -> [Option<usize>; 2] {
+        [self.input(name).ok(), self.table.find(name, self.table.history.present(name)).ok()]
+    }
+
+    /// Compiles `expr`, which is made of `rules`. With `own`, that name means that column.
+    fn compile(
+        &self,
+        (rules, expr): (&[&Rule], &Expr),
+        own: Option<(&str, usize)>,
+        is_condition: bool,
+    ) -> Result<Formula, String> {
+        let SourceTable { schema, defaults, .. } = self.table;
+        let find =
+            |name: &str| own.filter(|(own, _)| same(own, name)).map_or_else(|| self.input(name), |(_, at)| Ok(at));
+        let column = |name: &str| schema.columns.get(find(name).ok()?);
+        let is_text = |c: &Column| self.values.conversion((&c.name, false), c, &[]) == Some(Conversion::Text);
+        let dialect =
+            Dialect { binary_is_text: expr.columns().into_iter().filter_map(column).any(is_text), ..self.dialect };
+        let scope = Scope { table: schema, find: &find, dialect, declared: &|at| declared(defaults, at) };
+        let parts = Vec::from_iter(rules.iter().map(|rule| rule.key.clone()));
+        let program = Program::compile(expr, scope, is_condition).map_err(|mistake| {
+            let alone = |rule: &&'_ Rule| {
+                Some((rule.key.clone(), Program::compile(&rule.expr, scope, is_condition).err()?.explain(&rule.text)))
+            };
+            let together = || (parts.join(" with "), mistake.explain(rules.last().map_or("", |rule| &rule.text)));
+            let (key, why) = rules.iter().find_map(alone).unwrap_or_else(together);
+            format!("{key} does not fit {}: {why}", self.table.name())
+        })?;
+        let canonical = expr.canonical(&|name| column(name).map_or(name, |column| &column.name).to_lowercase());
+        let reads = expr
+            .columns()
+            .into_iter()
+            .filter_map(|name| find(name).ok())
+            .map(|at| (at, declared(defaults, at)))
+            .collect();
+        Ok(Formula { key: parts.join(" with "), program, canonical, parts, reads })
+    }
+
+    fn filter(&self) -> Result<Option<Formula>, String> {
+        let filters = self.protection.filters(&self.sections);
+        let rules = self.adding_up(filters.iter());
+        let expr = rules
+            .iter()
+            .map(|rule| rule.expr.clone())
+            .reduce(|all, next| if is_same(&all, &next) { all } else { all.and(&next) });
+        expr.map(|expr| self.compile((&rules, &expr), None, true)).transpose()
+    }
+
+    /// Earlier releases ignored a route's setting if the table had one.
+    fn adding_up<'r>(&self, rules: impl Iterator<Item = &'r Rule>) -> Vec<&'r Rule> {
+        rules.take(if self.dialect.legacy { 1 } else { 2 }).collect()
+    }
+
+    /// The table's expression for a column, and the route's applied to its result.
+    fn replacement(&self, rules: &[&Rule], (name, at): (&str, usize)) -> Result<Formula, String> {
+        let expr = match rules {
+            [Rule { key, .. }, ..] if self.table.schema.key.contains(&at) => {
+                return Err(format!(
+                    "{key}: \"{name}\" is a key column of {}, which can be renamed but not replaced. Set \"key\" to \
+                     another unique index, or give the result another name",
+                    self.table.name()
+                ));
+            }
+            [table, route] if !is_same(&table.expr, &route.expr) => {
+                let composed = route.expr.substituted(&|read| same(read, name).then(|| table.expr.clone()));
+                composed.map_err(|why| format!("{}: {why}", route.key))?
+            }
+            _ => rules.first().ok_or("no expression")?.expr.clone(),
+        };
+        self.compile((rules, &expr), Some((name, at)), false)
+    }
+
+    fn entries(&self) -> Result<Entries, String> {
+        let (mut entries, mut seen, mut retired) = (Entries::default(), BTreeSet::new(), Vec::new());
+        let SourceTable { history, excluded, .. } = self.table;
+        let names = self.sections.iter().flat_map(|section| &section.columns).map(|(name, _)| name);
+        for name in names.filter(|name| seen.insert(name.to_lowercase())) {
+            entries.secret.extend_from_slice(history.secrets(name));
+            let [column, former] = self.covered(name);
+            let applying = |section: &'b ShapeSection| {
+                let (_, rule) = section.columns.iter().find(|(other, _)| same(other, name))?;
+                let (is_inherited, is_general) = (self.protection.is_inherited(section), !section.pattern.is_exact());
+                let is_skipped = match column.or(former) {
+                    Some(at) => is_general && excluded.contains(&at),
+                    None => is_inherited || is_general && rule.expr.columns().iter().any(|read| same(read, name)),
+                };
+                (!is_skipped).then_some(rule)
+            };
+            let rules =
+                self.adding_up(self.protection.first(&self.sections, applying).into_iter().map(|(_, rule)| rule));
+            let Some(first) = rules.first() else { continue };
+            match (column, former) {
+                (Some(at), _) if entries.replacing.contains_key(&at) => {}
+                (Some(at), _) => match self.replacement(&rules, (name, at)) {
+                    // A column of another type has taken the name, and is withheld.
+                    Err(_) if former.is_some_and(|former| former != at) => entries.secret.push(name.clone()),
+                    formula => drop(entries.replacing.insert(at, formula?)),
+                },
+                (None, None) if !history.awaits(name) => {
+                    entries.new.push((name.clone(), self.compile((&[first], &first.expr), None, false)?))
+                }
+                (None, _) => {}
+            }
+            retired.extend(former.filter(|at| !excluded.contains(at)).map(|at| (rules, name, at)));
+        }
+        for (rules, name, at) in retired {
+            if let btree_map::Entry::Vacant(entry) = entries.replacing.entry(at) {
+                entry.insert(self.replacement(&rules, (name, at))?);
+            }
+        }
+        Ok(entries)
+    }
+
+    /// The ordinals of the columns that `include` leaves out.
+    fn omitted(&self) -> Result<BTreeSet<usize>, String> {
+        let (schema, mut omitted) = (self.table.schema, BTreeSet::new());
+        for (section, names) in self.protection.first(&self.sections, |section| section.include.as_ref()) {
+            let included = BTreeSet::from_iter(names.iter().flat_map(|name| self.covered(name)).flatten());
+            if let Some(key) = schema.key.iter().find(|at| !included.contains(at)) {
+                let (path, table, column) = (&section.path, self.table.name(), column_names(schema, [*key]));
+                return Err(format!("{path}.include: add \"{column}\", which is a key column of {table}"));
+            }
+            omitted.extend((0..schema.columns.len()).filter(|at| !included.contains(at)));
+        }
+        Ok(omitted)
+    }
+}
+
+fn is_same(a: &Expr, b: &Expr) -> bool {
+    a.canonical(&str::to_lowercase) == b.canonical(&str::to_lowercase)
+}
+
 impl SourceTable<'_> {
     fn name(&self) -> String {
         format!("{}.{}", self.schema.database, self.schema.table)
     }
 
-    /// The ordinal of the column that the configuration calls `name`.
-    fn find(&self, name: &str) -> Result<usize, String> {
+    /// The ordinal of the column `present`, which the configuration calls `name`.
+    fn find(&self, name: &str, present: &str) -> Result<usize, String> {
         use ColumnDefault::{RowEnd, RowStart, Unseen};
         let is_hidden = |at: usize| {
             matches!(self.defaults.get(at), Some(Unseen | RowStart { hidden: true } | RowEnd { hidden: true }))
         };
         let visible = || (0..self.schema.columns.len()).filter(|at| !is_hidden(*at));
-        let present = self.history.present(name);
         visible().find(|at| self.schema.columns.get(*at).is_some_and(|c| same(&c.name, present))).ok_or_else(|| {
             format!("{} has no column \"{name}\"; its columns: {}", self.name(), column_names(self.schema, visible()))
         })
-    }
-
-    fn compile(&self, Rule { key, text, expr }: &Rule, is_condition: bool) -> Result<Formula, String> {
-        let scope = Scope { table: self.schema, find: &|name| self.find(name) };
-        let program = Program::compile(expr, scope, is_condition).map_err(|mistake| {
-            let (table, mistake) = (self.name(), mistake.explain(text));
-            format!("{key} does not fit {table}: {mistake}")
-        })?;
-        let canonical = expr.canonical(&|name| self.history.present(name).to_lowercase());
-        Ok(Formula { key: key.clone(), program, canonical })
-    }
-
-    fn entries(&self, sections: &[&ShapeSection]) -> Result<Entries, String> {
-        let mut entries = Entries::default();
-        for section in sections {
-            let is_general = !section.pattern.is_exact();
-            for (name, rule) in &section.columns {
-                entries.secret.extend_from_slice(self.history.secrets(name));
-                match self.find(name) {
-                    Ok(at) if entries.replacing.contains_key(&at) || is_general && self.excluded.contains(&at) => {}
-                    Ok(at) if self.schema.key.contains(&at) => {
-                        return Err(format!(
-                            "{}: \"{name}\" is a key column of {}, which can be renamed but not replaced. Set \"key\" \
-                             to another unique index, or give the result another name",
-                            rule.key,
-                            self.name()
-                        ));
-                    }
-                    Ok(at) => drop(entries.replacing.insert(at, self.compile(rule, false)?)),
-                    Err(_) if self.history.awaits(name) => {}
-                    Err(_) if is_general && rule.expr.columns().iter().any(|read| same(read, name)) => {}
-                    Err(_) if entries.new.iter().any(|(other, _)| same(other, name)) => {}
-                    Err(_) => entries.new.push((name.clone(), self.compile(rule, false)?)),
-                }
-            }
-        }
-        Ok(entries)
     }
 
     /// The target names of renamed columns, by ordinal.
@@ -95,7 +212,7 @@ impl SourceTable<'_> {
         let mut names = BTreeMap::new();
         for section in sections {
             for (from, to) in &section.rename {
-                match self.find(from) {
+                match self.find(from, self.history.present(from)) {
                     Ok(at) => drop(names.entry(at).or_insert_with(|| to.clone())),
                     Err(why) if section.pattern.is_exact() && !self.history.awaits(from) => {
                         return Err(format!("{}.rename.{from}: {why}", section.path));
@@ -119,13 +236,32 @@ pub(crate) fn bind(
     (sink, mode): ((&str, &str), TableMode),
 ) -> Result<Option<Shape>, String> {
     let source = table.schema;
-    let sections = config.shapes().of_target((&source.database, &source.table), sink, case);
+    let protection = config.protection((&source.database, &source.table), &table.history.origins, case);
+    let sections = protection.of_target(sink);
     if sections.is_empty() {
         return Ok(None);
     }
-    let (Entries { mut replacing, new, secret }, mut renames) = (table.entries(&sections)?, table.renames(&sections)?);
+    let dialect = Dialect {
+        legacy: config.shapes().is_legacy,
+        legacy_hashes: config.shapes().hash_version == Some(1),
+        binary_is_text: false,
+    };
+    let binder = Binder {
+        table,
+        protection,
+        sections,
+        dialect,
+        values: config.values().of(&source.database, &source.table, case),
+    };
+    let explained =
+        |why: String| if binder.protection.inherits_any() { format!("{why}. {END_INHERITANCE}") } else { why };
+    let Entries { mut replacing, new, secret } = binder.entries().map_err(explained)?;
+    let (filter, omitted) = (binder.filter().map_err(explained)?, binder.omitted().map_err(explained)?);
+    // The other settings are not inherited.
+    let sections = config.shapes().of_target((&source.database, &source.table), sink, case);
+    let mut renames = table.renames(&sections)?;
     let (mut columns, mut origins) = (Vec::new(), Vec::new());
-    for (at, column) in source.columns.iter().enumerate() {
+    for (at, column) in source.columns.iter().enumerate().filter(|(at, _)| !omitted.contains(at)) {
         let name = renames.remove(&at).unwrap_or_else(|| column.name.clone());
         if let Some(formula) = replacing.remove(&at) {
             columns.push(formula.program.column(name));
@@ -140,9 +276,8 @@ pub(crate) fn bind(
         origins.push(Origin::Computed { formula: Box::new(formula), replaces: None });
     }
     let is_upsert = mode == TableMode::Upsert && matches!(config.sink, Sink::Doris(_));
-    let condition = |rule: Option<&Rule>| rule.map(|rule| table.compile(rule, true)).transpose();
-    let filter = condition(sections.iter().find_map(|section| section.filter.as_ref()))?;
-    let keep_deleted = condition(sections.iter().find_map(|s| s.keep_deleted.as_ref()).filter(|_| is_upsert))?;
+    let keep_deleted = sections.iter().find_map(|section| section.keep_deleted.as_ref()).filter(|_| is_upsert);
+    let keep_deleted = keep_deleted.map(|rule| binder.compile((&[rule], &rule.expr), None, true)).transpose()?;
     if let Some(Formula { key, .. }) = keep_deleted.as_ref().filter(|_| table.whole) {
         return Err(format!(
             "{key}: {} is read by a full table scan, which empties its target if it is interrupted. Give the table \
@@ -170,5 +305,6 @@ pub(crate) fn bind(
     let schema = TableSchema { database: source.database.clone(), table: source.table.clone(), columns, key };
     let settings = config.expression_settings((&source.database, &source.table), case);
     let types = sections.iter().flat_map(|section| section.types.clone()).collect();
-    Ok(Some(Shape { schema, origins, filter, keep_deleted, extra_key: Vec::new(), settings, types }))
+    let omitted = omitted.iter().filter_map(|at| Some(source.columns.get(*at)?.name.clone())).collect();
+    Ok(Some(Shape { omitted, schema, origins, filter, keep_deleted, extra_key: Vec::new(), settings, types }))
 }

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use millstream_binlog::TableSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::config::Origins;
 use crate::config::ShapeSection;
+use crate::schema::hidden::is_among;
 use crate::schema::hidden::{renamed_after, renamed_after_gap};
 
 /// What became of the columns that the configuration names. The keys are those names, in lower case.
@@ -19,6 +21,12 @@ pub(crate) struct ColumnHistory {
     /// Columns that the table gets later in the binlog. Their entries apply from then on.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     awaited: BTreeSet<String>,
+    /// For a name that a renamed column has left to a new one: the present name of the new one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    reused: BTreeMap<String, String>,
+    /// The tables whose masks, exclusions and filters it has inherited.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) origins: Origins,
 }
 
 fn names(sections: &[&ShapeSection]) -> BTreeSet<String> {
@@ -31,7 +39,7 @@ fn has(table: &TableSchema, name: &str) -> bool {
 
 impl ColumnHistory {
     pub(crate) fn is_empty(&self) -> bool {
-        self.renamed.is_empty() && self.secret.is_empty() && self.awaited.is_empty()
+        *self == Self::default()
     }
 
     pub(crate) fn awaits(&self, name: &str) -> bool {
@@ -59,6 +67,44 @@ impl ColumnHistory {
         self.renamed.get(&name.to_lowercase()).map_or(name, String::as_str)
     }
 
+    /// The column that expressions read for `name`: the last one that had this name.
+    pub(super) fn input<'h>(&'h self, name: &'h str, table: &TableSchema) -> &'h str {
+        if has(table, name) {
+            name
+        } else {
+            self.reused.get(&name.to_lowercase()).map_or_else(|| self.present(name), String::as_str)
+        }
+    }
+
+    /// Each configured name with each column that may have its values.
+    pub(crate) fn successors(&self) -> impl Iterator<Item = (&String, &String)> {
+        let secret = self.secret.iter().flat_map(|(name, all)| all.iter().map(move |column| (name, column)));
+        self.renamed.iter().chain(&self.reused).chain(secret)
+    }
+
+    /// These columns of the table `now` were called `name` before.
+    pub(crate) fn adopt(&mut self, (name, is_replaced): (&str, bool), columns: &[String], now: &TableSchema) {
+        let name = name.to_lowercase();
+        if let [column] = columns
+            && (is_replaced || !has(now, &name))
+        {
+            self.renamed.entry(name.clone()).or_insert_with(|| column.clone());
+        }
+        if is_replaced {
+            self.withhold(&name, columns);
+        }
+    }
+
+    /// These columns may have the values of the replaced column `name`.
+    pub(crate) fn withhold(&mut self, name: &str, columns: &[String]) {
+        if !columns.is_empty() {
+            let secret = self.secret.entry(name.to_lowercase()).or_default();
+            secret.extend(columns.iter().cloned().chain([name.to_lowercase()]));
+            secret.sort_unstable();
+            secret.dedup();
+        }
+    }
+
     pub(super) fn secrets(&self, name: &str) -> &[String] {
         self.secret.get(&name.to_lowercase()).map_or(&[], Vec::as_slice)
     }
@@ -73,6 +119,7 @@ impl ColumnHistory {
         let (names, before) = (names(sections), self.clone());
         self.renamed.retain(|name, _| names.contains(name));
         self.secret.retain(|name, _| names.contains(name));
+        self.reused.retain(|name, _| names.contains(name));
         *self != before
     }
 
@@ -85,23 +132,24 @@ impl ColumnHistory {
         now: &TableSchema,
         (was, exact): (&[Option<usize>], bool),
     ) -> Self {
-        let renamed = names(sections).into_iter().filter_map(|name| {
-            let ordinal = before.iter().position(|old| old.to_lowercase() == self.present(&name).to_lowercase())?;
-            let (column, _) = now.columns.iter().zip(was).find(|(_, was)| **was == Some(ordinal))?;
-            (column.name.to_lowercase() != name).then(|| (name, column.name.clone()))
+        let successor = |name: &str| {
+            let ordinal = before.iter().position(|old| old.to_lowercase() == name.to_lowercase())?;
+            now.columns.iter().zip(was).find(|(_, was)| **was == Some(ordinal)).map(|(column, _)| column.name.clone())
+        };
+        let renamed =
+            names(sections).into_iter().filter_map(|name| Some((name.clone(), successor(self.present(&name))?)));
+        let renamed: BTreeMap<_, _> = renamed.filter(|(name, column)| column.to_lowercase() != *name).collect();
+        let reused = names(sections).into_iter().filter(|name| !has(now, name)).filter_map(|name| {
+            let is_reused = self.renamed.contains_key(&name) && is_among(&name, before);
+            let column = if is_reused { &name } else { self.reused.get(&name)? };
+            Some((name.clone(), successor(column).unwrap_or_else(|| name.clone())))
         });
         let secret = sections.iter().flat_map(|section| &section.columns).filter_map(|(name, _)| {
             let names = renamed_after((core::slice::from_ref(name), self.secrets(name)), before, now, was, exact);
             (!names.is_empty()).then(|| (name.to_lowercase(), names))
         });
         let awaited = self.awaited.iter().filter(|name| !has(now, name)).cloned().collect();
-        Self { renamed: renamed.collect(), secret: secret.collect(), awaited }
-    }
-
-    /// The same where the binlog does not tell what happened between the two.
-    pub(crate) fn after_gap(&self, sections: &[&ShapeSection], before: &[String], now: &TableSchema) -> Self {
-        let was = now.columns.iter().map(|c| before.iter().position(|old| old.to_lowercase() == c.name.to_lowercase()));
-        self.after(sections, before, now, (&was.collect::<Vec<_>>(), false))
+        Self { renamed, secret: secret.collect(), awaited, reused: reused.collect(), origins: self.origins.clone() }
     }
 
     /// Follows the replaced column `name` into a new shard that lacks it. `others` are the histories of the shards that
@@ -118,12 +166,14 @@ impl ColumnHistory {
     /// For `status`: the names in the configuration that are out of date.
     pub(crate) fn stale_names(&self) -> Vec<String> {
         let renamed = self.renamed.iter().map(|(name, now)| format!("{name} (now {now})"));
-        let lost =
-            self.secret.iter().filter(|(name, _)| !self.renamed.contains_key(*name)).filter_map(|(name, all)| {
-                let others: Vec<&str> =
-                    all.iter().map(String::as_str).filter(|other| other.to_lowercase() != *name).collect();
-                (!others.is_empty()).then(|| format!("{name} (withheld in its place: {})", others.join(", ")))
-            });
+        let lost = self.secret.iter().filter_map(|(name, all)| {
+            let is_loaded = |other: &String| {
+                other.to_lowercase() == *name
+                    || [&self.renamed, &self.reused].iter().any(|map| map.get(name) == Some(other))
+            };
+            let others = Vec::from_iter(all.iter().filter(|other| !is_loaded(other)).map(String::as_str));
+            (!others.is_empty()).then(|| format!("{name} (withheld in its place: {})", others.join(", ")))
+        });
         renamed.chain(lost).collect()
     }
 }

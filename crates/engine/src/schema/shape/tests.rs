@@ -52,12 +52,12 @@ fn columns(shape: &Shape) -> String {
 }
 
 #[test]
-fn each_entry_comes_from_the_first_section_that_has_it() {
+fn a_route_applies_to_the_result_of_the_first_table_section() {
     let config = config(
         r#"[[route]]
         match = "d.t"
         to = "d.a"
-        columns = { phone = "'route'", tag = "'a'" }
+        columns = { phone = "left(phone, 8)", tag = "'a'" }
         [[route]]
         match = "d.t"
         to = "d.b"
@@ -72,7 +72,7 @@ fn each_entry_comes_from_the_first_section_that_has_it() {
         columns = { Phone = "hash(phone)", mail = "hash(mail)", ssn = "hash(ssn)", card = "hash(card)" }"#,
     );
     let of = |sink| columns(&bound(&config, &table("id phone mail ssn"), &ColumnHistory::default(), sink).unwrap());
-    assert_eq!(of("a"), "pk=id phone=hash(`phone`) mail=lower(`mail`) tag='a'");
+    assert_eq!(of("a"), "pk=id phone=left(hash(`phone`), 8) mail=lower(`mail`) tag='a'");
     assert_eq!(of("b"), "pk=id phone=hash(`phone`) mail=lower(`mail`)");
 }
 
@@ -102,12 +102,15 @@ fn a_replaced_column_stays_secret_under_any_name() {
     let now = table("id tel phone");
     let renamed =
         ColumnHistory::default().after(&sections, &names("id phone"), &now, (&[Some(0), Some(1), None], true));
-    assert_eq!(shown(&now, &renamed), "id=id tel=hash(`tel`)");
+    assert_eq!(shown(&now, &renamed), "id=id tel=hash(`tel`) phone=hash(`phone`)");
     assert_eq!(renamed.stale_names(), ["phone (now tel)"]);
 
     // After a gap, any new column may be it.
     let now = table("id a b");
-    assert_eq!(shown(&now, &renamed.after_gap(&sections, &names("id tel phone"), &now)), "id=id");
+    assert_eq!(
+        shown(&now, &renamed.after(&sections, &names("id tel phone"), &now, (&[Some(0), None, None], false))),
+        "id=id"
+    );
 
     // A column that the binlog shows to be dropped hides no other.
     let dropped = ColumnHistory::default().after(&sections, &names("id phone"), &now, (&[Some(0), None, None], true));

@@ -81,7 +81,7 @@ pub(crate) fn changes(
     let mut all = ColumnChanges::default();
     let (mut carried, mut renames, mut last) = (Vec::new(), Vec::new(), Vec::new());
     let copied = evolution.was.iter().enumerate().map(|(at, was)| (new.of(at), was.and_then(|i| old.of(i)), Some(at)));
-    let computed = shaped::computed([old.mapping, new.mapping]).into_iter();
+    let computed = shaped::computed([old.mapping, new.mapping], &evolution.was).into_iter();
     for (now, before, ordinal) in
         copied.chain(computed.map(|(at, was)| (new.at(at), was.and_then(|i| old.at(i)), None)))
     {

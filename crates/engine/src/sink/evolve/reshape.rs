@@ -310,6 +310,13 @@ pub(crate) fn outdates([old, new]: [&Form; 2], filter_counts: bool) -> bool {
     filter_counts && old.filter != new.filter || old.columns.iter().any(is_outdated)
 }
 
+/// The columns that are copies in the first form, and not in the second.
+pub(crate) fn newly_hidden([old, new]: [&Form; 2]) -> Vec<String> {
+    let is_hidden =
+        |before: &&FormColumn| before.is_copy() && !new.columns.iter().any(|now| now.is(before) && now.is_copy());
+    old.columns.iter().filter(is_hidden).map(|column| column.name.clone()).collect()
+}
+
 /// The renames from one form to another, as (old, new).
 pub(crate) fn renames([old, new]: [&Form; 2]) -> impl Iterator<Item = (String, String)> {
     let pairs = old.columns.iter().filter_map(|before| Some((before, new.columns.iter().find(|now| now.is(before))?)));

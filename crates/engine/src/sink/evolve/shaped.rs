@@ -4,19 +4,29 @@ use millstream_binlog::{ColumnValue, TableSchema};
 
 use crate::expr::{Context, reads_alike};
 use crate::schema::ddl::Evolution;
+use crate::schema::shape::Formula;
 use crate::schema::shape::{Origin, Shape};
 use crate::sink::mapping::RowMapping;
 use crate::sink::shaper::now;
 
 /// The columns of `new` that are no copies, each with its ordinal there and its ordinal in `old`.
-pub(super) fn computed([old, new]: [&RowMapping; 2]) -> Vec<(usize, Option<usize>)> {
+pub(super) fn computed([old, new]: [&RowMapping; 2], was: &[Option<usize>]) -> Vec<(usize, Option<usize>)> {
     let [old, new] = [old, new].map(|mapping| mapping.shape().map_or(&[][..], |shape| &shape.origins));
     let is_same = |a: &Origin, b: &Origin| match (a, b) {
         (Origin::Computed { formula: a, .. }, Origin::Computed { formula: b, .. }) => a.key == b.key,
         (a, b) => matches!((a, b), (Origin::DeletedAt, Origin::DeletedAt)),
     };
     let computed = new.iter().enumerate().filter(|(_, origin)| !matches!(origin, Origin::Source(..)));
-    computed.map(|(at, origin)| (at, old.iter().position(|before| is_same(before, origin)))).collect()
+    // One setting replaces two columns after a migration has reused a name.
+    let replaced =
+        |origin: &Origin| if let Origin::Computed { replaces: Some((at, _)), .. } = origin { Some(*at) } else { None };
+    let earlier = |origin: &Origin| {
+        let column = replaced(origin).and_then(|at| *was.get(at)?);
+        let is_gone = |before: &Origin| replaced(before).is_none() || !was.contains(&replaced(before));
+        let same_column = old.iter().position(|before| column.is_some() && replaced(before) == column);
+        same_column.or_else(|| old.iter().position(|before| is_same(before, origin) && is_gone(before)))
+    };
+    computed.map(|(at, origin)| (at, earlier(origin))).collect()
 }
 
 /// Passes to `read` the value that a new computed column has in all existing rows. `None` if it depends on the row.
@@ -45,13 +55,25 @@ fn sees_the_same([old, new]: [&[usize]; 2], before: &TableSchema, evolution: &Ev
     old.len() == new.len() && new.iter().all(is_kept)
 }
 
+fn differs([old, new]: [&Formula; 2], before: &TableSchema, evolution: &Evolution) -> bool {
+    let reads = new.reads.iter().map(|(at, format)| (evolution.was.get(*at).copied().flatten(), format));
+    old.key != new.key
+        || reads.ne(old.reads.iter().map(|(at, format)| (Some(*at), format)))
+        || !sees_the_same([old.program.inputs(), new.program.inputs()], before, evolution)
+}
+
 /// Whether an existing computed column gets other values, although the source's values stay.
 pub(super) fn recomputes(mappings: [&RowMapping; 2], before: &TableSchema, evolution: &Evolution) -> bool {
     let [Some(old), Some(new)] = mappings.map(RowMapping::shape) else { return false };
-    computed(mappings)
+    computed(mappings, &evolution.was)
         .into_iter()
         .filter_map(|(at, was)| old.origins.get(was?).zip(new.origins.get(at)))
-        .any(|(was, now)| !sees_the_same([was.inputs(), now.inputs()], before, evolution))
+        .any(|(was, now)| match (was, now) {
+            (Origin::Computed { formula: was, .. }, Origin::Computed { formula: now, .. }) => {
+                differs([was, now], before, evolution)
+            }
+            _ => false,
+        })
 }
 
 /// Whether rows may leave the filter, or get other key values, without a change in the binlog. A refill would leave
@@ -64,5 +86,7 @@ pub(super) fn moves_rows(
 ) -> bool {
     let inputs =
         mappings.map(|mapping| mapping.shape().map_or_else(Vec::new, |shape| shape.placing_inputs().collect()));
-    !inputs[1].is_empty() && (values_change || !sees_the_same([&inputs[0], &inputs[1]], before, evolution))
+    let [old, new] = mappings.map(|mapping| mapping.shape()?.filter.as_ref());
+    old.zip(new).is_some_and(|filters| differs(filters.into(), before, evolution))
+        || !inputs[1].is_empty() && (values_change || !sees_the_same([&inputs[0], &inputs[1]], before, evolution))
 }

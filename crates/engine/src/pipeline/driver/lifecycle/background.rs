@@ -62,6 +62,7 @@ pub(crate) struct Background {
     pub(crate) steps: Steps,
     pub(crate) claims: super::claims::ClaimKeeper,
     pub(crate) comments: super::comments::CommentCopier,
+    pub(crate) clear_text: crate::pipeline::clear_text::ClearTextSearch,
     /// Something may be ready to begin.
     pub(crate) is_due: bool,
     /// A table is about to be emptied, and the ownership marks were not renewed for that yet.
@@ -169,10 +170,10 @@ impl<B: Backend> Lifecycle<'_, B> {
             }
             let (preparer, renewal) =
                 (Arc::clone(self.preparer), self.store.renewal(&table.database, &table.table)?.map(Box::new));
-            let empties = self.dispatcher.topology().request(&table).starts_over();
+            let (request, ancestry) = (self.dispatcher.topology().request(&table), self.dispatcher.ancestry(&table));
             let siblings = self.siblings(&table);
             self.background.describing.spawn(async move {
-                let found = preparer.describe(&table, renewal.as_deref(), empties, &siblings).await;
+                let found = preparer.describe(&table, renewal.as_deref(), request, (&siblings, &ancestry)).await;
                 Finished::Described(Box::new(Answer { table, ticket, renewal, found }))
             });
         }

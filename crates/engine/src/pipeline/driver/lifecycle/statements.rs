@@ -20,9 +20,9 @@ use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::gone::{Fate, Removal};
 use crate::pipeline::targets::encode_options;
 use crate::planner::TableSpec;
+use crate::planner::protection;
 use crate::reason::StopReason;
 use crate::schema::ddl::{Evolution, Follow, Rows};
-use crate::schema::hidden::renamed_after;
 use crate::schema::ident::QualifiedName;
 use crate::sink::evolve::columns::Shape;
 use crate::sink::evolve::plan::{Change, Plan, Read, Standing};
@@ -212,13 +212,12 @@ impl<B: Backend> Lifecycle<'_, B> {
         mut notes: TableNotes,
     ) -> Result<Evolved, String> {
         let (config, case, schema) = (&self.preparer.config, self.preparer.case, &evolution.schema);
-        let excluded = (config.table_rules.excluded_names(&schema.database, &schema.table, case), &*notes.excluded);
-        notes.excluded =
-            renamed_after(excluded, &before.column_names(), schema, &evolution.was, evolution.catalog.is_none());
-        let sections = config.shapes().of_table((&schema.database, &schema.table), case);
-        let origins = (&*evolution.was, evolution.catalog.is_none());
-        notes.shaped = notes.shaped.after(&sections, &before.column_names(), schema, origins);
-        notes.note_renames(&before.column_names(), &schema.columns, &evolution.was);
+        let origins = self.dispatcher.ancestry(&QualifiedName::of(schema)).origins;
+        if evolution.rows == Rows::Exchanged && !origins.is_subset(&notes.shaped.origins) {
+            return Err("it gets the rows of a table with a mask, an exclusion or a filter".to_owned());
+        }
+        let was = (&*evolution.was, evolution.catalog.is_none());
+        protection::follow((config, case), (&before.column_names(), schema), was, &mut notes);
         if let Some(end) = evolution.catalog.as_ref().map(|catalog| &catalog.log_end) {
             let server = self.preparer.server_uuid.clone();
             notes.from_catalog = Some(LogPlace { server, file: end.file.to_string(), offset: end.offset });

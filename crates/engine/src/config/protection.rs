@@ -1,0 +1,129 @@
+//! Finds the masks, exclusions and filters of a table: its own, and those of the tables that it was made from.
+
+use std::collections::BTreeSet;
+
+use super::shape::{Rule, ShapeSection};
+use super::{Config, NameCase};
+use crate::expr;
+
+/// The earlier names of a table, and the tables whose definition or partitions it got.
+pub(crate) type Origins = BTreeSet<(String, String)>;
+
+/// The settings of one table.
+pub(crate) struct Protection<'c> {
+    config: &'c Config,
+    case: NameCase,
+    table: (&'c str, &'c str),
+    origins: Vec<(String, String)>,
+}
+
+impl Config {
+    pub(crate) fn protection<'c>(
+        &'c self,
+        table: (&'c str, &'c str),
+        origins: &Origins,
+        case: NameCase,
+    ) -> Protection<'c> {
+        let inherits = !origins.is_empty() && !self.shapes().of_table(table, case).iter().any(|s| s.ends_inheritance);
+        Protection { config: self, case, table, origins: origins.iter().filter(|_| inherits).cloned().collect() }
+    }
+
+    /// Whether any setting keeps values or rows out of a target.
+    pub(crate) fn protects_any(&self) -> bool {
+        self.shapes().sections.iter().any(ShapeSection::protects)
+            || self.table_rules.0.iter().any(|rule| rule.exclude.is_some())
+    }
+}
+
+impl<'c> Protection<'c> {
+    pub(crate) fn is_inherited(&self, section: &ShapeSection) -> bool {
+        !section.pattern.matches(self.table.0, self.table.1, self.case)
+    }
+
+    /// Whether a section matches none of the origins. Its settings take the place of inherited ones.
+    pub(crate) fn is_specific(&self, section: &ShapeSection) -> bool {
+        !self.origins.iter().any(|(database, table)| section.pattern.matches(database, table, self.case))
+    }
+
+    /// The sections for any target, in the order of their precedence.
+    pub(crate) fn sections(&self) -> Vec<&'c ShapeSection> {
+        let applies = |s: &&ShapeSection| !self.is_inherited(s) || s.protects() && !self.is_specific(s);
+        let mut sections = Vec::from_iter(self.config.shapes().sections.iter().filter(applies));
+        sections.sort_by_key(|section| (section.is_route(), !self.is_specific(section)));
+        sections
+    }
+
+    /// The same for one target. It inherits from all routes of an origin.
+    pub(crate) fn of_target(&self, sink: (&str, &str)) -> Vec<&'c ShapeSection> {
+        let (mut sections, own) = (self.sections(), self.config.shapes().of_target(self.table, sink, self.case));
+        sections.retain(|section| self.is_inherited(section) || own.iter().any(|own| own.path == section.path));
+        sections
+    }
+
+    /// The first `[[table]]` section and the first `[[route]]` section that have a setting. Both apply.
+    pub(crate) fn first<T>(
+        &self,
+        sections: &[&'c ShapeSection],
+        setting: impl Fn(&'c ShapeSection) -> Option<T>,
+    ) -> Vec<(&'c ShapeSection, T)> {
+        let all = || sections.iter().filter_map(|section| Some((*section, setting(section)?)));
+        let is_replaced = all().any(|(section, _)| self.is_specific(section));
+        let of_kind =
+            |is_route| all().find(|(s, _)| s.is_route() == is_route && !(is_replaced && self.is_inherited(s)));
+        [false, true].into_iter().filter_map(of_kind).collect()
+    }
+
+    /// The filters that a row must pass. Of an origin's routes, it must pass any one.
+    pub(crate) fn filters(&self, sections: &[&'c ShapeSection]) -> Vec<Rule> {
+        let effective = |(section, rule): (&ShapeSection, &Rule)| {
+            if !section.is_route() || !self.is_inherited(section) {
+                return Some(rule.clone());
+            }
+            let (database, table) = self.origins.iter().find(|(d, t)| section.pattern.matches(d, t, self.case))?;
+            let of_route = |target: super::Target| {
+                let sections =
+                    self.config.shapes().of_target((database, table), (&target.database, &target.table), self.case);
+                let filter = sections.iter().filter(|s| s.is_route()).find_map(|s| s.filter.as_ref())?;
+                Some(filter.expr.canonical(&str::to_owned))
+            };
+            let targets = self.config.routes.targets(database, table, self.case).into_iter();
+            let text = targets.map(of_route).collect::<Option<Vec<_>>>()?.join(" OR ");
+            Some(expr::parse(&text).map_or_else(|_| rule.clone(), |expr| Rule { key: rule.key.clone(), text, expr }))
+        };
+        self.first(sections, |section| section.filter.as_ref()).into_iter().filter_map(effective).collect()
+    }
+
+    fn excludes(&self, (database, table): (&str, &str)) -> &'c [String] {
+        self.config.table_rules.excluded_names(database, table, self.case)
+    }
+
+    pub(crate) fn inherited_excludes(&self) -> Vec<String> {
+        let all = self.origins.iter().flat_map(|(database, table)| self.excludes((database, table)));
+        all.filter(|name| !self.excludes(self.table).contains(name)).cloned().collect()
+    }
+
+    pub(crate) fn excluded(&self) -> Vec<String> {
+        [self.excludes(self.table), &self.inherited_excludes()].concat()
+    }
+
+    /// The names of the excluded and the replaced columns.
+    pub(crate) fn hidden(&self) -> Vec<String> {
+        let replaced = self.sections().into_iter().flat_map(|section| &section.columns).map(|(name, _)| name.clone());
+        replaced.chain(self.excluded()).collect()
+    }
+
+    pub(crate) fn partition_columns(&self) -> Vec<String> {
+        let own =
+            self.config.all_partitions().filter(|(pattern, _)| pattern.matches(self.table.0, self.table.1, self.case));
+        own.map(|(_, partition)| partition.by.clone()).collect()
+    }
+
+    /// The columns that shape settings or `exclude` name.
+    pub(crate) fn named(&self) -> Vec<String> {
+        self.sections().into_iter().flat_map(ShapeSection::names).map(str::to_owned).chain(self.excluded()).collect()
+    }
+
+    pub(crate) fn inherits_any(&self) -> bool {
+        !self.inherited_excludes().is_empty() || self.sections().iter().any(|section| self.is_inherited(section))
+    }
+}

@@ -1,0 +1,64 @@
+//! Adds the renames and copies in the binlog to the [`Lineage`].
+
+use crate::checkpoint::PendingChanges;
+use crate::config::Config;
+use crate::dispatch::Dispatcher;
+use crate::planner::protection::passed_on;
+use crate::schema::ddl::Statement;
+use crate::schema::ident::QualifiedName;
+use crate::schema::lineage::{Ancestry, Lineage};
+
+#[derive(Default)]
+pub(super) struct Tracer {
+    config: Option<Box<Config>>,
+    lineage: Lineage,
+    is_unsaved: bool,
+}
+
+impl Tracer {
+    /// Whether a statement's text may have values that must not be logged.
+    pub(super) fn hides_values(&self) -> bool {
+        self.config.as_ref().is_some_and(|config| config.protects_any())
+    }
+}
+
+impl Dispatcher {
+    /// Continues the stored lineage, before the first event.
+    pub(crate) fn trace_lineage(&mut self, config: &Config, stored: &PendingChanges) {
+        self.statements.lineage =
+            Tracer { config: Some(Box::new(config.clone())), lineage: stored.lineage.clone(), is_unsaved: false };
+    }
+
+    pub(super) fn notice_lineage(&mut self, statement: &Statement, database: &str) {
+        let Tracer { config: Some(config), lineage, is_unsaved } = &mut self.statements.lineage else { return };
+        let settings @ (_, case) = (&**config, self.names.case);
+        let inheritance = |lineage: &Lineage, name: &(String, String)| {
+            let source = self.topology.find(&name.into()).and_then(|name| self.topology.source(name).ok());
+            let notes = source.map(|source| source.renewal.as_ref().map_or(&source.notes, |renewal| &renewal.notes));
+            passed_on(settings, lineage, (&name.0, &name.1), notes)
+        };
+        if let Statement::Alter(alter) = statement
+            && let renames @ [_, ..] = &*alter.column_renames()
+        {
+            let name = alter.table.in_database(database);
+            let mut ancestry = inheritance(lineage, &name);
+            let protection = config.protection((&name.0, &name.1), &ancestry.origins, case);
+            ancestry.rename_columns(renames, &[protection.named(), protection.partition_columns()].concat());
+            *is_unsaved |= lineage.add(settings, (&name.0, &name.1), ancestry);
+        }
+        for (from, to) in statement.derivations() {
+            let (ancestry, to) = (inheritance(lineage, &from.in_database(database)), to.in_database(database));
+            *is_unsaved |= lineage.add(settings, (&to.0, &to.1), ancestry);
+        }
+    }
+
+    pub(crate) fn ancestry(&self, table: &QualifiedName) -> Ancestry {
+        self.statements.lineage.lineage.of((&table.database, &table.table), self.names.case)
+    }
+
+    /// The lineage, if it has changed since the last call.
+    pub(crate) fn take_lineage(&mut self) -> Option<&Lineage> {
+        let tracer = &mut self.statements.lineage;
+        core::mem::take(&mut tracer.is_unsaved).then_some(&tracer.lineage)
+    }
+}

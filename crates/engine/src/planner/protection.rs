@@ -1,0 +1,146 @@
+//! Keeps masks, exclusions and filters with their columns. Every new version of a table passes through here, whether
+//! it comes from a statement or from the catalog.
+
+use millstream_binlog::TableSchema;
+
+use super::spec::name;
+use crate::checkpoint::{PendingChanges, StoredState, TableNotes};
+use crate::config::{Config, NameCase};
+use crate::schema::catalog::Catalog;
+use crate::schema::hidden::{is_among, renamed_after};
+use crate::schema::lineage::{Ancestry, Lineage};
+use crate::sink::partition::is_dated;
+
+type Settings<'c> = (&'c Config, NameCase);
+
+fn position(name: &str, names: &[String]) -> Option<usize> {
+    names.iter().position(|other| other.to_lowercase() == name.to_lowercase())
+}
+
+fn column_names(table: &TableSchema) -> Vec<String> {
+    table.columns.iter().map(|column| column.name.clone()).collect()
+}
+
+/// A table with the columns `before` has become `now`. `was` has each column's ordinal before. Unless that is `exact`,
+/// any new column may be a hidden one that is missing.
+pub(crate) fn follow(
+    (config, case): Settings<'_>,
+    (before, now): (&[String], &TableSchema),
+    (was, exact): (&[Option<usize>], bool),
+    notes: &mut TableNotes,
+) {
+    let protection = config.protection(name(now), &notes.shaped.origins, case);
+    notes.excluded = renamed_after((&protection.excluded(), &notes.excluded), before, now, was, exact);
+    notes.shaped = notes.shaped.after(&protection.sections(), before, now, (was, exact));
+    notes.note_renames(before, &now.columns, was);
+}
+
+/// A table is read from the catalog. It had the columns `before`, if it was captured. `has_gap`: its `ancestry` lacks
+/// the statements of a lost part of the binlog.
+pub(crate) fn reload(
+    settings @ (config, case): Settings<'_>,
+    (before, now): (&[String], &TableSchema),
+    (ancestry, has_gap): (&Ancestry, bool),
+    notes: &mut TableNotes,
+) {
+    notes.shaped.origins.extend(ancestry.origins.iter().cloned());
+    let (before, has_gap) = if before.is_empty() { (&*ancestry.before_gap, true) } else { (before, has_gap) };
+    let (protection, columns) = (config.protection(name(now), &notes.shaped.origins, case), column_names(now));
+    let (named, partitions) = (protection.named(), protection.partition_columns());
+    if named.is_empty() && partitions.is_empty() {
+        return;
+    }
+    let mut was = Vec::from_iter(columns.iter().map(|column| position(column, before)));
+    for (ordinal, old) in before.iter().enumerate().filter(|(_, old)| !is_among(old, &columns)) {
+        let names = Vec::from_iter(named.iter().chain(&partitions).filter(|name| ancestry.was_called(old, name)));
+        // A wrong guess of the partition column reveals nothing, unless it is a hidden one.
+        let is_guessed =
+            has_gap && before.len() == columns.len() && is_among(old, &partitions) && !is_among(old, &named);
+        let is_successor = |at: usize, column: &str| {
+            is_guessed && at == ordinal && now.columns.get(at).is_some_and(|c| is_dated(&c.ty))
+                || names.iter().any(|name| ancestry.was_called(column, name))
+        };
+        let mut new = columns
+            .iter()
+            .zip(&mut was)
+            .enumerate()
+            .filter(|(at, (column, was))| was.is_none() && is_successor(*at, column));
+        if let (Some((_, (_, was))), None) = (new.next(), new.next()) {
+            *was = Some(ordinal);
+        }
+    }
+    if !before.is_empty() {
+        follow(settings, (before, now), (&was, false), notes);
+    }
+    let replaced = Vec::from_iter(protection.sections().iter().flat_map(|s| &s.columns).map(|(name, _)| name.clone()));
+    for name in &named {
+        let successors = ancestry.successors(name, now);
+        notes.shaped.adopt((name, is_among(name, &replaced)), &successors, now);
+        let suspect =
+            in_its_place(notes.shaped.present(name), before, &columns).filter(|at| has_gap && !now.key.contains(at));
+        let suspects = Vec::from_iter(suspect.and_then(|at| columns.get(at).cloned()).into_iter().chain(successors));
+        if is_among(name, &replaced) {
+            notes.shaped.withhold(name, &suspects);
+        }
+        if !suspects.is_empty() && is_among(name, &protection.excluded()) {
+            notes.excluded.extend(suspects.into_iter().chain([name.clone()]));
+        }
+    }
+    notes.excluded.sort_unstable();
+    notes.excluded.dedup();
+}
+
+/// The column that may have been renamed from `name`, although another one has that name now: a new column at its old
+/// place, or one with which it has changed places.
+fn in_its_place(name: &str, before: &[String], now: &[String]) -> Option<usize> {
+    let (old, new) = (position(name, before)?, position(name, now)?);
+    if old != new && now.get(old).is_some_and(|other| position(other, before) == Some(new)) {
+        return Some(old);
+    }
+    let place = before.iter().take(old).rev().find_map(|left| position(left, now)).map_or(0, |at| at.saturating_add(1));
+    now.get(place).filter(|other| !is_among(other, before)).map(|_| place)
+}
+
+/// What a table passes on to one that is made from it.
+pub(crate) fn passed_on(
+    (config, case): Settings<'_>,
+    lineage: &Lineage,
+    table: (&str, &str),
+    notes: Option<&TableNotes>,
+) -> Ancestry {
+    let mut ancestry = lineage.of(table, case);
+    if let Some(notes) = notes {
+        ancestry.learn(&notes.shaped, (&config.protection(table, &ancestry.origins, case).excluded(), &notes.excluded));
+        ancestry.needs_consent = !notes.unmasked.is_empty();
+    }
+    ancestry.origins.insert((table.0.to_owned(), table.1.to_owned()));
+    ancestry
+}
+
+/// After a binlog gap, a new table may have been made from any stored table with mostly the same columns. If the names
+/// of some begin like its own, it counts as made from those.
+pub(super) fn guess_origins(config: &Config, (state, catalog): (&StoredState, &Catalog), pending: &mut PendingChanges) {
+    const SHORTEST_PREFIX: usize = 3;
+    let stored = state.tables.iter().map(|table| (name(&table.schema), table.column_names()));
+    let released =
+        pending.renewals.iter().map(|renewal| ((&*renewal.database, &*renewal.table), renewal.columns.clone()));
+    let known = std::collections::BTreeMap::from_iter(stored.chain(released));
+    for new in catalog.tables.iter().map(|table| &table.schema).filter(|new| !known.contains_key(&name(new))) {
+        let columns = column_names(new);
+        let is_alike =
+            |old: &[String]| old.iter().filter(|name| columns.contains(name)).count() >= old.len().div_ceil(2);
+        let prefix =
+            |old: &str| old.chars().zip(new.table.trim_start_matches('_').chars()).take_while(|(a, b)| a == b).count();
+        let alike = Vec::from_iter(known.iter().filter(|(_, old)| is_alike(old)));
+        let longest = alike.iter().map(|((_, old), _)| prefix(old)).max().filter(|chars| *chars >= SHORTEST_PREFIX);
+        for (old, before) in alike.into_iter().filter(|((_, old), _)| Some(prefix(old)) >= longest) {
+            let renewal = pending.renewals.iter().find(|renewal| (&*renewal.database, &*renewal.table) == *old);
+            let notes = renewal.map_or_else(|| pending.notes(old.0, old.1), |renewal| renewal.notes.clone());
+            let mut ancestry = passed_on((config, catalog.case), &pending.lineage, *old, Some(&notes));
+            if !config.protection(*old, &ancestry.origins, catalog.case).hidden().is_empty() {
+                ancestry.before_gap.clone_from(before);
+            }
+            pending.lineage.add((config, catalog.case), name(new), ancestry);
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Finds the settings that apply to some table and still never take effect.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Plan;
+use crate::config::{Config, ShapeSection, TableRule};
+use crate::schema::catalog::Catalog;
+use crate::schema::shape::Shape;
+
+/// Whether each key has had an effect on any target so far.
+#[derive(Default)]
+pub(super) struct Effects(BTreeMap<String, bool>);
+
+impl Effects {
+    fn note(&mut self, key: String, has_effect: bool) {
+        *self.0.entry(key).or_default() |= has_effect;
+    }
+
+    /// These sections have given a target its shape.
+    pub(super) fn add(&mut self, sections: &[&ShapeSection], shape: &Shape) {
+        let (mut renamed, mut lists) = (BTreeSet::new(), BTreeSet::new());
+        for section @ ShapeSection { path, .. } in sections {
+            for rule in section.rules() {
+                self.note(rule.key.clone(), shape.formulas().any(|formula| formula.parts.contains(&rule.key)));
+            }
+            for (from, to) in &section.rename {
+                let is_first = renamed.insert(from.to_lowercase());
+                self.note(
+                    format!("{path}.rename.{from}"),
+                    is_first && shape.schema.columns.iter().any(|c| c.name == *to),
+                );
+            }
+            if section.include.is_some() {
+                self.note(format!("{path}.include"), lists.insert(section.is_route()));
+            }
+        }
+    }
+
+    pub(super) fn warnings(mut self, (config, catalog): (&Config, &Catalog), plans: &[Plan]) -> Vec<String> {
+        let (case, mut routed) = (catalog.case, BTreeMap::<&str, bool>::new());
+        for (table, target) in
+            plans.iter().filter_map(|plan| Some((&catalog.tables.get(plan.table)?.schema, &plan.target)))
+        {
+            let (source, sink) = ((&*table.database, &*table.table), (&*target.database, &*target.table));
+            let own = config.shapes().of_target(source, sink, case);
+            for section in config.shapes().of_table(source, case) {
+                *routed.entry(&section.path).or_default() |= own.iter().any(|own| own.path == section.path);
+            }
+            let mut seen = BTreeSet::new();
+            let rules = config
+                .table_rules
+                .0
+                .iter()
+                .enumerate()
+                .filter(|(_, rule)| rule.pattern.matches(source.0, source.1, case));
+            for (i, TableRule { filter, key, mode, .. }) in rules {
+                let set = [filter.as_ref().map(|_| "where"), key.as_ref().map(|_| "key"), mode.map(|_| "mode")];
+                set.into_iter().flatten().for_each(|key| self.note(format!("table[{i}].{key}"), seen.insert(key)));
+            }
+            for (partition, is_optional) in config.partitions(source, sink, case) {
+                self.note(partition.key, !seen.contains("partition"));
+                seen.extend((!is_optional).then_some("partition"));
+            }
+        }
+        routed.into_iter().for_each(|(path, has_effect)| self.note(path.to_owned(), has_effect));
+        let warning = |(key, _)| {
+            format!(
+                "{key} never takes effect: an earlier section overrides it, or no target has the column or the mode that it \
+             needs. Move it or remove it"
+            )
+        };
+        self.0.into_iter().filter(|(_, has_effect)| !has_effect).map(warning).collect()
+    }
+}

@@ -1,0 +1,89 @@
+//! Records where the tables and columns with a mask, an exclusion or a filter have gone, whether or not they are
+//! captured at the time.
+//!
+//! Entries are only ever added. It therefore does no harm if a restart reads a statement again, or if the record is
+//! stored before the checkpoint.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millstream_binlog::TableSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::config::{Config, NameCase, Origins};
+use crate::schema::hidden::is_among;
+use crate::schema::shape::ColumnHistory;
+
+/// What is known of the past of all tables that had one name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Ancestry {
+    pub(crate) origins: Origins,
+    /// Pairs of a configured name and a later name of its column, in lower case.
+    renames: BTreeSet<(String, String)>,
+    /// The columns of a table from which it may have been made in a binlog gap.
+    pub(crate) before_gap: Vec<String>,
+    /// It was made from a table that waited for the user to confirm the removal of a mask.
+    pub(crate) needs_consent: bool,
+}
+
+impl Ancestry {
+    /// Adds what a table's notes say: its `history`, and the names under which the `configured` columns are `excluded`.
+    pub(crate) fn learn(&mut self, history: &ColumnHistory, (configured, excluded): (&[String], &[String])) {
+        let moved = configured.iter().filter(|name| is_among(name, excluded));
+        let pairs =
+            history.successors().chain(moved.flat_map(|name| excluded.iter().map(move |column| (name, column))));
+        self.renames.extend(pairs.map(|(a, b)| (a.to_lowercase(), b.to_lowercase())).filter(|(a, b)| a != b));
+    }
+
+    /// One statement renames these columns. `named` are the configured names.
+    pub(crate) fn rename_columns(&mut self, renames: &[(&str, &str)], named: &[String]) {
+        let moved = named.iter().flat_map(|name| renames.iter().map(move |pair| (name, pair)));
+        let moved = moved.filter(|(name, (from, _))| self.was_called(from, name));
+        let added = Vec::from_iter(moved.map(|(name, (_, to))| (name.to_lowercase(), to.to_lowercase())));
+        self.renames.extend(added.into_iter().filter(|(name, to)| name != to));
+    }
+
+    /// Whether a column has or had the configured `name`.
+    pub(crate) fn was_called(&self, column: &str, name: &str) -> bool {
+        let pair = (name.to_lowercase(), column.to_lowercase());
+        pair.0 == pair.1 || self.renames.contains(&pair)
+    }
+
+    /// The columns of `table` that had the configured `name` and now have another one.
+    pub(crate) fn successors(&self, name: &str, table: &TableSchema) -> Vec<String> {
+        let columns = table.columns.iter().map(|column| &column.name);
+        columns.filter(|column| self.renames.contains(&(name.to_lowercase(), column.to_lowercase()))).cloned().collect()
+    }
+}
+
+/// By table name, in lower case if the source ignores case.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lineage(BTreeMap<String, Ancestry>);
+
+fn key((database, table): (&str, &str), case: NameCase) -> String {
+    let key = format!("{database}\0{table}");
+    if case == NameCase::Sensitive { key } else { key.to_lowercase() }
+}
+
+impl Lineage {
+    pub(crate) fn of(&self, table: (&str, &str), case: NameCase) -> Ancestry {
+        self.0.get(&key(table, case)).cloned().unwrap_or_default()
+    }
+
+    /// Adds `more` to the ancestry of a table, without the origins from which it would inherit nothing. Returns
+    /// whether that was new.
+    pub(crate) fn add(&mut self, (config, case): (&Config, NameCase), table: (&str, &str), more: Ancestry) -> bool {
+        let before = self.of(table, case);
+        let matters =
+            |origin: &(String, String)| config.protection(table, &Origins::from([origin.clone()]), case).inherits_any();
+        let after = Ancestry {
+            origins: more.origins.into_iter().filter(matters).chain(before.origins.clone()).collect(),
+            renames: &more.renames | &before.renames,
+            before_gap: if before.before_gap.is_empty() { more.before_gap } else { before.before_gap.clone() },
+            needs_consent: before.needs_consent || more.needs_consent,
+        };
+        let is_new = after != before;
+        self.0.extend(is_new.then(|| (key(table, case), after)));
+        is_new
+    }
+}
