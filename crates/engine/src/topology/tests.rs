@@ -319,12 +319,13 @@ fn the_last_target_stops_the_run_unless_it_needs_a_decision() {
 }
 
 #[test]
-fn kept_rows_are_never_rebuilt_away_and_the_advice_spares_the_history() {
+fn the_advice_rebuilds_a_target_with_kept_rows_and_spares_the_history() {
     let mut bench = Bench::in_state("creating");
     bench.apply(TableEvent::Created { table: t(), result: Ok(true) });
     bench.apply(TableEvent::Failed(UPSERT, failure(Cause::Destination)));
-    assert!(bench.topology.quarantined()[0].way_out.contains("--truncate --quarantined d.t`"));
-    for (discard, steps) in [(false, None), (true, Some(vec![Step::Reset]))] {
+    assert!(bench.topology.quarantined()[0].way_out.contains("-c FILE d.t`"));
+    for (discard, steps) in [(false, Some(vec![Step::Create])), (true, Some(vec![Step::Reset]))] {
+        bench.apply(TableEvent::Failed(UPSERT, failure(Cause::Destination)));
         bench.apply(TableEvent::ResyncRequested(vec![(t(), Request::recover(discard))]));
         bench.apply(barrier(10));
         assert_eq!(bench.topology.destination(UPSERT).unwrap().altering().map(|change| change.steps.clone()), steps);

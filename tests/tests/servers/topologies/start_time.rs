@@ -36,6 +36,7 @@ fn a_pipeline_starts_at_the_first_transaction_after_a_time() {
         stops_with(&run(&time, &["run", "--until", "current"]), 0, &[]);
         let mut ids: Vec<_> = rig.rows("up_d", "t").into_iter().map(|row| row[0].clone().unwrap()).collect();
         ids.sort();
-        assert_eq!(ids, ["3", "4"], "{flavor}");
+        // Without commit times, the earlier INSERT may have ended after the time.
+        assert_eq!(ids.join(" "), if flavor == Flavor::Mysql9 { "3 4" } else { "2 3 4" }, "{flavor}");
     }
 }
