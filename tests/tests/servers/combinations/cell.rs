@@ -49,6 +49,8 @@ pub(super) struct Settings {
     /// How many digits the mask keeps at the end.
     pub(super) mask_tail: u32,
     pub(super) shard_prefix: &'static str,
+    /// It is appended to the names of the filter's, the mask's and the partitions' inputs.
+    pub(super) input_suffix: &'static str,
     pub(super) follows_drops: bool,
     /// `exclude = ["note"]`.
     pub(super) excludes: bool,
@@ -101,6 +103,7 @@ impl Cell {
             rejected_flag: 0,
             mask_tail: 4,
             shard_prefix: "",
+            input_suffix: "",
             follows_drops: false,
             excludes: false,
             computes: false,

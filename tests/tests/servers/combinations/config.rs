@@ -71,13 +71,14 @@ fn sections(cell: &Cell) -> String {
     if !table.is_empty() {
         text += &format!("[[table]]\n{matches}\n{table}");
     }
+    let n = settings.input_suffix;
     let shape = lines(&[
         (cell.is_append(), "mode = \"append\""),
         (cell.has(Feature::Shard), &format!("shard = \"{}{{table}}\"", settings.shard_prefix)),
-        (cell.has(Feature::Filter), &format!("filter = \"flag <> {}\"", settings.rejected_flag)),
-        (cell.has(Feature::Mask), &format!("columns.phone = \"mask(phone, 3, {})\"", settings.mask_tail)),
+        (cell.has(Feature::Filter), &format!("filter = \"flag{n} <> {}\"", settings.rejected_flag)),
+        (cell.has(Feature::Mask), &format!("columns.phone{n} = \"mask(phone{n}, 3, {})\"", settings.mask_tail)),
         (cell.has(Feature::KeepDeleted), "keep_deleted = \"true\""),
-        (cell.has(Feature::Partitioned), "partition = { by = \"day\", every = \"month\" }"),
+        (cell.has(Feature::Partitioned), &format!("partition = {{ by = \"day{n}\", every = \"month\" }}")),
         (settings.computes, "columns.twice = \"a * 2\""),
         (settings.renames, "rename = { a = \"amount\" }"),
         (settings.maps_types, "types = { \"bigint unsigned\" = \"bigint\" }"),

@@ -6,6 +6,7 @@
 //! - the target equals its source ([`oracle`]), or `status` names it;
 //! - after the advice of `status` is followed, it equals its source, also after more writes and after a restart ([`settle`]);
 //! - marked rows and histories stay, unless a command removes them ([`kept`]);
+//! - no masked value is in Doris, the state directory or any output ([`secrets`]);
 //! - other tables keep running;
 //! - `check` predicts whether each start succeeds, and which tables it reads or stops ([`prediction`]).
 //!
@@ -31,6 +32,7 @@ mod planted;
 mod prediction;
 mod report;
 mod run;
+mod secrets;
 mod settle;
 mod table;
 

@@ -33,6 +33,11 @@ impl Pipeline {
         self.record
     }
 
+    /// The directory with the state, and what was noted so far.
+    pub(super) fn outputs(&self) -> (&std::path::Path, &str) {
+        (self.home.path(), &self.record)
+    }
+
     pub(super) fn configure(&mut self, config: &str) {
         let file = self.home.path().join("millstream.toml");
         if fs::read_to_string(&file).is_ok_and(|old| old == config) {

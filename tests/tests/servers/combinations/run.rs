@@ -114,9 +114,12 @@ impl<'s> Run<'s> {
         self.write(Step::AfterEvent);
         condition.leave(self)?;
         self.settle(Goal::EqualOrNamed)?;
-        // `check` does not read the binlog.
-        self.compare_prediction(|event| condition == Condition::Purged || !matches!(event.action, Action::Source(_)))?;
-
+        self.search_secrets()?;
+        // `check` does not read the binlog, and does not guess renames.
+        self.compare_prediction(|event| {
+            condition == Condition::Purged && event.name != "rename_inputs"
+                || !matches!(event.action, Action::Source(_))
+        })?;
         self.correct_settings()?;
         self.settle(Goal::Recovered)?;
         self.write(Step::AfterRecovery);
@@ -131,7 +134,8 @@ impl<'s> Run<'s> {
                 cell.fail(loss);
             }
         }
-        self.pipeline.stop()
+        self.pipeline.stop()?;
+        self.search_secrets()
     }
 
     fn events(&mut self) -> Result<(), Stop> {

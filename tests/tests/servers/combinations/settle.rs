@@ -136,6 +136,10 @@ impl Run<'_> {
         if let Some(busy) = busy_table(cell, status) {
             return Some(busy);
         }
+        let reason = table_in(status, &cell.tables[0].to_string())["reason"].as_str().unwrap_or_default();
+        if goal == Goal::EqualOrNamed && cell.combination.event.correction.is_some() && reason.contains("withheld") {
+            return None;
+        }
         let targets = cell.targets();
         let read = |target| oracle::expected(&mut self.source, cell, target, self.shared.time_zone);
         let expected = settling.expected.entry(number).or_insert_with(|| targets.iter().map(read).collect());

@@ -24,6 +24,9 @@ pub(super) enum Step {
     AfterRestart,
 }
 
+/// It must appear nowhere outside the source.
+pub(super) const SECRET: &str = "SECRET";
+
 /// The `uid` of a row that passes every filter and is never changed.
 pub(super) const QUIET_ROW: u32 = 107;
 
@@ -66,6 +69,8 @@ pub(super) struct Table {
     parent: Option<String>,
     /// It was dropped, or renamed to another table of the cell.
     pub(super) is_gone: bool,
+    /// Its `phone` is masked throughout, and contains [`SECRET`].
+    pub(super) has_secrets: bool,
     pub(super) leeway: Leeway,
 }
 
@@ -85,6 +90,7 @@ impl Table {
             options: if kind.has(Feature::MyIsam) { "ENGINE = MyISAM" } else { "" },
             parent,
             is_gone: false,
+            has_secrets: kind.has(Feature::Mask),
             leeway,
         }
     }
@@ -124,7 +130,12 @@ impl Table {
     /// Inserts the rows of a step into a table like this one. Their `uid`s are `base + 1` to `base + 8`.
     pub(super) fn insert(&self, name: &str, step: Step, base: u32) -> String {
         let written = Vec::from_iter(self.columns.iter().filter(|column| !column.origin.is_empty()));
-        let row = |uid| Vec::from_iter(written.iter().map(|column| value(column.origin, step, uid))).join(", ");
+        let row = |uid| {
+            Vec::from_iter(written.iter().map(|column| {
+                value(if self.has_secrets && column.origin == "phone" { SECRET } else { column.origin }, step, uid)
+            }))
+            .join(", ")
+        };
         let names = Vec::from_iter(written.iter().map(|column| column.name)).join(", ");
         format!(
             "INSERT INTO {name} ({names}) VALUES ({});\n",
@@ -181,6 +192,7 @@ fn value(origin: &str, step: Step, uid: u32) -> String {
         "flag" => [1, 1, 0, 2, 2, 1, 1, 2][n as usize - 1].to_string(),
         "day" | "seen" => format!("'2026-0{}-1{}'", 1 + n % 2, origin.len()),
         "phone" => format!("'1385550{uid:04}'"),
+        SECRET => format!("'138{SECRET}{uid:04}'"),
         "parent" if n == 6 => (step as u32).to_string(),
         "parent" => "NULL".to_owned(),
         "a" => (uid + 1000).to_string(),

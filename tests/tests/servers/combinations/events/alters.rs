@@ -31,6 +31,12 @@ pub(super) const EVENTS: &[Event] = &[
         .only(|kind| kind.has(Shard)),
     source("rename_inputs", |cell| {
         in_all_shards(cell, |cell| rename(cell, &[("flag", "flag2"), ("phone", "phone2"), ("day", "day2")]))
+    })
+    .corrected_by(|cell| {
+        // Otherwise the settings follow the renames.
+        if cell.combination.condition == Condition::Purged {
+            cell.settings.input_suffix = "2";
+        }
     }),
     source("swap_columns", |cell| rename(cell, &[("a", "b"), ("b", "a")])),
     source("drop_column", |cell| drop_column(cell, "a")),

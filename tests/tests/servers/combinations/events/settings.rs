@@ -53,7 +53,7 @@ pub(super) const EVENTS: &[Event] = &[
         has_other_rows(cell);
     })
     .only(|kind| kind.has(Filter)),
-    change("toggle_mask", toggle_mask),
+    change("toggle_mask", toggle_mask).after(|cell| cell.tables.iter_mut().for_each(|table| table.has_secrets = false)),
     change("set_mask", |cell| {
         cell.settings.mask_tail = 2;
         differs(cell, "phone");

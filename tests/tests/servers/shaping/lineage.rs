@@ -1,0 +1,152 @@
+//! Masks, exclusions and filters stay with their columns, and add up.
+
+use millstream_tests::server;
+
+use crate::schema_changes::bed::{Bed, assert_says};
+
+const USERS: &str = "CREATE TABLE other (n INT PRIMARY KEY);
+    CREATE TABLE users (id INT PRIMARY KEY, v INT, phone VARCHAR(20), ssn VARCHAR(20), note VARCHAR(20));
+    INSERT INTO users VALUES (1, 1, '1SECRET1', 'SECRET', 'a'), (2, 0, '2', '2', 'SECRET')";
+const PROTECTED: &str =
+    "[[table]]\nmatch = 'DB.users'\nfilter = 'v > 0'\nexclude = ['ssn']\ncolumns.phone = 'mask(phone, 1, 1)'";
+
+fn configure(bed: &mut Bed<'_>, sections: &str) {
+    bed.rig.sink = sections.replace("DB", &bed.database).replace("UP", &bed.up);
+}
+
+fn loaded(sections: &str) -> Option<Bed<'static>> {
+    let mut bed = Bed::new(server::shared()?, server::database(), USERS)?;
+    bed.rig.appends = false;
+    configure(&mut bed, sections);
+    bed.rig.run_well();
+    Some(bed)
+}
+
+fn select(bed: &Bed<'_>, columns: &str, table: &str) -> String {
+    let (_, rows) = bed.rig.sql(&format!("SELECT {columns} FROM {}.{table}", bed.up)).unwrap();
+    Vec::from_iter(rows.into_iter().flatten().flatten()).join(" ")
+}
+
+fn leaks(bed: &Bed<'_>) -> Vec<String> {
+    let (_, tables) = bed.rig.sql(&format!("SHOW TABLES FROM {}", bed.up)).unwrap();
+    tables.into_iter().flatten().flatten().filter(|table| select(bed, "*", table).contains("SECRET")).collect()
+}
+
+#[test]
+fn settings_follow_renames_and_copies_until_the_user_ends_that() {
+    let Some(mut bed) = loaded(PROTECTED) else { return };
+    bed.sql(
+        "CREATE TABLE twin LIKE users; INSERT INTO twin SELECT * FROM users; RENAME TABLE users TO passing;
+         ALTER TABLE passing CHANGE phone tel VARCHAR(20), RENAME COLUMN ssn TO tax, RENAME COLUMN v TO w, RENAME TO members",
+    );
+    bed.rig.run_well();
+    bed.sql("INSERT INTO twin (id, v) VALUES (3, 0); RENAME TABLE members TO people");
+    bed.command(&["run", "--until", "current", "--verify"]);
+    assert_eq!(["twin", "people"].map(|table| select(&bed, "*", table)), ["1 1 1******1 a"; 2]);
+    assert_says(&bed.status_json(), &["keeps the masks, exclusions and filters of"]);
+
+    configure(&mut bed, &format!("{PROTECTED}\n[[table]]\nmatch = 'DB.twin'\ninherit = false"));
+    assert_eq!((bed.rig.run().exit.code, leaks(&bed)), (1, Vec::new()));
+    bed.follow_advice("twin");
+    bed.rig.run_well();
+    assert_eq!(leaks(&bed), ["twin"]);
+}
+
+#[test]
+fn a_reused_name_and_its_retired_column_are_both_protected() {
+    for is_quarantined in [false, true] {
+        let Some(bed) = loaded(PROTECTED) else { return };
+        if is_quarantined {
+            bed.sql("SET binlog_format = STATEMENT; UPDATE users SET v = v + 0");
+        }
+        bed.sql(
+            "ALTER TABLE users RENAME COLUMN phone TO tel, RENAME COLUMN ssn TO tax, RENAME COLUMN v TO w,
+                 ADD phone VARCHAR(20), ADD ssn VARCHAR(20), ADD v INT;
+             INSERT INTO users (id, v, tel, phone, tax, ssn) VALUES (3, 1, '3SECRET3', '4SECRET4', 'SECRET', 'SECRET')",
+        );
+        if is_quarantined {
+            assert_eq!(bed.rig.run().exit.code, 1);
+            bed.follow_advice("users");
+        }
+        bed.command(&["run", "--until", "current", "--verify"]);
+        assert_eq!(
+            (select(&bed, "id, tel, phone", "users"), leaks(&bed)),
+            ("3 3******3 4******4".to_owned(), Vec::new())
+        );
+    }
+}
+
+#[test]
+fn what_may_be_a_hidden_column_after_a_binlog_gap_is_withheld() {
+    for how in ["--rebuild", "--truncate"] {
+        let Some(bed) = loaded(PROTECTED) else { return };
+        bed.sql(
+            "CREATE TABLE members LIKE users; INSERT INTO members SELECT * FROM users;
+             ALTER TABLE members RENAME COLUMN phone TO tel;
+             ALTER TABLE users RENAME COLUMN phone TO tel, ADD phone VARCHAR(20), RENAME COLUMN ssn TO tax, ADD ssn INT",
+        );
+        bed.command(&["resync", "--all", how]);
+        bed.rig.run_well();
+        assert_eq!((select(&bed, "id, note", "members"), leaks(&bed)), ("1 a".to_owned(), Vec::new()), "{how}");
+        assert_says(&bed.status_json(), &["withheld in its place: tel"]);
+    }
+}
+
+#[test]
+fn only_a_resync_confirms_that_a_mask_was_removed() {
+    let Some(mut bed) = loaded(PROTECTED) else { return };
+    configure(&mut bed, "");
+    bed.sql("CREATE TABLE b LIKE users; INSERT INTO b SELECT * FROM users; RENAME TABLE users TO a, b TO users");
+    assert_eq!((bed.rig.run().exit.code, leaks(&bed)), (1, Vec::new()));
+    bed.command(&["resync", &format!("{}.*", bed.database)]);
+    bed.rig.run_well();
+    assert_eq!(leaks(&bed), ["a", "users"]);
+}
+
+#[test]
+fn status_reports_earlier_clear_text_until_its_advice_is_followed() {
+    const MERGED: &str = "[[route]]\nmatch = 'DB.t_*'\nto = 'UP.merged'\nshard = '{table}'\nlast = true";
+    let Some(mut bed) = loaded(MERGED) else { return };
+    bed.sql("CREATE TABLE t_0 LIKE users; CREATE TABLE t_1 LIKE users; INSERT INTO t_0 SELECT * FROM users");
+    bed.rig.run_well();
+    bed.sql("DELETE FROM users WHERE id = 2; DROP TABLE t_0; ALTER TABLE users DROP note");
+    bed.rig.run_well();
+    configure(&mut bed, &format!("{MERGED}\n{}", PROTECTED.replace("users'\nfilter = 'v > 0'", "*'")));
+    let problems = || {
+        bed.rig.run_well();
+        let status: serde_json::Value = serde_json::from_str(&bed.status_json()).unwrap();
+        status["clear_text"].as_array().cloned().unwrap_or_default()
+    };
+    let found = problems();
+    assert_eq!(leaks(&bed).len(), 2);
+    for problem in found {
+        bed.rig.sql(problem["way_out"].as_str().unwrap().split_once("in Doris: ").unwrap().1).unwrap();
+    }
+    assert_eq!((problems(), leaks(&bed)), (Vec::new(), Vec::new()));
+}
+
+#[test]
+fn a_route_adds_to_its_table_and_include_keeps_new_columns_out() {
+    let route = "[[route]]\nmatch = 'DB.users'\nto = 'UP.users'\nlast = true\nfilter = 'id < 4'\n\
+                 columns.phone = 'left(phone, 3)'\ninclude = ['id', 'phone']";
+    let Some(bed) = loaded(&format!("{PROTECTED}\n[[table]]\nmatch = 'DB.u*'\nfilter = 'v = 9'\n{route}")) else {
+        return;
+    };
+    bed.sql("ALTER TABLE users ADD card VARCHAR(9) DEFAULT 'SECRET'; INSERT INTO users (id, v) VALUES (3, 1), (4, 1)");
+    assert_says(&bed.rig.run_well().stderr, &["table[1].filter never takes effect"]);
+    assert_eq!(select(&bed, "*", "users ORDER BY id"), "1 1** 3");
+}
+
+#[test]
+fn rows_are_not_decoded_with_a_later_definition_from_the_catalog() {
+    let Some(bed) = loaded(&format!("{PROTECTED}\n[[route]]\nmatch = 'DB.users'\nto = 'UP.log'\nmode = 'append'"))
+    else {
+        return;
+    };
+    bed.sql(
+        "ALTER TABLE users ADD e ENUM('a', '中') CHARSET latin1; INSERT INTO users (id, v, phone) VALUES (7, 1, '7SECRET7');
+         ALTER TABLE users MODIFY note VARCHAR(20) AFTER v",
+    );
+    assert_eq!((bed.rig.run().exit.code, leaks(&bed)), (1, Vec::new()));
+    assert_eq!(select(&bed, "phone", "users WHERE id = 7"), "7******7");
+}
