@@ -17,7 +17,7 @@ use crate::delivery::TableMode;
 use crate::error::RunError;
 use crate::reason::StopReason;
 use crate::schema::catalog::{Catalog, CatalogTable};
-use crate::schema::hidden::{self, is_among};
+use crate::schema::hidden::is_among;
 use crate::schema::trusted_key;
 
 /// How to use a setting that needs a column which the stream has not seen yet.
@@ -102,6 +102,15 @@ impl StartPlan {
                     await_columns(start, (&stored.schema, &now.schema), &mut notes);
                 }
                 plan.capture(start, table, notes, pending)?;
+            }
+        }
+        for renewal in pending.renewals.iter().filter(|renewal| past == StartMode::Dropped && !renewal.gone) {
+            let table = (&*renewal.database, &*renewal.table);
+            if config.source.tables.captures(table.0, table.1, catalog.case)
+                && !in_catalog.contains_key(&table)
+                && !unusable.contains(&table)
+            {
+                plan.vanished.push((renewal.database.clone(), renewal.table.clone()));
             }
         }
         if config.protects_any() && (past == StartMode::Dropped || pending.may_skip_binlog) {

@@ -10,6 +10,8 @@ use super::layout::Layout;
 use super::offset::Offset;
 use super::survey::Survey;
 use super::{missing, reshape};
+use crate::checkpoint::exposure::Exposure;
+use crate::checkpoint::first_number;
 use crate::checkpoint::{Backend, Remark, Store, StoredTarget};
 use crate::config::{self, Config, SnapshotMode};
 use crate::delivery::{TargetNo, TargetOffset};
@@ -62,6 +64,7 @@ pub(crate) async fn persist<B: Backend>(
              = \"stop\""
         );
     }
+    release_vanished(known, layout).await?;
     if past == StartMode::Dropped {
         // The requests are there until all of this is durable: a crash before that begins it again.
         store.forget_past(era, &stream)?;
@@ -70,11 +73,10 @@ pub(crate) async fn persist<B: Backend>(
         tracing::warn!("resyncing all tables into emptied targets, starting from the current binlog position");
     }
     log_removal(&layout.survey);
-    let protected = config.table_rules.protected_tables();
+    let protected = known.config.table_rules.protected_tables();
     if store.remark::<Vec<String>>(Remark::ProtectedTables)?.unwrap_or_default() != protected {
         store.set_remark(Remark::ProtectedTables, &protected)?;
     }
-    release_vanished(known, layout).await?;
     layout.executor.persist(store)?;
     Ok(new)
 }

@@ -72,6 +72,10 @@ impl World {
             self.survive()?;
         }
         if past == StartMode::Dropped {
+            for table in &plan.vanished {
+                let writes = self.writes_of(TableEvent::Vanished(table.into()));
+                self.store.write_tables(ERA, &writes, Vec::new()).unwrap();
+            }
             self.store.forget_past(ERA, &offset(self.at)).unwrap();
             self.survive()?;
             let writes = self.writes_of(plan.resync_begun(&pending));
