@@ -335,9 +335,9 @@ mod tests {
 
     #[test]
     fn the_filter_runs_first_and_a_mask_alone_accepts_partial_images() {
-        let shape = shape_of(&table("id n"), "filter = \"n <> 'x'\"\ncolumns.n = \"CAST(n AS INT)\"");
-        assert_eq!(shaped(&shape, "", "1 x", false).as_deref(), Ok(""));
-        assert_eq!(shaped(&shape, "", "1 y", false), Err(Fault::Lossy));
+        let shape = shape_of(&table("id n"), "filter = \"n <> '9999999999'\"\ncolumns.n = \"CAST(n AS INT)\"");
+        assert_eq!(shaped(&shape, "", "1 9999999999", false).as_deref(), Ok(""));
+        assert_eq!(shaped(&shape, "", "1 8888888888", false), Err(Fault::Lossy));
         let shape = shape_of(&table("id phone note"), "columns.phone = \"mask(phone, 1, 0)\"");
         assert_eq!(shaped(&shape, "1 - -", "1 - hi", false).as_deref(), Ok("u 1 hi"));
         assert_eq!(shaped(&shape, "1 - -", "1 123 -", false).as_deref(), Ok("u 1 1**"));

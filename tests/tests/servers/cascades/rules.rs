@@ -117,7 +117,7 @@ fn values_of_every_kind_find_their_children() {
         bed.sql(&deletes);
         let log = bed.ends_equal(&[]).stderr;
         let whole: Vec<&str> =
-            log.lines().filter(|line| line.contains("cascade round") && line.contains("whole=true")).collect();
+            log.lines().filter(|line| line.contains("round has ended") && line.contains("rows=")).collect();
         assert!(
             whole.len() == 2 && whole.iter().all(|line| line.contains("folded") || line.contains("label")),
             "{log}"

@@ -43,7 +43,7 @@ fn a_replaced_value_takes_no_path_out_of_the_process() {
     let sections = r#"delivery = "label"
         [[table]]
         match = "DB.poison"
-        columns.secret = "CAST(secret AS INT)"
+        columns.secret = "CAST(concat('9999999999', secret) AS INT)"
         [[table]]
         match = "DB.*"
         columns.secret = "sha256(secret)""#;

@@ -4,6 +4,7 @@ use super::super::cell::Cell;
 use super::super::kind::Feature::{Filter, Keyless, Mask, Shard};
 use super::super::table::Step::BeforeEvent;
 use super::{Event, follow_drops, in_history, settings, source};
+use crate::combinations::condition::Condition;
 
 pub(super) const EVENTS: &[Event] = &[
     source("add_index", |cell| alter(cell, "ADD INDEX (a), COMMENT 'indexed'")),
