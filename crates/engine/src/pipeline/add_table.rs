@@ -238,7 +238,11 @@ impl TablePreparer {
                 Err(ScanError::Wire(e)) if e.is_retryable() || e.is_transport() || e.is_connect() => {
                     return Err(e.into());
                 }
-                found => found.unwrap_or_else(|_| question.definitions.iter().collect()),
+                Err(e) => {
+                    tracing::warn!(reason = %e, "cannot read ahead in the binlog, so the catalog's definition is not used");
+                    question.definitions.iter().collect()
+                }
+                Ok(altered) => altered,
             };
             facts.definitions.extend(unfit.into_iter().map(|name| (name.clone(), None)));
         }

@@ -19,8 +19,8 @@ pub(crate) async fn altered_after_rows<'t>(
     let find = |database: &str, table: &str| tables.iter().find(|(d, t)| case.same(d, database) && case.same(t, table));
     let (mut written, mut altered, mut at) = (BTreeSet::new(), BTreeSet::new(), PositionTracker::new(from.clone()));
     let start = DumpStart::Position { file: from.file.to_string(), position: from.offset };
-    // A dump with the server ID 0 does not end that of the pipeline.
-    let (mut stream, mut decoder) = dump_from(connect, 0, start).await?;
+    // A dump with the pipeline's server ID would end its stream.
+    let (mut stream, mut decoder) = dump_from(connect, fastrand::u32(1 << 31..), start).await?;
     while at.position() < to
         && altered.len() < tables.len()
         && let Some(raw) = stream.next().await?
