@@ -2,7 +2,7 @@
 //! in the state directory. The files are removed when the transaction commits or rolls back, and at the next start.
 
 use std::fs::{self};
-use std::io::{self, Read, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;

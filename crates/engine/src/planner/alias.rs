@@ -27,18 +27,18 @@ fn has(mapping: &RowMapping, name: &str) -> bool {
     mapping.schema().columns.iter().any(|column| column.name.eq_ignore_ascii_case(name))
 }
 
-/// `mapping` with the names that the merged table has.
-pub(super) fn apply<'a>(mapping: RowMapping, aliases: impl Iterator<Item = &'a Alias>) -> RowMapping {
-    aliases.fold(mapping, |mapping, alias| {
-        let mut shape = mapping.to_shape();
-        let column = shape.schema.columns.iter_mut().find(|column| column.name == alias.name);
-        let Some(column) = column.filter(|_| !has(&mapping, &alias.stored)) else { return mapping };
-        column.name.clone_from(&alias.stored);
-        RowMapping::shaped(shape).partitioned(mapping.partition)
-    })
-}
-
 impl TableSpec {
+    /// `mapping` with the names that the merged table `sink` has.
+    pub(super) fn aliased(&self, mapping: RowMapping, sink: (&str, &str)) -> RowMapping {
+        self.aliases.iter().filter(|alias| (&*alias.sink.0, &*alias.sink.1) == sink).fold(mapping, |mapping, alias| {
+            let mut shape = mapping.to_shape();
+            let column = shape.schema.columns.iter_mut().find(|column| column.name == alias.name);
+            let Some(column) = column.filter(|_| !has(&mapping, &alias.stored)) else { return mapping };
+            column.name.clone_from(&alias.stored);
+            RowMapping::shaped(shape).partitioned(mapping.partition)
+        })
+    }
+
     /// Replaces the aliases of a target. `stored` gives the name in Doris of a required column.
     fn set_aliases(
         &mut self,

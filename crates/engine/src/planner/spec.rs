@@ -212,7 +212,7 @@ impl TableSpec {
             }
             None => mapping,
         };
-        Ok(super::alias::apply(mapping, self.aliases.iter().filter(|alias| is_it(&alias.sink))))
+        Ok(self.aliased(mapping, sink))
     }
 
     /// The further key columns that a table which a user has created for the upsert target `sink` needs.

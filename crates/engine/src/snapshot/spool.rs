@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use millstream_binlog::TableSchema;
 use millstream_wire::{ColumnDefinition, Row, RowFormat, Rows};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::snapshot::pool::Failure;
 use crate::snapshot::reader::ROW_OVERHEAD;
