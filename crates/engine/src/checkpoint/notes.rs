@@ -306,6 +306,11 @@ impl TableNotes {
             ),
             listed("columns excluded under their old and new names", &self.excluded),
             listed("the configuration has outdated column names", &self.shaped.stale_names()),
+            self.shaped
+                .stale_names()
+                .iter()
+                .any(|name| name.contains("withheld"))
+                .then(|| "correct the name, or give a withheld column its own entry in \"columns\"".to_owned()),
             listed("skipped helper tables of its online schema migration", &of_tools),
         ];
         parts.into_iter().flatten().reduce(|all, part| format!("{all}; {part}"))

@@ -76,9 +76,9 @@ pub(crate) fn reload(
     for name in &named {
         let successors = ancestry.successors(name, now);
         notes.shaped.adopt((name, is_among(name, &replaced)), &successors, now);
-        let suspect =
-            in_its_place(notes.shaped.present(name), before, &columns).filter(|at| has_gap && !now.key.contains(at));
-        let suspects = Vec::from_iter(suspect.and_then(|at| columns.get(at).cloned()).into_iter().chain(successors));
+        let suspects = in_its_place((notes.shaped.present(name), &named), before, &columns).into_iter().flatten();
+        let suspects = suspects.filter(|at| has_gap && !now.key.contains(at)).filter_map(|at| columns.get(at).cloned());
+        let suspects = Vec::from_iter(suspects.chain(successors));
         if is_among(name, &replaced) {
             notes.shaped.withhold(name, &suspects);
         }
@@ -90,15 +90,23 @@ pub(crate) fn reload(
     notes.excluded.dedup();
 }
 
-/// The column that may have been renamed from `name`, although another one has that name now: a new column at its old
-/// place, or one with which it has changed places.
-fn in_its_place(name: &str, before: &[String], now: &[String]) -> Option<usize> {
+/// The columns that may have been renamed from `name`, although another one has that name now: new columns at its old
+/// place, or one with which it has changed places. The other `named` columns may have moved in the same way.
+fn in_its_place((name, named): (&str, &[String]), before: &[String], now: &[String]) -> Option<Vec<usize>> {
     let (old, new) = (position(name, before)?, position(name, now)?);
     if old != new && now.get(old).is_some_and(|other| position(other, before) == Some(new)) {
-        return Some(old);
+        return Some(vec![old]);
     }
-    let place = before.iter().take(old).rev().find_map(|left| position(left, now)).map_or(0, |at| at.saturating_add(1));
-    now.get(place).filter(|other| !is_among(other, before)).map(|_| place)
+    let is_fixed = |column: &String| is_among(column, before) && !is_among(column, named);
+    let left = before.iter().take(old).rev().filter(|left| is_fixed(left)).find_map(|left| position(left, now));
+    let place = now.iter().enumerate().skip_while(|(at, _)| Some(*at) <= left);
+    let place = Vec::from_iter(place.take_while(|(at, column)| *at != new && !is_fixed(column)));
+    // If it has not moved, the first of them are its renamed neighbors.
+    let has_moved = place.last().is_none_or(|(at, _)| at.saturating_add(1) != new);
+    let neighbors =
+        before.iter().take(old).rev().take_while(|left| !(has_moved || is_fixed(left) && is_among(left, now)));
+    let renamed = neighbors.filter(|left| !is_among(left, now)).count();
+    Some(place.into_iter().filter(|(_, column)| !is_among(column, before)).skip(renamed).map(|(at, _)| at).collect())
 }
 
 /// What a table passes on to one that is made from it.

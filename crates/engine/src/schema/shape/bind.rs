@@ -53,8 +53,13 @@ struct Binder<'b> {
 impl<'b> Binder<'b> {
     /// The ordinal of the column that expressions read for `name`.
     fn input(&self, name: &str) -> Result<usize, String> {
-        let SourceTable { history, schema, .. } = self.table;
-        self.table.find(name, if self.dialect.legacy { history.present(name) } else { history.input(name, schema) })
+        let SourceTable { history, schema, excluded, .. } = self.table;
+        let [latest, first] =
+            [history.input(name, schema), history.present(name)].map(|column| self.table.find(name, column));
+        // A hidden column must not become readable by taking the name of another one.
+        let is_excluded = |column: &Result<usize, String>| column.as_ref().is_ok_and(|at| excluded.contains(at));
+        let is_hidden = history.is_taken_by_secret(name) || is_excluded(&latest) && !is_excluded(&first);
+        if self.dialect.legacy || is_hidden { first } else { latest }
     }
 
     /// The columns that a setting for `name` covers: the one that has the name, and a retired one that had it.

@@ -76,6 +76,11 @@ impl ColumnHistory {
         }
     }
 
+    /// Whether the column that has this name may have the values of another replaced column.
+    pub(super) fn is_taken_by_secret(&self, name: &str) -> bool {
+        self.secret.iter().any(|(of, columns)| *of != name.to_lowercase() && is_among(name, columns))
+    }
+
     /// Each configured name with each column that may have its values.
     pub(crate) fn successors(&self) -> impl Iterator<Item = (&String, &String)> {
         let secret = self.secret.iter().flat_map(|(name, all)| all.iter().map(move |column| (name, column)));

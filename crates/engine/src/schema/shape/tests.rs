@@ -116,3 +116,15 @@ fn a_replaced_column_stays_secret_under_any_name() {
     let dropped = ColumnHistory::default().after(&sections, &names("id phone"), &now, (&[Some(0), None, None], true));
     assert_eq!(shown(&now, &dropped), "id=id a=a b=b");
 }
+
+#[test]
+fn an_expression_does_not_read_a_secret_that_takes_the_name_of_its_input() {
+    let config = config("[[table]]\nmatch = 'd.t'\ncolumns = { phone = 'hash(phone)', label = 'upper(note)' }");
+    let (sections, now) = (config.shapes().of_table(("d", "t"), NameCase::Sensitive), table("id note phone"));
+    let before = ["id", "phone", "note"].map(str::to_owned);
+    let swapped = ColumnHistory::default().after(&sections, &before, &now, (&[0, 1, 2].map(Some), true));
+    assert_eq!(
+        columns(&bound(&config, &now, &swapped, "t").unwrap()),
+        "id=id note=hash(`note`) phone=hash(`phone`) label=upper(`phone`)"
+    );
+}
