@@ -224,7 +224,7 @@ fn tables_far_larger_than_the_memory() {
     // Once more, from the beginning.
     for table in ["large", "pages"] {
         let table = format!("keyless_large.{table}");
-        assert!(command(&rig, &["resync", &table]).stderr.contains("--truncate"));
+        assert!(command(&rig, &["resync", &table]).stderr.contains("--rebuild"));
         let output = command(&rig, &["resync", "--truncate", &table]);
         assert!(output.exit.success(), "{}", output.stderr);
     }

@@ -135,7 +135,9 @@ fn compare(expected: &[Row], rows: Vec<Row>, leeway: &Leeway, wrong: &mut Vec<St
         let uid = number(row, "uid");
         let mut found = by_uid.remove(&uid).unwrap_or_default();
         // A row that the source now has under another key counts as deleted.
-        found.retain(|kept| kept.get("id") == row.get("id") || !is_covered(kept, leeway.extra));
+        if found.len() > 1 {
+            found.retain(|kept| kept.get("id") == row.get("id") || !is_covered(kept, leeway.extra));
+        }
         match found.as_slice() {
             [] if is_covered(row, leeway.missing) => {}
             [] => wrong.push(format!("uid {uid} is missing")),

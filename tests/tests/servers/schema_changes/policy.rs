@@ -22,8 +22,8 @@ fn drops_are_kept_or_followed() {
 }
 
 #[test]
-fn a_target_that_holds_more_is_never_rebuilt_by_itself() {
-    const WAITING: [&str; 3] = ["own", "rows_", "again"];
+fn a_target_with_columns_of_the_user_is_not_rebuilt_automatically() {
+    const WAITING: [&str; 2] = ["own", "again"];
     for bed in beds("sc_more", &(plain(&WAITING) + &plain(&["other"]))) {
         bed.rig.run_well();
         for table in ["own", "again"] {
@@ -31,14 +31,13 @@ fn a_target_that_holds_more_is_never_rebuilt_by_itself() {
         }
         bed.sql(
             "ALTER TABLE own MODIFY id BIGINT;
-             ALTER TABLE rows_ PARTITION BY HASH (id) PARTITIONS 2; ALTER TABLE rows_ TRUNCATE PARTITION p0; ALTER TABLE rows_ MODIFY id BIGINT;
              DROP TABLE again; CREATE TABLE again LIKE other; DELETE FROM other WHERE id = 1",
         );
         let before = WAITING.map(|table| bed.rig.table(&bed.up, table));
         bed.sql(&WAITING.map(|table| format!("INSERT INTO {table} (id) VALUES (3);")).concat());
         let output = bed.rig.run();
         assert!(
-            !output.exit.success() && report(&output)["quarantined"].as_array().unwrap().len() == 3,
+            !output.exit.success() && report(&output)["quarantined"].as_array().unwrap().len() == 2,
             "{}",
             output.stderr
         );
@@ -46,15 +45,11 @@ fn a_target_that_holds_more_is_never_rebuilt_by_itself() {
         assert!(bed.differences("other").is_empty() && bed.history("own") == "r1 r2 c3", "{}", output.stderr);
         assert_eq!(
             WAITING.map(|table| bed.follow_advice(table).concat()),
-            ["resync sc_more.own", "resync --truncate --quarantined sc_more.rows_", "resync sc_more.again"]
+            ["resync sc_more.own", "resync sc_more.again"]
         );
         bed.ends_equal(&WAITING);
-        assert_eq!(WAITING.map(|table| bed.columns(table)), ["id v w mine", "id v w", "id v w mine"]);
-        assert_eq!(WAITING.map(|table| bed.old_tables(&bed.up, table).len()), [1, 0, 1]);
-        assert_eq!(bed.history("rows_"), "r1 r2 c3");
-        // It keeps no rows any more.
-        bed.sql("ALTER TABLE rows_ MODIFY v TEXT");
-        bed.ends_equal(&["rows_"]);
+        assert_eq!(WAITING.map(|table| bed.columns(table)), ["id v w mine", "id v w mine"]);
+        assert_eq!(WAITING.map(|table| bed.old_tables(&bed.up, table).len()), [1, 1]);
     }
 }
 

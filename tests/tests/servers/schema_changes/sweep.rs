@@ -72,6 +72,6 @@ fn a_target_with_kept_rows_is_not_swept() {
         bed.rig.run_well();
         let output = bed.rig.home.finish(Some(&bed.rig.config()), &["resync", "--sweep", "sweep_kept.t"], PATIENCE);
         assert!(!output.exit.success());
-        assert_says(&output.stderr, &["sweep_kept.t", "--sweep would remove them"]);
+        assert_says(&output.stderr, &["sweep_kept.t", "--sweep cannot tell them from stale rows"]);
     }
 }

@@ -24,21 +24,21 @@ fn expressions_follow_their_columns() {
         };
         equals("SELECT id, SHA2(n, 256), UPPER(note) FROM t WHERE level > 0");
 
-        // The names are swapped and the columns move; each expression keeps its column.
+        // The names are swapped and the columns move; a name means the column that has it, if any.
         bed.sql(
             "ALTER TABLE t CHANGE n level DECIMAL(6,2), CHANGE level n DECIMAL(4,1) FIRST, CHANGE note memo VARCHAR(40);
              INSERT INTO t (id, level, memo, n) VALUES (4, 0, REPEAT('x', 40), 1), (5, 1, 'e', 0)",
         );
-        equals("SELECT id, SHA2(level, 256), UPPER(memo) FROM t WHERE n > 0");
+        equals("SELECT id, SHA2(n, 256), UPPER(memo) FROM t WHERE level > 0");
         assert_says(&bed.status(), &["note (now memo)"]);
 
         // The value stays, but its text gets longer.
-        bed.sql("ALTER TABLE t MODIFY level DECIMAL(8,3)");
-        equals("SELECT id, SHA2(level, 256), UPPER(memo) FROM t WHERE n > 0");
+        bed.sql("ALTER TABLE t MODIFY n DECIMAL(8,3)");
+        equals("SELECT id, SHA2(n, 256), UPPER(memo) FROM t WHERE level > 0");
 
         // Rounding takes the row 1 out of the filter, and the binlog has no change for it.
-        bed.sql("ALTER TABLE t MODIFY n DECIMAL(4,0)");
-        equals("SELECT id, SHA2(level, 256), UPPER(memo) FROM t WHERE n > 0");
-        assert_eq!(rows(&bed, "t").len(), 2);
+        bed.sql("UPDATE t SET level = 0.4 WHERE id = 1; ALTER TABLE t MODIFY level DECIMAL(4,0)");
+        equals("SELECT id, SHA2(n, 256), UPPER(memo) FROM t WHERE level > 0");
+        assert_eq!(rows(&bed, "t").len(), 3);
     }
 }

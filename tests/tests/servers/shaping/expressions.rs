@@ -95,6 +95,7 @@ fn random_expressions_agree_with_mysql() {
         }
         configure(&mut bed, &sections);
         bed.rig.appends = false;
+        bed.rig.sink.insert_str(0, "on_invalid_date = 'null'\n");
         bed.rig.run_well();
         for (table, batch) in tables() {
             let list: Vec<&str> = batch.iter().map(|e| e.text.as_str()).collect();

@@ -88,7 +88,7 @@ fn what_may_be_a_hidden_column_after_a_binlog_gap_is_withheld() {
         bed.command(&["resync", "--all", how]);
         bed.rig.run_well();
         assert_eq!((select(&bed, "id, note", "members"), leaks(&bed)), ("1 a".to_owned(), Vec::new()), "{how}");
-        assert_says(&bed.status_json(), &["withheld in its place: tel"]);
+        assert_says(&bed.status_json(), &["withheld in its place: tax, tel"]);
     }
 }
 

@@ -51,12 +51,11 @@ fn shards_that_fail_are_quarantined_alone_and_a_sweep_recovers_each() {
     engine.wait_until("the other shards", || {
         bed.differences().iter().all(|line| ["t_0", "t_2", "t_4"].iter().any(|name| line.starts_with(name)))
     });
-    assert_says(&bed.finish(&["status"]).stdout, &["3 live, 3 quarantined", "--sweep failing.t_2", "the key is"]);
-    assert_says(&bed.finish(&["resync", "failing.t_2"]).stderr, &["add --sweep"]);
+    assert_says(&bed.finish(&["status"]).stdout, &["3 live, 3 quarantined", ".toml failing.t_2", "the key is"]);
 
     bed.sql("ALTER TABLE t_0 DROP PRIMARY KEY, ADD PRIMARY KEY (id); UPDATE t_2 SET day = NULL; DELETE FROM t_2 WHERE id = 1; DELETE FROM t_4 WHERE id <> 2");
     let untouched = bed.numbers("t_1");
-    bed.command(&["resync", "--sweep", "failing.t_0", "failing.t_2", "failing.t_4"]);
+    bed.command(&["resync", "failing.t_0", "failing.t_2", "failing.t_4"]);
     engine.wait_until("history", || bed.history_faults().is_empty());
     bed.stop_when_exact(engine);
     bed.ends_exact();
@@ -125,7 +124,7 @@ fn a_shard_keeps_its_name_until_it_is_emptied() {
     bed.shard = "new/{table}".to_owned();
     assert_says(
         &bed.finish(&["run", "--until", "current"]).stderr,
-        &["has the shard name \"t_0\"", "--truncate named.t_0"],
+        &["has the shard name \"t_0\"", "--rebuild named.t_0"],
     );
     bed.command(&["resync", "--truncate", "named.t_0", "named.t_1"]);
     bed.ends_exact();

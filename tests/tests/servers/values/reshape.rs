@@ -30,7 +30,7 @@ fn another_time_zone_refills_upsert_targets_and_stops_histories() {
         assert_eq!(rows(&bed, "t"), ["1|2024-01-01 08:00:00|6162", "2|2024-06-01 08:00:00|NULL"], "{}", output.stderr);
         assert_eq!(bed.history("t"), "r1 r2");
         for table in ["t", "other"] {
-            assert_eq!(bed.follow_advice(table), [format!("resync --truncate --quarantined val_rezone.{table}")]);
+            assert_eq!(bed.follow_advice(table), [format!("resync val_rezone.{table}")]);
         }
         verify(&bed);
         assert_eq!(bed.history_of("t", &["ts"])[0], [Some("2024-01-01 08:00:00".to_owned())]);
@@ -161,7 +161,7 @@ fn a_new_mask_rebuilds_and_a_removed_one_waits() {
         assert!(!is_open_to_old_releases(&bed));
         let masked = ["1|10|******1", "2|20|******2"];
         assert_eq!(rows(&bed, "t"), masked);
-        assert_eq!(bed.follow_advice("t"), ["resync --truncate --quarantined val_remask.t"]);
+        assert_eq!(bed.follow_advice("t"), ["resync val_remask.t"]);
         verify(&bed);
         assert_eq!(bed.history_of("t", &["phone"]).concat(), ["******1", "******2"].map(|text| Some(text.to_owned())));
 

@@ -27,7 +27,7 @@ fn an_unlogged_schema_change_is_a_difference() {
             assert_has(target["reason"].as_str().unwrap(), &[expected]);
         }
         assert!(bed.status_of("unlogged.t")["verified"]["proved_since"].is_null(), "{change}");
-        assert_has(&bed.says("verify", 3), &["the schema differs", "resync -c millstream.toml --truncate unlogged.t`"]);
+        assert_has(&bed.says("verify", 3), &["the schema differs", "resync -c millstream.toml --rebuild unlogged.t`"]);
         sql(undo);
     }
     sql("MODIFY hidden BIGINT");

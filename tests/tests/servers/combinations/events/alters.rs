@@ -47,6 +47,7 @@ pub(super) const EVENTS: &[Event] = &[
         .corrected_by(settings::toggle_filter),
     source("drop_masked_column", |cell| drop_column(cell, "phone"))
         .only(|kind| kind.has(Mask))
+        .after(settings::without_secrets)
         .corrected_by(settings::toggle_mask),
     source("reuse_dropped_name", |cell| {
         cell.subject().drop_column("a");

@@ -53,7 +53,7 @@ pub(super) const EVENTS: &[Event] = &[
         has_other_rows(cell);
     })
     .only(|kind| kind.has(Filter)),
-    change("toggle_mask", toggle_mask).after(|cell| cell.tables.iter_mut().for_each(|table| table.has_secrets = false)),
+    change("toggle_mask", toggle_mask).after(without_secrets),
     change("set_mask", |cell| {
         cell.settings.mask_tail = 2;
         differs(cell, "phone");
@@ -106,4 +106,9 @@ pub(super) fn toggle_filter(cell: &mut Cell) {
 
 pub(super) fn toggle_mask(cell: &mut Cell) {
     toggle(cell, Mask);
+}
+
+/// For a cell whose mask will be removed.
+pub(super) fn without_secrets(cell: &mut Cell) {
+    cell.tables.iter_mut().for_each(|table| table.has_secrets = false);
 }
