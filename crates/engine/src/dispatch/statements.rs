@@ -228,8 +228,9 @@ impl Dispatcher {
         self.report_effect(&effect, &text);
         let mut tables = self.changed_tables(effect, &text, is_change)?;
         tables.extend(self.idle_tables(statement, &database, &text));
-        for table in tables.iter_mut().filter(|table| table.gone) {
-            table.renamed = renamed(statement, &database, (&table.name, self.names.case));
+        for table in &mut tables {
+            table.renamed =
+                renamed(statement, &database, (&table.name, self.names.case)).filter(|new| *new != table.name);
         }
         // Many need nothing of Doris, and so no pause.
         if let [ChangedTable { follow: Follow::Evolve(_), .. }] = tables.as_slice() {

@@ -5,6 +5,7 @@
 use millstream_doris_sink::client::{Copied, RowSet};
 use millstream_doris_sink::merged::SHARD;
 use millstream_doris_sink::table::ExistingColumn;
+use millstream_doris_sink::table::SEQUENCE_COL;
 use millstream_doris_sink::{DorisClient, Label, Mode, SinkError};
 
 use crate::checkpoint::{Backend, Renewal, Store, TableNotes};
@@ -60,7 +61,11 @@ impl<'a> Removal<'a> {
         (source, fate): (&'a QualifiedName, Fate<'a>),
         last_load: impl Fn(TargetNo) -> Option<Label>,
     ) -> Self {
-        let kept_up_to = topology.source(source).ok().and_then(|source| source.past().kept_up_to());
+        let notes = topology.source(source).ok().map(SourceTable::past);
+        let kept_up_to = notes.and_then(TableNotes::kept_up_to);
+        let keeps_any = notes.is_some_and(|notes| {
+            notes.keeps_rows || notes.keeps_deleted || notes.kept_columns.iter().any(|name| name == DELETED_AT)
+        });
         let follows = config.table_rules.schema(&source.database, &source.table, case).drops == Drops::Follow;
         let empties = !matches!(fate, Fate::Renamed(_)) && follows;
         let moves_within = |table: &QualifiedName| {
@@ -74,7 +79,7 @@ impl<'a> Removal<'a> {
             }
         };
         let heir = if let Fate::Renamed(new) = fate { new } else { None };
-        let heir = heir.filter(|new| kept_up_to.is_some() && !topology.source(new).is_ok_and(SourceTable::is_captured));
+        let heir = heir.filter(|new| keeps_any && !topology.source(new).is_ok_and(SourceTable::is_captured));
         let targets = topology.upserts_of(source).into_iter();
         let targets = targets.filter(|(_, table, shard)| empties || shard.is_some() && moves_within(table));
         let targets = targets.map(|(no, table, shard)| (table, shard, last_load(no))).collect();
@@ -94,14 +99,20 @@ impl<'a> Removal<'a> {
 
     /// The event that gives the kept rows to the shard's new name. It must be stored before they are moved.
     pub(super) fn inheritance<B: Backend>(
-        &self,
+        &mut self,
         store: &Store<B>,
         statement: &str,
     ) -> Result<Option<TableEvent>, RunError> {
-        let (Some(heir), Some(up_to), false) = (self.heir, self.kept_up_to, self.is_empty()) else { return Ok(None) };
+        let Some(heir) = self.heir.filter(|_| !self.is_empty()) else { return Ok(None) };
         let new = || Renewal::new(heir, Vec::new(), TableNotes::default(), statement);
-        let mut renewal = Renewal { gone: false, ..store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new) };
-        renewal.notes.keep_rows(up_to);
+        let mut renewal = store.renewal(&heir.database, &heir.table)?.unwrap_or_else(new);
+        // The rows or deletes of an earlier shard of that name could win against the moved ones.
+        if renewal.gone || !renewal.columns.is_empty() || renewal.statement != statement {
+            self.heir = None;
+            return Ok(None);
+        }
+        self.kept_up_to.into_iter().for_each(|up_to| renewal.notes.keep_rows(up_to));
+        renewal.notes.keeps_deleted = self.config.keeps_deleted((&heir.database, &heir.table), self.case);
         let tables = Vec::from_iter(self.targets.iter().map(|(table, ..)| table.clone()));
         for table in &tables {
             if !renewal.owns(table) {
@@ -152,7 +163,12 @@ impl<'a> Removal<'a> {
         let kept_up_to = if may_be_dropped { Some(i64::MAX) } else { self.kept_up_to };
         let mut archive =
             Archive { has_marks, mark: has_marks.then_some(&self.mark), kept_up_to, ..Archive::default() };
-        if grant(reason, archive).is_none_or(|permit| permit.spared().is_some()) {
+        // Another table may get the old name, and overwrite the marked rows.
+        if has_marks && matches!(self.fate, Fate::Renamed(_)) {
+            let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", kept_up_to.unwrap_or(-1));
+            rescue(client, (rows.matching(&is_kept), &found.columns), heir.as_deref()).await?;
+            archive = Archive::default();
+        } else if grant(reason, archive).is_none_or(|permit| permit.spared().is_some()) {
             let is_live = format!("{DELETED_AT} IS NULL");
             let kept = if has_marks { rows.matching(&is_live) } else { rows }.up_to(archive.kept_up_to.take());
             rescue(client, (kept, &found.columns), heir.as_deref()).await?;

@@ -19,12 +19,14 @@ pub(super) fn rows(doris: &DorisSim, cell: &Cell) -> BTreeSet<String> {
         && !cell.settings.follows_drops
         && !matches!(condition, Condition::Purged | Condition::Snapshot);
     let kept = |row: Row| {
+        // Marked rows move with a renamed shard.
+        let shard = row.get("_ms_shard").map(|shard| shard.trim_end_matches('2'));
         if keeps_partition && row.get("uid")?.ends_with('8') {
-            return Some(format!("uid {} of {:?}", row.get("uid")?, row.get("_ms_shard")));
+            return Some(format!("uid {} of {shard:?}", row.get("uid")?));
         }
         let change = row.get("_ms_op").filter(|op| *op != "r").and_then(|_| row.get("_ms_seq"));
         let when = change.or_else(|| row.get("_ms_deleted_at").filter(|time| *time != "NULL"))?;
-        Some(format!("uid {} of {:?} at {when}", row.get("uid")?, row.get("_ms_shard")))
+        Some(format!("uid {} of {shard:?} at {when}", row.get("uid")?))
     };
     tables.filter_map(|table| oracle::read(doris, &table)).flatten().filter_map(kept).collect()
 }

@@ -166,3 +166,14 @@ fn a_history_survives_changes_of_its_layout_columns_and_shows_truncates() {
         ["r5000000000", "r1 r2 d1 t c5000000000"]
     );
 }
+
+#[test]
+fn rotated_shards_keep_their_marked_rows() {
+    let Some(bed) = upserts(&["t_0", "t_1"], &format!("{KEEP_DELETED}\n{MERGED}")) else { return };
+    bed.rig.run_well();
+    bed.sql("DELETE FROM t_0 WHERE id = 1; DELETE FROM t_1 WHERE id = 2; RENAME TABLE t_0 TO t_2, t_1 TO t_0");
+    bed.command(&["run", "--until", "current", "--verify"]);
+    let conditions = ["_ms_shard = 't_0'", "_ms_shard = 't_1'", "_ms_shard = 't_2'", "_ms_deleted_at IS NOT NULL"];
+    assert_eq!(conditions.map(|condition| ids(&bed, "merged", condition)), ["1", "", "1 2", "1"]);
+    assert_eq!(ids(&bed, &bed.old_tables(&bed.up, "merged")[0], "_ms_shard = 't_1'"), "2");
+}

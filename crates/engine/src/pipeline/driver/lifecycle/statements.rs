@@ -82,7 +82,7 @@ impl<B: Backend> Lifecycle<'_, B> {
         let (TablePreparer { config, case, client, claims, .. }, dispatcher) = (&**preparer, &*self.dispatcher);
         let renamed = changed.renamed.as_ref().filter(|new| dispatcher.wants(&new.database, &new.table));
         let fate = if gone && follow == Follow::Drop { Fate::Dropped } else { Fate::Renamed(renamed) };
-        let removal = Removal::plan((config, *case), dispatcher.topology(), (&name, fate), |no| {
+        let mut removal = Removal::plan((config, *case), dispatcher.topology(), (&name, fate), |no| {
             self.sink.last_label(dispatcher.numbered(no).map_or_else(|| dispatcher.delivery().lane(no), OpenLoad::lane))
         });
         if let Some(event) = removal.inheritance(self.store, &statement)? {
