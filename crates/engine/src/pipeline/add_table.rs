@@ -121,7 +121,7 @@ impl TablePreparer {
         };
         let routes = targets_of(&self.config, &table.schema, self.case, is_history);
         let routes: Vec<_> = routes.into_iter().map(|(route, mode)| (QualifiedName::from(&route), mode)).collect();
-        if ancestry.needs_consent && renewal.is_none() && !request.is_any() {
+        if ancestry.needs_consent && renewal.is_none_or(|renewal| renewal.columns.is_empty()) && !request.is_any() {
             let why = "it was made from a table whose mask or exclusion was removed from the configuration, so it would be \
                        loaded in clear text. Restore the setting, or confirm its removal with a resync";
             return Err(PrepareError::Refused(why.to_owned()));

@@ -140,7 +140,8 @@ pub(super) fn guess_origins(config: &Config, (state, catalog): (&StoredState, &C
         let prefix =
             |old: &str| old.chars().zip(new.table.trim_start_matches('_').chars()).take_while(|(a, b)| a == b).count();
         let alike = Vec::from_iter(known.iter().filter(|(_, old)| is_alike(old)));
-        let longest = alike.iter().map(|((_, old), _)| prefix(old)).max().filter(|chars| *chars >= SHORTEST_PREFIX);
+        let telling = |old: &str| Some(prefix(old)).filter(|chars| *chars >= SHORTEST_PREFIX || *chars > old.len() / 2);
+        let longest = alike.iter().filter_map(|((_, old), _)| telling(old)).max();
         for (old, before) in alike.into_iter().filter(|((_, old), _)| Some(prefix(old)) >= longest) {
             let renewal = pending.renewals.iter().find(|renewal| (&*renewal.database, &*renewal.table) == *old);
             let notes = renewal.map_or_else(|| pending.notes(old.0, old.1), |renewal| renewal.notes.clone());

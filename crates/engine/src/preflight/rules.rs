@@ -64,6 +64,15 @@ fn unmatched(config: &Config, catalog: &Catalog, i: usize, rule: &TableRule, fou
     if catalog.left_out.iter().any(|(database, table, _)| pattern.matches(database, table, case)) {
         return;
     }
+    // Another table inherits its settings.
+    if found
+        .notes
+        .values()
+        .flat_map(|notes| &notes.shaped.origins)
+        .any(|(database, table)| pattern.matches(database, table, case))
+    {
+        return;
+    }
     let may_be_typo = pattern.is_exact() && !is_accounted_for(config, pattern, case, found);
     match rule.hiding_key().filter(|_| may_be_typo) {
         Some(key) => found.problems.push(format!(

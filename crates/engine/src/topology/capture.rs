@@ -291,6 +291,12 @@ impl Topology {
             notes.emptied();
         }
         notes.keeps_rows &= !request.discard || kept_modes.contains(&TableMode::Upsert);
+        if renewal.is_none() && !notes.shaped.origins.is_empty() {
+            let from =
+                Vec::from_iter(notes.shaped.origins.iter().map(|(database, table)| format!("{database}.{table}")))
+                    .join(", ");
+            tracing::warn!(table = %name, from, "unless it has inherit = false, the table inherits masks, exclusions and filters");
+        }
         self.source_mut(name)?.notes = notes;
         let source = self.source(name)?;
         // What replaces a table is filled first, whatever the mode.

@@ -51,7 +51,7 @@ fn what_the_source_has_dropped_stays() {
     server.sql("ALTER TABLE dropped.t DROP PARTITION a; ALTER TABLE dropped.t DROP old; INSERT INTO dropped.t VALUES (101, '')");
     assert_has(
         &bed.says("verify --repair", 0),
-        &["equal: 71 rows", "30 rows kept in Doris", "column old is not compared"],
+        &["equal except for 30 rows only in Doris: 71 rows", "30 rows kept in Doris", "column old is not compared"],
     );
     bed.damage("up_dropped.t", "id = 101", &Damage::add("id", "102"));
     assert_eq!(bed.verify("--repair", 3).ids(), ["102 extra"]);

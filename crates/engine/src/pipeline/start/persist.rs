@@ -24,6 +24,7 @@ use crate::sink::doris::load_log::LoadLog;
 use crate::sink::doris::takeover::Hold;
 use crate::source::identity::check_xa;
 use crate::topology::{AllCommitted, TableEvent, impossible};
+use crate::verify::files::REPAIRS;
 
 /// Stores it. Returns the targets that begin with this start.
 pub(crate) async fn persist<B: Backend>(
@@ -132,6 +133,9 @@ fn store_tables<B: Backend>(
         if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
             exposures.extend(store.remark::<Vec<Exposure>>(Remark::Exposures)?.unwrap_or_default());
             store.set_remark(Remark::Exposures, &exposures)?;
+            if std::fs::remove_file(config.state_dir.join(REPAIRS)).is_ok() {
+                tracing::warn!("removed {REPAIRS}, which may have had the clear text of a column that is hidden now");
+            }
         }
         reshape::apply(reshaped, *era, executor, recovered)?;
         let case = plan.case;

@@ -331,7 +331,10 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
     }
     // The configuration may be an outdated copy.
     if let Some(name) = &found.unmasked {
-        return Err(format!("column `{name}` is no longer replaced or excluded, so it would be loaded in clear text"));
+        return Err(format!(
+            "column `{name}` is no longer replaced or excluded, so it would be loaded in clear text. If that is a \
+             mistake, restore the setting and restart first"
+        ));
     }
     let upsert = target.mode == TableMode::Upsert;
     let keeps_rows = upsert && (target.keeps_rows || forms[0].has_marks());
