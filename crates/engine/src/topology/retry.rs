@@ -45,6 +45,11 @@ impl Topology {
         (self.destination(no).ok()?.is_quarantined() && self.may_retry(no)).then_some((due, attempts))
     }
 
+    /// Whether a quarantined target gets its first automatic retry within half a minute.
+    pub(crate) fn is_retried_soon(&self, no: TargetNo) -> bool {
+        self.policy.first_retry <= Some(30) && matches!(self.next_retry(no), Some((_, 0)))
+    }
+
     /// A target whose retry is due at `now`, and has not begun.
     pub(crate) fn due_retry(&self, now: u64) -> Option<TargetNo> {
         self.retry_times.iter().find(|(_, due)| **due <= now).map(|(no, _)| *no)

@@ -67,8 +67,10 @@ pub(crate) fn list<'n>(
     let mut all = Vec::new();
     for (name, source) in dispatcher.topology().sources() {
         for (no, destination) in dispatcher.topology().targets_of(source) {
-            let refusal =
-                dispatcher.numbered(no).map_or(Some(QUARANTINED), |target| refusal(dispatcher, setup, target));
+            let refusal = dispatcher.numbered(no).map_or_else(
+                || (!dispatcher.topology().is_retried_soon(no)).then_some(QUARANTINED),
+                |target| refusal(dispatcher, setup, target),
+            );
             all.push(report(name.to_string(), destination.name.to_string(), destination.mode, refusal));
         }
         if !source.is_captured() {
@@ -113,6 +115,10 @@ impl Subject {
             dispatcher.targets().find(|t| wanted.ends_with(&t.visible) && is_of_source(t) && t.name() == wanted);
         let Some((index, target)) = found.and_then(|target| Some((dispatcher.find_target(target.no)?, target))) else {
             let known = dispatcher.topology().sources().find(|(name, _)| setup.case.same(&name.to_string(), source));
+            let mut targets = known.into_iter().flat_map(|(_, source)| dispatcher.topology().targets_of(source));
+            if targets.any(|(no, it)| it.name.to_string() == wanted && dispatcher.topology().is_retried_soon(no)) {
+                return Err(Halt::Changed("the target is about to be read again".to_owned()));
+            }
             return Err(match known.map(|(_, source)| &source.state) {
                 Some(CaptureState::Captured { .. }) => Halt::Failed(QUARANTINED.to_owned()),
                 Some(CaptureState::Refused { .. }) => Halt::Failed(NOT_FOLLOWED.to_owned()),
