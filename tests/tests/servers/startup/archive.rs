@@ -177,3 +177,14 @@ fn rotated_shards_keep_their_marked_rows() {
     assert_eq!(conditions.map(|condition| ids(&bed, "merged", condition)), ["1", "", "1 2", "1"]);
     assert_eq!(ids(&bed, &bed.old_tables(&bed.up, "merged")[0], "_ms_shard = 't_1'"), "2");
 }
+
+#[test]
+fn the_scan_of_a_new_table_follows_the_changes_of_the_old_one_in_its_history() {
+    let Some(mut bed) = fixture(&["t"]) else { return };
+    bed.rig.sink = "[[table]]\nmatch = '*.t'\nallow_read_lock = true".to_owned();
+    bed.sql(&format!("GRANT LOCK TABLES ON {}.* TO repl@'%'", bed.database));
+    bed.rig.run_well();
+    bed.sql("DELETE FROM t WHERE id = 1; DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY) ENGINE = MyISAM; INSERT INTO t VALUES (1)");
+    bed.rig.run_well();
+    assert_eq!(bed.history("t"), "r1 r2 d1 r1");
+}

@@ -57,6 +57,7 @@ pub(crate) struct Work {
     pub(crate) present_rows: Option<Vec<(i64, i64)>>,
     /// If its source is read by a full table scan: the sequence number of the next such row.
     pub(crate) next_scan_row: Option<i64>,
+    pub(crate) has_source_key: bool,
     /// For a new table, and with the comments of new columns.
     pub(crate) layout: TableLayout,
 }
@@ -249,11 +250,22 @@ impl Work {
         self.create_beside(&visible, &plan, &extra).await.map(|()| Outcome::Done)
     }
 
+    /// Whether a history has changes of an earlier table that would count as later than the full scan of this one.
+    async fn is_ahead_of_scan(&self) -> Result<bool, SinkError> {
+        let next = self.next_scan_row.filter(|_| self.has_source_key && self.present_rows.is_some());
+        let Some((next, (_, end))) = next.zip(self.notes.history_end).filter(|(next, (_, end))| next < end) else {
+            return Ok(false);
+        };
+        self.client.has_any(self.rows().after(next.checked_sub(1)).up_to(end.checked_sub(1))).await
+    }
+
     async fn adopt(&self) -> Result<Outcome, SinkError> {
         let columns = self.columns_of(&self.plan.table).await?;
         if columns.is_empty() {
             self.create_plain(&self.plan).await?;
             tracing::info!(table = %self.destination.name, "created");
+        } else if self.is_ahead_of_scan().await? {
+            return Ok(Outcome::NeedsRestart);
         } else if self.plan.mode != Mode::Upsert {
             let mut kept = self.kept();
             return Ok(Outcome::Fitted { steps: for_another_table(&self.plan, columns, &mut kept), kept });

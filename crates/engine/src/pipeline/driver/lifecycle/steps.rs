@@ -171,6 +171,7 @@ impl<B: Backend> Lifecycle<'_, B> {
                 members: self.members(&destination.name),
                 mark: target.mapping.shape().and_then(|shape| shape.mark(crate::sink::shaper::now())),
                 last: self.sink.last_label(target.lane()),
+                has_source_key: !table.schema.key.is_empty(),
                 next_scan_row: table.is_whole().then(|| outputs.sequence().upcoming().0),
                 layout,
             },
@@ -187,7 +188,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             Ok(Outcome::NeedsRestart) => {
                 let table = self.dispatcher.topology().source_of(no)?;
                 return Err(RunError::away(format!(
-                    "the full table scan of {table} needs higher sequence numbers than its rows in the merged table have"
+                    "the full table scan of {table} needs higher sequence numbers than its earlier rows in Doris have"
                 )));
             }
             other => other,
