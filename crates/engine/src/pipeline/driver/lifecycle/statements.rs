@@ -8,6 +8,7 @@
 use super::Lifecycle;
 use crate::checkpoint::Marker;
 use crate::checkpoint::Remark;
+use crate::checkpoint::Step;
 use crate::checkpoint::{Backend, LogPlace, StoredTable, TableNotes};
 use crate::config::Drops;
 use crate::config::SchemaPolicy;
@@ -293,7 +294,10 @@ impl<B: Backend> Lifecycle<'_, B> {
             has_watermarks: merge.has_watermarks(target.group),
             rebuilding: target.table != target.visible,
         };
-        change.plan(&standing, notes)
+        let mut plan = change.plan(&standing, notes)?;
+        // The rows of a full table scan that is still to come are numbered below the marker.
+        plan.steps.retain(|step| !matches!(step, Step::Mark(_)) || !change.whole || merge.is_live(target.group));
+        Ok(plan)
     }
 
     /// Rows are decoded and read by the new schema from here on. Chunks that are on their way may have been read on either side.
