@@ -157,7 +157,7 @@ pub(crate) async fn check_xa(control: &mut Connection) -> Result<(), RunError> {
 fn unreadable(at: &dyn core::fmt::Display, e: ScanError) -> RunError {
     let text = format!("source.start: {at} cannot be read: {e}");
     match e {
-        // The server is away, or has ended this dump for another one of the same id.
+        // The server is unreachable, or has ended this dump because another one has the same server ID.
         ScanError::Wire(e) if e.is_retryable() || e.is_transport() || e.is_duplicate_replica() => {
             RunError::away(text).with_source(e)
         }
