@@ -133,8 +133,11 @@ fn store_tables<B: Backend>(
         if !exposures.is_empty() && matches!(config.sink, config::Sink::Doris(_)) {
             exposures.extend(store.remark::<Vec<Exposure>>(Remark::Exposures)?.unwrap_or_default());
             store.set_remark(Remark::Exposures, &exposures)?;
-            if std::fs::remove_file(config.state_dir.join(REPAIRS)).is_ok() {
-                tracing::warn!("removed {REPAIRS}, which may have had the clear text of a column that is hidden now");
+            let why = "which may contain the clear text of a column that is now hidden";
+            match std::fs::remove_file(config.state_dir.join(REPAIRS)) {
+                Ok(()) => tracing::warn!("deleted {REPAIRS}, {why}"),
+                Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
+                Err(e) => tracing::warn!(reason = %e, "cannot delete {REPAIRS}, {why}; delete it manually"),
             }
         }
         reshape::apply(reshaped, *era, executor, recovered)?;
