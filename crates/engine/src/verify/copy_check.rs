@@ -33,8 +33,7 @@ impl Verifier {
         });
         self.is_checking = next.is_some();
         let is_changed = core::mem::replace(&mut state.check, next).is_some() || self.is_checking;
-        // A verification that somebody waits for goes first, and the same task then continues with this one.
-        let restarts = is_changed && state.running().is_none();
+        let restarts = is_changed && state.check_goes_first();
         drop(state);
         if restarts {
             self.restart();

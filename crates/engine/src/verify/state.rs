@@ -165,6 +165,13 @@ impl State {
         self.running().is_some() || self.check.as_ref().and_then(Sweep::current).is_some() || self.continuous.is_some()
     }
 
+    /// Whether the background comparison runs before a user's verification, which would otherwise report the rows that
+    /// it is about to repair.
+    pub(crate) fn check_goes_first(&self) -> bool {
+        let checked = self.check.as_ref().and_then(|check| check.targets.first()).map(|target| &target.table);
+        self.running().is_none_or(|sweep| sweep.targets.iter().any(|target| Some(&target.table) == checked))
+    }
+
     /// The sweep that somebody waits for, unless it is over.
     pub(crate) fn running(&self) -> Option<&Sweep> {
         self.once.as_ref().filter(|sweep| sweep.current().is_some())

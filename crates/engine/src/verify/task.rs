@@ -23,6 +23,9 @@ const REFUSALS: u32 = 5;
 /// Finishes the sweep that somebody waits for; then sweeps for ever, if that is asked for.
 pub(crate) async fn run(link: Link, shared: Arc<Shared>, task: u64) {
     let progress = |slot| Progress { shared: Arc::clone(&shared), task, slot };
+    if shared.lock().check_goes_first() {
+        sweep(&link, &progress(Slot::Check)).await;
+    }
     sweep(&link, &progress(Slot::Once)).await;
     sweep(&link, &progress(Slot::Check)).await;
     let progress = progress(Slot::Continuous);
