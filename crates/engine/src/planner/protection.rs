@@ -133,10 +133,15 @@ pub(super) fn guess_origins(config: &Config, (state, catalog): (&StoredState, &C
     let released =
         pending.renewals.iter().map(|renewal| ((&*renewal.database, &*renewal.table), renewal.columns.clone()));
     let known = std::collections::BTreeMap::from_iter(stored.chain(released));
-    for new in catalog.tables.iter().map(|table| &table.schema).filter(|new| !known.contains_key(&name(new))) {
-        let columns = column_names(new);
-        let is_alike =
-            |old: &[String]| old.iter().filter(|name| columns.contains(name)).count() >= old.len().div_ceil(2);
+    for new in catalog.tables.iter().map(|table| &table.schema) {
+        let (columns, own) = (column_names(new), known.get(&name(new)));
+        if own == Some(&columns) {
+            continue;
+        }
+        let is_alike = |old: &[String]| match own {
+            Some(_) => old == columns,
+            None => old.iter().filter(|name| columns.contains(name)).count() >= old.len().div_ceil(2),
+        };
         let prefix =
             |old: &str| old.chars().zip(new.table.trim_start_matches('_').chars()).take_while(|(a, b)| a == b).count();
         let alike = Vec::from_iter(known.iter().filter(|(_, old)| is_alike(old)));
