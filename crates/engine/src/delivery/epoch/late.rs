@@ -1,5 +1,6 @@
 //! Lets an epoch continue without a slow target, whose loads then join a later checkpoint.
 
+use std::collections::BTreeSet;
 use std::collections::VecDeque;
 
 use super::{Delivery, Late, Phase, PutOff, Step, placed};
@@ -76,7 +77,15 @@ impl Delivery {
     /// Whether a late change is ready for a checkpoint. If so, an epoch must be closed even if it is otherwise empty.
     #[must_use]
     pub fn wants_record(&self) -> bool {
-        self.late.values().filter_map(VecDeque::front).any(|late| !late.recorded && self.is_through(late))
+        let committing = self.committing_lanes();
+        let is_ready = |late: &Late| !committing.contains(&self.lane(late.change.target)) && self.is_through(late);
+        self.late.values().filter_map(VecDeque::front).any(is_ready)
+    }
+
+    /// The lanes with late loads in the last checkpoint. Their next loads wait until those have left it. Otherwise the
+    /// checkpoint of a lane that is always late would list more and more committed loads.
+    fn committing_lanes(&self) -> BTreeSet<TargetNo> {
+        self.recorded_parts().map(|late| self.lane(late.change.target)).collect()
     }
 
     /// Whether all loads are PRECOMMITTED.
@@ -87,9 +96,11 @@ impl Delivery {
 
     /// What was late and is through becomes part of the closed epoch.
     pub(super) fn join(&mut self, epoch: u64) {
+        let committing = self.committing_lanes();
         let mut late = core::mem::take(&mut self.late);
         for (target, late) in &mut late {
-            while late.front().is_some_and(|first| first.recorded || self.is_through(first)) {
+            let takes_more = !committing.contains(&self.lane(*target));
+            while late.front().is_some_and(|first| first.recorded || takes_more && self.is_through(first)) {
                 let Some(first) = late.pop_front() else { break };
                 let forgotten = first.recorded && !self.rules.hold(Broken::LateStaysRecorded);
                 for id in first.loads.iter().filter(|_| !forgotten) {
