@@ -72,7 +72,7 @@ pub(super) fn move_state(pipeline: &Locator, back: bool) -> Result<String, Strin
             let failed =
                 |e: std::io::Error| StoreError::Io { path: local.clone(), action: "written", source: e.into() };
             crate::verify::files::forget(&dir).map_err(failed)?;
-            lease.load_labels()?.iter().try_for_each(|label| loads.download(label))
+            loads.download_all()
         };
         carry(&mut object, (&mut file, to), &me.id, beside).map_err(told)?;
         Store::new(file).clear_remark(Remark::Worker).map_err(|e| e.to_string())

@@ -120,6 +120,7 @@ pub(crate) struct Doris {
 }
 
 pub(crate) struct Flush {
+    bulk_bytes: Option<u64>,
     pub(crate) interval: Option<Duration>,
     pub(crate) bytes: Option<u64>,
 }
@@ -190,6 +191,10 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut values = ValueSettings::default();
     let mut capture = CaptureRules::read(r, &mut of_sink);
     let sink = sink(of_sink, r, &mut values);
+    if let Sink::Doris(doris) = &sink {
+        // Whoever has limited the size of loads has a reason, such as a proxy.
+        pacing.bulk_bytes = doris.flush.bulk_bytes.or_else(|| doris.flush.bytes.map(|_| 0));
+    }
     let route_sections = top.sections(r, "route");
     let any_route = !route_sections.is_empty();
     let mut routing = Routing::default();
@@ -439,7 +444,12 @@ fn endpoints(r: &mut Reading<'_>, s: &mut Section, key: &'static str, port: u16)
 
 fn flush(r: &mut Reading<'_>, s: &mut Section) -> Flush {
     let mut f = s.section(r, "flush");
-    let flush = Flush { interval: pacing::interval(r, &mut f), bytes: f.size(r, "bytes", 64 << 10, 4 << 30) };
+    let bulk_bytes = f.size(r, "bulk_bytes", 0, 1 << 30);
+    if matches!(bulk_bytes, Some(1..65_536)) {
+        r.problems.push(f.key("bulk_bytes"), "must be at least 64KiB, or 0 to disable bulk loads");
+    }
+    let flush =
+        Flush { bulk_bytes, interval: pacing::interval(r, &mut f), bytes: f.size(r, "bytes", 64 << 10, 4 << 30) };
     f.finish(r);
     flush
 }

@@ -10,11 +10,13 @@ use crate::config::{Config, NameCase, Pattern, Route};
 const MAX_INTERVAL: Duration = Duration::from_secs(1800);
 /// Doris' default of `label_num_threshold`: at this rate a database remembers a label for a minute.
 const LOADS_PER_MINUTE: usize = 2000;
+const BULK_BYTES: u64 = 256 << 20;
 const RETRY_QUARANTINED: Duration = Duration::from_secs(60);
 
 /// As far as it was typed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pacing {
+    pub(super) bulk_bytes: Option<u64>,
     pub(super) tables: Vec<(Pattern, Duration)>,
     pub(super) routes: Vec<(Route, Duration)>,
     pub(super) loads_per_minute: Option<i64>,
@@ -62,6 +64,16 @@ impl Config {
             .map(|of| of.1)
             .chain(pacing.routes.iter().map(|of| of.1))
             .fold(self.sink.flush().interval, Ord::min)
+    }
+
+    /// The size of bulk loads, or 0. With `at-least-once`, loads become visible in any order, so a delete could overtake its row.
+    pub(crate) fn bulk_bytes(&self) -> usize {
+        let is_ordered =
+            matches!(&self.sink, super::Sink::Doris(doris) if doris.delivery != super::Delivery::AtLeastOnce);
+        usize::try_from(self.routes.added.pacing.bulk_bytes.unwrap_or(BULK_BYTES))
+            .ok()
+            .filter(|_| is_ordered)
+            .unwrap_or(0)
     }
 
     /// The wait before the first automatic retry of a quarantined target; `None`: there is none.

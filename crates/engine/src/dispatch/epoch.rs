@@ -206,6 +206,7 @@ impl Dispatcher {
         let xa = self.xa.places.close(&self.xa.book, &next.passed, elsewhere);
         let extra = Extra { output_bytes, xa };
         let closed = self.delivery.close(previous, next, changes, extra);
+        self.put_off_bulk_loads();
         self.keep_lanes_late();
         Ok(closed)
     }

@@ -2,6 +2,7 @@
 //! passes rows to the targets. It uses no sockets and no clock.
 
 mod activity;
+mod bulk;
 mod cascades;
 mod epoch;
 mod full_scan;

@@ -35,10 +35,18 @@ impl Dispatcher {
         }
         let (mut first_refused, close_soon) = (None, self.outputs.wants_close());
         let (late, mut lanes) = (self.delivery.late_lanes(), BTreeMap::<TargetNo, Lane>::new());
+        let bulk = self.select_bulk(close, &late);
         for i in self.outputs.turns() {
             let waits = self.outputs.batch_bytes(i) > 0;
             let Some(t) = self.outputs.target_mut(i) else { continue };
             t.throttle.set_behind(late.contains(&t.lane()));
+            if let Some(is_due) = bulk.get(&t.lane()) {
+                t.held = t.loads == 0 && (t.gate.holds_loads() || !is_due && (waits || t.throttle.is_behind()));
+                if !t.held {
+                    t.throttle.taken(now);
+                }
+                continue;
+            }
             let urgent = close_soon && t.partial_updates;
             t.held = if t.loads > 0 {
                 // A target with loads in this epoch has its place in it.

@@ -1,6 +1,7 @@
 //! Encodes rows into one batch per target, and decides when a batch becomes a load.
 
 pub(crate) mod accounting;
+mod bulk;
 mod deferred;
 mod lanes;
 mod large;
@@ -22,6 +23,7 @@ use millstream_doris_sink::{EncodeError, Op, Pushed, RowMeta};
 use crate::delivery::{TargetNo, TxnId};
 use crate::error::RunError;
 use crate::reason::StopReason;
+use crate::sink::bulk::Bulk;
 use crate::sink::encoder_job::{Change, Written};
 use crate::sink::encoder_pool::Encoding;
 use crate::sink::open_load::{OpenLoad, Upload, Writer};
@@ -66,6 +68,7 @@ pub(crate) struct Batcher {
     era: u32,
     targets: Targets,
     lanes: lanes::Lanes,
+    pub(crate) bulk: Bulk,
     /// Targets that had most in memory when that was last looked for, the largest last.
     fullest: Vec<usize>,
     sequence: Sequence,
@@ -130,6 +133,7 @@ impl Batcher {
             era,
             targets: Targets::default(),
             lanes: lanes::Lanes::default(),
+            bulk: Bulk::default(),
             fullest: Vec::new(),
             sequence: Sequence::new(era),
             flush_bytes,
@@ -430,7 +434,7 @@ impl Batcher {
             Ok(Pushed::Whole) if !t.partial_updates => Ok(()),
             Ok(Pushed::Alone) if t.staging.is_some() => Err(t.not_whole()),
             Ok(Pushed::Onto) if t.staging.is_some() => Ok(()),
-            Ok(Pushed::Alone) if t.created || !t.spilled.is_empty() => {
+            Ok(how) if how == Pushed::Alone && t.created || how != Pushed::Whole && !t.spilled.is_empty() => {
                 let why = t.unfindable();
                 t.partial_updates = true;
                 self.fail(target, Failure { why: StopReason::PartialRows, text: why?, cause: Cause::Source }, None);
@@ -609,6 +613,8 @@ impl Batcher {
         // What grows waits in a file, where these cannot.
         let full = if t.partial_updates || t.has_scan_rows {
             self.flush_bytes
+        } else if self.bulk.has(t.lane()) {
+            self.bulk.load_limit().max(load_size(self.flush_bytes, self.loads))
         } else {
             load_size(self.flush_bytes, self.loads)
         };

@@ -2,6 +2,7 @@
 
 pub(crate) mod account;
 pub(crate) mod batcher;
+pub(crate) mod bulk;
 pub(crate) mod deferred;
 pub(crate) mod doris;
 pub(crate) mod encoder_job;

@@ -29,6 +29,7 @@ pub(crate) struct Upload {
     pub(crate) lane: TargetNo,
     /// It was cut from the same batch as the load before it.
     pub(crate) follows: bool,
+    pub(crate) is_bulk: bool,
     /// Set if it has the rows of shards of a merged table.
     pub(crate) shared: Option<Arc<Shared>>,
     pub(crate) label: Label,

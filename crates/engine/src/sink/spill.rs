@@ -31,7 +31,7 @@ pub(crate) fn lost(e: io::Error) -> RunError {
 /// The file's name in the state directory, as long as it has one.
 const NAME: &str = "overflow";
 /// Behind so many bytes another file is begun: what was sent gives its room back as a whole.
-const FILE_BYTES: u64 = 1 << 30;
+const FILE_BYTES: u64 = 1 << 28;
 /// Rows of an upsert load whose keys are compared at a time: some 10 MiB.
 const KEYS_AT_ONCE: u64 = 1 << 18;
 /// Rows of a load that grows here at most. Their keys are read as often as there are [`KEYS_AT_ONCE`] in them.
@@ -197,6 +197,9 @@ pub(crate) struct Spilled {
     replaced: u64,
     /// Least and greatest sequence number.
     seq: Option<(i64, i64)>,
+    /// A key may appear in several parts of the load. Doris keeps the row with the highest sequence number; finding it here
+    /// takes quadratic time.
+    pub(crate) keeps_duplicates: bool,
     /// Set where CSV cannot carry one of the rows.
     to_json: Option<ToJson>,
 }
@@ -264,6 +267,11 @@ impl SpillFile {
         Self { dir, file: Weak::new(), end: 0, hashers: [RandomState::new(), RandomState::new()] }
     }
 
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        let disk = rustix::fs::statvfs(&self.dir).ok().filter(|disk| disk.f_blocks > 0)?;
+        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
     fn file(&mut self) -> io::Result<Arc<File>> {
         if let Some(file) = self.file.upgrade().filter(|_| self.end < FILE_BYTES) {
             return Ok(file);
@@ -298,8 +306,10 @@ impl SpillFile {
         let lines = self.write(|out| rows()?.try_for_each(|row| out.write_all(row.line)))?;
         let hashers = self.hashers.clone();
         let keys = self.write(|out| match mode {
-            Mode::Upsert => rows()?.try_for_each(|row| out.write_all(&Self::key_of(&hashers, &row)?.to_bytes())),
-            Mode::Append => Ok(()),
+            Mode::Upsert if !away.keeps_duplicates => {
+                rows()?.try_for_each(|row| out.write_all(&Self::key_of(&hashers, &row)?.to_bytes()))
+            }
+            _ => Ok(()),
         })?;
         for row in rows()? {
             away.rows = away.rows.saturating_add(1);
@@ -386,7 +396,7 @@ impl SpillFile {
     fn collapsed(&mut self, away: Spilled, mode: Mode) -> io::Result<Option<Waiting>> {
         let Some(seq) = away.seq else { return Ok(None) };
         // Each part has a key once.
-        if mode == Mode::Append || away.parts.len() == 1 {
+        if mode == Mode::Append || away.parts.len() == 1 || away.keeps_duplicates {
             let body = Pieces::of(away.parts.into_iter().map(|part| part.lines));
             return Ok(Some(Waiting {
                 body: LoadBody::Stored(Arc::new(body)),

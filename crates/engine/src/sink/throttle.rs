@@ -72,6 +72,11 @@ impl Throttle {
         may
     }
 
+    /// Whether its rows are due at the next close of any kind.
+    pub(crate) const fn is_hurried(&self) -> bool {
+        self.overdue
+    }
+
     /// An epoch has taken its rows.
     pub(crate) const fn taken(&mut self, now: u64) {
         (self.deadline, self.overdue, self.taken) = (None, false, Some(now));

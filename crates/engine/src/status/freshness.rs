@@ -29,7 +29,9 @@ pub(crate) struct Freshness {
     settled: (u64, Reached),
     /// Targets without which epochs went on, each with the last epoch that it was part of.
     behind: BTreeMap<TargetNo, (u64, Reached)>,
-    /// The earliest of these.
+    /// What targets reach when their bulk loads of an epoch are committed.
+    later: BTreeMap<(TargetNo, u64), (u64, Reached)>,
+    /// The earliest entry of `behind`.
     oldest: Option<Reached>,
     /// The first moment that became known: what stands for the start.
     first: Option<Time>,
@@ -39,7 +41,14 @@ impl Freshness {
     /// Everything in `passed` is committed.
     pub(crate) fn new(passed: SourceOffset) -> Self {
         let start = Reached { passed: Arc::new(passed), ..Reached::default() };
-        Self { closed: None, settled: (0, start), behind: BTreeMap::new(), oldest: None, first: None }
+        Self {
+            closed: None,
+            settled: (0, start),
+            behind: BTreeMap::new(),
+            later: BTreeMap::new(),
+            oldest: None,
+            first: None,
+        }
     }
 
     /// The stream has begun here: nothing before it is missing.
@@ -57,11 +66,24 @@ impl Freshness {
         self.closed.is_some()
     }
 
+    /// A target reaches the end of the closed epoch when its loads of that epoch are committed.
+    pub(crate) fn follows_later(&mut self, target: TargetNo, epoch: u64) {
+        self.later.extend(self.closed.clone().map(|end| ((target, epoch), (self.settled.0.saturating_add(1), end))));
+    }
+
+    /// Advances such targets, given the epoch of each target's first uncommitted load.
+    pub(crate) fn catch_up(&mut self, uncommitted: &BTreeMap<TargetNo, u64>) {
+        let done =
+            self.later.extract_if(.., |(target, epoch), _| uncommitted.get(target).is_none_or(|first| first > epoch));
+        self.behind.extend(done.map(|((target, _), reached)| (target, reached)));
+    }
+
     /// The closed epoch, if there is one, is committed for all targets but these.
     pub(crate) fn settle(&mut self, without: impl Iterator<Item = TargetNo>) {
         let Some(end) = self.closed.take() else { return };
         let stands = |target| (target, self.behind.get(&target).unwrap_or(&self.settled).clone());
         self.behind = without.map(stands).collect();
+        self.later.retain(|(target, _), _| self.behind.contains_key(target));
         self.settled = (self.settled.0.saturating_add(1), end);
         self.find_oldest();
     }

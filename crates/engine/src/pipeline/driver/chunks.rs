@@ -341,6 +341,7 @@ impl<B: Backend> Driver<'_, B> {
         for (captured, id) in self.dispatcher.to_read(false) {
             if self.chunks.cutting.contains(&id)
                 || self.chunks.altered.get(&id).is_some_and(|(_, until, _)| now < *until)
+                || self.dispatcher.waits_for_bulk_loads(id, |no| self.commits.stuck.contains_key(&no))
                 || self.xa.unlogged.keeps_out(id, &self.dispatcher)
             {
                 continue;

@@ -176,12 +176,14 @@ impl<B: Backend> Driver<'_, B> {
     /// Closes the filling epoch, between transactions, if that is due.
     pub(super) fn close_epoch(&mut self, now: Instant) -> Result<(), RunError> {
         let clock = self.commits.clock(now);
+        let drains = self.dispatcher.outputs().bulk.is_active() && self.lifecycle().wants_barrier();
+        let is_bulk_due = self.dispatcher.update_bulk(|no| self.commits.stuck.contains_key(&no), drains);
         let close = match self.commits.schedule.due(clock) {
             _ if !self.dispatcher.delivery().may_close() => return Ok(()),
             _ if self.ending || self.pausing => Close::Flush,
             _ if self.dispatcher.outputs().wants_close() => Close::Regular,
             Some(close) => close,
-            None if self.hurry_for_verifier(clock) => Close::Overflow,
+            None if is_bulk_due || self.hurry_for_verifier(clock) => Close::Overflow,
             None => return Ok(()),
         };
         self.sink.flush_lines(self.dispatcher.outputs_mut().lines_mut())?;
@@ -380,6 +382,7 @@ impl<B: Backend> Driver<'_, B> {
         let here = Subject::Record { epoch: permit.epoch() };
         self.commits.recording = None;
         self.dispatcher.delivery_mut().recorded(permit);
+        self.dispatcher.put_off_bulk_loads();
         self.sink.forget(self.dispatcher.delivery().superseded());
         Ok(self.hooks.at(Point::AfterRecord, here).await?)
     }

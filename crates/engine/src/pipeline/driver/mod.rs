@@ -349,8 +349,11 @@ impl<B: Backend> Driver<'_, B> {
 
     /// Whether more of the stream may be judged now.
     fn may_read(&self) -> bool {
-        let closing =
-            self.ending || self.reporter.paused().stream || self.pausing || self.dispatcher.outputs().wants_close();
+        let closing = self.ending
+            || self.reporter.paused().stream
+            || self.pausing
+            || self.dispatcher.outputs().wants_close()
+            || self.dispatcher.outputs().bulk.pauses_stream();
         if closing && !self.dispatcher.is_inside() {
             return false;
         }

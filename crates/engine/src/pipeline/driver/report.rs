@@ -128,6 +128,10 @@ impl<B: Backend> Driver<'_, B> {
         let (passed, position) =
             (Arc::new(self.dispatcher.closed_at().passed.clone()), self.dispatcher.merge().position().cloned());
         self.reporter.freshness.closed(Reached { passed, position, as_of: self.read_as_of() });
+        let epoch = self.dispatcher.delivery().filling().saturating_sub(1);
+        for load in self.dispatcher.outputs().bulk.loads().filter(|load| load.epoch == epoch) {
+            self.reporter.freshness.follows_later(load.target, epoch);
+        }
     }
 
     /// Notes the end of the closed epoch, if it is over.
@@ -141,6 +145,9 @@ impl<B: Backend> Driver<'_, B> {
                 t.held || delivery.is_late(t.no) || was_late
             });
             let without: Vec<_> = if freshness.is_closed() { without.map(|t| t.no).collect() } else { Vec::new() };
+            if !without.is_empty() {
+                freshness.catch_up(&delivery.first_uncommitted());
+            }
             freshness.settle(without.into_iter());
         }
     }
@@ -154,6 +161,8 @@ impl<B: Backend> Driver<'_, B> {
             }
             None => self.session.board.connected(Side::Doris),
         }
+        let lag = self.read_as_of().map_or(0.0, |as_of| Time::now().since(as_of));
+        self.dispatcher.outputs_mut().bulk.observe(self.commits.clock(now), lag);
         let wait = self.wait();
         let (as_of, dispatcher, reporter) = (self.read_as_of(), &self.dispatcher, &mut self.reporter);
         let first = dispatcher.activity().times().map(|(first, _)| reporter.local(first)).or(as_of);

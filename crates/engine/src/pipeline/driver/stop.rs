@@ -55,6 +55,8 @@ impl<B: Backend> Driver<'_, B> {
         let reads = !paused.is_any() && !dispatcher.is_live();
         let wait = if !self.commits.stuck.is_empty() {
             Wait::Long("Doris to accept the loads of a table")
+        } else if dispatcher.outputs().bulk.loads().next().is_some() {
+            Wait::Long("Doris to finish a bulk load")
         } else if !dispatcher.delivery().is_at_rest() {
             Wait::Short("Doris to commit the loads of an epoch")
         } else if self.dispatcher.topology().is_altering() {

@@ -13,6 +13,7 @@ use crate::pipeline::start::offset::Offset;
 use crate::pipeline::start::survey::Survey;
 use crate::pipeline::start::{RetryState, lines};
 use crate::planner::StartPlan;
+use crate::sink::bulk::Bulk;
 use crate::source::identity::{SourceFacts, prints_plain_doubles, unavailable, unread};
 
 use crate::cascades::Scope;
@@ -165,6 +166,7 @@ impl Stream<'_> {
         let delivery = Delivery::new(era, last_epoch.saturating_add(1));
         let flush_bytes = usize::try_from(config.sink.flush().bytes).unwrap_or(usize::MAX);
         let mut outputs = Batcher::new(state.pipeline, era, flush_bytes, config.state_dir.clone());
+        outputs.bulk = Bulk::new(config.bulk_bytes());
         outputs.set_room(limits.output);
         outputs.set_log_values(config.operation().log_values);
         let mut merge = Merge::new(begin.clone(), start_fence, rules);

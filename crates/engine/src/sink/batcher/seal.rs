@@ -31,9 +31,7 @@ impl Batcher {
     /// A target whose batch has most in memory; of thousands, one of those that have.
     pub(crate) fn largest(&mut self) -> Option<usize> {
         // While its table is changed a target gets no load: rows that cannot be spilled stay in memory.
-        let stays = |t: &OpenLoad| {
-            t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows || t.spilled.rows() >= MOST_ROWS)
-        };
+        let stays = |t: &OpenLoad| t.gate.holds_loads() && (t.partial_updates || t.has_scan_rows);
         let movable = |this: &Self, i: usize| this.target(i).is_some_and(|t| !stays(t)) && this.bytes_here(i) > 0;
         while let Some(next) = self.fullest.pop() {
             if movable(self, next) {
@@ -50,14 +48,21 @@ impl Batcher {
     /// many: its rows wait in a file. `false`: it is to be cut.
     pub(crate) fn spill(&mut self, target: usize) -> Result<bool, RunError> {
         self.join_encoders()?;
+        if self.is_bulk(target) {
+            return self.put_away(target);
+        }
         let limit = self.load_limit(target);
         // What has grown beyond memory can only gather there.
         let limit = if limit > self.flush_bytes { limit } else { limit / 2 };
         let small = self.batch_bytes(target) < limit;
         // Nor would it be taken soon where the others do not wait for its target.
         let behind = self.targets.get(target).is_some_and(|t| t.throttle.is_behind() || t.gate.holds_loads());
-        let may =
-            |t: &&OpenLoad| (small || behind) && !t.partial_updates && !t.has_scan_rows && t.spilled.rows() < MOST_ROWS;
+        let may = |t: &&OpenLoad| {
+            (small || behind)
+                && !t.partial_updates
+                && !t.has_scan_rows
+                && (t.spilled.rows() < MOST_ROWS || t.gate.holds_loads())
+        };
         // Each active target may need a load at the epoch's end.
         let is_shared = self.targets.get(target).is_some_and(|t| t.shared_lane.is_some());
         let few_loads = self.loads.max(if is_shared { 0 } else { self.targets.count_active() }) < SMALL_LOADS;
@@ -69,7 +74,9 @@ impl Batcher {
 
     /// Moves a target's batch to the file; `false` if it has none.
     pub(super) fn put_away(&mut self, target: usize) -> Result<bool, RunError> {
+        let is_bulk = self.is_bulk(target);
         let Some(t) = self.targets.get_mut(target) else { return Ok(false) };
+        t.spilled.keeps_duplicates |= is_bulk || t.spilled.rows() >= MOST_ROWS;
         let Writer::Doris { batch, .. } = &mut t.writer else { return Ok(false) };
         if batch.is_empty() {
             return Ok(false);
@@ -90,6 +97,12 @@ impl Batcher {
         done: Vec<KeyRange>,
     ) -> Result<(), RunError> {
         self.join_encoders()?;
+        let is_bulk = self.is_bulk(target);
+        if is_bulk {
+            self.put_away(target)?;
+        } else {
+            self.count_for_bulk(target, done != [KeyRange::default()]);
+        }
         let Some(t) = self.targets.get_mut(target).filter(|t| t.gate.takes_rows()) else { return Ok(()) };
         let Writer::Doris { batch, plan, encoder } = &mut t.writer else { return Ok(()) };
         let full = core::mem::replace(batch, Batch::new(sink_mode(t.mode)));
@@ -157,7 +170,10 @@ impl Batcher {
                 }
                 body => body,
             };
-            let (sums, huge) = (sums.take(), if t.throttle.is_behind() { 0 } else { body.huge });
+            let (sums, huge) = (sums.take(), if is_bulk || t.throttle.is_behind() { 0 } else { body.huge });
+            if is_bulk {
+                self.bulk.sealed(id, usize::try_from(body_of.size()).unwrap_or(usize::MAX));
+            }
             self.uploads_memory = waiting.saturating_add(body_of.memory());
             let (lane, follows, rows) = (t.shared_lane.unwrap_or(t.no), index > 0, body.rows);
             self.uploads.push(Upload {
@@ -165,6 +181,7 @@ impl Batcher {
                 target,
                 lane,
                 follows,
+                is_bulk,
                 shared: None,
                 label,
                 columns,

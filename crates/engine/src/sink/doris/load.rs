@@ -8,6 +8,7 @@ use millstream_doris_sink::client::{DorisClient, Load, LoadBody, LoadStyle, Load
 use millstream_doris_sink::request::TwoPhase;
 use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::{Format, GroupCommit, Label, SinkError};
+use tokio::sync::Semaphore;
 
 use crate::delivery::{LoadId, LoadRecord};
 use crate::error::RunError;
@@ -33,9 +34,17 @@ const MAX_GROUPED_BYTES: usize = 1 << 20;
 type Tell<'t> = &'t (dyn Fn(&str) + Send + Sync);
 
 impl DorisSink {
+    fn slots(&self, is_bulk: bool) -> Arc<Semaphore> {
+        Arc::clone(if is_bulk { &self.bulk_slots } else { &self.slots })
+    }
+
     pub(crate) fn upload(&mut self, target: &OpenLoad, mut upload: Upload) {
         let (id, same) = (upload.id, upload.clone());
-        let (client, slots) = (Arc::clone(&self.client), Arc::clone(&self.slots));
+        let (client, slots) = (Arc::clone(&self.client), self.slots(upload.is_bulk));
+        let saving = Arc::clone(&self.saving);
+        if upload.is_bulk && matches!(self.strategy, CommitStrategy::Ahead(_)) {
+            self.saved_bulk.insert(id, upload.body.size());
+        }
         let hooks = self.hooks.clone();
         let (database, table) = (target.database.clone(), target.table.clone());
         let partial = upload.columns.is_some();
@@ -57,6 +66,7 @@ impl DorisSink {
                 let result = async {
                     hooks.at(Point::BeforeLoad, here).await?;
                     let head = Head { columns, csv: format? == Format::Csv, partial, rows: upload.rows };
+                    let _turn = if upload.is_bulk { saving.acquire().await.ok() } else { None };
                     keep(load_log, upload.label, head, upload.body).await?;
                     hooks.at(Point::AfterLoad, here).await?;
                     Ok(Uploaded { txn: LoadRecord::AHEAD, too_many_versions: 0 })
@@ -173,12 +183,13 @@ impl DorisSink {
 
     /// Sends a load whose label and bytes are durable.
     pub(crate) fn load_ahead(&mut self, load_log: LoadLog, target: &OpenLoad, id: LoadId, label: String) {
-        let (client, hooks, slots) = (Arc::clone(&self.client), self.hooks.clone(), Arc::clone(&self.slots));
+        let bulk_bytes = self.saved_bulk.remove(&id);
+        let (client, hooks, slots) = (Arc::clone(&self.client), self.hooks.clone(), self.slots(bulk_bytes.is_some()));
         let (before, owned) = (self.last.get(&target.lane()).cloned(), Arc::clone(&self.owned));
         let ahead = Ahead { database: target.database.clone(), table: target.table.clone(), label };
         let flights = self.flights.clone();
         let task = self.tasks.spawn(async move {
-            let way = flights.begin(id, 0, slots.acquire_owned().await.ok());
+            let way = flights.begin(id, bulk_bytes.unwrap_or(0), slots.acquire_owned().await.ok());
             let here = Subject::Load { load: id, database: &ahead.database, table: &ahead.table };
             let result = async {
                 hooks.at(Point::BeforeCommit, here).await?;

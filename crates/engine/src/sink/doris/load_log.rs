@@ -1,7 +1,9 @@
 //! The load log, which stores load bodies before they are sent. With `delivery = "label"`, a load is sent only after
 //! its label and bytes are durable, so that a restart sends the same bytes with the same label.
 
+use std::collections::BTreeSet;
 use std::fs::File;
+use std::io::Read;
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,6 +15,24 @@ use crate::checkpoint::remote::Lease;
 use crate::checkpoint::{FileBackend, StoreError};
 use crate::config::state_dir::LOADS;
 use crate::sink::spill::Pieces;
+
+/// In the object store, a larger file is stored in parts, so that it is never in memory as a whole.
+const MAX_OBJECT: u64 = 32 << 20;
+/// Only the last part is shorter. It may be empty.
+const PART: u64 = 8 << 20;
+
+fn part_name(label: &str, index: u64) -> String {
+    format!("{label}.{index}")
+}
+
+/// The objects for a file of this size.
+fn object_names(label: &str, size: u64) -> Vec<String> {
+    if size <= MAX_OBJECT {
+        vec![label.to_owned()]
+    } else {
+        (0..=size / PART).map(|index| part_name(label, index)).collect()
+    }
+}
 
 /// What is kept beside the bytes: a later run may be configured to write others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,22 +69,53 @@ impl LoadLog {
     /// Copies a body that was kept to the object store; durable when it returns.
     pub(crate) fn upload(&self, label: &str) -> Result<(), StoreError> {
         let Some(lease) = &self.lease else { return Ok(()) };
-        let body = self.path(label).and_then(std::fs::read).map_err(|e| self.failed("read", e))?;
-        lease.put_load(label, &body.into())
+        let failed = |e| self.failed("read", e);
+        let file = self.path(label).and_then(File::open).map_err(failed)?;
+        let size = file.metadata().map_err(failed)?.len();
+        let length = if size <= MAX_OBJECT { size } else { PART };
+        for name in object_names(label, size) {
+            let mut body = Vec::with_capacity(usize::try_from(length).unwrap_or(0));
+            (&file).take(length).read_to_end(&mut body).map_err(failed)?;
+            lease.put_load(&name, &body.into())?;
+        }
+        Ok(())
     }
 
-    /// Brings a body from the object store, if that has it.
+    /// Brings a body from the object store, if that has all of it.
     pub(crate) fn download(&self, label: &str) -> Result<(), StoreError> {
-        let Some(body) = self.lease.as_ref().map(|lease| lease.load(label)).transpose()?.flatten() else {
-            return Ok(());
-        };
-        let write = || {
-            let mut file = FileBackend::create_private(&self.path(label)?)?;
-            file.write_all(&body)?;
+        let Some(lease) = &self.lease else { return Ok(()) };
+        let failed = |e| self.failed("written", e);
+        let path = self.path(label).map_err(failed)?;
+        let incomplete = self.folder.with_extension("download");
+        let mut file = FileBackend::create_private(&incomplete).map_err(failed)?;
+        if let Some(body) = lease.load(label)? {
+            file.write_all(&body).map_err(failed)?;
+        } else {
+            for index in 0.. {
+                let Some(part) = lease.load(&part_name(label, index))? else {
+                    return std::fs::remove_file(incomplete).map_err(failed);
+                };
+                file.write_all(&part).map_err(failed)?;
+                if (part.len() as u64) < PART {
+                    break;
+                }
+            }
+        }
+        let finish = || {
             file.sync_data()?;
+            std::fs::create_dir_all(&self.folder)?;
+            std::fs::rename(&incomplete, &path)?;
             File::open(&self.folder)?.sync_all()
         };
-        write().map_err(|e| self.failed("written", e))
+        finish().map_err(failed)
+    }
+
+    /// Brings all bodies from the object store.
+    pub(crate) fn download_all(&self) -> Result<(), StoreError> {
+        let names = self.lease.as_ref().map(Lease::load_labels).transpose()?.unwrap_or_default();
+        BTreeSet::from_iter(names.iter().filter_map(|name| name.split('.').next()))
+            .into_iter()
+            .try_for_each(|label| self.download(label))
     }
 
     /// The labels of the bodies on this machine.
@@ -117,7 +168,10 @@ impl LoadLog {
 
     /// Forgets one body.
     pub(crate) fn forget(&self, label: &str) {
-        self.lease.iter().for_each(|lease| lease.forget_load(label));
+        if let Some(lease) = &self.lease {
+            let size = self.path(label).and_then(std::fs::metadata).map_or(0, |file| file.len());
+            object_names(label, size).iter().for_each(|name| lease.forget_load(name));
+        }
         // What stays is forgotten by the next start.
         if let Ok(path) = self.path(label) {
             let _gone = std::fs::remove_file(path);

@@ -47,6 +47,8 @@ use txn::{Labels, all_visible, is_committed, sweep};
 
 /// Loads on their way at the same time, and as many commits.
 const CONCURRENT_LOADS: usize = 8;
+/// Bulk loads have slots of their own, so that they never keep a small load waiting.
+const CONCURRENT_BULK_LOADS: usize = 4;
 /// A staging table is emptied after so many rows, or epochs: what is moved only takes room, and each time costs Doris a version.
 const STAGED_ROWS: u64 = 2_000_000;
 const STAGED_EPOCHS: u32 = 64;
@@ -86,6 +88,11 @@ pub(crate) struct DorisSink {
     aborts: usize,
     slots: Arc<Semaphore>,
     commit_slots: Arc<Semaphore>,
+    bulk_slots: Arc<Semaphore>,
+    /// Lets one bulk load at a time be copied into the load log.
+    saving: Arc<Semaphore>,
+    /// The sizes of the bulk loads in the load log that have not been sent.
+    saved_bulk: BTreeMap<LoadId, u64>,
     flights: Flights,
     partitions: PartitionMonitor,
     publishing: Publishing,
@@ -135,6 +142,9 @@ impl DorisSink {
             aborts: 0,
             slots: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
             commit_slots: Arc::new(Semaphore::new(CONCURRENT_LOADS)),
+            bulk_slots: Arc::new(Semaphore::new(CONCURRENT_BULK_LOADS)),
+            saving: Arc::new(Semaphore::new(1)),
+            saved_bulk: BTreeMap::new(),
             flights: Flights::default(),
             partitions: PartitionMonitor::default(),
             uploads: BTreeMap::new(),

@@ -1,0 +1,61 @@
+//! Applies [bulk mode](crate::sink::bulk) to the targets' batches.
+
+use std::collections::BTreeMap;
+
+use super::Batcher;
+use crate::delivery::TargetNo;
+use crate::sink::bulk::Collected;
+use crate::sink::open_load::OpenLoad;
+
+impl OpenLoad {
+    /// Partial rows cannot be spilled. Full scans and atomic databases depend on the order of their epochs.
+    const fn allows_bulk(&self) -> bool {
+        !self.partial_updates && !self.has_scan_rows && self.staging.is_none()
+    }
+}
+
+impl Batcher {
+    #[inline]
+    pub(super) fn is_bulk(&self, target: usize) -> bool {
+        self.target(target).is_some_and(|t| self.bulk.has(t.lane()) && t.allows_bulk())
+    }
+
+    /// Counts a batch that is about to become an ordinary load, and starts bulk mode for the rows after it.
+    pub(super) fn count_for_bulk(&mut self, target: usize, is_in_snapshot: bool) {
+        let bytes = self.batch_bytes(target);
+        let Some(t) = self.targets.get(target) else { return };
+        if !t.allows_bulk() {
+            if t.shared_lane.is_some() || self.bulk.has(t.no) {
+                self.bulk.exclude(t.lane());
+            }
+        } else if self.bulk.count(t.lane(), bytes, is_in_snapshot) {
+            let needed = self.bulk.disk_bytes() as u64;
+            if self.spill_file.free_bytes().is_some_and(|free| free < needed) {
+                tracing::warn!(
+                    table = t.name(),
+                    "sending small loads, because the state directory has less than {} MiB free. Add disk space or lower \
+                     sink.flush.bulk_bytes, and restart",
+                    needed >> 20
+                );
+                self.bulk.exclude(t.lane());
+            } else {
+                tracing::info!(
+                    table = t.name(),
+                    "switching to bulk loads; this table can lag by a minute plus the load time"
+                );
+                self.bulk.start(t.lane());
+            }
+        }
+    }
+
+    /// The rows that each bulk table has ready for a load.
+    pub(crate) fn collected(&self) -> BTreeMap<TargetNo, Collected> {
+        let mut all = BTreeMap::from_iter(self.bulk.lanes().map(|lane| (lane, Collected::default())));
+        for (index, t) in self.active().filter(|(_, t)| !t.gate.holds_loads()) {
+            let Some(table) = all.get_mut(&t.lane()) else { continue };
+            table.bytes = table.bytes.saturating_add(self.batch_bytes(index));
+            table.is_urgent |= t.loads > 0 || t.throttle.is_hurried() || t.partial_updates && self.close_soon;
+        }
+        all
+    }
+}

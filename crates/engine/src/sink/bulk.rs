@@ -1,0 +1,240 @@
+//! Decides which tables get bulk loads, and when. Does no I/O; times are milliseconds on a monotonic clock.
+//!
+//! Every load adds a version to every tablet of its table. A large snapshot or backlog is therefore collected in the
+//! spill file, and sent in few large loads. Epochs do not wait for these loads, so other tables stay fresh.
+
+use std::collections::BTreeMap;
+
+use crate::delivery::{LoadId, TargetNo};
+
+/// The longest time that rows wait for a bulk load to fill.
+const MAX_WAIT: u64 = 60_000;
+/// The bytes on disk, in bulk loads, at which snapshot reads pause and at which the binlog stream pauses.
+const SNAPSHOT_CAP: usize = 6;
+const STREAM_CAP: usize = 8;
+
+/// One Doris table. All shards of a merged table share it.
+#[derive(Debug, Default)]
+struct Table {
+    is_bulk: bool,
+    /// A shard cannot use bulk loads, so none may.
+    is_excluded: bool,
+    /// The bytes of ordinary loads since `since`.
+    sealed: usize,
+    /// The start of that count, or the time of the last bulk load.
+    since: u64,
+}
+
+/// The state of a bulk table when an epoch closes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Collected {
+    pub(crate) bytes: usize,
+    pub(crate) is_in_snapshot: bool,
+    /// It has earlier loads that are not committed.
+    pub(crate) is_late: bool,
+    /// The epoch must take its rows.
+    pub(crate) is_urgent: bool,
+}
+
+/// Which reads wait for bulk loads to be committed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Pressure {
+    pub(crate) pauses_snapshots: bool,
+    pub(crate) pauses_stream: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Bulk {
+    /// `sink.flush.bulk_bytes`; 0 disables bulk loads.
+    bytes: usize,
+    now: u64,
+    has_backlog: bool,
+    /// By lane.
+    tables: BTreeMap<TargetNo, Table>,
+    bulk_tables: usize,
+    /// The size of each bulk load that still uses disk space.
+    loads: BTreeMap<LoadId, usize>,
+    pressure: Pressure,
+}
+
+impl Bulk {
+    pub(crate) fn new(bytes: usize) -> Self {
+        Self { bytes, ..Self::default() }
+    }
+
+    /// The smallest amount that is worth a bulk load.
+    const fn threshold(&self) -> usize {
+        self.bytes / 4
+    }
+
+    /// The size at which a load is sealed even inside a transaction.
+    pub(crate) const fn load_limit(&self) -> usize {
+        self.bytes.saturating_mul(4)
+    }
+
+    /// The free disk space that bulk loads need. Saved loads and partly used spill files add to the cap.
+    pub(crate) const fn disk_bytes(&self) -> usize {
+        self.bytes.saturating_mul(2 * STREAM_CAP)
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        self.bulk_tables > 0 || !self.loads.is_empty()
+    }
+
+    #[inline]
+    pub(crate) fn has(&self, lane: TargetNo) -> bool {
+        self.bulk_tables > 0 && self.tables.get(&lane).is_some_and(|table| table.is_bulk)
+    }
+
+    pub(crate) fn lanes(&self) -> impl Iterator<Item = TargetNo> {
+        self.tables.iter().filter(|(_, table)| table.is_bulk).map(|(lane, _)| *lane)
+    }
+
+    pub(crate) fn loads(&self) -> impl Iterator<Item = LoadId> {
+        self.loads.keys().copied()
+    }
+
+    pub(crate) const fn pauses_stream(&self) -> bool {
+        self.pressure.pauses_stream
+    }
+
+    pub(crate) fn pauses_snapshot(&self, lane: TargetNo) -> bool {
+        self.tables
+            .get(&lane)
+            .is_some_and(|table| table.is_bulk && (table.is_excluded || self.pressure.pauses_snapshots))
+    }
+
+    /// `lag` is the age of the latest transaction read, in seconds.
+    pub(crate) fn observe(&mut self, now: u64, lag: f64) {
+        self.now = now;
+        self.has_backlog = lag > if self.has_backlog { 10.0 } else { 60.0 };
+    }
+
+    /// Counts an ordinary load. Returns whether its table should [start](Self::start) bulk loads.
+    pub(crate) fn count(&mut self, lane: TargetNo, bytes: usize, is_in_snapshot: bool) -> bool {
+        if self.bytes == 0 || !(is_in_snapshot || self.has_backlog) {
+            return false;
+        }
+        let (now, threshold) = (self.now, self.threshold());
+        let table = self.tables.entry(lane).or_insert_with(|| Table { since: now, ..Table::default() });
+        // Old timestamps also come from delayed replicas and `SET timestamp`. A real backlog arrives fast.
+        if !is_in_snapshot && now.saturating_sub(table.since) > MAX_WAIT {
+            (table.sealed, table.since) = (0, now);
+        }
+        table.sealed = table.sealed.saturating_add(bytes);
+        table.sealed >= threshold && !table.is_excluded
+    }
+
+    pub(crate) fn start(&mut self, lane: TargetNo) {
+        self.tables.insert(lane, Table { is_bulk: true, since: self.now, ..Table::default() });
+        self.bulk_tables = self.lanes().count();
+    }
+
+    /// Ends a table's bulk loads until the next start, as soon as those in flight are committed.
+    pub(crate) fn exclude(&mut self, lane: TargetNo) {
+        self.tables.entry(lane).or_default().is_excluded = true;
+    }
+
+    pub(crate) fn sealed(&mut self, load: LoadId, bytes: usize) {
+        self.loads.insert(load, bytes);
+    }
+
+    /// The size from which one of these tables is loaded. It is lower if together they fill half of the disk allowance.
+    pub(crate) fn due_bytes(&self, collected: &BTreeMap<TargetNo, Collected>) -> usize {
+        let sizes = || collected.values().map(|table| table.bytes);
+        let is_crowded = sizes().sum::<usize>() >= self.bytes.saturating_mul(STREAM_CAP / 2);
+        sizes().max().filter(|_| is_crowded).map_or(self.bytes, |largest| largest.min(self.bytes))
+    }
+
+    /// Whether the closing epoch takes a table's rows. `None`: the table has returned to ordinary loads.
+    pub(crate) fn is_due(&mut self, lane: TargetNo, collected: Collected, due_bytes: usize) -> Option<bool> {
+        let is_small = collected.bytes < self.threshold();
+        let table = self.tables.get_mut(&lane)?;
+        let is_old = self.now.saturating_sub(table.since) >= MAX_WAIT;
+        let continues = !table.is_excluded && (collected.is_in_snapshot || self.has_backlog && !(is_old && is_small));
+        // Ordinary loads of a late table have no back-pressure, so it stays in bulk mode until it is on time.
+        if !continues && is_small && !collected.is_late {
+            table.is_bulk = false;
+            self.bulk_tables = self.lanes().count();
+            return None;
+        }
+        let is_due = collected.is_urgent
+            || collected.bytes >= due_bytes
+            || is_old && !collected.is_late
+            || !(continues || is_small);
+        if is_due {
+            table.since = self.now;
+        }
+        Some(is_due)
+    }
+
+    /// Forgets finished loads, and updates the pressure. `is_stuck` returns `None` for a finished load. With
+    /// `drains`, reads pause until no load is left.
+    pub(crate) fn update(&mut self, collected: usize, is_stuck: impl Fn(LoadId) -> Option<bool>, drains: bool) {
+        let (mut moving, mut stuck) = (0_usize, 0_usize);
+        self.loads.retain(|load, bytes| {
+            let Some(is_stuck) = is_stuck(*load) else { return false };
+            let sum = if is_stuck { &mut stuck } else { &mut moving };
+            *sum = sum.saturating_add(*bytes);
+            true
+        });
+        let exceeds = |loads: usize, cap: usize| loads.saturating_add(collected) >= self.bytes.saturating_mul(cap);
+        // Loads that Doris rejects never pause the stream, and leave other snapshots a part of the allowance.
+        let in_flight = moving.saturating_add(stuck.min(self.bytes.saturating_mul(2)));
+        self.pressure = Pressure {
+            pauses_snapshots: moving > 0 && (drains || exceeds(in_flight, SNAPSHOT_CAP)),
+            pauses_stream: moving > 0 && (drains && self.has_backlog || exceeds(moving, STREAM_CAP)),
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LANE: TargetNo = TargetNo(1);
+
+    #[test]
+    fn only_snapshots_and_fast_backlogs_start_bulk_loads() {
+        let mut bulk = Bulk::new(400);
+        assert!(!bulk.count(LANE, 1000, false));
+        bulk.observe(0, 61.0);
+        assert!(!bulk.count(LANE, 99, false));
+        bulk.observe(61_000, 30.0);
+        assert!(!bulk.count(LANE, 99, false));
+        assert!(bulk.count(LANE, 1, false));
+        assert!(Bulk::new(400).count(LANE, 100, true));
+        assert!(!Bulk::new(0).count(LANE, 100, true));
+    }
+
+    #[test]
+    fn rows_wait_until_the_load_is_full_or_old_or_the_snapshot_ends() {
+        let due = |now, bytes, is_in_snapshot, is_late| {
+            let mut bulk = Bulk::new(400);
+            bulk.start(LANE);
+            bulk.observe(now, 0.0);
+            bulk.is_due(LANE, Collected { bytes, is_in_snapshot, is_late, is_urgent: false }, 400)
+        };
+        assert_eq!([due(0, 399, true, false), due(0, 400, true, true)], [Some(false), Some(true)]);
+        assert_eq!([due(MAX_WAIT, 1, true, false), due(MAX_WAIT, 1, true, true)], [Some(true), Some(false)]);
+        assert_eq!(
+            [due(0, 100, false, true), due(0, 99, false, true), due(0, 99, false, false)],
+            [Some(true), Some(false), None]
+        );
+    }
+
+    #[test]
+    fn snapshots_pause_before_the_stream_and_rejected_loads_pause_neither() {
+        let pressure = |bytes, is_stuck| {
+            let mut bulk = Bulk::new(100);
+            bulk.sealed(LoadId { epoch: 1, target: LANE, part: 0 }, bytes);
+            bulk.update(50, |_| is_stuck, false);
+            (bulk.pressure.pauses_snapshots, bulk.pressure.pauses_stream)
+        };
+        assert_eq!(
+            [549, 550, 750].map(|bytes| pressure(bytes, Some(false))),
+            [(false, false), (true, false), (true, true)]
+        );
+        assert_eq!([pressure(900, Some(true)), pressure(900, None)], [(false, false); 2]);
+    }
+}
