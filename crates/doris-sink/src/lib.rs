@@ -31,6 +31,8 @@ pub mod definition;
 pub mod encode;
 mod error;
 mod fields;
+#[doc(hidden)]
+pub mod flexible;
 pub mod jsonl;
 pub mod label;
 pub mod layout;

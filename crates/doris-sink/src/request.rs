@@ -145,6 +145,15 @@ impl LoadRequest<'_> {
             headers
                 .insert(HeaderName::from_static("partial_update_new_key_behavior"), HeaderValue::from_static("ERROR"));
         }
+        if self.partial && crate::flexible::is_flexible(self.columns) {
+            for name in ["columns", "partial_columns", "function_column.sequence_col"] {
+                headers.remove(name);
+            }
+            headers.insert(
+                HeaderName::from_static("unique_key_update_mode"),
+                HeaderValue::from_static("UPDATE_FLEXIBLE_COLUMNS"),
+            );
+        }
         let group = match self.group_commit {
             // A table property must not turn a labelled load into a group commit, which is not exactly-once.
             GroupCommit::Off => "off_mode",

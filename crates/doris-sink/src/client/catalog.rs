@@ -95,7 +95,9 @@ impl DorisClient {
         self.stored_names.note(database, table, create.text(0, "Table").unwrap_or(table));
         let outline = definition(&columns, &create).map(Definition::outline);
         let statement = outline.as_deref().or_else(|| create.text(0, "Create Table")).unwrap_or_default();
-        Ok(Some(read_create_table(statement, described(&columns))))
+        let found = read_create_table(statement, described(&columns));
+        self.flexible.note((database, table), outline.as_deref().unwrap_or_default(), &found.table);
+        Ok(Some(found))
     }
 
     /// The whole definition of an existing table. `None` if Doris prints it in an unknown form.
@@ -149,7 +151,19 @@ impl DorisClient {
         }
         let unicode = needs_unicode(target)
             || layout.indexes.iter().filter_map(|index| index_parts(index)).any(|(name, _)| !name.is_ascii());
-        let created = self.sql.create(&what, &layout.create_sql(target, cluster), unicode).await;
+        let mut prepared = layout.clone();
+        prepared.properties.extend(self.flexible.property(target, &layout.properties, cluster));
+        let mut created = self.sql.create(&what, &prepared.create_sql(target, cluster), unicode).await;
+        if prepared != *layout {
+            created = match created {
+                // The version number does not always tell whether the cluster knows the property.
+                Err(error) if !error.is_retryable() => {
+                    self.sql.create(&what, &layout.create_sql(target, cluster), unicode).await
+                }
+                Ok(()) => self.find_table(&target.database, &target.table).await.map(drop),
+                other => other,
+            };
+        }
         created.map_err(|error| error.for_new_table(&layout.properties))?;
         self.restore_backslashes((&target.database, &target.table), &layout.comments).await;
         Ok(())

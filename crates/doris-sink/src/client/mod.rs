@@ -9,7 +9,8 @@ mod compression;
 mod copy;
 mod endpoint;
 mod fence;
-pub(crate) mod fresh;
+pub(crate) mod flexible;
+mod fresh;
 mod group_commit;
 mod http;
 mod load;
@@ -92,6 +93,7 @@ pub struct DorisClient {
     /// The last loads, each with its transaction.
     seen: Mutex<VecDeque<(u64, Label)>>,
     spellings: spelling::Spellings,
+    flexible: flexible::FlexibleTables,
     fence: Option<Arc<dyn Fence>>,
     stored_names: stored_names::StoredNames,
 }
@@ -162,6 +164,7 @@ impl DorisClient {
             unlisted: AtomicBool::new(false),
             seen: Mutex::default(),
             spellings: spelling::Spellings::default(),
+            flexible: flexible::FlexibleTables::default(),
             fence: None,
             stored_names: stored_names::StoredNames::default(),
         })

@@ -45,7 +45,7 @@ impl DorisClient {
         format: Format,
     ) -> Result<Option<(String, LoadBody)>, SinkError> {
         let Some(mut columns) = load.partial.then(|| plain_names(load.columns)).flatten() else { return Ok(None) };
-        let spelling = self.spelling(name(load.database, load.table)).await?;
+        let spelling = self.spelling(load.database, load.table).await?;
         let mut members = Replacements::new();
         for column in &mut columns {
             if let Some(spelled) = other_case(column, spelling.iter()) {
@@ -60,20 +60,20 @@ impl DorisClient {
         Ok(Some((header, if format == Format::Json { load.body.replaced(members) } else { load.body.clone() })))
     }
 
-    async fn spelling(&self, table: String) -> Result<Arc<[String]>, SinkError> {
-        if let Some(known) = self.spellings.lock().get(&table) {
+    async fn spelling(&self, database: &str, table: &str) -> Result<Arc<[String]>, SinkError> {
+        if let Some(known) = self.spellings.lock().get(&name(database, table)) {
             return Ok(Arc::clone(known));
         }
         self.catch_up().await?;
-        let found = self.sql.query_if_there("describing a table", &format!("DESC {table}")).await;
-        let Some(found) = found? else { return Ok(Arc::default()) };
-        let names: Arc<[String]> = described(&found).into_iter().map(|(column, _)| column.name).collect();
-        self.spellings.lock().insert(table, Arc::clone(&names));
+        let Some(found) = self.find_table(database, table).await? else { return Ok(Arc::default()) };
+        let names: Arc<[String]> = found.table.columns.into_iter().map(|column| column.name).collect();
+        self.spellings.lock().insert(name(database, table), Arc::clone(&names));
         Ok(names)
     }
 
     /// Call this after a table was altered or replaced. Its column names are then read again before its next partial update.
     pub fn forget_columns(&self, database: &str, table: &str) {
+        self.flexible.set(database, table, false);
         self.spellings.lock().remove(&name(database, table));
     }
 

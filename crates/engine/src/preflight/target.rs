@@ -1,6 +1,7 @@
 //! Says what the next start does with the Doris table of a target that is not a shard.
 
 use millstream_doris_sink::client::Right;
+use millstream_doris_sink::flexible;
 use millstream_doris_sink::table::{FoundTable, Partitions};
 use millstream_doris_sink::{DorisClient, Mode, SinkError};
 
@@ -113,6 +114,15 @@ async fn warn_of_definition(
              does not log full row images. Recreate the table without CLUSTER BY, or change the source: {}",
             found.full_images
         ));
+    }
+    if found.is_check
+        && found.row_image.as_deref().is_some_and(|image| !matches!(image, "" | "FULL" | "FULL_NODUP"))
+        && flexible::is_supported(target, client.cluster().await?)
+        && !client.accepts_flexible_updates(database, table)
+    {
+        found.warnings.push(format!(
+   "{database}.{table} needs one load for each set of updated columns, so it is loaded less often. Run this in Doris, \
+             and restart: {}", flexible::enable_sql(target)));
     }
     let is_configured = layout.partition.is_some()
         || layout.buckets.is_some()

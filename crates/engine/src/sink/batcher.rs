@@ -32,6 +32,7 @@ use crate::sink::sequence::Sequence;
 use crate::sink::shaper::Shaper;
 use crate::sink::spill::SpillFile;
 use crate::sink::targets::Targets;
+use crate::sink::throttle::Throttle;
 use crate::sink::verify::LoadCounter;
 use crate::topology::{Cause, Failure, Gate};
 
@@ -62,6 +63,8 @@ fn place(meta: &RowMeta<'_>) -> String {
     }
 }
 
+type TablePredicate = dyn Fn(&str, &str) -> bool + Send + Sync;
+
 /// All targets of a run.
 pub(crate) struct Batcher {
     pipeline: u64,
@@ -69,6 +72,8 @@ pub(crate) struct Batcher {
     targets: Targets,
     lanes: lanes::Lanes,
     pub(crate) bulk: Bulk,
+    /// Whether a table, by database and name, accepts flexible updates.
+    pub(crate) accepts_flexible: Box<TablePredicate>,
     /// Targets that had most in memory when that was last looked for, the largest last.
     fullest: Vec<usize>,
     sequence: Sequence,
@@ -134,6 +139,7 @@ impl Batcher {
             targets: Targets::default(),
             lanes: lanes::Lanes::default(),
             bulk: Bulk::default(),
+            accepts_flexible: Box::new(|_, _| false),
             fullest: Vec::new(),
             sequence: Sequence::new(era),
             flush_bytes,
@@ -239,11 +245,17 @@ impl Batcher {
 
     /// A load of a lane was taken, by a table with many versions or few.
     pub(crate) fn loaded(&mut self, no: TargetNo, too_many_versions: u32, clock: u64) {
-        if let Some(throttle) = self.lane_throttle(no) {
+        if let Some(throttle) = self.throttle_of(no) {
             throttle.loaded(too_many_versions, clock, &mut fastrand::Rng::new());
-        } else if let Some(target) = self.index_of(no).and_then(|index| self.targets.get_mut(index)) {
-            target.throttle.loaded(too_many_versions, clock, &mut fastrand::Rng::new());
         }
+    }
+
+    /// The throttle that decides how often a lane is loaded.
+    pub(crate) fn throttle_of(&mut self, lane: TargetNo) -> Option<&mut Throttle> {
+        if self.lane_throttle(lane).is_some() {
+            return self.lane_throttle(lane);
+        }
+        Some(&mut self.targets.get_mut(self.index_of(lane)?)?.throttle)
     }
 
     /// The next sequence number of a change.

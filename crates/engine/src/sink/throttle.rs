@@ -19,6 +19,8 @@ pub(crate) enum Close {
 /// The first and the greatest interval between two loads of a table that has too many versions (`-235`).
 const FIRST_INTERVAL: u64 = 5_000;
 const MAX_INTERVAL: u64 = 300_000;
+/// The longest pause after a flush with many partial update loads.
+const MAX_PARTIAL_WAIT: u64 = 60_000;
 /// The smallest load that is asked for.
 const MIN_BYTES: usize = 64 << 10;
 /// After so many loads of a lowered limit twice as much is tried.
@@ -43,6 +45,8 @@ pub(crate) struct Throttle {
     deadline: Option<u64>,
     /// They were due at the last regular close.
     overdue: bool,
+    /// Its partial update loads since an epoch last took its rows.
+    partial_loads: u64,
     /// When an epoch last took its rows.
     taken: Option<u64>,
 }
@@ -59,6 +63,9 @@ impl Throttle {
         if close == Close::Regular {
             // They came after the close before this one.
             let deadline = *self.deadline.get_or_insert_with(|| now.saturating_add(self.age).saturating_sub(tick));
+            // One load for each set of columns averages two loads per interval in this way.
+            let intervals = if self.partial_loads > 1 { self.partial_loads.saturating_add(1).div_ceil(2) } else { 0 };
+            let gap = gap.max(self.age.saturating_mul(intervals).min(MAX_PARTIAL_WAIT));
             let rests = self.is_held(now) || self.taken.is_some_and(|taken| now < taken.saturating_add(gap));
             self.overdue = deadline < now.saturating_add(tick) && !rests;
         }
@@ -79,7 +86,11 @@ impl Throttle {
 
     /// An epoch has taken its rows.
     pub(crate) const fn taken(&mut self, now: u64) {
-        (self.deadline, self.overdue, self.taken) = (None, false, Some(now));
+        (self.deadline, self.overdue, self.taken, self.partial_loads) = (None, false, Some(now), 0);
+    }
+
+    pub(crate) const fn count_partial_load(&mut self) {
+        self.partial_loads = self.partial_loads.saturating_add(1);
     }
 
     /// A load has gone in after `too_many_versions` refusals (`-235`): widens the interval, or narrows it again.

@@ -116,6 +116,11 @@ impl CommitState {
     pub(super) fn send(&mut self, new: Vec<Upload>, dispatcher: &mut Dispatcher, sink: &mut Sink) {
         for upload in &new {
             self.uploading_bytes = self.uploading_bytes.saturating_add(upload.weight());
+            if upload.columns.is_some()
+                && let Some(throttle) = dispatcher.outputs_mut().throttle_of(upload.lane)
+            {
+                throttle.count_partial_load();
+            }
             if let Some(shared) = &upload.shared {
                 dispatcher
                     .delivery_mut()

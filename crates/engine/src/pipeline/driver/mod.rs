@@ -199,6 +199,10 @@ impl<'r, B: Backend> Driver<'r, B> {
         } = parts;
         let config = &parts.preparer.config;
         dispatcher.outputs_mut().use_encoder_threads(config.operation().threads.unwrap_or(1));
+        if let Some(client) = parts.preparer.client.clone() {
+            dispatcher.outputs_mut().accepts_flexible =
+                Box::new(move |database, table| client.accepts_flexible_updates(database, table));
+        }
         let stream = StreamState::new(now, config.shortest_interval());
         let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
         Self {

@@ -103,6 +103,7 @@ pub(crate) async fn identify<B: Backend>(
         config.with_default_for_zero_dates(store.nulls_zero_dates()?).with_default_hash_version(store.semantics()?.1);
     let row_image = control.query_all("SELECT @@GLOBAL.binlog_row_image").await.map_err(unavailable)?;
     let parts_are_logged = row_image.scalar().is_some_and(|image| !image.eq_ignore_ascii_case("FULL"));
+    doris.iter().for_each(|client| client.expect_partial_rows(parts_are_logged));
     Ok(Known { control, connect, facts, upstream, fence, parts_are_logged, past, state, doris, config })
 }
 

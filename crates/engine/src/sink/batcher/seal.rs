@@ -1,6 +1,7 @@
 //! Turns a batch into a load, or moves it to a file until then.
 
 use millstream_doris_sink::client::{LoadBody, Stored as _};
+use millstream_doris_sink::flexible;
 use millstream_doris_sink::{Batch, Body, Label};
 
 use super::{Batcher, SMALL_LOADS};
@@ -114,8 +115,16 @@ impl Batcher {
             t.deferred.rows_in = Some(delivery.filling());
         }
         let mut sums = full.sums().map(|known| Sums { known, rest: None });
+        let mut is_flexible = false;
         let mut bodies: Vec<Cut> = if t.spilled.is_empty() && !grows_when_sealed(&full) {
-            full.bodies().into_iter().map(Cut::from).collect()
+            let mut bodies = full.bodies();
+            // Shards share a load only if they have the same header, so theirs is always flexible.
+            let sets = bodies.iter().filter(|body| body.columns.is_some()).count();
+            is_flexible = sets > usize::from(t.shared_lane.is_none()) && (self.accepts_flexible)(&t.database, &t.table);
+            if is_flexible {
+                flexible::join(&mut bodies);
+            }
+            bodies.into_iter().map(Cut::from).collect()
         } else {
             self.spill_file.put(&full, sink_mode(t.mode), &mut t.spilled).map_err(lost)?;
             drop(full);
@@ -161,7 +170,9 @@ impl Batcher {
             t.loads = t.loads.saturating_add(1);
             self.loads = self.loads.saturating_add(t.shared_lane.is_none().into());
             kept = kept.saturating_add(body.rows);
-            let columns = body.columns.map(|columns| plan.some_columns_header(&columns));
+            let columns = body.columns.map(|columns| {
+                if is_flexible { flexible::columns_header(plan) } else { plan.some_columns_header(&columns) }
+            });
             // One row may be a load for each of many targets.
             let waiting = self.uploads_memory;
             let body_of = match body.body {

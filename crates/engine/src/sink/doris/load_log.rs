@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use millstream_doris_sink::client::LoadBody;
+use millstream_doris_sink::flexible;
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::remote::Lease;
@@ -38,6 +39,7 @@ fn object_names(label: &str, size: u64) -> Vec<String> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Head {
     /// The `columns` header.
+    #[serde(alias = "flexible_columns")]
     pub(crate) columns: String,
     /// Whether the bytes are CSV.
     pub(crate) csv: bool,
@@ -147,7 +149,12 @@ impl LoadLog {
 
     fn write(&self, label: &str, head: &Head, body: &LoadBody) -> io::Result<()> {
         let mut file = FileBackend::create_private(&self.path(label)?)?;
-        let mut line = serde_json::to_vec(head)?;
+        let mut line = serde_json::to_string(head)?;
+        if flexible::is_flexible(&head.columns) {
+            // An earlier release must fail to read this. It would send the absent columns as NULL.
+            line = line.replacen("\"columns\"", "\"flexible_columns\"", 1);
+        }
+        let mut line = line.into_bytes();
         line.push(b'\n');
         file.write_all(&line)?;
         body.parts().try_for_each(|part| file.write_all(&part?))?;

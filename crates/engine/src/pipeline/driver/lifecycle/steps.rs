@@ -43,6 +43,11 @@ impl<B: Backend> Lifecycle<'_, B> {
         let table = destination.loads_into().to_owned();
         if let Some(client) = &self.preparer.client {
             client.forget_columns(&destination.name.database, &table);
+            if destination.altering().is_none() && self.target(no)?.partial_updates {
+                // Finds out before the next flush whether it accepts flexible updates. After an error, the first partial load does.
+                let (client, database, table) = (Arc::clone(client), destination.name.database.clone(), table.clone());
+                tokio::spawn(async move { client.find_table(&database, &table).await.is_ok() });
+            }
         }
         if let Some(lane) = self.target(no)?.shared_lane {
             self.sink.forget_names(lane);

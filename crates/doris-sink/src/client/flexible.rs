@@ -1,0 +1,63 @@
+//! Remembers which tables accept [flexible updates](crate::flexible).
+
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use super::DorisClient;
+use crate::cluster::Cluster;
+use crate::flexible::{PROPERTY, is_supported};
+use crate::table::{ExistingTable, TargetTable};
+
+#[derive(Debug, Default)]
+pub(super) struct FlexibleTables {
+    /// New tables get the property.
+    are_wanted: AtomicBool,
+    names: Mutex<HashSet<(String, String)>>,
+}
+
+impl FlexibleTables {
+    pub(super) fn set(&self, database: &str, table: &str, accepts: bool) {
+        let (mut names, name) =
+            (self.names.lock().unwrap_or_else(PoisonError::into_inner), (database.to_owned(), table.to_owned()));
+        if accepts {
+            names.insert(name);
+        } else {
+            names.remove(&name);
+        }
+    }
+
+    /// `outline` is the table's CREATE TABLE statement without comments.
+    pub(super) fn note(&self, (database, table): (&str, &str), outline: &str, found: &ExistingTable) {
+        let has_variant = found.columns.iter().any(|column| column.type_text.to_lowercase().starts_with("variant"));
+        self.set(database, table, !has_variant && outline.contains(&format!("\"{PROPERTY}\" = \"true\"")));
+    }
+
+    /// The property to add to a new table that has these `properties`, if any.
+    pub(super) fn property(
+        &self,
+        table: &TargetTable,
+        properties: &[(String, String)],
+        cluster: Cluster,
+    ) -> Option<(String, String)> {
+        let is_wanted = self.are_wanted.load(Ordering::Relaxed) && properties.iter().all(|(key, _)| key != PROPERTY);
+        (is_wanted && is_supported(table, cluster)).then(|| (PROPERTY.to_owned(), "true".to_owned()))
+    }
+}
+
+#[doc(hidden)]
+impl DorisClient {
+    /// Sets whether new tables are prepared for flexible updates, where the cluster supports them.
+    pub fn expect_partial_rows(&self, expects: bool) {
+        self.flexible.are_wanted.store(expects, Ordering::Relaxed);
+    }
+
+    /// Whether a table accepted flexible updates when it was last created or described.
+    pub fn accepts_flexible_updates(&self, database: &str, table: &str) -> bool {
+        self.flexible
+            .names
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .contains(&(database.to_owned(), table.to_owned()))
+    }
+}
