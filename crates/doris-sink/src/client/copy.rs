@@ -25,6 +25,7 @@ pub struct RowSet<'a> {
     pub after: Option<i64>,
     pub up_to: Option<i64>,
     condition: Option<&'a str>,
+    range: Option<&'a str>,
 }
 
 /// What a copy stores in a column.
@@ -42,7 +43,7 @@ impl<'a> RowSet<'a> {
     /// All rows of a table, or of one of its shards.
     #[must_use]
     pub const fn new((database, table): (&'a str, &'a str), mode: Mode, shard: Option<&'a str>) -> Self {
-        Self { database, table, mode, shard, after: None, up_to: None, condition: None }
+        Self { database, table, mode, shard, after: None, up_to: None, condition: None, range: None }
     }
 
     #[must_use]
@@ -61,6 +62,12 @@ impl<'a> RowSet<'a> {
         Self { condition: Some(condition), ..self }
     }
 
+    /// Only those in a [key range](super::KeyRange).
+    #[must_use]
+    pub const fn within(self, range: Option<&'a str>) -> Self {
+        Self { range, ..self }
+    }
+
     fn sequence(self) -> String {
         quote_name(if self.mode == Mode::Upsert { SEQUENCE_COL } else { APPEND_SEQ })
     }
@@ -68,7 +75,12 @@ impl<'a> RowSet<'a> {
     /// All conditions but the upper limit.
     pub(super) fn filter(self) -> Option<String> {
         let after = self.after.map(|after| format!("{} > {after}", self.sequence()));
-        let terms = [self.shard.map(is_shard), after, self.condition.map(|condition| format!("({condition})"))];
+        let terms = [
+            self.shard.map(is_shard),
+            self.range.map(str::to_owned),
+            after,
+            self.condition.map(|condition| format!("({condition})")),
+        ];
         terms.into_iter().flatten().reduce(|all, term| format!("{all} AND {term}"))
     }
 
@@ -115,6 +127,18 @@ impl DorisClient {
         if found.text(0, "c") == Some("0") || rows.mode == Mode::Append && self.has_any(copies).await? {
             return Ok(last);
         }
+        self.copy_all(rows, (to, columns)).await.map(|()| last)
+    }
+
+    /// Copies `rows` into the table `to` with one statement. For upsert tables, the call is safe to repeat.
+    pub async fn copy_all(
+        &self,
+        rows: RowSet<'_>,
+        (to, columns): (&str, &[(&str, Copied<'_>)]),
+    ) -> Result<(), SinkError> {
+        let (what, sequence) = (format!("copying rows of {}.{}", rows.database, rows.table), rows.sequence());
+        let keeps_names = columns.iter().all(|(name, value)| !matches!(value, Copied::Column(from) if from != name));
+        let copies = RowSet { table: to, condition: None, range: rows.range.filter(|_| keeps_names), ..rows };
         let value = |(column, value): &(&str, Copied<'_>)| match value {
             Copied::Column(from) => quote_name(from),
             Copied::OrElse(text) => format!("COALESCE({}, {})", quote_name(column), literal(text)),
@@ -125,7 +149,7 @@ impl DorisClient {
             Vec::from_iter(columns.iter().map(|(column, _)| quote_name(column)).chain(hidden.clone())).join(", ");
         let values = Vec::from_iter(columns.iter().map(value).chain(hidden)).join(", ");
         let insert = format!("INSERT INTO {} ({names}) SELECT {values} FROM {}", name(rows.database, to), rows.sql());
-        self.insert(what, &insert, copies).await.map(|()| last)
+        self.insert(what, &insert, copies).await
     }
 
     /// Adds one row to an append table, unless it has `row` already.

@@ -11,11 +11,14 @@ use super::sql::literal;
 use super::{DorisClient, RowSet, Shard, is_shard};
 use crate::classify::{FatalCause, StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
+use crate::table::Mode;
 use crate::table::{DELETE_SIGN, FoundTable, SEQUENCE_COL, quote_name};
 use crate::verify::{Layout, SinkKey};
 
 /// The most rows that one statement removes.
 const ROWS_PER_STATEMENT: u64 = 1_000_000;
+
+const RANGE_RETRIES: u8 = 6;
 
 /// What a sweep does with a stale row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +77,7 @@ impl DorisClient {
     /// Returns an `is_retryable` error if the SQL port is unreachable or the removal is not visible yet, and a permanent
     /// error if the table does not exist or Doris rejects a statement.
     pub async fn sweep(&self, table: (&str, &str), up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
-        self.sweep_where(table, (up_to, None), stale).await
+        self.sweep_ranges(RowSet::new(table, Mode::Upsert, None), up_to, stale).await
     }
 
     /// Like [`sweep`](Self::sweep), for one shard of a merged table.
@@ -82,7 +85,8 @@ impl DorisClient {
     /// # Errors
     /// As for [`sweep`](Self::sweep).
     pub async fn sweep_shard(&self, shard: Shard<'_>, up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
-        self.sweep_where((shard.database, shard.table), (up_to, Some(&is_shard(shard.name))), stale).await
+        self.sweep_ranges(RowSet::new((shard.database, shard.table), Mode::Upsert, Some(shard.name)), up_to, stale)
+            .await
     }
 
     /// Like [`sweep`](Self::sweep), for the rows with one key.
@@ -96,13 +100,47 @@ impl DorisClient {
         up_to: i64,
         stale: StaleRows<'_>,
     ) -> Result<u64, SinkError> {
-        self.sweep_where(table, (up_to, Some(&layout.is_key(key))), stale).await
+        self.sweep_where(table, &self.swept_table(table).await?, (up_to, Some(&layout.is_key(key))), stale).await
     }
 
     /// Like [`sweep`](Self::sweep), for those of `rows` that are numbered up to `up_to`.
     #[doc(hidden)]
     pub async fn sweep_rows(&self, rows: RowSet<'_>, up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
-        self.sweep_where((rows.database, rows.table), (up_to, rows.filter().as_deref()), stale).await
+        self.sweep_ranges(rows, up_to, stale).await
+    }
+
+    async fn swept_table(&self, (database, table): (&str, &str)) -> Result<FoundTable, SinkError> {
+        self.find_table(database, table).await?.ok_or_else(|| {
+            let (what, text) =
+                (format!("removing stale rows from {database}.{table}"), "the table does not exist".to_owned());
+            SinkError::new(Kind::Refused { what, cause: FatalCause::UnknownTable, text })
+        })
+    }
+
+    async fn sweep_ranges(&self, rows: RowSet<'_>, up_to: i64, stale: StaleRows<'_>) -> Result<u64, SinkError> {
+        let table = (rows.database, rows.table);
+        let (found, mut after, mut total) = (self.swept_table(table).await?, Vec::new(), 0_u64);
+        let mut failures = 0_u8;
+        loop {
+            let next = async {
+                let range = self.key_range(rows, &found.table.columns, &after, ROWS_PER_STATEMENT).await?;
+                let filter = rows.within(range.condition.as_deref()).filter();
+                Ok::<_, SinkError>((
+                    self.sweep_where(table, &found, (up_to, filter.as_deref()), stale).await?,
+                    range.end,
+                ))
+            };
+            match next.await {
+                Ok((removed, None)) => return Ok(total.saturating_add(removed)),
+                Ok((removed, Some(end))) => (total, after, failures) = (total.saturating_add(removed), end, 0),
+                // The caller's retry would start at the first range again.
+                Err(error) if error.is_retryable() && !after.is_empty() && failures < RANGE_RETRIES => {
+                    failures = failures.saturating_add(1);
+                    tokio::time::sleep(self.options.retry_cap).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
     }
 
     /// A session for `INSERT … SELECT`.
@@ -120,15 +158,12 @@ impl DorisClient {
     async fn sweep_where(
         &self,
         (database, table): (&str, &str),
+        found: &FoundTable,
         rows: (i64, Option<&str>),
         stale: StaleRows<'_>,
     ) -> Result<u64, SinkError> {
         let what = format!("removing stale rows from {database}.{table}");
-        let Some(found) = self.find_table(database, table).await? else {
-            let text = "the table does not exist".to_owned();
-            return Err(SinkError::new(Kind::Refused { what, cause: FatalCause::UnknownTable, text }));
-        };
-        let [count, insert] = statements(&name(database, table), &found, rows, stale);
+        let [count, insert] = statements(&name(database, table), found, rows, stale);
         let failed = |error| self.sql.refused(&count, &what, error);
         let mut session = self.inserting_session(&what).await?;
         let (mut first, mut before) = (None, None);

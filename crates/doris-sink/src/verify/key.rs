@@ -29,7 +29,7 @@ impl KeyPart {
         }
     }
 
-    pub(super) fn literal(&self) -> Option<String> {
+    pub(crate) fn literal(&self) -> Option<String> {
         let text = self.text()?;
         let bare = matches!(self, Self::Number(_)) && text.bytes().all(|b| b.is_ascii_digit() || b"-.".contains(&b));
         let escaped = || text.replace('\\', "\\\\").replace('\'', "\\'").replace('\0', "\\0");

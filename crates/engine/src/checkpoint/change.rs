@@ -138,6 +138,9 @@ pub(crate) struct Altering {
     /// The sequence number up to which the step has copied rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) carried: Option<i64>,
+    /// The key up to which it has copied the rows of an upsert table, as SQL literals.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) copied_key: Vec<String>,
     /// A user has asked for this shard to be read again, which allows rewriting a table that other pipelines share.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub(crate) requested: bool,

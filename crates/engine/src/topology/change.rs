@@ -212,6 +212,7 @@ impl Topology {
                 if change.step() == Some(&Step::Sweep) {
                     return self.end_sweep(no, context.now);
                 }
+                change.copied_key.clear();
                 (change.next, change.carried) = (change.next.saturating_add(1), None);
             }
             Outcome::Fitted { steps, kept } if !is_swap => {
@@ -219,6 +220,7 @@ impl Topology {
                 *self.source_mut(&name)?.notes.kept_mut(mode) = kept;
                 (change.steps, change.next) = (steps, 0);
             }
+            Outcome::CopiedRange(end) => change.copied_key = end,
             Outcome::Carried(up_to) => change.carried = Some(up_to),
             Outcome::Swapped { extra, old } if is_swap => return self.swapped(no, &extra, old, context.now),
             Outcome::WouldLose(columns) => {

@@ -166,6 +166,8 @@ pub(crate) enum Outcome {
     },
     /// Rows up to this sequence number are copied. The step continues.
     Carried(i64),
+    /// The same up to this key.
+    CopiedRange(Vec<String>),
     /// The rebuilt table is in place. It has these columns beside those of the source, and the old table is kept under this name, if at all.
     Swapped {
         extra: Vec<String>,

@@ -72,6 +72,7 @@ impl Topology {
             Some(step @ (Step::Adopt | Step::Reset)) => vec![Step::Rewrite { table, change: None, attempt: 1 }, step],
             step => vec![Step::Rewrite { table, change: step.map(Box::new), attempt: 1 }],
         };
+        change.copied_key.clear();
         (change.steps, change.next, change.carried) = (first.into_iter().chain(rest).collect(), 0, None);
         self.destination_mut(no)?.state = DestinationState::Altering(change);
         let update = self.update(self.source_of(no)?, [(no, None)])?;

@@ -8,6 +8,7 @@ mod swap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use millstream_doris_sink::client::Copied;
 use millstream_doris_sink::client::RowSet;
 use millstream_doris_sink::client::{Carried, DorisClient};
 use millstream_doris_sink::layout::TableLayout;
@@ -21,6 +22,7 @@ use crate::checkpoint::{Altering, Step, TableNotes};
 use crate::error::chain;
 use crate::failpoint::{Hooks, Point, Subject};
 use crate::sink::doris::claims::Ledger;
+use crate::sink::doris::copy::ROWS_PER_COPY;
 use crate::sink::doris::empty::drop_unfinished;
 use crate::sink::evolve::fit::{ExtraColumns, fitted, for_another_table};
 use crate::sink::shards::Members;
@@ -148,6 +150,21 @@ impl Work {
     /// The target's rows in the table that loads go into.
     fn rows(&self) -> RowSet<'_> {
         RowSet::new((&self.plan.database, &self.plan.table), self.plan.mode, self.destination.shard.as_deref())
+    }
+
+    /// Copies the next part of `rows`, whose table has these `columns`. Returns the progress, or `None` after the last part.
+    async fn copy_part(
+        &self,
+        rows: RowSet<'_>,
+        columns: &[ExistingColumn],
+        to: (&str, &[(&str, Copied<'_>)]),
+    ) -> Result<Option<Outcome>, SinkError> {
+        if rows.mode == Mode::Append {
+            return Ok(self.client.copy_rows(rows, to, ROWS_PER_COPY).await?.map(Outcome::Carried));
+        }
+        let range = self.client.key_range(rows, columns, &self.change.copied_key, ROWS_PER_COPY).await?;
+        self.client.copy_all(rows.within(range.condition.as_deref()), to).await?;
+        Ok(range.end.map(Outcome::CopiedRange))
     }
 
     async fn alter(&self, step: &Step) -> Result<Outcome, SinkError> {

@@ -48,8 +48,8 @@ impl Work {
             let pairs = pairs([&old, &new], change);
             let columns = Vec::from_iter(pairs.iter().map(|[was, now]| (&*now.name, Copied::Column(&was.name))));
             let rows = RowSet::new(table, self.plan.mode, None).after(Some(copied).filter(|at| *at != CREATED));
-            if let Some(copied) = client.copy_rows(rows, (into, &columns), ROWS_PER_COPY).await? {
-                return Ok(Outcome::Carried(copied));
+            if let Some(progress) = self.copy_part(rows, &old, (into, &columns)).await? {
+                return Ok(progress);
             }
             if is_shared && self.change.keep_as.is_none() {
                 return Ok(Outcome::NeedsDatedTable);

@@ -35,12 +35,13 @@ impl Work {
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None);
         Ok(unfit.is_empty()
             || self.change.carried.is_some()
+            || !self.change.copied_key.is_empty()
             || !self.client.has_any(rows.matching(&unfit.join(" OR "))).await?)
     }
 
     /// Copies the next of the rows that a sweep with this permit would keep. Those that were read again lose against
     /// their new versions.
-    async fn carry(&self, old: &ExistingTable, permit: Permit<'_>) -> Result<Option<i64>, SinkError> {
+    async fn carry(&self, old: &ExistingTable, permit: Permit<'_>) -> Result<Option<Outcome>, SinkError> {
         let rows = RowSet::new((&self.plan.database, &self.destination.name.table), self.plan.mode, None)
             .after(self.change.carried);
         let is_kept = format!("{DELETED_AT} IS NOT NULL OR {SEQUENCE_COL} <= {}", permit.spared().unwrap_or(-1));
@@ -49,7 +50,7 @@ impl Work {
             StaleRows::Delete => (rows.up_to(permit.spared()), None),
             _ => (rows.matching(&is_kept), None),
         };
-        self.client.copy_rows(rows, (&self.plan.table, &columns(&old.columns, changed)), ROWS_PER_COPY).await
+        self.copy_part(rows, &old.columns, (&self.plan.table, &columns(&old.columns, changed))).await
     }
 
     /// `None`: the new table is in place.
@@ -77,7 +78,7 @@ impl Work {
                 && self.can_carry(&old, new).await?
             {
                 match self.carry(&old, permit).await {
-                    Ok(Some(up_to)) => return Ok(Some(Outcome::Carried(up_to))),
+                    Ok(Some(progress)) => return Ok(Some(progress)),
                     Ok(None) => archive = Archive::default(),
                     Err(e) if e.is_retryable() => return Err(e),
                     Err(e) => tracing::warn!(reason = chain(&e), "cannot copy the kept rows into the rebuilt table"),
