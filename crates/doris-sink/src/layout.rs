@@ -6,7 +6,7 @@ use crate::replication::Replication;
 use crate::table::{Mode, TargetTable, comment_clause, escaped, quote_name};
 use crate::types::DorisType;
 
-const ESTIMATE: &str = "estimate_partition_size";
+pub(crate) const ESTIMATE: &str = "estimate_partition_size";
 
 /// The period that one automatic partition covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +79,8 @@ pub struct TableLayout {
     pub replicas: Option<u16>,
     /// The number of buckets. `None` means `BUCKETS AUTO`.
     pub buckets: Option<u32>,
+    /// Without `buckets`, the number is computed from `estimated_bytes` instead of being left to Doris.
+    pub computes_buckets: bool,
     /// The expected size of the whole table in bytes, without compression. Without it, `BUCKETS AUTO` means 10 buckets.
     pub estimated_bytes: Option<u64>,
     /// The column and the period of automatic partitions.
@@ -155,6 +157,16 @@ impl TableLayout {
         self
     }
 
+    /// The number of buckets in each partition; `None` means `BUCKETS AUTO`. The rows are assumed to span one year.
+    #[must_use]
+    pub fn bucket_count(&self) -> Option<u32> {
+        let partitions = self.partition.as_ref().map_or(1, |(_, period)| period.per_year());
+        let computes = self.computes_buckets && self.properties.iter().all(|(key, _)| key != ESTIMATE);
+        self.buckets.or_else(|| {
+            computes.then(|| crate::buckets::for_size(self.estimated_bytes.unwrap_or(0).div_ceil(partitions)))
+        })
+    }
+
     fn is_partitioned_by(&self, name: &str) -> bool {
         self.partition.as_ref().is_some_and(|(column, _)| column.to_lowercase() == name.to_lowercase())
     }
@@ -202,7 +214,7 @@ impl TableLayout {
         if let Some(replicas) = self.replicas.filter(|_| !has("replication_num") && !has("replication_allocation")) {
             all.push(("replication_num", replicas.to_string()));
         }
-        if let Some(bytes) = self.estimated_bytes.filter(|_| self.buckets.is_none() && !has(ESTIMATE)) {
+        if let Some(bytes) = self.estimated_bytes.filter(|_| self.bucket_count().is_none() && !has(ESTIMATE)) {
             // The rows are assumed to span one year. Doris sizes later partitions by the earlier ones.
             let partitions = self.partition.as_ref().map_or(1, |(_, period)| period.per_year());
             all.push((ESTIMATE, format!("{}M", bytes.div_ceil(partitions).div_ceil(1 << 20).max(1))));
@@ -251,7 +263,7 @@ impl TableLayout {
             quote_name(&table.table),
             quoted(keys()),
             comment_clause('\n', &self.comments.table),
-            self.buckets.map_or_else(|| "AUTO".to_owned(), |n| n.to_string()),
+            self.bucket_count().map_or_else(|| "AUTO".to_owned(), |n| n.to_string()),
             properties.collect::<Vec<_>>().join(",\n  ")
         )
     }

@@ -22,6 +22,8 @@
 #![forbid(unsafe_code)]
 
 pub mod batch;
+#[doc(hidden)]
+pub mod buckets;
 pub mod classify;
 pub mod client;
 pub mod cluster;

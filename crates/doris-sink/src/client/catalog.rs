@@ -5,6 +5,7 @@ use millstream_wire::ResultSet;
 use super::DorisClient;
 use super::fresh::Rows;
 use super::sql::{described, literal, read_create_table};
+use crate::buckets::PartitionSize;
 use crate::cluster::{Cluster, needs_unicode};
 use crate::definition::{Definition, Described};
 use crate::error::{Kind, SinkError};
@@ -272,9 +273,20 @@ impl DorisClient {
     /// # Errors
     /// Fails if the SQL statement fails.
     pub async fn partition_buckets(&self, database: &str, table: &str) -> Result<Vec<u64>, SinkError> {
+        Ok(self.partition_sizes(database, table).await?.iter().map(|size| size.buckets).collect())
+    }
+
+    /// The same with each partition's size.
+    #[doc(hidden)]
+    pub async fn partition_sizes(&self, database: &str, table: &str) -> Result<Vec<PartitionSize>, SinkError> {
         let all =
             self.sql.query("listing partitions", &format!("SHOW PARTITIONS FROM {}", name(database, table))).await?;
-        Ok((0..all.len()).map(|row| all.text(row, "Buckets").and_then(|n| n.parse().ok()).unwrap_or(1)).collect())
+        let size = |row| {
+            PartitionSize::parse(
+                ["Buckets", "DataSize", "ReplicationNum"].map(|name| all.text(row, name).unwrap_or_default()),
+            )
+        };
+        Ok((0..all.len()).map(size).collect())
     }
 
     /// Reads FE settings by name. Omits settings that the FE does not have or that this account may not read.

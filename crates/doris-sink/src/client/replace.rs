@@ -8,6 +8,8 @@ use super::catalog::name;
 use super::{DorisClient, Scope, TableStatement};
 use crate::definition::{Carried, Caution};
 use crate::error::SinkError;
+use crate::layout::TableLayout;
+use crate::replication::Replication;
 use crate::table::{TargetTable, quote_name};
 
 impl DorisClient {
@@ -59,9 +61,22 @@ impl DorisClient {
             return Err(SinkError::config(format!("{what} failed: its SHOW CREATE TABLE output has an unknown form")));
         };
         let (cluster, partition) = (self.cluster().await?, rebuilt.and_then(|(_, carried)| carried.partition.as_ref()));
+        let layout = rebuilt.and_then(|(target, carried)| Some((target, carried.layout.as_ref()?)));
+        let buckets = match layout {
+            Some((_, layout)) => old.wanted_buckets(layout, &self.partition_sizes(database, like).await?),
+            None => None,
+        };
         let adapt = |caution| {
             let (mut table, lost) = old.adapted(rebuilt, caution);
             partition.into_iter().for_each(|partition| table.partition_by(partition, cluster));
+            if let Some((target, layout)) = layout {
+                table.apply(layout, buckets, cluster);
+                if let Some(property) =
+                    self.flexible.property(target, table.properties(), cluster).filter(|_| caution == Caution::Usual)
+                {
+                    table.set_property(property);
+                }
+            }
             (table, lost)
         };
         let mut adapted = adapt(Caution::Usual);
@@ -91,6 +106,22 @@ impl DorisClient {
             );
         }
         Ok(())
+    }
+
+    /// Whether a copy of the table would get another layout than it has.
+    #[doc(hidden)]
+    pub async fn has_other_layout(
+        &self,
+        (database, table): (&str, &str),
+        layout: &TableLayout,
+    ) -> Result<bool, SinkError> {
+        let Some(present) = self.definition("describing a table", database, table).await? else { return Ok(true) };
+        let mut layout = layout.clone();
+        layout.buckets = present.wanted_buckets(&layout, &self.partition_sizes(database, table).await?);
+        if Replication::of(&layout.properties).is_none() && !self.cluster().await?.is_cloud() {
+            layout.properties.extend(layout.replicas.map(|count| Replication::Count(count).property()));
+        }
+        Ok(!present.layout_differences(&layout).is_empty())
     }
 
     /// Describes what a table has besides its CREATE TABLE statement. It is only logged, so errors are ignored.

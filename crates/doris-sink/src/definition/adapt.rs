@@ -19,6 +19,8 @@ pub struct Carried {
     pub renames: Vec<(String, String)>,
     /// The automatic partitioning that the new table needs, whatever the old one has.
     pub partition: Option<(String, Period)>,
+    /// The configured layout, which overrides that of the old table.
+    pub layout: Option<crate::layout::TableLayout>,
 }
 
 /// How much is kept where Doris versions differ, or the definition is ambiguous.

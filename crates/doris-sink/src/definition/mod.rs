@@ -5,6 +5,7 @@
 
 mod adapt;
 mod compare;
+mod layout;
 mod parse;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,8 @@ use crate::types::DorisType;
 pub(crate) struct Definition {
     columns: Vec<Column>,
     indexes: Vec<Index>,
+    /// Further indexes, as SQL.
+    configured_indexes: Vec<String>,
     key: Option<Clause>,
     /// `CLUSTER BY`.
     cluster: Option<Clause>,
@@ -126,7 +129,7 @@ impl Definition {
         let partitions = self.partitioning.iter().flat_map(|p| &p.partitions).map(|partition| &partition.name);
         let mut names =
             self.columns.iter().map(|c| &c.name).chain(self.indexes.iter().map(|i| &i.name)).chain(partitions);
-        names.any(|name| !name.is_ascii())
+        names.any(|name| !name.is_ascii()) || self.configured_indexes.iter().any(|sql| !sql.is_ascii())
     }
 
     /// The statement without columns, comments and partition values: a user's text cannot be taken for a clause there.

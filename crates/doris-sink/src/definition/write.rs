@@ -88,7 +88,8 @@ impl Definition {
     /// The CREATE TABLE statement. `name` is already quoted.
     pub(crate) fn create_sql(&self, name: &str) -> String {
         let columns = self.columns.iter().map(Column::to_string);
-        let body: Vec<String> = columns.chain(self.indexes.iter().map(Index::to_string)).collect();
+        let body: Vec<String> =
+            columns.chain(self.indexes.iter().map(Index::to_string)).chain(self.configured_indexes.clone()).collect();
         format!(
             "CREATE TABLE {name} (\n  {}\n) ENGINE=OLAP{}{}{}{}\n{}\nPROPERTIES (\n{}\n)",
             body.join(",\n  "),

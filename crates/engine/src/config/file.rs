@@ -184,6 +184,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let is_doris = of_sink.typed("type").is_none_or(|kind| kind != "jsonl");
     let mut layouts = Layouts::default();
     if is_doris {
+        layouts.sink_has_buckets = of_sink.has("buckets");
         layouts.sink_properties = layout::properties(r, &mut of_sink);
     }
     let load_compression = is_doris.then(|| of_sink.choice(r, "compression", &LOAD_COMPRESSIONS)).flatten();

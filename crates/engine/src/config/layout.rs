@@ -31,6 +31,7 @@ pub(super) struct Settings {
 /// The sections that have such settings, in the order written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layouts {
+    pub(super) sink_has_buckets: bool,
     pub(super) tables: Vec<(Pattern, Settings)>,
     pub(super) routes: Vec<(Route, Settings)>,
     pub(super) sink_properties: Vec<(String, String)>,
@@ -129,8 +130,10 @@ impl Config {
         let (Sink::Doris(doris), all) = (&self.sink, &self.routes.added.layouts) else { return TableLayout::default() };
         let sections: Vec<&Settings> = all.sections(source, sink, case).into_iter().map(|(_, s)| s).collect();
         let buckets = sections.iter().find_map(|s| s.buckets);
+        let computes_buckets = buckets.is_none() && !all.sink_has_buckets;
         let buckets = buckets.map_or_else(|| doris.buckets.map(u32::from), |n| u32::try_from(n?).ok());
         let mut layout = TableLayout::new(doris.replication_num, buckets);
+        layout.computes_buckets = computes_buckets;
         layout.distribute = sections.iter().find_map(|s| s.distribute.clone()).unwrap_or_default();
         layout.indexes = sections.iter().find_map(|s| s.indexes.clone()).unwrap_or_default();
         for property in sections.iter().flat_map(|s| &s.properties).chain(&all.sink_properties) {

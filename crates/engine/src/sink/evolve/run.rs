@@ -234,8 +234,7 @@ impl Work {
         let mut carried = Carried::default();
         (carried.own, carried.kept, carried.renames) =
             (extra.carried(), extra.kept.clone(), self.notes.renames.clone());
-        // A history keeps the partitions that it was created with.
-        carried.partition = self.layout.partition.clone().filter(|_| plan.mode == Mode::Upsert);
+        carried.layout = Some(self.layout.clone());
         self.client.create_rebuilt(name, plan, &carried).await
     }
 
