@@ -25,6 +25,7 @@ pub(super) const REBUILD: &str = "rebuild/";
 pub(super) const SWEEP: &str = "sweep/";
 pub(super) const SWEEP_REQUEST: &str = "sweep_request/";
 pub(super) const REBUILD_REQUEST: &str = "rebuild_request/";
+pub(super) const LAYOUT_REQUEST: &str = "layout_request/";
 pub(super) const RENEWAL: &str = "renewal/";
 pub(super) const RECOVER: &str = "recover/";
 pub(super) const LEFTOVER: &str = "leftover/";
@@ -81,6 +82,8 @@ pub(crate) enum Step {
         change: Option<Box<Self>>,
         attempt: u32,
     },
+    /// It gets the configured layout, by a rewrite if it has another one.
+    Layout,
     /// A history gets a row that says that its source table was emptied or replaced.
     Mark(Marker),
 }
@@ -94,6 +97,10 @@ pub(crate) struct Marker {
 }
 
 impl Step {
+    pub(crate) fn is_layout(&self) -> bool {
+        matches!(self, Self::Layout) || matches!(self, Self::Rewrite { change: Some(change), .. } if change.is_layout())
+    }
+
     /// A step that Doris does by itself.
     pub(crate) fn of_columns(&self) -> Option<SchemaStep> {
         let parse = |ty: &String| DorisType::parse(ty);
@@ -114,6 +121,7 @@ impl Step {
             | Self::Clear
             | Self::Adopt
             | Self::Rewrite { .. }
+            | Self::Layout
             | Self::Mark(_)
             | Self::Sweep => {
                 return None;
@@ -147,6 +155,8 @@ pub(crate) struct Altering {
 }
 
 impl Altering {
+    /// The `statement` of a change without which the target stays correct.
+    pub(crate) const LAYOUT: &str = "resync --layout";
     /// The `statement` of a change that may remove every row.
     pub(crate) const TRUNCATE: &str = "resync --truncate";
 
@@ -382,6 +392,8 @@ impl<B: Backend> Store<B> {
                 found.requests.entry(table).or_default().join(Request::SWEEP);
             } else if let Some(table) = name(&key, REBUILD_REQUEST) {
                 found.requests.entry(table).or_default().join(Request::REBUILD);
+            } else if let Some(table) = name(&key, LAYOUT_REQUEST) {
+                found.requests.entry(table).or_default().layout = true;
             } else if let Some(table) = name(&key, RECOVER) {
                 found.requests.entry(table).or_default().join(Request::recover(decode(&key, &text)?));
             } else if let Some(table) = name(&key, LEFTOVER) {

@@ -16,6 +16,8 @@ pub(crate) struct Request {
     pub(crate) sweep: bool,
     /// Rebuild all of its targets, with the schema of the catalog.
     pub(crate) rebuild: bool,
+    /// Give its targets the configured layout. This reads nothing, and is no consent to anything else.
+    pub(crate) layout: bool,
     /// Empty all of its targets first.
     pub(crate) truncate: bool,
     /// Recover its quarantined targets. Every other request does that too.
@@ -25,8 +27,15 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(crate) const REFILL: Self =
-        Self { refill: true, sweep: false, rebuild: false, truncate: false, recover: false, discard: false };
+    pub(crate) const REFILL: Self = Self {
+        refill: true,
+        sweep: false,
+        rebuild: false,
+        layout: false,
+        truncate: false,
+        recover: false,
+        discard: false,
+    };
     pub(crate) const SWEEP: Self = Self { sweep: true, ..Self::REFILL };
     pub(crate) const REBUILD: Self = Self { rebuild: true, ..Self::REFILL };
     pub(crate) const TRUNCATE: Self = Self { truncate: true, ..Self::REFILL };
@@ -47,6 +56,7 @@ impl Request {
     pub(crate) const fn join(&mut self, other: Self) {
         self.refill |= other.refill;
         self.sweep |= other.sweep;
+        self.layout |= other.layout;
         self.rebuild |= other.rebuild;
         self.truncate |= other.truncate;
         self.recover |= other.recover;

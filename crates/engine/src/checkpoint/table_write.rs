@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::change::Step;
 use crate::checkpoint::change::{
-    ALTERING, Altering, BEFORE, BESIDE, LEFTOVER, NOTES, REBUILD, REBUILD_REQUEST, RECOVER, RENEWAL, Rebuild, SWEEP,
-    SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
+    ALTERING, Altering, BEFORE, BESIDE, LAYOUT_REQUEST, LEFTOVER, NOTES, REBUILD, REBUILD_REQUEST, RECOVER, RENEWAL,
+    Rebuild, SWEEP, SWEEP_REQUEST, Sweep, keys_of, keys_of_table, named, numbered, written,
 };
 use crate::checkpoint::notes::TableNotes;
 use crate::checkpoint::renewal::{DetachedTarget, Renewal, Request};
@@ -97,6 +97,7 @@ impl Batch {
         self.set(resync.key(), request.refill.then_some(&resync))?;
         self.set(key(SWEEP_REQUEST, name), request.sweep.then_some(&true))?;
         self.set(key(REBUILD_REQUEST, name), request.rebuild.then_some(&true))?;
+        self.set(key(LAYOUT_REQUEST, name), request.layout.then_some(&true))?;
         self.set(key(RECOVER, name), request.recover.then_some(&request.discard))
     }
 
@@ -262,6 +263,7 @@ impl<B: Backend> Store<B> {
             request.join(if stored.truncate { Request::TRUNCATE } else { Request::REFILL });
         }
         request.sweep |= self.backend.value(&key(SWEEP_REQUEST, name))?.is_some();
+        request.layout |= self.backend.value(&key(LAYOUT_REQUEST, name))?.is_some();
         request.rebuild |= self.backend.value(&key(REBUILD_REQUEST, name))?.is_some();
         if let Some(discard) = self.decoded(&key(RECOVER, name))? {
             request.join(Request::recover(discard));

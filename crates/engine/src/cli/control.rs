@@ -255,6 +255,7 @@ pub(super) fn ask_for_resync(pipeline: &Locator, resync: Resync, options: Option
     let holder = match options {
         Options { only_quarantined: true, .. } => hold(pipeline, &Command::Recover(resync)),
         Options { rebuild: true, .. } => hold(pipeline, &Command::Rebuild(resync)),
+        Options { layout: true, .. } => hold(pipeline, &Command::Layout(resync)),
         Options { sweep: true, .. } => hold(pipeline, &Command::Sweep(resync)),
         _ => hold(pipeline, &Request::Resync(resync)),
     };

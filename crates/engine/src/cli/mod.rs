@@ -136,6 +136,10 @@ enum Commands {
         /// Upsert targets are rebuilt, and append targets keep their rows. Use this after binlogs were purged or lost
         #[arg(long, conflicts_with_all = ["truncate", "quarantined", "sweep"])]
         rebuild: bool,
+        /// Apply the configured buckets, partitions, indexes and replicas by copying the targets inside Doris. Reads nothing
+        /// from the source. After a change of the configuration, restart the pipeline first
+        #[arg(long, conflicts_with_all = ["truncate", "quarantined", "sweep", "rebuild"])]
+        layout: bool,
     },
     /// Declare transactions harmless that the source lacks or has purged, so that the pipeline continues without them
     Accept(recovery::AcceptArgs),
@@ -174,8 +178,8 @@ impl Program {
             Commands::Resync { args, rebuild: true, .. } if args.all => {
                 return print_reply(recovery::rebuild_all(&locate(&args.config)?));
             }
-            Commands::Resync { args, quarantined, sweep, rebuild } => {
-                return resync(&args, ResyncOptions { only_quarantined: quarantined, sweep, rebuild });
+            Commands::Resync { args, quarantined, sweep, rebuild, layout } => {
+                return resync(&args, ResyncOptions { only_quarantined: quarantined, sweep, rebuild, layout });
             }
 
             Commands::Accept(args) => return print_reply(recovery::accept(&locate(&args.config)?, &args.gtids)),

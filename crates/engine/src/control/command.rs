@@ -24,6 +24,8 @@ pub(crate) enum Command {
     Sweep(Resync),
     /// `resync --rebuild`.
     Rebuild(Resync),
+    /// `resync --layout`.
+    Layout(Resync),
     /// The tables that the process's `exclude` rules name. `check` cannot read them from a locked state.
     Protected,
     /// A copy of the state, for `check`.

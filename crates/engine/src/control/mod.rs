@@ -205,6 +205,9 @@ async fn carry_out(command: Command, observer: &Observer) -> Answer {
         Command::Rebuild(resync) => {
             ask_for_resync(observer, resync, resync::Options { rebuild: true, ..Default::default() }).await
         }
+        Command::Layout(resync) => {
+            ask_for_resync(observer, resync, resync::Options { layout: true, ..Default::default() }).await
+        }
         Command::Sweep(resync) => {
             ask_for_resync(observer, resync, resync::Options { sweep: true, ..Default::default() }).await
         }

@@ -80,6 +80,8 @@ pub(crate) fn known(topology: &Topology, renewals: &[Renewal]) -> Vec<Known> {
 pub(crate) struct Options {
     /// `--quarantined`.
     pub(crate) only_quarantined: bool,
+    /// `--layout`.
+    pub(crate) layout: bool,
     /// `--sweep`.
     pub(crate) sweep: bool,
     /// `--rebuild`, with the names of tables.
@@ -171,6 +173,10 @@ impl Asking<'_> {
     fn request(self, k: &Known) -> Result<Request, String> {
         let (name, truncate) = (&k.name, self.resync.truncate);
         match (k.quarantined.is_empty(), self.options.only_quarantined) {
+            _ if self.options.layout && (k.waits || !k.quarantined.is_empty()) => Err(format!(
+                "{name} is not fully replicated at present. Run `millstream status -c FILE` and follow its advice first"
+            )),
+            _ if self.options.layout => Ok(Request { layout: true, ..Request::default() }),
             (_, false) if truncate => Ok(Request::TRUNCATE),
             (true, true) => Err(format!("{name} has no quarantined target")),
             _ if self.options.rebuild => Ok(Request::REBUILD),
@@ -205,6 +211,10 @@ impl Asking<'_> {
             let how = match request {
                 _ if k.gone => {
                     "This applies only if the table exists in the source again. Its targets are emptied first."
+                }
+                Request { layout: true, .. } => {
+                    "A target with another layout is copied inside Doris. It stays readable, and its changes wait until the \
+                     copy is complete. A running pipeline uses the configuration that it was started with."
                 }
                 Request { truncate: true, .. } => "The targets are emptied first.",
                 Request { rebuild: true, .. } => {

@@ -91,6 +91,7 @@ fn form(config: &Config, table: &TableSpec, sink: (&str, &str), mode: TableMode)
     let filter = shape.filter.as_ref().map(computed).unwrap_or_default();
     let partition = mapping.partition.map(|(at, period)| (at, period.name().to_owned()));
     let mut form = Form { filter, partition, commit_zone: zoned(mode == TableMode::Append).zone, ..Form::default() };
+    form.source_key.clone_from(&table.schema.key);
     form.excluded = [table.excluded_names(), shape.omitted.clone()].concat();
     for (at, (column, origin)) in shape.schema.columns.iter().zip(&shape.origins).enumerate() {
         let planned = plan.columns.iter().enumerate().find(|(_, planned)| planned.source == Source::Column(at));

@@ -9,7 +9,7 @@ use crate::config::{Config, NameCase, OnInvalidDate, Partition, Sink};
 use crate::schema::catalog::Catalog;
 use crate::schema::hidden::is_among;
 use crate::schema::ident::{quoted, text_literal};
-use crate::sink::doris::partition_count::{DEFAULT_LIMIT, is_near};
+use crate::sink::doris::tablets::{DEFAULT_LIMIT, is_near};
 use crate::sink::mapping::RowMapping;
 use crate::sink::periods::retention_count;
 

@@ -12,7 +12,7 @@ use crate::planner::prediction::Action;
 use crate::planner::{Decision, Rows, Target};
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::observed::Observed;
-use crate::sink::doris::partition_count;
+use crate::sink::doris::tablets;
 
 pub(super) const REPLACED: &str = "will be replaced";
 
@@ -131,14 +131,15 @@ async fn warn_of_definition(
         if is_configured && found.is_check { client.layout_differences(target, layout).await? } else { Vec::new() };
     if !differences.is_empty() {
         found.warnings.push(format!(
-            "{database}.{table} exists and differs from these settings, which apply only to new tables (a changed partition \
-             rebuilds an upsert target): {}. Alter the \
-             table in Doris, or rename it there and resync it with --rebuild",
-            differences.join("; ")
-        ));
+            "{database}.{table} exists and differs from these settings: {}. To apply them, start or restart the pipeline and \
+             run `millstream resync -c FILE --layout {}`",
+differences.join("; "), argument(QualifiedName::of(&planned.schema))));
     }
-    if there.partitions == Partitions::Automatic && found.is_check {
-        found.warnings.extend(partition_count::warning(client, database, table).await);
+    if found.is_check {
+        let source = QualifiedName::of(&planned.schema).to_string();
+        found.warnings.extend(
+            tablets::warning(client, &source, (database, table), there.partitions == Partitions::Automatic).await,
+        );
     }
     if there.partitions == Partitions::Fixed {
         found.warnings.push(format!(

@@ -110,7 +110,11 @@ impl Overview {
             all.push(finding("warning", text, "Increase the retention before needed binlogs are purged."));
         }
         let conflicts = self.detail.target_owners.iter().filter_map(|owners| owners.conflict.clone());
-        all.extend(conflicts.map(|text| Finding { label: "warning", text, fix: None }));
+        all.extend(conflicts.chain(self.detail.warnings.clone()).map(|text| Finding {
+            label: "warning",
+            text,
+            fix: None,
+        }));
         if let Some(disk) = self.disk.filter(|disk| disk.free_bytes < disk.size_bytes / 10) {
             let text = format!("the disk of the state directory is nearly full: {} is free", bytes(disk.free_bytes));
             all.push(Finding { label: "warning", text, fix: None });

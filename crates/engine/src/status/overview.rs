@@ -200,6 +200,8 @@ pub(crate) struct Tables {
     /// Tables in Doris that still have the clear text of a hidden column.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) clear_text: Vec<Problem>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
     /// In the order of their names.
     pub(crate) tables: Vec<Table>,
 }

@@ -201,6 +201,9 @@ impl Topology {
                 self.damaged(members, context)?;
                 return if self.gate(no).takes_rows() { self.advance(no, false) } else { Ok(()) };
             }
+            Outcome::Refused(why) | Outcome::Shared(why) if change.statement == Altering::LAYOUT => {
+                return self.keep_layout(no, &why);
+            }
             Outcome::NeedsRefill => return self.needs_refill(no, &change.statement, context),
             Outcome::NeedsRewrite => return self.begin_rewrite(no, change),
             Outcome::NeedsDatedTable => {
@@ -282,7 +285,8 @@ impl Topology {
                 _ => {}
             }
         }
-        if !(is_upsert && may_reread && change.steps.iter().all(|step| step.of_columns().is_some())) {
+        if !(is_upsert && may_reread && change.steps.iter().all(|step| step.of_columns().is_some() || step.is_layout()))
+        {
             notes.rebuild_refused |= matches!(change.steps.get(change.next), Some(Step::Create | Step::Replace));
             self.stop_at(
                 no,

@@ -6,6 +6,7 @@
 //! | `sweep` | the same, and then [swept](super::sweep) | rebuilt |
 //! | `recover` | untouched | rebuilt; with `discard`, emptied |
 //! | `rebuild` | rebuilt | rebuilt |
+//! | `layout` | copied inside Doris | untouched |
 //! | `truncate` | emptied | emptied |
 //! | none, but a [retry](super::retry) is due | untouched | that one is rebuilt |
 //!
@@ -141,7 +142,7 @@ impl Topology {
         let served = self.targets_of(source).find(|(_, destination)| !destination.is_quarantined());
         let sibling = served.and_then(|(no, _)| (context.committed)(no).ahead);
         let (mut rescanned, mut refilled, mut recovered) = (Vec::new(), Vec::new(), Vec::new());
-        let mut leftovers = Vec::new();
+        let (mut leftovers, mut copied) = (Vec::new(), Vec::new());
         for no in source.targets.clone() {
             let cannot_be_swept = self.cannot_be_swept(no)?;
             let sweeps = request.sweep || request.refill && barrier.always_swept.contains(&no);
@@ -169,8 +170,14 @@ impl Topology {
                 if sweeps {
                     destination.add_sweep(Sweep::before(barrier.sequence.1, false));
                 }
-                destination.alter(vec![Step::Adopt], "resync");
+                destination.alter(
+                    Vec::from_iter([Step::Adopt].into_iter().chain(request.layout.then_some(Step::Layout))),
+                    "resync",
+                );
                 refilled.push((no, restarted(mode, &(context.committed)(no), false)));
+            } else if request.layout && destination.rebuild.is_none() {
+                destination.alter(vec![Step::Layout], Altering::LAYOUT);
+                copied.push(no);
             }
         }
         if !recovered.is_empty() {
@@ -189,7 +196,10 @@ impl Topology {
         }
         tracing::info!(table = %name, "resync started");
         let all = rescanned.iter().chain(&refilled).chain(&recovered);
-        let mut update = self.update(name, all.map(|(no, state)| (*no, Some(state.clone()))))?;
+        let mut update = self.update(
+            name,
+            all.map(|(no, state)| (*no, Some(state.clone()))).chain(copied.iter().map(|no| (*no, None))),
+        )?;
         for target in update.targets.iter_mut().filter(|t| self.destination(t.no).is_ok_and(Destination::is_replaced)) {
             // A shared load may have brought a quarantined shard rows that no checkpoint lists.
             target.last = target.rebuild.is_none().then(|| barrier.sequence.1.saturating_sub(1));
@@ -198,6 +208,6 @@ impl Topology {
         self.reconfigure(rescanned, true);
         self.reconfigure(refilled, true);
         self.attach_targets(name, recovered);
-        Ok(())
+        copied.into_iter().try_for_each(|no| self.advance(no, false))
     }
 }

@@ -80,6 +80,19 @@ impl Topology {
         self.advance(no, false)
     }
 
+    /// Gives up `resync --layout`. The table is unchanged, so the target continues.
+    pub(super) fn keep_layout(&mut self, no: TargetNo, why: &str) -> Result<(), RunError> {
+        let (name, destination) = (self.source_of(no)?.clone(), self.destination_mut(no)?);
+        let leftovers = Vec::from_iter(destination.rewritten_table());
+        destination.state = DestinationState::Open;
+        let text = format!("{} keeps its layout, because `resync --layout` failed: {why}", destination.name);
+        tracing::error!("{text}");
+        self.source_mut(&name)?.notes.last = Some(text);
+        let update = self.update(&name, [(no, None)])?;
+        self.commit(TableUpdate { leftovers, ..update });
+        self.advance(no, false)
+    }
+
     /// The renames of key columns that every shard of a table has made.
     fn agreed_renames(&self, table: &QualifiedName) -> Vec<Step> {
         let of_shard = |(no, shard): (TargetNo, &Destination)| {

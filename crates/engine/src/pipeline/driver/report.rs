@@ -12,6 +12,7 @@ use crate::dispatch::Dispatcher;
 use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::planner::TableKey;
+use crate::sink::Sink;
 use crate::status::TargetOwners;
 use crate::status::delay::Retrying;
 use crate::status::zero_dates::ZeroDates;
@@ -299,6 +300,9 @@ impl<B: Backend> Driver<'_, B> {
         tables.target_owners = owners
             .map(|of| TargetOwners { target: of.table.to_string(), pipelines: of.names, conflict: of.conflict })
             .collect();
+        if let Sink::Doris(doris) = &mut self.sink {
+            tables.warnings = doris.tablets.warnings();
+        }
         board.set_tables(tables);
         Ok(())
     }

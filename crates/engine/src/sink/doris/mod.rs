@@ -12,9 +12,9 @@ pub(crate) mod load;
 pub(crate) mod load_log;
 pub(crate) mod look;
 pub(crate) mod observed;
-pub(crate) mod partition_count;
 pub(crate) mod patience;
 mod publishing;
+pub(crate) mod tablets;
 pub(crate) mod takeover;
 pub(crate) mod txn;
 
@@ -40,8 +40,8 @@ use atomic::Group;
 use flight::{Flights, Stuck};
 use load_log::LoadLog;
 use look::{Changed, Matter, Watched};
-use partition_count::PartitionMonitor;
 use publishing::Publishing;
+use tablets::TabletMonitor;
 use takeover::{Marks, Owned};
 use txn::{Labels, all_visible, is_committed, sweep};
 
@@ -94,7 +94,7 @@ pub(crate) struct DorisSink {
     /// The sizes of the bulk loads in the load log that have not been sent.
     saved_bulk: BTreeMap<LoadId, u64>,
     flights: Flights,
-    partitions: PartitionMonitor,
+    pub(crate) tablets: TabletMonitor,
     publishing: Publishing,
     /// When Doris last took a commit.
     last_commit: Instant,
@@ -146,7 +146,7 @@ impl DorisSink {
             saving: Arc::new(Semaphore::new(1)),
             saved_bulk: BTreeMap::new(),
             flights: Flights::default(),
-            partitions: PartitionMonitor::default(),
+            tablets: TabletMonitor::default(),
             uploads: BTreeMap::new(),
             rejected: None,
             commits: BTreeMap::new(),
@@ -274,7 +274,7 @@ impl DorisSink {
 
     /// The last load of a target, which the end of the run waits for.
     pub(crate) fn remember(&mut self, target: &OpenLoad, id: LoadId) {
-        self.partitions.loaded(&self.client, target);
+        self.tablets.loaded(&self.client, target);
         if let Some(label) = self.labels.label(id) {
             self.publishing.committed(target.lane(), &target.database, label);
             self.last.insert(target.lane(), (target.database.clone(), label));

@@ -146,6 +146,12 @@ pub(crate) fn rewritten(columns: &[ExistingColumn], plan: &TargetTable, change: 
     };
     let (old, key_columns) =
         (Vec::from_iter(columns.iter().filter_map(column)), columns.iter().filter(|c| c.key).count());
+    if change == Some(&Step::Layout) {
+        // The partition column of an upsert table is part of its key.
+        let (mut columns, place) = (old, |name: &str| plan.keys().position(|key| key.name.eq_ignore_ascii_case(name)));
+        columns.sort_by_key(|column| place(&column.name).unwrap_or(usize::MAX));
+        return Some(TargetTable { columns, staged: false, ..plan.clone() });
+    }
     let columns = Vec::from_iter(old.iter().filter_map(changed));
     (columns != old).then(|| TargetTable { columns, key_columns, staged: false, ..plan.clone() })
 }

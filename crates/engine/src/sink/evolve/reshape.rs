@@ -8,7 +8,8 @@
 //! | the time zone or the hash key | refill | waits for a resync |
 //! | a column's type or conversion | rebuild | the old column is set aside |
 //! | the filter | refill and sweep | applies to later rows |
-//! | the key or the partitions | rebuild | nothing |
+//! | the key | rebuild | nothing |
+//! | only the partitions | a copy inside Doris | nothing |
 //! | a column becomes replaced | rebuild | waits for a resync |
 //! | a column is no longer replaced or excluded | waits for a resync | waits for a resync |
 
@@ -60,6 +61,8 @@ impl FormColumn {
 /// A target as one version of the settings makes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Form {
+    /// The ordinals of the key by which the source table is read.
+    pub(crate) source_key: Vec<usize>,
     pub(crate) columns: Vec<FormColumn>,
     /// The source's columns that it does not get.
     pub(crate) excluded: Vec<String>,
@@ -200,7 +203,7 @@ impl Differences {
         }
         if upsert && old.partitions() != new.partitions() {
             all.needs_rebuild = true;
-            all.what.push("the partitions".to_owned());
+            all.what.push(PARTITIONS.to_owned());
         }
         all
     }
@@ -323,6 +326,16 @@ pub(crate) fn renames([old, new]: [&Form; 2]) -> impl Iterator<Item = (String, S
     pairs.filter(|(a, b)| a.name.to_lowercase() != b.name.to_lowercase()).map(|(a, b)| (a.name.clone(), b.name.clone()))
 }
 
+const PARTITIONS: &str = "the partitions";
+
+/// Whether the keys differ only in partition columns.
+fn has_same_identity([old, new]: [&Form; 2]) -> bool {
+    let is_partition =
+        |at: usize| [old, new].iter().any(|form| form.partition.as_ref().is_some_and(|(column, _)| *column == at));
+    old.source_key == new.source_key
+        && old.columns.iter().zip(&new.columns).enumerate().all(|(at, (a, b))| a.is_key == b.is_key || is_partition(at))
+}
+
 /// How a target changes from the first form to the second, if at all; or why it waits for a resync.
 pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<Reshape>, String> {
     let mut found = Differences::between(forms, target);
@@ -337,6 +350,18 @@ pub(crate) fn plan(forms: [&Form; 2], target: &Situation<'_>) -> Result<Option<R
         ));
     }
     let upsert = target.mode == TableMode::Upsert;
+    if upsert && found.what == [PARTITIONS] && has_same_identity(forms) && !target.is_altering && !target.is_rebuilding
+    {
+        let (action, changed) = ("keeps its rows, which are copied inside Doris".to_owned(), PARTITIONS.to_owned());
+        return Ok(Some(Reshape {
+            steps: vec![Step::Layout],
+            read: Read::No,
+            sweep: false,
+            kept: found.kept,
+            action,
+            changed,
+        }));
+    }
     let keeps_rows = upsert && (target.keeps_rows || forms[0].has_marks());
     let read = if upsert { found.read_of_upsert(target, keeps_rows) } else { found.read_of_append(target)? };
     if read != Read::No && target.policy.reread == Reread::Ask && !target.is_rebuilding {

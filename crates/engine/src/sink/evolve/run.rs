@@ -131,6 +131,7 @@ impl Work {
             Step::Adopt => self.adopt().await?,
             Step::Empty | Step::Reset | Step::Clear | Step::Sweep => self.remove(step).await?,
             Step::Rewrite { table, change, attempt } => self.rewrite(table, change.as_deref(), *attempt).await?,
+            Step::Layout => self.compare_layout().await?,
             Step::Mark(marker) => self.mark_truncation(marker.sequence).await?,
         }))
     }

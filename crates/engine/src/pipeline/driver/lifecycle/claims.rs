@@ -113,6 +113,11 @@ pub(super) async fn forbidden(
     if preparer.claims.as_ref().is_some_and(|ledger| ledger.has_notices()) {
         return Err("another pipeline has replaced a merged table".to_owned());
     }
+    if work.change.step().is_some_and(Step::is_layout) && is_shared() {
+        return Ok(Some(Outcome::Shared(
+            "other pipelines also load this table, and a copy would miss their rows".to_owned(),
+        )));
+    }
     if matches!(work.change.step(), Some(Step::Rewrite { .. })) && is_shared() && !work.change.requested {
         let why = "its new types need a copy of the merged table, which other pipelines also load. A resync of this shard \
                    makes that copy, and those pipelines then read their shards again";

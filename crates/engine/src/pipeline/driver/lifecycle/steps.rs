@@ -10,6 +10,7 @@ use crate::merge::KeyRange;
 use crate::planner::name;
 use crate::schema::ident::QualifiedName;
 use crate::schema::shape::deletion_mark;
+use crate::sink::Sink;
 use crate::sink::evolve::run::{StepResult, Work};
 use crate::sink::layout::ColumnNames;
 use crate::sink::open_load::Writer;
@@ -48,6 +49,10 @@ impl<B: Backend> Lifecycle<'_, B> {
                 let (client, database, table) = (Arc::clone(client), destination.name.database.clone(), table.clone());
                 tokio::spawn(async move { client.find_table(&database, &table).await.is_ok() });
             }
+        }
+        let lane = self.target(no)?.lane();
+        if let Sink::Doris(doris) = &mut *self.sink {
+            doris.tablets.forget(lane);
         }
         if let Some(lane) = self.target(no)?.shared_lane {
             self.sink.forget_names(lane);

@@ -1,6 +1,9 @@
-//! Changes a column that Doris cannot alter: copies the table into a new one, and swaps that in. Reads nothing from the
+//! Changes a column or a layout that Doris cannot alter: copies the table into a new one, and swaps that in. Reads nothing from the
 //! source. The pipeline sends the table no loads meanwhile.
 
+use std::collections::BTreeSet;
+
+use millstream_doris_sink::Mode;
 use millstream_doris_sink::client::{Carried, Copied, RowSet};
 use millstream_doris_sink::table::{ExistingColumn, quote_name};
 use millstream_doris_sink::{DorisType, SinkError, TargetTable};
@@ -72,6 +75,19 @@ impl Work {
         Ok(Outcome::Done)
     }
 
+    pub(super) async fn compare_layout(&self) -> Result<Outcome, SinkError> {
+        let columns = self.columns_of(&self.plan.table).await?;
+        let key =
+            BTreeSet::from_iter(columns.iter().filter(|column| column.key).map(|column| column.name.to_lowercase()));
+        let has_other_key =
+            self.plan.mode == Mode::Upsert && key != self.plan.keys().map(|key| key.name.to_lowercase()).collect();
+        if self.client.has_other_layout((&self.plan.database, &self.plan.table), &self.layout).await? || has_other_key {
+            return Ok(Outcome::NeedsRewrite);
+        }
+        tracing::info!(table = %self.destination.name, "the table already has the configured layout");
+        Ok(Outcome::Done)
+    }
+
     async fn create_rewritten(
         &self,
         old: &[ExistingColumn],
@@ -80,6 +96,7 @@ impl Work {
     ) -> Result<Outcome, SinkError> {
         let Some(table) = rewritten(old, &self.plan, change) else { return Ok(Outcome::Done) };
         let mut carried = Carried::default();
+        carried.layout = (change == Some(&Step::Layout)).then(|| self.layout.clone());
         carried.own.extend(old.iter().filter(|c| DorisType::parse(&c.type_text).is_none()).map(|c| c.name.clone()));
         if let Some(Step::Rename { name, to }) = change {
             carried.renames.push((name.clone(), to.clone()));
@@ -87,7 +104,7 @@ impl Work {
         self.client
             .create_rebuilt(&self.plan.table, &TargetTable { table: into.to_owned(), ..table }, &carried)
             .await?;
-        tracing::info!(table = %self.destination.name, "Doris cannot alter this column, so the table is copied inside Doris");
+        tracing::info!(table = %self.destination.name, "Doris cannot make this change in place, so the table is copied inside Doris");
         Ok(Outcome::Carried(CREATED))
     }
 
