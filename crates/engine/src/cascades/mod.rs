@@ -6,6 +6,7 @@
 
 pub(crate) mod catalog;
 mod graph;
+pub(crate) mod lookup;
 #[cfg(test)]
 mod model_tests;
 mod moves;

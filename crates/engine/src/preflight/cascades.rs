@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use millstream_wire::Connection;
 
+use crate::cascades::lookup::Lookup;
 use crate::cascades::{Scope, catalog};
 use crate::config::Config;
 use crate::preflight::Findings;
@@ -25,6 +26,29 @@ pub(super) async fn look(
     match catalog::read(connection, (scope.case(), is_captured), names, &BTreeSet::new()).await {
         Ok(tables) => {
             found.warnings.extend(scope.unfollowed(&tables).warning());
+            for schema in captured.tables.iter().map(|table| &table.schema) {
+                let name = scope.name(&schema.database, &schema.table);
+                let Some(table) = tables
+                    .get(&name)
+                    .filter(|t| !t.keys.is_empty() && !scope.lacks_key(&name, t) && scope.follows(&name))
+                else {
+                    continue;
+                };
+                let shaped =
+                    config.protection((&schema.database, &schema.table), &Origins::new(), captured.case).named();
+                let mut columns = schema
+                    .columns
+                    .iter()
+                    .filter(|column| table.keys.iter().any(|key| is_among(&column.name, &key.columns)));
+                if let Some(column) =
+                    columns.find(|column| Lookup::of(column) == Lookup::Impossible || is_among(&column.name, &shaped))
+                {
+                    found.warnings.push(format!(
+     "a foreign key cascade into {name} can need a comparison of the whole table, because of the collation or \
+                         the settings of its column {}. These comparisons take at most a tenth of the time, so cascades in a \
+                         large table arrive late", column.name));
+                }
+            }
             let followed = tables
                 .iter()
                 .filter(|(name, t)| !t.keys.is_empty() && !scope.lacks_key(name, t) && scope.follows(name))

@@ -23,6 +23,8 @@ pub(crate) struct Context {
     pub(crate) doris: Session,
     /// Rows that the snapshot has left out may be missing.
     pub(crate) omits_rows: bool,
+    /// The keys that a cascade round has looked up in the source.
+    pub(crate) looked_up: u64,
     /// When the rows that were read so far are paid for.
     paid_at: Instant,
 }
@@ -39,7 +41,7 @@ pub(crate) struct Described {
 impl Context {
     pub(crate) fn new(link: Link, progress: Progress, options: Options) -> Self {
         let (source, doris) = (Source::new(Arc::clone(&link.setup)), Session::new(Arc::clone(&link.setup.client)));
-        Self { link, progress, options, source, doris, omits_rows: true, paid_at: Instant::now() }
+        Self { link, progress, options, source, doris, omits_rows: true, looked_up: 0, paid_at: Instant::now() }
     }
 
     /// What was settled of the target is forgotten if its table is another one now.

@@ -34,7 +34,8 @@ const MOST_PER_ROW: Duration = Duration::from_micros(200);
 
 const LEAST_REST: Duration = Duration::from_secs(1);
 const MOST_REST: Duration = Duration::from_secs(10);
-const MOST_REST_AFTER_COMPARING: Duration = Duration::from_secs(600);
+/// From this many rows on, all of a round's time counts, since a throttled or busy source is slower than that.
+const MANY_ROWS: u64 = 100_000;
 /// A table is quarantined after a server has rejected its rounds for so long.
 const PATIENCE: Duration = Duration::from_secs(600);
 /// The same in a run that waits only for the rounds before it ends.
@@ -53,7 +54,7 @@ type Ended = Result<Option<u64>, Halt>;
 /// The rest after a round that compared a whole table.
 fn rest_after_comparing(duration: Duration, rows: u64) -> Duration {
     let work = duration.min(MOST_PER_ROW.saturating_mul(u32::try_from(rows).unwrap_or(u32::MAX)));
-    work.saturating_mul(REST_FACTOR).clamp(LEAST_REST, MOST_REST_AFTER_COMPARING)
+    if rows >= MANY_ROWS { duration } else { work }.saturating_mul(REST_FACTOR).max(LEAST_REST)
 }
 
 struct Round {
@@ -231,6 +232,9 @@ async fn run(link: Link, targets: Vec<TargetReport>, work: Work) -> Ended {
         } else {
             Box::pin(upsert::repair_suspects(&mut context, &described, &work)).await?
         };
+        if context.looked_up >= MANY_ROWS {
+            rows = rows.max(Some(context.looked_up));
+        }
         if left != Left::Nothing {
             context.omits_rows = left == Left::StaleRows || !may_add_rows(&described.subject, &work);
             Box::pin(upsert::sweep(&mut context, described)).await?;

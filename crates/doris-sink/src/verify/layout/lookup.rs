@@ -9,11 +9,17 @@ use crate::table::quote_name;
 use crate::verify::KeyPart;
 
 /// A condition for the rows whose `column` has one of `values`.
-fn is_among(column: &Compared, values: &[String]) -> Option<String> {
+fn is_among(column: &Compared, values: &[String], ignores_case: bool) -> Option<String> {
     let name = quote_name(&column.name);
     let literal = |text: String| if column.is_number() { KeyPart::Number(text) } else { KeyPart::Text(text) }.literal();
     let is_text = matches!(column.printer.source, ColumnType::Char { .. } | ColumnType::VarChar { .. });
     let values = values.iter().map(|text| if is_text { text.trim_end_matches(' ') } else { text }.to_owned());
+    if ignores_case {
+        let lower =
+            |text: String| text.bytes().all(|byte| matches!(byte, b' '..=b'~')).then(|| text.to_ascii_lowercase());
+        let list = values.map(|text| literal(lower(text)?)).collect::<Option<Vec<_>>>()?.join(", ");
+        return Some(format!("(LOWER(RTRIM({name})) IN ({list}) OR {name} REGEXP '[^ -~]')"));
+    }
     let list = values.clone().map(literal).collect::<Option<Vec<_>>>()?.join(", ");
     if !is_text {
         return Some(format!("{name} IN ({list})"));
@@ -29,6 +35,18 @@ impl Layout {
     ///
     /// Returns `None` if Doris does not have one of the columns, or cannot store one of the values.
     pub fn has_values(&mut self, ordinals: &[usize], rows: &[Vec<ColumnValue<'_>>]) -> Option<String> {
+        self.may_have_values(ordinals, rows, &[])
+    }
+
+    /// Like [`has_values`](Self::has_values). The `folded` columns match in any case, and also if they have anything but
+    /// printable ASCII. Returns `None` if a value for them has such characters.
+    #[doc(hidden)]
+    pub fn may_have_values(
+        &mut self,
+        ordinals: &[usize],
+        rows: &[Vec<ColumnValue<'_>>],
+        folded: &[usize],
+    ) -> Option<String> {
         let find = |ordinal: &usize| self.columns.iter().find(|column| column.ordinal == *ordinal);
         let columns: Vec<_> = ordinals.iter().map(find).collect::<Option<_>>()?;
         let mut lists: BTreeMap<Vec<String>, Vec<String>> = BTreeMap::new();
@@ -45,7 +63,7 @@ impl Layout {
             let terms = columns
                 .iter()
                 .zip(leading.chunks(1).chain([list.as_slice()]))
-                .map(|(column, values)| is_among(column, values));
+                .map(|(column, values)| is_among(column, values, folded.contains(&column.ordinal)));
             Some(format!("({})", terms.collect::<Option<Vec<_>>>()?.join(" AND ")))
         });
         Some(alternatives.collect::<Option<Vec<_>>>()?.join(" OR "))

@@ -8,6 +8,7 @@ use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::verify::{RowHash, RowText, SinkKey};
 
 use crate::cascades::Value;
+use crate::cascades::lookup::Lookup;
 use crate::cascades::value_text;
 use crate::key::KeyValue;
 use crate::schema::ident::quoted;
@@ -26,14 +27,6 @@ const MOST_TUPLES: usize = 50;
 const FIRST_KEYS: usize = 8;
 /// How often a difference must survive the cascade rounds before `verify` reports it.
 const LOOKS: usize = 3;
-/// The ids of the `_bin` collations of latin1, utf8mb4, ascii and utf8mb3, and of `utf8mb4_0900_bin`.
-const BINARY_COLLATIONS: [u16; 5] = [47, 46, 65, 83, 309];
-
-/// Whether Doris finds every value that the source's foreign key treats as equal.
-fn is_comparable(column: &Column) -> bool {
-    !matches!(column.ty, ColumnType::Char { .. } | ColumnType::VarChar { .. })
-        || BINARY_COLLATIONS.contains(&column.collation)
-}
 
 impl Live<'_> {
     /// Waits until everything that the stream has carried so far is visible in the target.
@@ -96,16 +89,19 @@ impl Live<'_> {
         let mapping = &self.subject.mapping;
         let is_placing =
             |at: usize| mapping.shape().is_some_and(|shape| shape.placing_inputs().any(|input| input == at));
-        let can_find = columns
-            .iter()
-            .all(|(at, column)| is_comparable(column) && mapping.ordinal(*at).is_some() && !is_placing(*at));
+        let can_find = columns.iter().all(|(at, column)| {
+            Lookup::of(column) != Lookup::Impossible && mapping.ordinal(*at).is_some() && !is_placing(*at)
+        });
         let nulled = columns
             .iter()
             .filter(|(at, _)| sets_null && is_placing(*at))
             .map(|(_, column)| format!("{} IS NULL", quoted(&column.name)));
         let in_source = Vec::from_iter(values.iter().map(term).chain(nulled)).join(" OR ");
         let rows: Vec<Vec<_>> = values.iter().map(|value| value.iter().map(KeyValue::as_value).collect()).collect();
-        Some((can_find.then(|| self.rows.layout.has_values(&ordinals, &rows)).flatten(), in_source))
+        let folded = Vec::from_iter(
+            columns.iter().filter(|(_, column)| Lookup::of(column) == Lookup::IgnoringCase).map(|(at, _)| *at),
+        );
+        Some((can_find.then(|| self.rows.layout.may_have_values(&ordinals, &rows, &folded)).flatten(), in_source))
     }
 
     /// Whether the source has the row of `key` under a key that `ON UPDATE CASCADE` has given it.
@@ -155,6 +151,7 @@ impl Live<'_> {
 
     /// Writes the source's rows for these keys, except those whose hash in Doris is known and is the same.
     pub(super) async fn repair_keys(&mut self, stored: BTreeMap<SinkKey, Option<RowHash>>) -> Result<(), Halt> {
+        self.context.looked_up = self.context.looked_up.saturating_add(stored.len() as u64);
         let mut left = stored.keys().cloned();
         loop {
             let is_first = self.context.progress.with(|_, cursor| cursor.widest == 0 && cursor.read == 0);

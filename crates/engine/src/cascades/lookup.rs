@@ -1,0 +1,29 @@
+//! Decides whether Doris, which compares text by bytes, can find the rows that match a foreign key value in the source.
+
+use millstream_binlog::{Column, ColumnType};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Lookup {
+    Exact,
+    /// Printable ASCII texts are equal only if they differ at most in case. Any other text may equal any value.
+    IgnoringCase,
+    /// The whole table must be compared.
+    Impossible,
+}
+
+impl Lookup {
+    pub(crate) const fn of(column: &Column) -> Self {
+        match (&column.ty, column.collation) {
+            // The `_bin` collations of utf8mb4, latin1, ascii and utf8mb3, and `utf8mb4_0900_bin`.
+            (_, 46 | 47 | 65 | 83 | 309) => Self::Exact,
+            (ColumnType::Char { .. } | ColumnType::VarChar { .. }, collation) => match collation {
+                // Their default, general and Unicode collations, in MySQL and in MariaDB. A language's rules can equate other letters.
+                8 | 11 | 33 | 45 | 48 | 49 | 192 | 214 | 224 | 246 | 255 | 278 | 305 | 2048..=2055 | 2304..=2311 => {
+                    Self::IgnoringCase
+                }
+                _ => Self::Impossible,
+            },
+            _ => Self::Exact,
+        }
+    }
+}
