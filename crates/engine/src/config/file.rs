@@ -8,6 +8,7 @@ use millstream_doris_sink::{Binary, Format, GroupCommit};
 use millstream_wire::Compression;
 use toml::Table;
 
+use super::throttle::ReadLimits;
 use super::values::ValueSettings;
 use crate::config::CaptureRules;
 use crate::config::Template;
@@ -176,7 +177,9 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let mut of_source = top.section(r, "source");
     let cascades = of_source.choice(r, "cascades", &CASCADES);
     let source = source(of_source, r);
-    let snapshot = snapshot(top.section(r, "snapshot"), r);
+    let mut of_snapshot = top.section(r, "snapshot");
+    let read_limits = ReadLimits::read(r, &mut of_snapshot);
+    let snapshot = snapshot(of_snapshot, r);
     let mut of_sink = top.section(r, "sink");
     let mut pacing =
         Pacing { loads_per_minute: of_sink.integer(r, "loads_per_minute", 0, 10_000_000), ..Pacing::default() };
@@ -223,6 +226,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     state.finish(r);
     let auto_format = if let Sink::Doris(doris) = &sink { doris.format.map(|format| format.is_none()) } else { None };
     let added = Added {
+        read_limits,
         shards: routing.shards,
         shapes,
         start_time: source.start_time,

@@ -38,6 +38,7 @@ mod table;
 mod table_regex;
 mod template;
 mod text_file;
+pub(crate) mod throttle;
 mod units;
 mod values;
 mod writers;
@@ -105,6 +106,7 @@ pub(crate) struct Added {
     /// `sink.compression`.
     load_compression: millstream_doris_sink::client::Compression,
     pacing: pacing::Pacing,
+    pub(crate) read_limits: throttle::ReadLimits,
     layouts: layout::Layouts,
     values: ValueSettings,
     /// `source.start`, if it is a time. [`Source::start`] is then [`Start::Earliest`].

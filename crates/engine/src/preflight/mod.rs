@@ -18,6 +18,7 @@ mod planned;
 mod predict;
 pub(crate) mod probe;
 mod properties;
+mod reads;
 mod replicas;
 mod replication;
 mod retention;
@@ -535,6 +536,7 @@ async fn examine(
         if catalog.tables.len() == 1 { "table" } else { "tables" }
     ));
     let Some(dialect) = choose_read_mode(connection, &facts, found).await else { return Ok(None) };
+    reads::throttle(connection, config, found).await;
     cascades::look(connection, (config, &facts, &catalog), found).await;
     keys::prove(connection, &catalog, found).await?;
     if config.snapshot.mode != SnapshotMode::Never {
@@ -612,6 +614,9 @@ async fn choose_read_mode(connection: &mut Connection, facts: &Facts, found: &mu
         },
         dialect.describe()
     ));
+    if dialect.locks() {
+        reads::avoid_locks(connection, found).await;
+    }
     Some(dialect)
 }
 

@@ -15,6 +15,7 @@ mod payload;
 mod reader;
 mod scan;
 mod start_time;
+pub(crate) mod throttle;
 pub(crate) mod unwanted;
 pub(crate) mod upstream;
 

@@ -109,6 +109,9 @@ impl Overview {
             let text = format!("the lag is more than half of the binlog retention ({})", span(kept as f64));
             all.push(finding("warning", text, "Increase the retention before needed binlogs are purged."));
         }
+        if let Some(why) = &self.detail.throttled {
+            all.push(Finding { label: "waiting", text: format!("table reads are throttled: {why}"), fix: None });
+        }
         let conflicts = self.detail.target_owners.iter().filter_map(|owners| owners.conflict.clone());
         all.extend(conflicts.chain(self.detail.warnings.clone()).map(|text| Finding {
             label: "warning",

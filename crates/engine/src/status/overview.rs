@@ -202,6 +202,9 @@ pub(crate) struct Tables {
     pub(crate) clear_text: Vec<Problem>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
+    /// Why reads of source tables are waiting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) throttled: Option<String>,
     /// In the order of their names.
     pub(crate) tables: Vec<Table>,
 }

@@ -21,9 +21,11 @@ use crate::sink::doris::claims::Ledger;
 use crate::snapshot::ReadError;
 use crate::snapshot::pool::Failure;
 use crate::snapshot::watermark::WatermarkReader;
+use crate::source::throttle::ReadThrottle;
 
 /// What stays the same during one attempt of a run.
 pub(crate) struct Setup {
+    pub(crate) throttle: ReadThrottle,
     pub(crate) config: Config,
     pub(crate) client: Arc<DorisClient>,
     pub(crate) claims: Option<Arc<Ledger>>,

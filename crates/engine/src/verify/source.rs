@@ -48,6 +48,7 @@ impl Source {
 
     /// A connection whose next SELECT sees all of `judged`.
     async fn low(&mut self, judged: &Judged) -> Result<Connection, Halt> {
+        self.setup.throttle.wait().await;
         let mut connection = self.connection().await?;
         self.setup.fence.low(&mut connection, &judged.offset, &judged.decided).await?;
         Ok(connection)
@@ -239,6 +240,7 @@ impl Source {
                 return Ok((rows, Some(self.high(connection).await?)));
             }
             drop(to.send(Ok((rows, None))).await);
+            self.setup.throttle.wait().await;
         }
     }
 }

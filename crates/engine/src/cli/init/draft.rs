@@ -108,6 +108,7 @@ impl fmt::Display for Draft {
                 .try_for_each(|(pattern, why)| writeln!(f, "  {},  {}", string(pattern), comment(why)))?;
             writeln!(f, "]")?;
         }
+        writeln!(f, "\n[snapshot]\nmax_threads_running = 32  # table reads wait while the source runs more threads")?;
         let (fe, sql) = (string(&fe.to_string()), string(&sql.to_string()));
         writeln!(f, "\n[sink]\ntype = \"doris\"\nfe = [{fe}]\nsql = {sql}\nuser = {}", string(doris_user))?;
         self.sink.iter().try_for_each(|line| writeln!(f, "{line}"))?;

@@ -41,6 +41,7 @@ use crate::sink::throttle::Throttles;
 use crate::snapshot::pool::{Failure, Workers};
 use crate::snapshot::weights::{Answers, WeightFetcher};
 use crate::snapshot::xa_recover::XaPoller;
+use crate::source::throttle::ReadThrottle;
 use crate::status::Phase;
 use crate::verify::Verifier;
 use chunks::ChunkScheduler;
@@ -156,6 +157,7 @@ pub(crate) struct Driver<'r, B> {
     stop: watch::Receiver<bool>,
     reporter: Reporter,
     verifier: Verifier,
+    throttle: ReadThrottle,
     hooks: Hooks,
     session: &'r mut RunContext,
     preparer: Arc<TablePreparer>,
@@ -203,10 +205,12 @@ impl<'r, B: Backend> Driver<'r, B> {
             dispatcher.outputs_mut().accepts_flexible =
                 Box::new(move |database, table| client.accepts_flexible_updates(database, table));
         }
+        let throttle = ReadThrottle::start(&plan.connect, &config.routes.added.read_limits);
         let stream = StreamState::new(now, config.shortest_interval());
         let schedule = Schedule::new(millis(config.shortest_interval()), config.loads_per_minute());
         Self {
-            verifier: verify::verifier(&parts.preparer, &workers, era),
+            verifier: verify::verifier(&parts.preparer, &workers, throttle.clone(), era),
+            throttle,
             reporter: Reporter::new(dispatcher.closed_at().passed.clone(), now),
             dispatcher,
             sink,
@@ -547,8 +551,10 @@ impl<B: Backend> Driver<'_, B> {
                 self.ending = true;
             } else if !pausing && !self.reporter.paused().is_any() {
                 self.ask_for_xa(now);
-                self.assign(now);
-                self.begin_whole(now);
+                if self.dispatcher.is_live() || self.throttle.allows_read() {
+                    self.assign(now);
+                    self.begin_whole(now);
+                }
             }
         }
         if self.ending {

@@ -303,6 +303,7 @@ impl<B: Backend> Driver<'_, B> {
         if let Sink::Doris(doris) = &mut self.sink {
             tables.warnings = doris.tablets.warnings();
         }
+        tables.throttled = self.throttle.reason();
         board.set_tables(tables);
         Ok(())
     }

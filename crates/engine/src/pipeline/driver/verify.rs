@@ -8,6 +8,7 @@ use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::driver::Driver;
 use crate::pipeline::targets::encode_options;
 use crate::snapshot::pool::Workers;
+use crate::source::throttle::ReadThrottle;
 use crate::verify::Verifier;
 use crate::verify::link::{Setup, Stream};
 use crate::verify::protocol::Reply;
@@ -15,7 +16,7 @@ use crate::verify::protocol::Reply;
 /// A target that a verification waits for is loaded early, but not more often: in milliseconds.
 const EARLY: u64 = 1000;
 
-pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, era: u32) -> Verifier {
+pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, throttle: ReadThrottle, era: u32) -> Verifier {
     let TablePreparer { config, client, connect, server_uuid, case, .. } = preparer;
     let setup = client.clone().map(|client| Setup {
         config: config.clone(),
@@ -26,6 +27,7 @@ pub(super) fn verifier(preparer: &TablePreparer, workers: &Workers, era: u32) ->
         server_uuid: server_uuid.clone(),
         fence: workers.fence(),
         case: *case,
+        throttle,
         era,
     });
     Verifier::new(&config.state_dir, setup)
