@@ -110,7 +110,7 @@ pub fn index_parts(definition: &str) -> Option<(String, Vec<String>)> {
 }
 
 /// Whether Doris can build the index with this definition on a column of this type.
-fn can_index(definition: &str, ty: DorisType) -> bool {
+pub(crate) fn can_index(definition: &str, ty: DorisType) -> bool {
     let options = definition.split_once(')').map(|(_, options)| options.to_ascii_lowercase()).unwrap_or_default();
     let words = options.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
     let words: Vec<&str> = words.take_while(|word| *word != "comment").collect();

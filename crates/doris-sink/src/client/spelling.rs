@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::body::{LoadBody, Replacements};
 use super::catalog::name;
-use super::sql::described;
 use super::{DorisClient, Load};
 use crate::columns::plain_names;
 use crate::encode::{Format, push_json_string};

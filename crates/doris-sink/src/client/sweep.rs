@@ -8,7 +8,7 @@ use millstream_wire::Connection;
 use super::catalog::name;
 use super::fresh::{Rows, SCAN_TIMEOUT};
 use super::sql::literal;
-use super::{DorisClient, RowSet, Shard, is_shard};
+use super::{DorisClient, RowSet, Shard};
 use crate::classify::{FatalCause, StatementRefusal, classify_statement};
 use crate::error::{Kind, SinkError};
 use crate::table::Mode;

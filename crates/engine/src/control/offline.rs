@@ -125,6 +125,8 @@ impl From<Status> for Tables {
         };
         Self {
             cascades: None,
+            throttled: None,
+            warnings: Vec::new(),
             target_owners: Vec::new(),
             clear_text: Vec::new(),
             era,

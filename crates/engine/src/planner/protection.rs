@@ -127,6 +127,7 @@ pub(crate) fn passed_on(
 
 /// After a binlog gap, a new table may have been made from any stored table with mostly the same columns. If the names
 /// of some begin like its own, it counts as made from those.
+/// A stored table that now has exactly the former columns of another one may have taken its place.
 pub(super) fn guess_origins(config: &Config, (state, catalog): (&StoredState, &Catalog), pending: &mut PendingChanges) {
     const SHORTEST_PREFIX: usize = 3;
     let stored = state.tables.iter().map(|table| (name(&table.schema), table.column_names()));

@@ -7,9 +7,11 @@ use millstream_wire::Connection;
 use crate::cascades::lookup::Lookup;
 use crate::cascades::{Scope, catalog};
 use crate::config::Config;
+use crate::config::Origins;
 use crate::preflight::Findings;
 use crate::preflight::settings::Facts;
 use crate::schema::catalog::Catalog;
+use crate::schema::hidden::is_among;
 use crate::schema::ident::QualifiedName;
 
 pub(super) async fn look(

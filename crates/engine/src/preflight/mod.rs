@@ -644,8 +644,8 @@ fn images(config: &Config, catalog: &Catalog, plans: &[Plan], found: &mut Findin
     }
     let Some(table) = plans.iter().find(whole).and_then(|plan| catalog.tables.get(plan.table)) else {
         found.warnings.push(format!(
-            "binlog_row_image = '{image}' on the source: updates are sent as partial updates, with one load for each \
-             set of columns. An update that changes a key stops the run with an error. To log full row images: \
+            "binlog_row_image = '{image}' on the source: updates are sent as partial updates, and snapshots use \
+             small loads. An update that changes a key stops the run with an error. To log full row images: \
              {change}"
         ));
         return;

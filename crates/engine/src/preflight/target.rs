@@ -13,6 +13,7 @@ use crate::planner::{Decision, Rows, Target};
 use crate::schema::ident::QualifiedName;
 use crate::sink::doris::observed::Observed;
 use crate::sink::doris::tablets;
+use crate::text::advice::argument;
 
 pub(super) const REPLACED: &str = "will be replaced";
 

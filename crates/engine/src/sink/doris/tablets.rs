@@ -10,7 +10,9 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::delivery::TargetNo;
+use crate::schema::ident::QualifiedName;
 use crate::sink::open_load::OpenLoad;
+use crate::text::advice::argument;
 
 /// Doris' default of `max_auto_partition_num`.
 pub(crate) const DEFAULT_LIMIT: u64 = 2000;

@@ -11,7 +11,6 @@ use millstream_doris_sink::{DorisType, SinkError, TargetTable};
 use super::Work;
 use crate::checkpoint::Step;
 use crate::error::chain;
-use crate::sink::doris::copy::ROWS_PER_COPY;
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::evolve::fit::rewritten;
 use crate::sink::removal::{Archive, Permit, Reason, grant};

@@ -9,7 +9,7 @@ use super::{Work, kept_table};
 use crate::error::chain;
 use crate::schema::hidden::is_among;
 use crate::schema::shape::DELETED_AT;
-use crate::sink::doris::copy::{ROWS_PER_COPY, columns};
+use crate::sink::doris::copy::columns;
 use crate::sink::doris::empty::{OldTable, replace};
 use crate::sink::evolve::fit::{ExtraColumns, unfit_rows};
 use crate::sink::removal::{Archive, Permit, Reason, grant};

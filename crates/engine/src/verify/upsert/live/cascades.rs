@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use millstream_binlog::{Column, ColumnType};
+use millstream_binlog::Column;
 use millstream_doris_sink::InvalidDate;
 use millstream_doris_sink::verify::{RowHash, RowText, SinkKey};
 
