@@ -54,6 +54,13 @@ impl fmt::Display for NotALabel {
 impl std::error::Error for NotALabel {}
 
 impl Label {
+    /// A label for a load that belongs to no epoch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn random() -> Self {
+        Self { pipeline: fastrand::u64(..), table: 0, era: 0, epoch: 0, part: 0 }
+    }
+
     /// Creates a label. `pipeline` is the pipeline's random 64-bit id and `target` is the target table's number, both
     /// from the pipeline's state. `era` is the writer's era, and `part` is the load's number within the `epoch`.
     ///

@@ -35,6 +35,8 @@ pub(crate) enum Fault {
     NotANumber,
     /// A text that CSV cannot carry.
     NotCsv,
+    /// A value that would be replaced with NULL, if that had not happened too often.
+    TooManyBadValues,
     /// Malformed packed bytes.
     Malformed,
     /// A value of another type than the column's.
@@ -87,7 +89,9 @@ Self::UnknownCharset => f.write_str("the column's character set is not supported
                 "the text contains the byte 0x01 or 0x02, or is exactly \\N, which CSV cannot represent; set \
                  sink.format to \"json\" or \"auto\"",
             ),
-            Self::Malformed => f.write_str("the value's binary encoding is malformed"),
+            Self::TooManyBadValues => f.write_str("too many values were replaced with NULL; see the Doris table ms_errors, and fix the cause or raise \
+                 sink.max_bad_values"),
+Self::Malformed => f.write_str("the value's binary encoding is malformed"),
             Self::Mismatch => {
                 f.write_str("the value does not match the column's type; the table's schema is out of date")
             }

@@ -7,6 +7,7 @@ use millstream_binlog::value::{push_signed, push_unsigned};
 use millstream_binlog::{ColumnValue, TableSchema};
 
 use super::auto::{ABSENT, ToJson, put_placeholders};
+use super::bad_value::{self, BadValue};
 use super::csv;
 use super::label::Label;
 use super::temporal::push_valid_datetime;
@@ -23,6 +24,8 @@ const SCRATCH: usize = 64 << 10;
 
 /// MySQL: `MAX_REF_PARTS`, the greatest number of columns of a key.
 const MAX_KEY: usize = 16;
+
+type Values<'a> = Vec<(usize, ColumnValue<'a>)>;
 
 /// The location of a line's encoded key in the buffer, including the column names in JSON. Two lines of one target have
 /// the same key if and only if these bytes are equal. The span is empty for append targets, whose rows are never
@@ -61,6 +64,8 @@ pub(super) struct ColumnPlan {
     pub(super) hashed: bool,
     /// Place in the key, if it is a key column written apart.
     key_part: Option<usize>,
+    /// A value that Doris cannot store becomes NULL.
+    replaces_bad_values: bool,
     /// It is the last column of a key that is written as it comes.
     ends_key: bool,
 }
@@ -173,6 +178,15 @@ impl RowEncoder {
         Self::of(RowPlan { to_json: Some(ToJson::new(plan.csv_fields(target))), ..plan })
     }
 
+    /// Whether it writes NULL instead of this value of the column with this ordinal.
+    pub(crate) fn replaces(&self, ordinal: usize, value: ColumnValue<'_>) -> bool {
+        self.plan.bad_value(ordinal, value).is_some()
+    }
+
+    pub(crate) fn ordinal_of(&self, column: &str) -> Option<usize> {
+        self.plan.names.iter().position(|name| name == column)
+    }
+
     /// The mode of its target.
     #[must_use]
     pub fn mode(&self) -> Mode {
@@ -245,9 +259,10 @@ impl RowEncoder {
             }
         };
         self.scratch.rest();
-        written.map_err(|(ordinal, fault)| {
+        written.or_else(|failure| {
             out.truncate(start);
-            self.plan.error(ordinal, values, fault)
+            let values = self.plan.recover(&Vec::from_iter(values), meta, failure)?;
+            self.encode(values.iter().copied(), meta, out)
         })
     }
 
@@ -280,9 +295,10 @@ impl RowEncoder {
             written => written.map(|span| (span, Extent::Whole)),
         };
         self.scratch.rest();
-        written.map_err(|(ordinal, fault)| {
+        written.or_else(|failure| {
             out.truncate(start);
-            self.plan.error(ordinal, values, fault)
+            let values = self.plan.recover(&Vec::from_iter(values), meta, failure)?;
+            self.encode_present(values.iter().copied(), meta, out)
         })
     }
 
@@ -345,7 +361,9 @@ impl RowPlan {
         let columns = schema.columns.iter().enumerate().map(|(ordinal, column)| {
             let planned = target.columns.iter().find(|target| target.source == Source::Column(ordinal));
             let doris_type = planned.map(|target| target.doris_type);
-            let nullable = planned.is_none_or(|target| target.nullable);
+            let replaces_bad_values = !schema.key.contains(&ordinal)
+                && rules.bad_values.as_ref().is_some_and(|recorder| !recorder.is_required(&column.name));
+            let nullable = replaces_bad_values || planned.is_none_or(|target| target.nullable);
             let apart = upsert && key_prefix.is_none();
             ColumnPlan {
                 label: Label::new(&column.name),
@@ -356,6 +374,7 @@ impl RowPlan {
                     schema.key.contains(&ordinal),
                 ),
                 hashed: doris_type.is_some_and(is_hashed),
+                replaces_bad_values,
                 ends_key: key_prefix == Some(ordinal.saturating_add(1)),
                 key_part: if apart { schema.key.iter().position(|key| *key == ordinal) } else { None },
             }
@@ -412,6 +431,43 @@ impl RowPlan {
     ) -> EncodeError {
         let column = self.names.get(ordinal).map_or("", String::as_str);
         EncodeError::new(&self.table, column, self.key_text(values), fault)
+    }
+
+    fn bad_value(&self, ordinal: usize, value: ColumnValue<'_>) -> Option<&'static str> {
+        bad_value::reason(&self.columns.get(ordinal).filter(|column| column.replaces_bad_values)?.value, value)
+    }
+
+    /// The row with NULL for each bad value, which is recorded. `None` if it has none.
+    pub(super) fn without_bad_values<'a>(
+        &self,
+        values: &[(usize, ColumnValue<'a>)],
+        meta: &RowMeta<'_>,
+    ) -> Result<Option<Values<'a>>, EncodeError> {
+        let Some(recorder) = &self.rules.bad_values else { return Ok(None) };
+        let (mut row, mut key) = (values.to_vec(), None);
+        for (ordinal, value) in &mut row {
+            let Some((reason, column)) = self.bad_value(*ordinal, *value).zip(self.names.get(*ordinal)) else {
+                continue;
+            };
+            let key = key.get_or_insert_with(|| self.key_text(values.iter().copied()));
+            let is_stored = self.mode == Mode::Append || meta.op != Op::Delete;
+            if is_stored && !recorder.record(BadValue { column, key, reason, meta }) {
+                return Err(self.error(*ordinal, values.iter().copied(), Fault::TooManyBadValues));
+            }
+            *value = ColumnValue::Null;
+        }
+        Ok(key.map(|_| row))
+    }
+
+    /// The row to encode instead of one that has failed.
+    #[cold]
+    fn recover<'a>(
+        &self,
+        values: &[(usize, ColumnValue<'a>)],
+        meta: &RowMeta<'_>,
+        (ordinal, fault): (usize, Fault),
+    ) -> Result<Values<'a>, EncodeError> {
+        self.without_bad_values(values, meta)?.ok_or_else(|| self.error(ordinal, values.iter().copied(), fault))
     }
 
     /// The key, then what is there.

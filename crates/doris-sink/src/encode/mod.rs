@@ -4,6 +4,8 @@
 //! `image` module is a fast path with identical output for common binlog rows.
 
 pub(crate) mod auto;
+#[doc(hidden)]
+pub mod bad_value;
 mod csv;
 mod error;
 mod escape;

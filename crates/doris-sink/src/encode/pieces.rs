@@ -172,7 +172,9 @@ impl RowEncoder {
         meta: &RowMeta<'_>,
         write: &mut dyn FnMut(&[u8]),
     ) -> Result<Rest, EncodeError> {
-        self.pieces(handed, values, meta, write)
+        // Pieces cannot be taken back, so bad values are looked for first.
+        let replaced = self.plan.without_bad_values(values, meta)?;
+        self.pieces(handed, replaced.as_deref().unwrap_or(values), meta, write)
             .map_err(|(ordinal, fault)| self.plan.error(ordinal, values.iter().copied(), fault))
     }
 

@@ -82,6 +82,9 @@ pub struct ValueRules {
     /// For a [merged](TargetTable::merged) table, the name of the shard, which every row gets. It must have no
     /// [problem](crate::merged::shard_name_problem).
     pub shard: Option<String>,
+    /// If set, a value outside the key that Doris cannot store is written as NULL, and reported here.
+    #[doc(hidden)]
+    pub bad_values: Option<super::bad_value::SharedRecorder>,
 }
 
 impl ValueRules {

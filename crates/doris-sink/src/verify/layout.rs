@@ -10,6 +10,7 @@ use super::text::framed;
 use super::value::Printer;
 use super::{Dialect, Field, RowText, SinkKey, SinkRange};
 use crate::client::is_shard;
+use crate::encode::RowEncoder;
 use crate::encode::{Binary, Conversion, EncodeOptions, InvalidDate, ValueRules, Zone};
 use crate::merged::SHARD;
 use crate::table::{ExistingTable, TargetTable, quote_name};
@@ -31,9 +32,15 @@ struct Compared {
     ordinal: usize,
     nullable: bool,
     printer: Printer,
+    /// An encoder that replaces bad values, and its ordinal for this column.
+    encoder: Option<(RowEncoder, usize)>,
 }
 
 impl Compared {
+    fn is_replaced(&self, value: ColumnValue<'_>) -> bool {
+        self.encoder.as_ref().is_some_and(|(encoder, ordinal)| encoder.replaces(*ordinal, value))
+    }
+
     fn expression(&self) -> String {
         printed(&quote_name(&self.name), self.printer.stored)
     }
@@ -67,6 +74,7 @@ pub struct Layout {
     left_out: Vec<LeftOut>,
     dialect: Dialect,
     scratch: Vec<u8>,
+    bad_values: u64,
     /// Rows in which this column is not NULL are ignored.
     pub(super) marker: Option<String>,
     /// The condition for the shard that is compared, in a merged table.
@@ -119,7 +127,13 @@ impl Layout {
                 conversion: None,
                 zone: Zone::default(),
             };
-            columns.push(Compared { name: column.name.clone(), ordinal, nullable: there.nullable, printer });
+            columns.push(Compared {
+                name: column.name.clone(),
+                ordinal,
+                nullable: there.nullable,
+                printer,
+                encoder: None,
+            });
         }
         let own = found.columns.iter().filter(|there| !source.columns.iter().any(|c| same(&c.name, &there.name)));
         left_out.extend(own.map(|c| LeftOut { column: c.name.clone(), reason: "it exists only in Doris".to_owned() }));
@@ -132,6 +146,7 @@ impl Layout {
             left_out,
             dialect: dialect.clone(),
             scratch: Vec::new(),
+            bad_values: 0,
             marker: None,
             shard: None,
         })
@@ -198,6 +213,20 @@ impl Layout {
         if let Field::Text(text) = field { str::from_utf8(text).ok() } else { None }
     }
 
+    /// Expects NULL for the bad values that this encoder replaces.
+    #[doc(hidden)]
+    pub fn expect_nulls(&mut self, encoder: &RowEncoder) {
+        for column in self.columns.iter_mut().filter(|_| encoder.rules().bad_values.is_some()) {
+            column.encoder = encoder.ordinal_of(&column.name).map(|ordinal| (encoder.clone(), ordinal));
+        }
+    }
+
+    /// The number of such values that were written since the last call.
+    #[doc(hidden)]
+    pub fn take_bad_values(&mut self) -> u64 {
+        core::mem::take(&mut self.bad_values)
+    }
+
     /// Columns that are not compared.
     #[must_use]
     pub fn left_out(&self) -> &[LeftOut] {
@@ -212,6 +241,9 @@ impl Layout {
             while let Some(column) = columns.next_if(|column| column.ordinal <= ordinal) {
                 if column.ordinal < ordinal {
                     out.push(Field::Unknown);
+                } else if column.is_replaced(value) {
+                    self.bad_values = self.bad_values.saturating_add(1);
+                    out.push(Field::Null);
                 } else {
                     let printed = column.printer.print(value, &self.dialect, &mut self.scratch);
                     out.push(printed.map_or(Field::Null, |()| Field::Text(&self.scratch)));

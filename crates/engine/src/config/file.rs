@@ -8,6 +8,7 @@ use millstream_doris_sink::{Binary, Format, GroupCommit};
 use millstream_wire::Compression;
 use toml::Table;
 
+use super::recovery::Recovery;
 use super::throttle::ReadLimits;
 use super::values::ValueSettings;
 use crate::config::CaptureRules;
@@ -176,6 +177,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let memory = top.size(r, "memory", MIN_MEMORY, 1 << 40);
     let mut of_source = top.section(r, "source");
     let cascades = of_source.choice(r, "cascades", &CASCADES);
+    let rebuilds_if_purged = Recovery::on_purged(r, &mut of_source);
     let source = source(of_source, r);
     let mut of_snapshot = top.section(r, "snapshot");
     let read_limits = ReadLimits::read(r, &mut of_snapshot);
@@ -185,6 +187,10 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
         Pacing { loads_per_minute: of_sink.integer(r, "loads_per_minute", 0, 10_000_000), ..Pacing::default() };
     pacing.retry_quarantined = of_sink.duration(r, "retry_quarantined", Duration::ZERO, Duration::from_secs(86_400));
     let is_doris = of_sink.typed("type").is_none_or(|kind| kind != "jsonl");
+    if rebuilds_if_purged && (!is_doris || snapshot.mode == Some(SnapshotMode::Never)) {
+        r.problems.push("source.on_purged", "\"rebuild\" needs a Doris sink, and a snapshot.mode other than \"never\"");
+    }
+    let recovery = Recovery::read(r, &mut of_sink, is_doris, rebuilds_if_purged);
     let mut layouts = Layouts::default();
     if is_doris {
         layouts.sink_has_buckets = of_sink.has("buckets");
@@ -227,6 +233,7 @@ pub(crate) fn read(r: &mut Reading<'_>, table: Table) -> RawConfig {
     let auto_format = if let Sink::Doris(doris) = &sink { doris.format.map(|format| format.is_none()) } else { None };
     let added = Added {
         read_limits,
+        recovery,
         shards: routing.shards,
         shapes,
         start_time: source.start_time,

@@ -21,6 +21,7 @@ mod password;
 mod pattern;
 mod position;
 mod protection;
+mod recovery;
 mod regex;
 pub(crate) mod remote;
 mod resolve;
@@ -106,6 +107,7 @@ pub(crate) struct Added {
     /// `sink.compression`.
     load_compression: millstream_doris_sink::client::Compression,
     pacing: pacing::Pacing,
+    recovery: recovery::Recovery,
     pub(crate) read_limits: throttle::ReadLimits,
     layouts: layout::Layouts,
     values: ValueSettings,
@@ -396,6 +398,10 @@ pub enum OnPoison {
 }
 
 impl Config {
+    pub(crate) const fn recovery(&self) -> &recovery::Recovery {
+        &self.routes.added.recovery
+    }
+
     /// The timeout, logging and HTTP settings.
     #[must_use]
     pub const fn operation(&self) -> &Operation {

@@ -125,6 +125,7 @@ impl From<Status> for Tables {
         };
         Self {
             cascades: None,
+            bad_values: 0,
             throttled: None,
             warnings: Vec::new(),
             target_owners: Vec::new(),

@@ -227,6 +227,7 @@ fn tables(of: &Overview, limit: usize, out: &mut Writer<'_>) -> fmt::Result {
     by_table(Counter, "table_changes", "Row changes of each table that has had a change.", |t| {
         t.changes.filter(|n| *n > 0).map(|n| n as f64)
     })?;
+    by_table(Counter, "table_bad_values", "Bad values that were written as NULL.", |t| t.bad_values.map(|n| n as f64))?;
     by_table(Counter, "table_zero_dates", "Zero dates that were written as NULL.", |t| t.zero_dates.map(|n| n as f64))?;
     by_table(Gauge, "table_proved_timestamp_seconds", "Unix time at or after which verify compared every row.", |t| {
         t.verified?.proved_since.map(|time| time.0)

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use crate::config::Config;
 use crate::control::Control;
 use crate::delivery::TxnId;
+use crate::sink::doris::error_log;
 use crate::snapshot::rate_limit::RowRate;
 use crate::status::Board;
 use crate::status::CascadeStatus;
@@ -25,6 +26,7 @@ pub(crate) struct RunContext {
     /// The transaction that cannot be followed: the stream ends before it.
     pub(crate) barrier: Option<TxnId>,
     pub(crate) board: Board,
+    pub(crate) bad_values: error_log::Counts,
     /// The counters of cascade rounds.
     pub(crate) cascades: CascadeStatus,
     /// The host of the source that the last loop read from.
@@ -50,6 +52,7 @@ impl RunContext {
             rate,
             workers,
             barrier: None,
+            bad_values: error_log::Counts::default(),
             board,
             cascades: CascadeStatus::default(),
             source,

@@ -18,6 +18,7 @@ use crate::reason::StopReason;
 use crate::sink::account::RowAccount;
 use crate::sink::deferred::Deferred;
 use crate::sink::doris::atomic::Staging;
+use crate::sink::doris::error_log::ErrorLog;
 use crate::sink::open_load::{OpenLoad, Writer};
 use crate::sink::schedule::millis;
 use crate::sink::spill::{Pieces, Spilled};
@@ -78,10 +79,14 @@ pub(crate) fn output(
     table: &TableSpec,
     (no, topology): (TargetNo, &Topology),
     at: TargetState,
+    errors: Option<&ErrorLog>,
 ) -> Result<OpenLoad, RunError> {
     let destination = topology.destination(no)?;
     let (mode, (database, visible)) = (destination.mode, destination.name.pair());
-    let mapping = table.mapping((&database, &visible))?;
+    let mut mapping = table.mapping((&database, &visible))?;
+    if errors.is_some() {
+        mapping.tolerate_faults();
+    }
     let schema = mapping.schema();
     // Kept rows outlive the snapshot, so a delete must reach Doris even if the snapshot has not come to its row.
     let gets_old_rows = mode == TableMode::Upsert
@@ -101,6 +106,9 @@ pub(crate) fn output(
             let (options, auto) = (encode_options(config), config.chooses_format());
             let mut values = table.values(&mapping);
             values.shard = table.shard((&database, &visible)).map(str::to_owned);
+            let (source, partition_column) =
+                (topology.source_of(no)?, mapping.partition_by().map(|(column, _)| column));
+            values.bad_values = errors.map(|errors| errors.recorder(source, &destination.name, partition_column));
             let encoder = RowEncoder::with_rules(schema, &plan, &options, values, auto);
             let columns = encoder.columns_header(&plan);
             (Writer::Doris { encoder, batch: Batch::new(sink_mode(mode)), plan: Arc::new(plan) }, columns)

@@ -76,6 +76,8 @@ pub(crate) struct Shape {
     /// The source columns that `include` leaves out.
     pub(crate) omitted: Vec<String>,
     pub(crate) settings: Settings,
+    /// A column whose expression fails gets a bad value instead of failing the row.
+    pub(crate) tolerates_faults: bool,
     /// The `types` of the target's route.
     pub(crate) types: Types,
 }
@@ -88,6 +90,7 @@ impl Shape {
         Self {
             schema,
             origins,
+            tolerates_faults: false,
             filter: None,
             keep_deleted: None,
             extra_key: Vec::new(),

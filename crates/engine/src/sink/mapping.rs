@@ -98,6 +98,10 @@ impl RowMapping {
         Self { partition, ..self }
     }
 
+    pub(crate) fn tolerate_faults(&mut self) {
+        self.shape.iter_mut().for_each(|shape| Arc::make_mut(shape).tolerates_faults = true);
+    }
+
     /// The name of the partition column, and the period.
     pub(crate) fn partition_by(&self) -> Option<(String, Period)> {
         self.partition.and_then(|(at, period)| Some((self.schema.columns.get(at)?.name.clone(), period)))

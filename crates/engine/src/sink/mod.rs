@@ -55,6 +55,11 @@ pub(crate) enum Sink {
 }
 
 impl Sink {
+    /// Set with `sink.on_bad_value = "null"`.
+    pub(crate) const fn errors(&self) -> Option<&doris::error_log::ErrorLog> {
+        if let Self::Doris(doris) = self { doris.errors.as_ref() } else { None }
+    }
+
     pub(crate) fn is_busy(&self) -> bool {
         match self {
             Self::Doris(doris) => !doris.is_empty(),

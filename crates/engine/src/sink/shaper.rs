@@ -14,6 +14,7 @@ use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use millstream_binlog::ColumnValue;
+use millstream_doris_sink::encode::bad_value::FAILED_EXPRESSION;
 use millstream_doris_sink::{Op, RowMeta};
 
 use crate::expr::{Computed, Context, Fault};
@@ -116,7 +117,7 @@ fn append<'v>(
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shaper {
     source: Vec<Option<ColumnValue<'static>>>,
-    computed: Vec<Option<Computed>>,
+    computed: Vec<Result<Computed, Fault>>,
     shaped: Vec<(usize, ColumnValue<'static>)>,
     text: Vec<u8>,
 }
@@ -209,14 +210,18 @@ impl Shaper {
 fn assemble<'v>(
     shape: &Shape,
     row: &SourceRow<'v>,
-    (computed, text): (&mut core::slice::Iter<'_, Option<Computed>>, &'v [u8]),
+    (computed, text): (&mut core::slice::Iter<'_, Result<Computed, Fault>>, &'v [u8]),
     out: &mut Vec<(usize, ColumnValue<'v>)>,
 ) -> Shaped<Range<usize>> {
     let start = out.len();
     for (ordinal, origin) in (SHAPED..).zip(&shape.origins) {
         let value = match origin {
             Origin::Source(at, _) => row.get(*at).copied().flatten(),
-            _ => computed.next().copied().flatten().and_then(|value| value.value(row, text)),
+            _ => match computed.next() {
+                Some(Ok(value)) => value.value(row, text),
+                None | Some(Err(Fault::Absent)) => None,
+                Some(Err(_)) => Some(FAILED_EXPRESSION),
+            },
         };
         if let Some(value) = value {
             out.push((ordinal, value));
@@ -225,6 +230,13 @@ fn assemble<'v>(
         }
     }
     Ok(start..out.len())
+}
+
+/// Whether a column may become NULL because of this fault.
+#[cold]
+fn is_tolerated(shape: &Shape, column: &Origin, fault: Fault) -> bool {
+    let is_key = shape.schema.key.iter().filter_map(|at| shape.origins.get(*at)).any(|key| core::ptr::eq(key, column));
+    shape.tolerates_faults && !is_key && matches!(column, Origin::Computed { .. }) && fault != Fault::NoHashKey
 }
 
 /// Evaluates the expressions of a shape for one change.
@@ -252,8 +264,8 @@ impl Evaluation<'_> {
         }
     }
 
-    /// Appends the values of the columns that are not copies, in their order. `None` stands for one whose input the image lacks.
-    fn compute(&mut self, row: &SourceRow<'_>, is_deleted: bool, out: &mut Vec<Option<Computed>>) -> Shaped<()> {
+    /// Appends the values of the columns that are not copies, in their order.
+    fn compute(&mut self, row: &SourceRow<'_>, is_deleted: bool, out: &mut Vec<Result<Computed, Fault>>) -> Shaped<()> {
         let shape = self.shape;
         for origin in &shape.origins {
             let (setting, value) = match origin {
@@ -264,11 +276,13 @@ impl Evaluation<'_> {
                 Origin::DeletedAt if is_deleted => ("keep_deleted", Computed::time(self.time, &shape.settings)),
                 Origin::DeletedAt => ("keep_deleted", Ok(Computed::NULL)),
             };
-            out.push(match value {
-                Ok(value) => Some(value),
-                Err(Fault::Absent) => None,
-                Err(fault) => return Err(ShapeError::new(shape, setting, fault, row)),
-            });
+            if let Err(fault) = value
+                && fault != Fault::Absent
+                && !is_tolerated(shape, origin, fault)
+            {
+                return Err(ShapeError::new(shape, setting, fault, row));
+            }
+            out.push(value);
         }
         Ok(())
     }

@@ -112,6 +112,14 @@ impl Overview {
         if let Some(why) = &self.detail.throttled {
             all.push(Finding { label: "waiting", text: format!("table reads are throttled: {why}"), fix: None });
         }
+        if self.detail.bad_values > 0 {
+            let text = format!("{} written as NULL since the start", plural(self.detail.bad_values, "bad value"));
+            all.push(finding(
+                "warning",
+                text,
+                "The table ms_errors in the target's Doris database lists their keys and the reasons.",
+            ));
+        }
         let conflicts = self.detail.target_owners.iter().filter_map(|owners| owners.conflict.clone());
         all.extend(conflicts.chain(self.detail.warnings.clone()).map(|text| Finding {
             label: "warning",

@@ -39,6 +39,7 @@ fn summed(name: &str, shards: &[&Table]) -> Table {
         state: "merged".to_owned(),
         reason: Some(format!("shards: {}", counts.collect::<Vec<_>>().join(", "))),
         changes: sum(shards.iter().map(|shard| shard.changes)),
+        bad_values: sum(shards.iter().map(|shard| shard.bad_values)),
         zero_dates: sum(shards.iter().map(|shard| shard.zero_dates)),
         last_change: shards.iter().filter_map(|shard| shard.last_change).reduce(|a, b| if b > a { b } else { a }),
         lag_seconds: shards.iter().filter_map(|shard| shard.lag_seconds).reduce(f64::max),

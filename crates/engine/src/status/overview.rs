@@ -110,7 +110,10 @@ pub(crate) struct Table {
     /// Zero dates that were written as NULL since the start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zero_dates: Option<u64>,
-    /// When the source committed the last of them.
+    /// Values that `sink.on_bad_value` has replaced since the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) bad_values: Option<u64>,
+    /// When the source committed the last change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last_change: Option<Time>,
     /// The age of what its targets show, while epochs go on without one of them.
@@ -205,6 +208,9 @@ pub(crate) struct Tables {
     /// Why reads of source tables are waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) throttled: Option<String>,
+    /// The total of [`Table::bad_values`].
+    #[serde(default)]
+    pub(crate) bad_values: u64,
     /// In the order of their names.
     pub(crate) tables: Vec<Table>,
 }

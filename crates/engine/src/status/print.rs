@@ -220,6 +220,7 @@ fn table_details(table: &Table, now: Time) -> String {
             .changes
             .zip(table.last_change)
             .map(|(n, last)| format!("{}, last change {} ago", plural(n, "change"), span(now.since(last)))),
+        table.bad_values.map(|n| format!("{} written as NULL", plural(n, "bad value"))),
         table.zero_dates.map(|n| format!("{} written as NULL", plural(n, "zero date"))),
         table.lag_seconds.map(|lag| format!("{} behind", span(lag))),
         table.verified.and_then(|verified| match verified.differing {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millstream_doris_sink::RowEncoder;
 use millstream_doris_sink::TargetTable;
 use millstream_doris_sink::ValueRules;
 
@@ -88,6 +89,7 @@ pub(crate) fn list<'n>(
 
 /// A target as it is between two statements about its table.
 pub(crate) struct Subject {
+    pub(crate) encoder: RowEncoder,
     pub(crate) name: String,
     pub(crate) index: usize,
     pub(crate) no: TargetNo,
@@ -130,7 +132,8 @@ impl Subject {
             return Err(Halt::Changed("the table is being resynced".to_owned()));
         }
         match (dispatcher.table(target.source), &target.writer) {
-            (Some(table), Writer::Doris { plan, .. }) if dispatcher.is_steady(target) => Ok(Self {
+            (Some(table), Writer::Doris { plan, encoder, .. }) if dispatcher.is_steady(target) => Ok(Self {
+                encoder: encoder.clone(),
                 name: wanted.to_owned(),
                 index,
                 no: target.no,

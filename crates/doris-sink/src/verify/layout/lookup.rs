@@ -53,7 +53,10 @@ impl Layout {
         for row in rows {
             let mut texts = Vec::new();
             for (column, value) in columns.iter().zip(row) {
-                column.printer.print(*value, &self.dialect, &mut self.scratch)?;
+                column
+                    .printer
+                    .print(*value, &self.dialect, &mut self.scratch)
+                    .filter(|()| !column.is_replaced(*value))?;
                 texts.push(String::from_utf8(self.scratch.clone()).ok()?);
             }
             let last = texts.pop()?;

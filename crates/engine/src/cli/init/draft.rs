@@ -112,6 +112,10 @@ impl fmt::Display for Draft {
         let (fe, sql) = (string(&fe.to_string()), string(&sql.to_string()));
         writeln!(f, "\n[sink]\ntype = \"doris\"\nfe = [{fe}]\nsql = {sql}\nuser = {}", string(doris_user))?;
         self.sink.iter().try_for_each(|line| writeln!(f, "{line}"))?;
+        writeln!(
+            f,
+            "on_bad_value = \"null\"  # a value that Doris cannot store becomes NULL, and is listed in ms_errors"
+        )?;
         writeln!(f, "# on_existing = \"replace\"  # take over Doris tables that another tool has filled")?;
         writeln!(f, "\n[schema]\ntruncate_markers = true  # a history gets a row with _ms_op = 't' at a TRUNCATE")?;
         writeln!(f, "\n[state]\ndir = {}  # checkpoints; keep this directory", string(&self.state_dir))?;

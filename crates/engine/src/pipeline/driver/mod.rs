@@ -36,6 +36,7 @@ use crate::pipeline::add_table::TablePreparer;
 use crate::pipeline::session::RunContext;
 use crate::reason::StopReason;
 use crate::sink::Sink;
+use crate::sink::doris::error_log::ErrorLog;
 use crate::sink::schedule::{Schedule, millis};
 use crate::sink::throttle::Throttles;
 use crate::snapshot::pool::{Failure, Workers};
@@ -365,7 +366,10 @@ impl<B: Backend> Driver<'_, B> {
         if closing && !self.dispatcher.is_inside() {
             return false;
         }
-        self.output_bytes() < self.limits.output && self.hooks.may_judge() && !self.dispatcher.cascades().is_waiting()
+        self.output_bytes() < self.limits.output
+            && self.hooks.may_judge()
+            && !self.sink.errors().is_some_and(ErrorLog::is_full)
+            && !self.dispatcher.cascades().is_waiting()
     }
 
     fn output_bytes(&self) -> usize {
@@ -522,6 +526,7 @@ impl<B: Backend> Driver<'_, B> {
         }
         let was_live = self.dispatcher.is_live();
         let room = self.limits.output.saturating_sub(self.commits.uploading_bytes);
+        let pausing = pausing || self.sink.errors().is_some_and(ErrorLog::is_full);
         let entered = if pausing { 0 } else { self.dispatcher.emit_ready_chunks(room)? };
         let finished = if pausing { false } else { self.whole_rows(now)? };
         self.write_pieces().await?;

@@ -13,6 +13,7 @@ use crate::error::RunError;
 use crate::pipeline::driver::Driver;
 use crate::planner::TableKey;
 use crate::sink::Sink;
+use crate::sink::doris::error_log::ErrorLog;
 use crate::status::TargetOwners;
 use crate::status::delay::Retrying;
 use crate::status::zero_dates::ZeroDates;
@@ -293,6 +294,10 @@ impl<B: Backend> Driver<'_, B> {
                 reporter.reading.get(&index).and_then(|(name, ..)| board.snapshots(|all| all.percent_of(name)));
         }
         self.dispatcher.topology().quarantined().into_iter().for_each(|target| tables.quarantine(target));
+        for (name, count) in self.sink.errors().into_iter().flat_map(ErrorLog::counts) {
+            tables.find(&name).into_iter().for_each(|table| table.bad_values = Some(count));
+            tables.bad_values = tables.bad_values.saturating_add(count);
+        }
         tables.verified(self.verifier.summaries());
         tables.cascades = self.cascade_status();
         tables.note_clear_text(self.background.clear_text.exposures());

@@ -14,6 +14,7 @@ use crate::pipeline::start::survey::Survey;
 use crate::pipeline::start::{RetryState, lines};
 use crate::planner::StartPlan;
 use crate::sink::bulk::Bulk;
+use crate::sink::doris::error_log::ErrorLog;
 use crate::source::identity::{SourceFacts, prints_plain_doubles, unavailable, unread};
 
 use crate::cascades::Scope;
@@ -84,7 +85,12 @@ pub(crate) async fn build<'r, B: Backend>(
 
     let Known { control, connect, facts, upstream, parts_are_logged, state, doris: client, config, .. } = known;
     control.close().await;
-    let sink = sink(&config, CommitStrategy::of(&config, store.lease()), hooks, marks, &state, &targets, era).await?;
+    let mut sink =
+        sink(&config, CommitStrategy::of(&config, store.lease()), hooks, marks, &state, &targets, era).await?;
+    if let (Sink::Doris(doris), Some(client), Some(limit)) = (&mut sink, &client, config.recovery().max_bad_values) {
+        doris.errors =
+            Some(ErrorLog::new(Arc::clone(client), config.name.clone(), limit, Arc::clone(&session.bad_values)));
+    }
     let SourceFacts { server_uuid, case, .. } = facts;
     // A chunk ends after a row that exceeds the chunk size, so that no reader waits for a second such row.
     let large = LargePackets::over(chunk_bytes(limits.chunks, 1));

@@ -311,5 +311,15 @@ pub(crate) fn bind(
     let settings = config.expression_settings((&source.database, &source.table), case);
     let types = sections.iter().flat_map(|section| section.types.clone()).collect();
     let omitted = omitted.iter().filter_map(|at| Some(source.columns.get(*at)?.name.clone())).collect();
-    Ok(Some(Shape { omitted, schema, origins, filter, keep_deleted, extra_key: Vec::new(), settings, types }))
+    Ok(Some(Shape {
+        tolerates_faults: false,
+        omitted,
+        schema,
+        origins,
+        filter,
+        keep_deleted,
+        extra_key: Vec::new(),
+        settings,
+        types,
+    }))
 }

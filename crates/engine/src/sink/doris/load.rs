@@ -10,6 +10,7 @@ use millstream_doris_sink::retry::Backoff;
 use millstream_doris_sink::{Format, GroupCommit, Label, SinkError};
 use tokio::sync::Semaphore;
 
+use super::patience::Tell;
 use crate::delivery::{LoadId, LoadRecord};
 use crate::error::RunError;
 use crate::failpoint::{Point, Subject};
@@ -29,9 +30,6 @@ const PARKED: usize = 64 << 10;
 
 /// A larger load gains nothing from group commit, and would hold its memory until the group is visible.
 const MAX_GROUPED_BYTES: usize = 1 << 20;
-
-/// Hears why Doris does not take something, each time before it is sent again.
-type Tell<'t> = &'t (dyn Fn(&str) + Send + Sync);
 
 impl DorisSink {
     fn slots(&self, is_bulk: bool) -> Arc<Semaphore> {
@@ -57,10 +55,16 @@ impl DorisSink {
         let before = self.last.get(&target.lane()).filter(|_| partial).cloned();
         let strategy = self.strategy.clone();
         let format = upload.format();
+        let records = self.errors.as_ref().and_then(|errors| errors.pending(&target.database, &target.visible));
         let flights = self.flights.clone();
         let task = self.tasks.spawn(async move {
             let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
             let memory = upload.weight();
+            if let Some(records) = records
+                && let Err(failed) = records.wait(&flights, upload.id).await
+            {
+                return SinkEvent::Uploaded { id: upload.id, bytes, memory, result: Err(failed) };
+            }
             if let CommitStrategy::Ahead(load_log) = strategy {
                 let here = Subject::Load { load: upload.id, database: &database, table: &table };
                 let result = async {
@@ -151,10 +155,16 @@ impl DorisSink {
         let (client, hooks, slots) = (Arc::clone(&self.client), self.hooks.clone(), Arc::clone(&self.slots));
         let (database, table) = (target.database.clone(), target.table.clone());
         let format = upload.format();
+        let records = self.errors.as_ref().and_then(|errors| errors.pending(&target.database, &target.visible));
         let flights = self.flights.clone();
         self.tasks.spawn(async move {
             let bytes = usize::try_from(upload.body.size()).unwrap_or(usize::MAX);
             let memory = upload.weight();
+            if let Some(records) = records
+                && let Err(failed) = records.wait(&flights, upload.id).await
+            {
+                return SinkEvent::Uploaded { id: upload.id, bytes, memory, result: Err(failed) };
+            }
             let way = flights.begin(upload.id, upload.body.size(), slots.acquire_owned().await.ok());
             let load = Load {
                 database: &database,

@@ -6,6 +6,7 @@ pub(crate) mod claims;
 pub(crate) mod copy;
 mod detach;
 pub(crate) mod empty;
+pub(crate) mod error_log;
 pub(crate) mod finish;
 pub(crate) mod flight;
 pub(crate) mod load;
@@ -14,6 +15,7 @@ pub(crate) mod look;
 pub(crate) mod observed;
 pub(crate) mod patience;
 mod publishing;
+mod side_table;
 pub(crate) mod tablets;
 pub(crate) mod takeover;
 pub(crate) mod txn;
@@ -94,6 +96,7 @@ pub(crate) struct DorisSink {
     /// The sizes of the bulk loads in the load log that have not been sent.
     saved_bulk: BTreeMap<LoadId, u64>,
     flights: Flights,
+    pub(crate) errors: Option<error_log::ErrorLog>,
     pub(crate) tablets: TabletMonitor,
     publishing: Publishing,
     /// When Doris last took a commit.
@@ -146,6 +149,7 @@ impl DorisSink {
             saving: Arc::new(Semaphore::new(1)),
             saved_bulk: BTreeMap::new(),
             flights: Flights::default(),
+            errors: None,
             tablets: TabletMonitor::default(),
             uploads: BTreeMap::new(),
             rejected: None,

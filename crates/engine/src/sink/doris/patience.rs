@@ -10,6 +10,9 @@ use tokio::time::Instant;
 /// When something that goes on is told of for the first time; then each time after three times as long.
 const FIRST: Duration = Duration::from_secs(10);
 
+/// Receives Doris' reason before each retry.
+pub(crate) type Tell<'t> = &'t (dyn Fn(&str) + Send + Sync);
+
 /// Says when it is time to tell of something that goes on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Telling {

@@ -68,7 +68,10 @@ fn values<'r>(schema: &'r TableSchema, row: &'r Row, converted: &[usize], traili
         let first = row.values().count().saturating_sub(trailing).saturating_sub(converted.len());
         for (ordinal, text) in converted.iter().zip(row.values().skip(first)) {
             // A text that exceeds max_allowed_packet comes as NULL.
-            if let (Some(value), Ok(Value::Bytes(bytes))) = (values.get_mut(*ordinal), text) {
+            if let (Some(value), Ok(Value::Bytes(bytes))) = (values.get_mut(*ordinal), text)
+// The server puts "?" for bytes that are not valid text, where Doris has NULL.
+&& !(bytes.contains(&b'?') && matches!(value, ColumnValue::Text { bytes, charset } if charset.decode(bytes, &mut Vec::new()).is_err()))
+            {
                 *value = ColumnValue::Text { bytes, charset: Charset::Utf8mb4 };
             }
         }

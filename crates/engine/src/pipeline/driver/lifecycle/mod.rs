@@ -202,6 +202,7 @@ impl<B: Backend> Lifecycle<'_, B> {
             table,
             (no, self.dispatcher.topology()),
             state,
+            self.sink.errors(),
         )?;
         if let Some(counter) = &target.writer.values().zero_dates {
             self.reporter.zero_dates.watch(QualifiedName::of(&table.schema).to_string(), no, counter);

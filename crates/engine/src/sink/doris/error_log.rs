@@ -1,0 +1,247 @@
+//! Records the values that `sink.on_bad_value = "null"` replaces in the table `ms_errors` of each target database.
+//!
+//! Records are written ahead: a load waits until those of its table are committed. So every such NULL in Doris has a
+//! record, although a record may belong to a row that was never committed.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use millstream_doris_sink::encode::bad_value::{BadValue, Recorder, SharedRecorder};
+use millstream_doris_sink::types::DorisType;
+use millstream_doris_sink::{DorisClient, Op};
+use sha2::{Digest, Sha256};
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::flight::Flights;
+use super::side_table::{SideTable, datetime};
+use crate::delivery::LoadId;
+use crate::error::{RunError, chain};
+use crate::schema::ident::QualifiedName;
+use crate::sink::event::Failed;
+use crate::sink::shaper::now;
+
+const TABLE: SideTable<9> = SideTable {
+    name: "ms_errors",
+    columns: [
+        ("pipeline", DorisType::VarChar(256)),
+        ("target_table", DorisType::VarChar(256)),
+        ("id", DorisType::VarChar(32)),
+        ("source_table", DorisType::String),
+        ("row_key", DorisType::String),
+        ("column_name", DorisType::String),
+        ("reason", DorisType::VarChar(32)),
+        ("binlog_position", DorisType::String),
+        ("recorded_at", DorisType::DateTime { fsp: 6 }),
+    ],
+    key_columns: 3,
+};
+/// The bytes of waiting records at which reading pauses, and at which further rows fail.
+const FULL: usize = 4 << 20;
+const OVERFLOW: usize = 4 * FULL;
+const HOUR: Duration = Duration::from_secs(3600);
+/// Failed writes after which a waiting load fails.
+const ATTEMPTS: u64 = 3;
+
+/// The number of records for each source table. It outlives the attempts of a run.
+pub(crate) type Counts = Arc<Mutex<BTreeMap<String, u64>>>;
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The records of one database, which are numbered from 1.
+#[derive(Debug, Default)]
+struct Queue {
+    lines: String,
+    added: u64,
+    committed: u64,
+    /// The last record of each table.
+    last: BTreeMap<String, u64>,
+    /// Why writes fail at present, and whether that is temporary.
+    problem: Option<(String, bool)>,
+    failures: u64,
+}
+
+#[derive(Debug, Default)]
+struct Database {
+    queue: Mutex<Queue>,
+    wake: Notify,
+}
+
+#[derive(Debug)]
+struct TargetRecorder {
+    database: Arc<Database>,
+    counts: Counts,
+    pipeline: String,
+    source: String,
+    target: QualifiedName,
+    partition_column: Option<String>,
+    limit: u64,
+    /// The start of the current hour, and its records so far.
+    window: Mutex<(Instant, u64)>,
+}
+
+impl Recorder for TargetRecorder {
+    fn record(&self, BadValue { column, key, reason, meta, .. }: BadValue<'_>) -> bool {
+        let (mut window, mut queue) = (lock(&self.window), lock(&self.database.queue));
+        if window.0.elapsed() >= HOUR {
+            *window = (Instant::now(), 0);
+        }
+        if window.1 >= self.limit || queue.lines.len() >= OVERFLOW {
+            return false;
+        }
+        if window.1 == 0 {
+            tracing::warn!(table = %self.target, column, reason, "storing NULL for values that Doris cannot store; see the table ms_errors");
+        }
+        window.1 = window.1.saturating_add(1);
+        let position = (meta.op != Op::Read)
+            .then(|| meta.gtid.map_or_else(|| format!("{}:{}", meta.file, meta.pos), str::to_owned));
+        let ordinal = match position {
+            Some(_) => i64::from(meta.row),
+            None if key.is_empty() => meta.seq,
+            None => 0,
+        };
+        // A replay gives the same ID, and so overwrites its record.
+        let digest = Sha256::digest(serde_json::json!([self.source, key, column, position, ordinal]).to_string());
+        let id = format!("{:032x}", digest.first_chunk().copied().map_or(0, u128::from_be_bytes));
+        let [pipeline, table, id, source, key, column, reason] =
+            [&*self.pipeline, &self.target.table, &id, &self.source, key, column, reason].map(Into::into);
+        let time = now();
+        queue.lines += &TABLE.line(
+            [pipeline, table, id, source, key, column, reason, position.into(), datetime(time)],
+            time,
+            false,
+        );
+        queue.added = queue.added.saturating_add(1);
+        let number = queue.added;
+        queue.last.insert(self.target.table.to_string(), number);
+        lock(&self.counts).entry(self.source.clone()).and_modify(|count| *count = count.saturating_add(1)).or_insert(1);
+        self.database.wake.notify_one();
+        true
+    }
+
+    fn is_required(&self, column: &str) -> bool {
+        self.partition_column.as_deref() == Some(column)
+    }
+}
+
+/// The writers of one attempt.
+pub(crate) struct ErrorLog {
+    client: Arc<DorisClient>,
+    pipeline: String,
+    limit: u64,
+    counts: Counts,
+    databases: Mutex<BTreeMap<String, Arc<Database>>>,
+    writers: Mutex<JoinSet<()>>,
+}
+
+impl ErrorLog {
+    pub(crate) fn new(client: Arc<DorisClient>, pipeline: String, limit: u64, counts: Counts) -> Self {
+        Self { client, pipeline, limit, counts, databases: Mutex::default(), writers: Mutex::default() }
+    }
+
+    pub(crate) fn recorder(
+        &self,
+        source: &QualifiedName,
+        target: &QualifiedName,
+        partition_column: Option<String>,
+    ) -> SharedRecorder {
+        let mut databases = lock(&self.databases);
+        let database = databases.entry(target.database.to_string()).or_insert_with_key(|name| {
+            let database = Arc::default();
+            lock(&self.writers).spawn(write(Arc::clone(&self.client), name.clone(), Arc::clone(&database)));
+            database
+        });
+        Arc::new(TargetRecorder {
+            database: Arc::clone(database),
+            counts: Arc::clone(&self.counts),
+            pipeline: self.pipeline.clone(),
+            source: source.to_string(),
+            target: target.clone(),
+            partition_column,
+            limit: self.limit,
+            window: Mutex::new((Instant::now(), 0)),
+        })
+    }
+
+    pub(crate) fn counts(&self) -> BTreeMap<String, u64> {
+        lock(&self.counts).clone()
+    }
+
+    /// Whether reading must wait for a writer. One that fails delays only the targets that have records.
+    pub(crate) fn is_full(&self) -> bool {
+        let is_full = |queue: MutexGuard<'_, Queue>| queue.lines.len() >= FULL && queue.problem.is_none();
+        lock(&self.databases).values().map(|database| lock(&database.queue)).any(is_full)
+    }
+
+    /// What a load of this table, sealed now, must wait for.
+    pub(crate) fn pending(&self, database: &str, table: &str) -> Option<Pending> {
+        let database = Arc::clone(lock(&self.databases).get(database)?);
+        let queue = lock(&database.queue);
+        let record = queue.last.get(table).copied().filter(|last| *last > queue.committed)?;
+        Some(Pending { database: Arc::clone(&database), record, failures: queue.failures })
+    }
+}
+
+/// Records that are not committed yet.
+pub(crate) struct Pending {
+    database: Arc<Database>,
+    record: u64,
+    failures: u64,
+}
+
+impl Pending {
+    /// The wait counts as part of the load, so a stuck writer makes the load's target late, and then quarantines it.
+    pub(super) async fn wait(self, flights: &Flights, load: LoadId) -> Result<(), Failed> {
+        let flight = flights.begin(load, 0, None);
+        loop {
+            let (problem, failures) = match &*lock(&self.database.queue) {
+                queue if queue.committed >= self.record => return Ok(()),
+                queue => (queue.problem.clone(), queue.failures.saturating_sub(self.failures)),
+            };
+            match problem {
+                Some((why, false)) if failures >= ATTEMPTS => return Err(Failed::OfTable(why)),
+                Some((why, true)) if failures >= ATTEMPTS => {
+                    return Err(flight.attribute(Failed::GaveUp(why.clone(), RunError::away(why))));
+                }
+                Some((why, _)) => flight.refused(&why),
+                None => {}
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+}
+
+async fn write(client: Arc<DorisClient>, name: String, database: Arc<Database>) {
+    let note = |why: &str, is_temporary| {
+        lock(&database.queue).problem =
+            Some((format!("cannot record bad values in {name}.ms_errors: {why}"), is_temporary));
+    };
+    loop {
+        let (lines, last) = {
+            let queue = lock(&database.queue);
+            (queue.lines.clone(), queue.added)
+        };
+        let bytes = lines.len();
+        if bytes == 0 {
+            database.wake.notified().await;
+            continue;
+        }
+        let written = TABLE.write(&client, &name, lines, &|why| note(why, true)).await;
+        let pause = {
+            let written = written.inspect_err(|error| note(&chain(error), error.is_retryable()));
+            let mut queue = lock(&database.queue);
+            if written.is_ok() {
+                (queue.lines, queue.committed, queue.problem) = (queue.lines.split_off(bytes), last, None);
+                1
+            } else {
+                queue.failures = queue.failures.saturating_add(1);
+                3
+            }
+        };
+        sleep(Duration::from_secs(pause)).await;
+    }
+}
